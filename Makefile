@@ -61,13 +61,15 @@ lint: deps-build
 
 # The tests start the product's own binary, with its assertions and openraft's on. `make build` makes it anew without.
 unit: python node
-	PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules scripts/run-tests --profile bench --locked --workspace
+	PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules scripts/run-tests
+	cargo test --profile bench --locked --workspace --doc
 
 test: lint unit
 
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
 proof: deps-test
-	cargo test --profile bench --locked --workspace --test large --test large_values --test endurance --test hung_leader -- --ignored --nocapture
+	cargo test --profile bench --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 \
+	  large:: large_values:: endurance:: hung_leader::
 
 # Leaves seed, journal, histories and logs in a directory, and says how to run it again. As root it can do more.
 prove: deps-test

@@ -1,5 +1,4 @@
-//! Broken promises: what no machine that is busy can excuse. `scripts/run-tests` gives a failed test of whole processes
-//! a second run, but not where this was said.
+//! Marks a failed assertion as a violation of one of the product's guarantees.
 
 /// Fails the test if a promise of the product does not hold.
 ///

@@ -45,7 +45,7 @@ pub fn beside_tests(name: &str) -> PathBuf {
     path
 }
 
-/// A cluster's timing means something only while it has the machine to itself.
+/// Serializes clusters under `cargo test`. nextest runs each test in its own process and schedules them itself.
 static MACHINE: Mutex<()> = Mutex::new(());
 
 /// Several nodes on loopback. All are ended when this is dropped. There is one at a time in a process: another waits.
@@ -255,9 +255,10 @@ impl Cluster {
 
     /// `kill -9`.
     pub fn kill(&mut self, index: usize) {
-        let mut child = self.nodes[index].child.take().expect("the node runs");
-        child.kill().unwrap();
-        child.wait().unwrap();
+        let child = self.nodes[index].child.take().expect("the node runs");
+        if let Err(status) = process::kill_running(child) {
+            panic!("node {} exited unexpectedly: {status}", index + 1);
+        }
     }
 
     /// Stops a node as an operator does, and checks that it exits with 0.
@@ -418,19 +419,19 @@ fn try_connect(node: &Node) -> redis::RedisResult<redis::Connection> {
     Ok(connection)
 }
 
+/// Fails the test if a node has exited and the test did not expect that with [`Cluster::wait_for_end`].
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for node in &mut self.nodes {
-            if let Some(mut child) = node.child.take() {
-                // Both fail only if it has ended already.
-                let _ = child.kill();
-                let _ = child.wait();
-            }
-        }
-        if std::thread::panicking() {
+        let exit = |node: &mut Node| {
+            let status = process::kill_running(node.child.take()?).err()?;
+            Some(format!("node {} exited unexpectedly: {status}", node.id))
+        };
+        let exits: Vec<String> = self.nodes.iter_mut().filter_map(exit).collect();
+        if std::thread::panicking() || !exits.is_empty() {
             for index in 0..self.nodes.len() {
                 eprintln!("--- log of node {}\n{}", index + 1, self.log(index));
             }
         }
+        assert!(std::thread::panicking() || exits.is_empty(), "{exits:?}");
     }
 }

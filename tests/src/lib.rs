@@ -13,13 +13,13 @@
 //! | [`http`] | an HTTP client that does nothing by itself |
 //! | [`kiwi`] | a Kiwi process: the stand-in, or a real one |
 //! | [`link`] | a TCP link to a node that can be slow |
-//! | [`needs`] | what a test needs of the machine |
 //! | [`netns`] | a network in which packets are lost in one direction |
 //! | [`ports`] | free ports |
 //! | [`power`] | power cuts: nodes that lose what they had not put on disk |
 //! | [`process`] | the end of processes |
 //! | [`promises`] | readers that check what each level of consistency promises |
 //! | [`raw`] | a RESP client that does nothing by itself |
+//! | [`seed`] | the seed of random tests |
 //! | [`solo`] | one node by itself, started with limits |
 //! | [`stops_all`] | the end of a test's clients |
 //! | [`talk`] | several connections, and what each is sent |
@@ -37,7 +37,6 @@ pub mod http;
 pub mod kiwi;
 pub mod ledger;
 pub mod link;
-pub mod needs;
 pub mod netns;
 pub mod node;
 pub mod ports;
@@ -45,6 +44,7 @@ pub mod power;
 pub mod process;
 pub mod promises;
 pub mod raw;
+pub mod seed;
 mod shim;
 pub mod solo;
 pub mod stops_all;

@@ -33,6 +33,11 @@ impl Network {
         Ok(network)
     }
 
+    /// `count` namespaces, for a test that `.config/nextest.toml` skips on machines that have none.
+    pub fn require(count: usize) -> Self {
+        Self::new(count).unwrap_or_else(|reason| panic!("this test needs network namespaces: {reason}"))
+    }
+
     fn bridge(&self) -> Result<(), String> {
         let bridge = &self.prefix;
         ip(&format!("link add {bridge} type bridge"))?;

@@ -1,7 +1,8 @@
 //! Free ports, so that tests can run beside each other and beside whatever else listens.
 
 use std::net::TcpListener;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::ops::Range;
+use std::sync::Mutex;
 
 /// Below the range that the kernel hands out for outgoing connections.
 const FIRST: u16 = 11_000;
@@ -9,15 +10,32 @@ const LAST: u16 = 31_000;
 /// The default of `listen.raft`: a node that is told nothing else refuses to have another listener there.
 const RAFT: u16 = 16_400;
 
-/// A port that nobody listens on, not given to anybody else in this process, and unlikely to be given in another.
+/// Ports are reserved for a process in blocks of this size.
+const BLOCK: u16 = 50;
+
+/// A port that nobody listens on. No other test gets it while this process runs, even if its server is down.
 pub fn free() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let spread = (std::process::id() as u16).wrapping_mul(37) % (LAST - FIRST);
-    for _ in 0..LAST - FIRST {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed) % (LAST - FIRST);
-        let port = FIRST + (spread + step) % (LAST - FIRST);
-        if port != RAFT && TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
+    static UNUSED: Mutex<Range<u16>> = Mutex::new(0..0);
+    let mut unused = UNUSED.lock().unwrap();
+    loop {
+        match unused.next() {
+            Some(port) if port != RAFT && TcpListener::bind(("127.0.0.1", port)).is_ok() => return port,
+            Some(_) => {}
+            None => *unused = reserve_block(),
+        }
+    }
+}
+
+/// Reserves a block by listening on its first port until the process exits.
+fn reserve_block() -> Range<u16> {
+    let blocks = (LAST - FIRST) / BLOCK;
+    let start = (std::process::id() % u32::from(blocks)) as u16;
+    for first in
+        (start..start + blocks).map(|block| FIRST + block % blocks * BLOCK).filter(|port| *port != RAFT)
+    {
+        if let Ok(reservation) = TcpListener::bind(("127.0.0.1", first)) {
+            std::mem::forget(reservation);
+            return first + 1..first + BLOCK;
         }
     }
     panic!("no free port");

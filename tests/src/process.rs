@@ -1,5 +1,6 @@
 //! The end of processes that a test has started.
 
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ExitStatus};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,6 +22,16 @@ pub fn wait_for_end(child: &mut Child, patience: Duration, said: impl FnOnce() -
         }
         sleep(Duration::from_millis(10));
     }
+}
+
+/// Kills a process that should still be running. Returns its status if it had already exited.
+pub fn kill_running(mut child: Child) -> Result<(), ExitStatus> {
+    if let Some(status) = child.try_wait().unwrap() {
+        return Err(status);
+    }
+    child.kill().unwrap();
+    let status = child.wait().unwrap();
+    if status.signal() == Some(Signal::SIGKILL as i32) { Ok(()) } else { Err(status) }
 }
 
 /// A process that ends what it has started when it is asked to end. It is asked when this is dropped.

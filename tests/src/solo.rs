@@ -152,13 +152,11 @@ impl Solo {
 
 impl Drop for Solo {
     fn drop(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            // Both fail only if it has ended already.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        let killed = self.child.take().map_or(Ok(()), process::kill_running);
         if std::thread::panicking() {
             eprintln!("--- log\n{}", self.log());
+        } else if let Err(status) = killed {
+            panic!("the node exited unexpectedly: {status}\n{}", self.log());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The geo commands against a transcript of a real Redis, and where a transcript cannot show it. `tests/tests/exact`
+//! The geo commands against a transcript of a real Redis, and where a transcript cannot show it. `tests/tests/commands/exact`
 //! compares them with one for many more places.
 
 use std::f64::consts::PI;

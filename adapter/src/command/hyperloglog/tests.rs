@@ -1,5 +1,5 @@
 //! The HyperLogLog commands against a transcript of a real Redis, and where a transcript cannot show it.
-//! `tests/tests/exact` compares their values with those of one, byte by byte.
+//! `tests/tests/commands/exact` compares their values with those of one, byte by byte.
 
 use proptest::prelude::*;
 

@@ -1,0 +1,290 @@
+//! What holds beside Redis's replies: the same bytes on all nodes, nothing left from script to script, functions.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
+
+use bytes::Bytes;
+use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Reply, Room, Script};
+
+use crate::support::{Nowhere, eval};
+
+fn new() -> Interpreter {
+    Interpreter::new(Limits::default()).unwrap()
+}
+
+fn run(ours: &mut Interpreter, script: &str) -> Reply {
+    eval(ours, script, Room::Warm, &mut Nowhere::default())
+}
+
+fn text(reply: &Reply) -> String {
+    format!("{reply:?}")
+}
+
+#[test]
+fn interpreters_with_different_pasts_give_the_same_bytes() {
+    let (mut young, mut old) = (new(), new());
+    for n in 0..300 {
+        run(
+            &mut old,
+            &format!("local t = {{}} for i = 1, 100 do t[i] = 'x{n}' .. i end tostring(t) return {n}"),
+        );
+    }
+    let scripts = [
+        "return tostring({}) .. tostring(print or {}) .. tostring(function() end) .. tostring(coroutine.create(function() end))",
+        "return {tostring(redis), tostring(redis.call), tostring(redis)}",
+        "return {math.random(1000), math.random(1000), tostring(math.random())}",
+        "return {collectgarbage('count'), gcinfo(), tostring(os.clock())}",
+        "local t = {} for i = 1, 100 do t['k' .. i * 7] = i end local r = {} for k in pairs(t) do r[#r + 1] = k end return r",
+        "return tostring(select(2, pcall(error, {})))",
+        "for i = 1, 1e5 do local x = {} end return tostring(os.clock())",
+        "return cjson.encode({a = 1, b = 2, c = {1, 2}, d = 'x'})",
+        "return cmsgpack.pack({a = 1, b = 2, c = {1, 2}, d = 'x'})",
+        "error(setmetatable({}, {}))",
+        "error(function() end)",
+    ];
+    for script in scripts {
+        let first = text(&run(&mut young, script));
+        let fresh = eval(&mut young, script, Room::Fresh, &mut Nowhere::default());
+        assert_eq!(first, text(&run(&mut old, script)), "{script}");
+        assert_eq!(first, text(&fresh), "{script}");
+    }
+}
+
+#[test]
+fn each_run_draws_other_numbers_and_every_node_the_same() {
+    let draw = |seed, room| {
+        let mut host = Nowhere { seed, ..Nowhere::default() };
+        text(&eval(&mut new(), "return {math.random(1e9), math.random(1e9)}", room, &mut host))
+    };
+    let drawn: std::collections::HashSet<_> = (0..100).map(|seed| draw(seed, Room::Warm)).collect();
+    assert_eq!(drawn.len(), 100);
+    assert_eq!(draw(5, Room::Warm), draw(5, Room::Fresh));
+}
+
+#[test]
+fn nothing_is_left_from_script_to_script() {
+    let mut ours = new();
+    for script in [
+        "cjson.encode_max_depth(1) cjson.encode_number_precision(1) return 1",
+        "math.randomseed(77) math.random() return 1",
+        "redis.setresp(3) return 1",
+        "pcall(function() getmetatable('').__index = nil end) return 1",
+        "pcall(rawset, string, 'x', 1) pcall(rawset, getmetatable(''), '__index', nil) return 1",
+        "pcall(function() local _, t = pairs(redis) t.call = 1 end) return 1",
+        "pcall(table.insert, redis, 1) pcall(table.sort, _G) return 1",
+        "KEYS.x = 1 ARGV = nil return 1",
+        "KEYS[5] = 1 return 1",
+    ] {
+        run(&mut ours, script);
+    }
+    assert_eq!(
+        run(&mut ours, "return cjson.encode({{1/3}})"),
+        run(&mut new(), "return cjson.encode({{1/3}})")
+    );
+    assert_eq!(run(&mut ours, "return math.random(1e6)"), run(&mut new(), "return math.random(1e6)"));
+    assert_eq!(run(&mut ours, "return true"), Reply::Integer(1));
+    assert_eq!(run(&mut ours, "return ('x'):rep(2)"), Reply::bulk(b"xx"));
+    assert_eq!(run(&mut ours, "return redis.call('x')"), Reply::OK);
+    assert_eq!(run(&mut ours, "return #KEYS + #ARGV"), Reply::Integer(3));
+}
+
+#[test]
+fn walks_whose_order_depends_on_addresses_are_refused() {
+    let mut ours = new();
+    for script in [
+        "for k in pairs({[{}] = 1}) do end",
+        "return next({[function() end] = 1})",
+        "return cmsgpack.pack({[{}] = 1})",
+        "local raw, t = pairs({}), {[{}] = 1} return raw(t)",
+        "local t = {a = 1, [{}] = 1} return next(t, 'a')",
+        "table.foreach({[{}] = 1}, function() end)",
+        "return {map = {[{}] = 1}}",
+        "return {set = {[{}] = 1}}",
+    ] {
+        let reply = text(&run(&mut ours, script));
+        assert!(reply.contains("no order") || reply.contains("Cannot serialise"), "{script}: {reply}");
+    }
+}
+
+#[test]
+fn a_script_that_needs_more_room_gets_the_same_reply_in_a_fresh_state() {
+    let mut ours = new();
+    let big = "local t = {} for i = 1, 100000 do t[i] = 'value' .. i end return #t";
+    let script = Script::parse(Bytes::from_static(big.as_bytes())).unwrap();
+    let mut host = Nowhere::default();
+    assert!(matches!(ours.eval(&script, &[], &[], Room::Warm, &mut host), Err(Failed::NeedsRoom)));
+    assert_eq!(ours.eval(&script, &[], &[], Room::Fresh, &mut host).unwrap(), Reply::Integer(100_000));
+    assert_eq!(run(&mut ours, "return 1"), Reply::Integer(1));
+    // Garbage is collected on the way.
+    let garbage = "for i = 1, 2e6 do local x = {i} end return 1";
+    assert_eq!(eval(&mut ours, garbage, Room::Fresh, &mut host), Reply::Integer(1));
+}
+
+#[test]
+fn large_tables_go_through_every_library() {
+    let mut ours = new();
+    let fill = "local t, m = {}, {} for i = 1, 20000 do t[i] = 'v' .. i m['k' .. i] = {i} end ";
+    for (script, expected) in [
+        ("return #cjson.encode(t)", Reply::Integer(168_895)),
+        ("return #cjson.decode(cjson.encode(t))", Reply::Integer(20_000)),
+        ("return cjson.decode(cjson.encode(m)).k20000[1]", Reply::Integer(20_000)),
+        ("return #cmsgpack.unpack(cmsgpack.pack(t))", Reply::Integer(20_000)),
+        ("return cmsgpack.unpack(cmsgpack.pack(m)).k20000[1]", Reply::Integer(20_000)),
+        ("return #table.concat(t)", Reply::Integer(108_894)),
+        ("local n = 0 for k in pairs(m) do n = n + 1 end return n", Reply::Integer(20_000)),
+        ("table.sort(t) return t[1]", Reply::bulk(b"v1")),
+        ("for i = 1, 20000 do tostring({}) end return 1", Reply::Integer(1)),
+        (
+            "redis.setresp(3) return {map = {a = #t}}",
+            Reply::Map(vec![(Reply::bulk(b"a"), Reply::Integer(20_000))]),
+        ),
+    ] {
+        assert_eq!(run(&mut ours, &format!("{fill}{script}")), expected, "{script}");
+    }
+    let Reply::Array(items) = run(&mut ours, &format!("{fill}return t")) else { panic!("no array") };
+    assert_eq!(items.len(), 20_000);
+}
+
+struct Refuses;
+
+impl Host for Refuses {
+    fn call(&mut self, _: &[&[u8]]) -> Result<Reply, Aborted> {
+        Err(Aborted)
+    }
+
+    fn may_call(&mut self, _: &[&[u8]]) -> Option<bool> {
+        None
+    }
+
+    fn seed(&self) -> u64 {
+        7
+    }
+
+    fn log(&mut self, _: LogLevel, _: &[u8]) {}
+}
+
+#[test]
+fn a_host_that_gives_up_ends_the_run_whatever_the_script_catches() {
+    let mut ours = new();
+    for script in [
+        "return redis.call('get', 'x')",
+        "pcall(redis.call, 'get', 'x') return 1",
+        "redis.pcall('get', 'x') return 1",
+        "while true do pcall(redis.pcall, 'x') end",
+        "coroutine.resume(coroutine.create(function() redis.call('x') end)) return 1",
+        "coroutine.wrap(function() pcall(redis.call, 'x') end)() return 1",
+    ] {
+        let script = Script::parse(Bytes::from_static(script.as_bytes())).unwrap();
+        let result = ours.eval(&script, &[], &[], Room::Warm, &mut Refuses);
+        assert!(matches!(result, Err(Failed::Aborted)), "{result:?}");
+    }
+    assert_eq!(run(&mut ours, "return 1"), Reply::Integer(1));
+}
+
+fn load(code: &str) -> Result<script::Library, String> {
+    new().load(Bytes::copy_from_slice(code.as_bytes())).map_err(|failed| match failed {
+        Failed::Reply(Reply::Error(text)) => text.into_owned(),
+        other => format!("{other:?}"),
+    })
+}
+
+#[test]
+fn libraries_are_refused_with_the_texts_of_redis() {
+    for (code, expected) in [
+        ("x", "ERR Missing library metadata"),
+        ("#!lua", "ERR Invalid library metadata"),
+        ("#!lua\nx", "ERR Library name was not given"),
+        ("#!lux name=a\nx", "ERR Engine 'lux' not found"),
+        ("#!lua name=a foo=1\nx", "ERR Invalid metadata value given: foo=1"),
+        ("#!lua name=a\nlocal x = 1", "ERR No functions registered"),
+        ("#!lua name=a\nif", "ERR Error compiling function: user_function:2: unexpected symbol near '<eof>'"),
+        (
+            "#!lua name=a\nredis.call('get', 'x')",
+            "ERR Error registering functions: ERR user_function:2: Script attempted to access nonexistent global variable 'call'",
+        ),
+        (
+            "#!lua name=a\nlocal x = string.format('a')",
+            "ERR Error registering functions: ERR user_function:2: Script attempted to access nonexistent global variable 'string'",
+        ),
+        (
+            "#!lua name=a\nx=1",
+            "ERR Error registering functions: ERR user_function:2: Attempt to modify a readonly table",
+        ),
+        (
+            "#!lua name=a\nredis.register_function(1,2,3)",
+            "ERR Error registering functions: ERR wrong number of arguments to redis.register_function",
+        ),
+        (
+            "#!lua name=a\nredis.register_function{function_name='x', callback=function() end, flags={'bad'}}",
+            "ERR Error registering functions: ERR unknown flag given",
+        ),
+        (
+            "#!lua name=a\nredis.register_function('x', function() end) redis.register_function('x', function() end)",
+            "ERR Error registering functions: ERR Function already exists in the library",
+        ),
+        ("#!lua name=a\nwhile true do end", "OverLimit(Instructions)"),
+    ] {
+        assert_eq!(load(code).map(|_| ()).unwrap_err(), expected, "{code}");
+    }
+}
+
+#[test]
+fn functions_see_keys_and_arguments_and_keep_no_state() {
+    let code = "#!lua name=lib\nlocal count = 0\n\
+        local function helper(x) return x .. '!' end\n\
+        redis.register_function('f', function(keys, args) count = count + 1 return {keys[1], helper(args[1]), count} end)\n\
+        redis.register_function{function_name='g', callback=function() return redis.call('x') end, flags={'no-writes'}, description='d'}\n\
+        redis.register_function('bad', function() return KEYS end)\n\
+        redis.register_function('again', function() redis.register_function('q', function() end) end)";
+    let library = load(code).unwrap();
+    assert_eq!(library.name(), "lib");
+    let names: Vec<_> = library.functions().iter().map(|f| (f.name.clone(), f.flags.no_writes)).collect();
+    assert_eq!(names[..2], [("f".into(), false), ("g".into(), true)]);
+    let mut ours = new();
+    for room in [Room::Warm, Room::Warm, Room::Fresh] {
+        let mut host = Nowhere::default();
+        let mut call =
+            |function: &[u8]| ours.call_function(&library, function, &[b"k"], &[b"a"], room, &mut host);
+        let reply = call(b"f").unwrap();
+        assert_eq!(reply, Reply::Array(vec![Reply::bulk(b"k"), Reply::bulk(b"a!"), Reply::Integer(1)]));
+        assert_eq!(call(b"g").unwrap(), Reply::OK);
+        let bad = format!("{:?}", call(b"bad"));
+        assert!(bad.contains("ERR user_function:6: Script attempted to access nonexistent global variable 'KEYS' script: bad, on @user_function:6."), "{bad}");
+        let again = format!("{:?}", call(b"again"));
+        assert!(again.contains("attempt to call field 'register_function' (a nil value)"), "{again}");
+        assert!(format!("{:?}", call(b"nope")).contains("ERR Function not found"));
+    }
+}
+
+#[test]
+fn sources_that_would_take_long_to_compile_are_refused() {
+    let mut ours = new();
+    let chain = format!("return {}a", "a and ".repeat(30_000));
+    assert_eq!(run(&mut ours, &chain), Reply::error("ERR the script has too many conditions"));
+    let long = format!("return '{}'", "a".repeat(1 << 20));
+    assert_eq!(run(&mut ours, &long), Reply::error("ERR the script is longer than 1 MB"));
+    let locals = text(&run(&mut ours, &"do local a end ".repeat(40_000)));
+    assert!(
+        locals.contains("ERR Error compiling script (new function): too many local variables"),
+        "{locals}"
+    );
+    assert_eq!(run(&mut ours, "return 1"), Reply::Integer(1));
+}
+
+/// Not a test of anything: prints what a call costs.
+#[test]
+#[ignore = "a measurement"]
+fn time_of_a_small_script() {
+    let limiter = "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('expire', KEYS[1], ARGV[1]) end \
+        if tonumber(ARGV[2]) < 5 then return 0 end return 1";
+    let script = Script::parse(Bytes::from_static(limiter.as_bytes())).unwrap();
+    let mut ours = new();
+    let mut host = Nowhere::default();
+    for room in [Room::Warm, Room::Fresh] {
+        let count = if room == Room::Warm { 100_000 } else { 500 };
+        let start = std::time::Instant::now();
+        for _ in 0..count {
+            ours.eval(&script, &[b"key"], &[b"10", b"7"], room, &mut host).unwrap();
+        }
+        println!("{room:?}: {:?}", start.elapsed() / count);
+    }
+}

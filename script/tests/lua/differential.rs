@@ -1,0 +1,62 @@
+//! Scripts in Redis and in ours, with the same replies.
+
+use crate::support::{Maker, Pair};
+
+/// Scripts, one a line.
+const CASES: &str = include_str!("../cases.lua");
+
+/// Marks before scripts whose replies are meant to differ, and why.
+const MEANT: &[(&str, &str)] = &[
+    ("[7.2]", "Redis 7.0 does otherwise than 7.2, which is followed"),
+    ("[tail]", "the call is a tail call of a function that is Lua here and C there, so its line is lost"),
+    ("[quirk]", "an accident of Redis's error handler, or of a function called without its arguments"),
+];
+
+#[test]
+fn each_script_has_the_reply_that_redis_gives() {
+    let mut pair = Pair::start();
+    pair.hello();
+    compare_cases(&mut pair);
+}
+
+#[test]
+fn each_script_has_the_reply_that_redis_gives_in_resp2() {
+    compare_cases(&mut Pair::start());
+}
+
+fn compare_cases(pair: &mut Pair) {
+    let mut differences = Vec::new();
+    let mut count = 0;
+    for script in CASES.lines().filter(|line| !line.is_empty() && !line.starts_with("-- ")) {
+        count += 1;
+        let meant = MEANT.iter().any(|(beginning, _)| script.starts_with(beginning));
+        let code = MEANT.iter().fold(script, |code, (mark, _)| code.trim_start_matches(mark));
+        match pair.compare(&code.replace("\\n\\\\", "\n")) {
+            Some(difference) if !meant => differences.push(difference),
+            None if meant => differences.push(format!("no difference any more: {script}")),
+            _ => {}
+        }
+    }
+    assert!(differences.is_empty(), "{} of {count}:\n{}", differences.len(), differences.join("\n"));
+}
+
+/// Whether the replies differ by what is meant: 7.0 writes numbers for commands with 17 digits.
+fn is_meant(script: &str) -> bool {
+    script.contains("redis.call('set'") || script.contains("redis.pcall")
+}
+
+#[test]
+fn scripts_made_by_chance_have_the_replies_that_redis_gives() {
+    let mut pair = Pair::start();
+    pair.hello();
+    let mut differences = Vec::new();
+    let mut maker = Maker(20_240_705);
+    for _ in 0..6000 {
+        let script = format!("return {}", maker.expression(2));
+        if let Some(difference) = pair.compare(&script).filter(|_| !is_meant(&script)) {
+            differences.push(difference);
+        }
+    }
+    let shown = differences.iter().take(40).cloned().collect::<Vec<_>>().join("\n");
+    assert!(differences.is_empty(), "{}:\n{shown}", differences.len());
+}

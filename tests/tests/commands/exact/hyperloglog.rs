@@ -1,0 +1,56 @@
+//! HyperLogLogs, from their first element to a hundred thousand.
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use tests::differential::Call;
+
+use super::{Bench, words};
+
+/// HyperLogLogs that are filled side by side.
+const KEYS: usize = 4;
+/// Calls that add elements.
+const CALLS: usize = 400;
+
+impl Bench {
+    fn same(&mut self, call: &Call) {
+        let (ours, theirs) = self.ask(call);
+        assert!(ours == theirs, "{}: {ours:?}, and Redis {theirs:?}", tests::differential::show(call));
+    }
+}
+
+#[test]
+fn values_and_counts_are_those_of_redis_in_both_forms() {
+    let mut bench = Bench::new();
+    let seed = tests::seed::seed();
+    let mut chance = SmallRng::seed_from_u64(seed);
+    for number in 0..CALLS {
+        let key = format!("e{}", chance.random_range(0..KEYS));
+        // Few at first, so that the sparse form is seen at each length; more and more later.
+        let most = 1 << (number * 11 / CALLS);
+        let mut call = words(&format!("PFADD {key}"));
+        call.extend((0..chance.random_range(0..=most)).map(|_| {
+            let length = chance.random_range(0..20);
+            (0..length).map(|_| chance.random()).collect::<Vec<u8>>()
+        }));
+        bench.same(&call);
+        bench.same(&words(&format!("GET {key}")));
+        if chance.random_ratio(1, 4) {
+            // On a copy: Redis writes into the value what it has counted.
+            bench.same(&words(&format!("COPY {key} copy REPLACE")));
+            bench.same(&words("PFCOUNT copy"));
+            bench.same(&words("PFCOUNT e0 e1 e2 none"));
+        }
+        if chance.random_ratio(1, 10) {
+            let (one, other) = (chance.random_range(0..KEYS), chance.random_range(0..KEYS));
+            bench.same(&words(&format!("PFMERGE merged e{one} e{other}")));
+            bench.same(&words("GET merged"));
+            if chance.random() {
+                bench.same(&words("DEL merged"));
+            }
+        }
+    }
+    for key in 0..KEYS {
+        bench.same(&words(&format!("PFDEBUG ENCODING e{key}")));
+        bench.same(&words(&format!("PFDEBUG GETREG e{key}")));
+    }
+}

@@ -1,0 +1,24 @@
+//! Command semantics, most of them compared with a real Redis.
+
+mod blocking;
+mod command_table;
+mod data_limit;
+mod databases;
+mod deadlines;
+mod differential;
+mod exact;
+mod expiry;
+mod field_deadlines;
+mod introspection;
+mod migrate;
+mod mixed_pipelines;
+mod notifications;
+mod once;
+mod parameters;
+mod public_surface;
+mod pubsub;
+mod scripts;
+mod tracking;
+mod transactions;
+mod values;
+mod watch;

@@ -1,0 +1,6 @@
+//! What clients and applications see, with and without a leader change.
+
+mod applications;
+mod clients;
+mod cluster_clients;
+mod routing;

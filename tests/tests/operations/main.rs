@@ -1,0 +1,16 @@
+//! Configuration, administration, resource limits and security.
+
+mod acl;
+mod audit;
+mod client_memory;
+mod ctl;
+mod demo;
+mod descriptors;
+mod http;
+mod logs;
+mod newcomer;
+mod protected;
+mod refusals;
+mod reload;
+mod strangers;
+mod tls;

@@ -1,0 +1,181 @@
+//! Backups that are damaged, locked, broken off, or do not fit on the disk.
+
+use super::*;
+
+#[test]
+fn a_damaged_backup_is_refused_wherever_it_is_damaged() {
+    let source = Cluster::start(&[Engine::Embedded]);
+    fill(&mut source.connect(0));
+    let file = source.dir().join("backup");
+    backup(&source, 0, &file);
+    let damaged = source.dir().join("damaged");
+    let whole = fs::read(&file).unwrap();
+    let regions = 64;
+    let places: Vec<usize> =
+        (0..20).chain((0..regions).map(|region| whole.len() * region / regions)).collect();
+    for at in places.into_iter().chain([whole.len() - 1]) {
+        let mut bytes = whole.clone();
+        bytes[at] ^= 0x40;
+        fs::write(&damaged, &bytes).unwrap();
+        let output = inspect(&damaged);
+        assert_eq!(output.status.code(), Some(1), "byte {at} of {} flipped", whole.len());
+        let said = complaint(&output);
+        assert!(said.contains("damaged: malformed snapshot: ") && said.contains(", at byte "), "{said}");
+    }
+    fs::write(&damaged, &whole[..whole.len() / 2]).unwrap();
+    assert!(complaint(&inspect(&damaged)).contains("cut short"));
+    let empty = source.dir().join("new");
+    let refused = Command::new(binary())
+        .args(["restore", "--node-id", "1", "--cluster-members", "1=127.0.0.1:1", "--dir"])
+        .args([&empty, &damaged])
+        .output()
+        .unwrap();
+    assert!(
+        !refused.status.success() && complaint(&refused).contains("cut short"),
+        "{}",
+        complaint(&refused)
+    );
+    assert!(!empty.exists(), "something was made from a damaged backup");
+}
+
+/// The names in a directory.
+/// A backup, an inspection or a restore with a file for the passphrase.
+fn with_passphrase(mut command: Command, passphrase: &Path) -> Output {
+    command.arg("--passphrase-file").arg(passphrase).stdin(Stdio::null()).output().unwrap()
+}
+
+#[test]
+fn an_encrypted_backup_is_opened_by_its_passphrase_alone_and_nothing_is_made_of_a_broken_one() {
+    let mut source = Cluster::start(&[Engine::Embedded]);
+    fill(&mut source.connect(0));
+    let dir = tempfile::tempdir().unwrap();
+    let at = |name: &str| dir.path().join(name);
+    fs::write(at("right"), "correct horse battery staple\n").unwrap();
+    fs::write(at("wrong"), "correct horse battery stable\n").unwrap();
+    let file = at("backup.age");
+    let report = said(&with_passphrase(backup_command(&source, 0, &file), &at("right")));
+    let whole = fs::read(&file).unwrap();
+    assert!(whole.starts_with(b"age-encryption.org/v1\n"));
+    assert!(!whole.windows(6).any(|bytes| bytes == b"string"), "it can be read");
+    // To another program, too.
+    let piped = with_passphrase(backup_command(&source, 0, Path::new("-")), &at("right"));
+    assert!(piped.status.success(), "{}", complaint(&piped));
+    fs::write(at("piped"), &piped.stdout).unwrap();
+    source.stop(0);
+
+    let inspecting = |file: &Path| {
+        let mut command = Command::new(binary());
+        command.args(["snapshot", "inspect", "--json"]).arg(file);
+        command
+    };
+    for file in [&file, &at("piped")] {
+        assert_eq!(said(&with_passphrase(inspecting(file), &at("right")))["digest"], report["digest"]);
+    }
+    assert!(complaint(&inspect(&file)).contains("it is encrypted: give --passphrase-file"));
+    let restoring = |file: &Path| {
+        let mut command = Command::new(binary());
+        command.args(["restore", "--cluster-members", "1=127.0.0.1:1", "--dir"]).arg(at("data")).arg(file);
+        command
+    };
+    let broken = |bytes: &[u8], passphrase: &str, reason: &str| {
+        fs::write(at("broken"), bytes).unwrap();
+        let restored = with_passphrase(restoring(&at("broken")), &at(passphrase));
+        assert!(!restored.status.success());
+        assert!(complaint(&restored).contains(reason), "{reason}: {}", complaint(&restored));
+        assert!(!at("data").exists(), "something was made from a broken backup");
+    };
+    broken(&whole, "wrong", "the passphrase is wrong");
+    broken(&whole[..whole.len() - 1], "right", "the encrypted file is damaged at piece");
+    let mut changed = whole.clone();
+    changed[whole.len() / 2] ^= 1;
+    broken(&changed, "right", "the encrypted file is damaged at piece");
+    broken(b"KRSNAP", "right", "it is not encrypted, though a passphrase is given");
+    let restored = with_passphrase(restoring(&file), &at("right"));
+    assert!(restored.status.success(), "{}", complaint(&restored));
+    assert!(at("data").exists());
+}
+
+fn names(dir: &Path) -> Vec<String> {
+    fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+/// Some megabytes that cannot be packed.
+fn fill_with_noise(connection: &mut redis::Connection, megabytes: usize) {
+    let noise = tests::seed::noise(1 << 20);
+    for n in 0..megabytes {
+        let value: Vec<u8> = noise.iter().map(|byte| byte.wrapping_mul(2 * n as u8 + 1)).collect();
+        let () = redis::cmd("SET").arg(format!("noise:{n}")).arg(value).query(connection).unwrap();
+    }
+}
+
+/// A file system of its own, in memory.
+struct Small(PathBuf);
+
+impl Small {
+    fn mount(at: &Path, size: &str) -> Option<Self> {
+        fs::create_dir_all(at).unwrap();
+        let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", size, "tmpfs"]).arg(at).status();
+        mounted.is_ok_and(|status| status.success()).then(|| Self(at.to_owned()))
+    }
+}
+
+impl Drop for Small {
+    fn drop(&mut self) {
+        let unmounted = Command::new("umount").arg(&self.0).status();
+        assert!(unmounted.unwrap().success());
+    }
+}
+
+#[test]
+fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
+    let cluster = Cluster::start(&[Engine::Embedded]);
+    fill_with_noise(&mut cluster.connect(0), 24);
+    let dir = cluster.dir().join("backups");
+    fs::create_dir(&dir).unwrap();
+    // Interrupted, at several moments, and more often than the node has snapshots under way at once. A quick machine
+    // may be done before.
+    for (round, signal) in [Signal::SIGINT, Signal::SIGTERM].into_iter().cycle().take(6).enumerate() {
+        let file = dir.join(format!("interrupted{round}"));
+        let mut child = backup_command(&cluster, 0, &file).stdout(Stdio::null()).spawn().unwrap();
+        let deadline = Instant::now() + PATIENCE;
+        while names(&dir).is_empty() && Instant::now() < deadline {
+            sleep(Duration::from_millis(1));
+        }
+        sleep(Duration::from_millis(10 * round as u64));
+        kill(Pid::from_raw(child.id() as i32), signal).unwrap();
+        let status = child.wait().unwrap();
+        if status.success() {
+            assert_eq!(names(&dir), [format!("interrupted{round}")]);
+            fs::remove_file(&file).unwrap();
+        } else {
+            assert_eq!(status.code(), Some(130));
+            assert!(names(&dir).is_empty(), "{:?}", names(&dir));
+        }
+    }
+    // What is there is not touched.
+    let file = dir.join("kept");
+    fs::write(&file, "precious").unwrap();
+    let refused = backup_command(&cluster, 0, &file).output().unwrap();
+    assert!(complaint(&refused).contains("exists already; --force replaces it"), "{}", complaint(&refused));
+    assert_eq!(fs::read(&file).unwrap(), b"precious");
+    // A full disk, with --force: the old file stays.
+    let at = cluster.dir().join("small");
+    match Small::mount(&at, "size=4m") {
+        None => println!("no mount here: a full disk is not tried"),
+        Some(_mounted) => {
+            let file = at.join("backup");
+            fs::write(&file, "precious").unwrap();
+            let full = backup_command(&cluster, 0, &file).arg("--force").output().unwrap();
+            assert!(
+                !full.status.success() && complaint(&full).contains("No space left"),
+                "{}",
+                complaint(&full)
+            );
+            assert_eq!(names(&at), ["backup"]);
+            assert_eq!(fs::read(&file).unwrap(), b"precious");
+        }
+    }
+    // The node has not suffered, and with --force it is replaced.
+    said(&backup_command(&cluster, 0, &file).arg("--force").output().unwrap());
+    assert_eq!(said(&inspect(&file))["keys"], 24);
+}

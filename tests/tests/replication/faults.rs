@@ -1,0 +1,295 @@
+//! Three real processes, killed and paused under load.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use raft::status::Role;
+use tests::ask::wait_for;
+use tests::cluster::{Cluster, PATIENCE};
+use tests::engine::{self, ALL_ON_KIWI, Engine};
+use tests::history::Writers;
+use tests::process;
+use tests::raw::Client;
+use tests::solo::is_closed;
+
+#[test]
+fn no_acknowledged_write_is_lost_or_doubled_when_leaders_are_killed() {
+    engine::on_each(kill_leaders);
+}
+
+fn kill_leaders(engine: Engine) {
+    let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+    let writers = Writers::start(24, cluster.ports());
+    writers.wait_for(500);
+    for round in 0..3 {
+        let leader = cluster.leader();
+        cluster.kill(leader);
+        let gap = writers.wait_for(20);
+        println!("round {round}: writes again after {gap:?}");
+        assert!(gap < Duration::from_secs(3), "the cluster took {gap:?} to answer writes again");
+        writers.wait_for(500);
+        cluster.launch(leader);
+        cluster.leader();
+        writers.wait_for(500);
+    }
+    let history = writers.finish();
+    println!("{} acknowledged, {} unknown", history.acknowledged(), history.unknown());
+    for index in 0..3 {
+        history.check(&mut cluster.connect(index));
+    }
+    cluster.assert_equal_digests();
+}
+
+#[test]
+fn no_acknowledged_write_is_lost_or_doubled_when_all_nodes_are_killed() {
+    engine::on_each(kill_all_nodes);
+}
+
+fn kill_all_nodes(engine: Engine) {
+    let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+    let writers = Writers::start(24, cluster.ports());
+    for _ in 0..2 {
+        writers.wait_for(1000);
+        for index in 0..3 {
+            cluster.kill(index);
+        }
+        for index in 0..3 {
+            cluster.launch(index);
+        }
+        cluster.leader();
+    }
+    writers.wait_for(500);
+    let history = writers.finish();
+    history.check(&mut cluster.connect(0));
+    cluster.assert_equal_digests();
+}
+
+#[test]
+fn a_follower_that_was_away_while_the_log_was_purged_catches_up_by_snapshot() {
+    engine::on_each(catch_up_by_snapshot);
+}
+
+fn catch_up_by_snapshot(engine: Engine) {
+    let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
+    let mut cluster = Cluster::start_with(&[engine; 3], &[&settings[..], &ALL_ON_KIWI].concat());
+    let leader = cluster.leader();
+    let away = (leader + 1) % 3;
+    cluster.kill(away);
+    let before = cluster.status(leader).unwrap().last_log;
+    fill(&mut cluster.connect(leader), 400, 16 * 1024);
+    let deadline = std::time::Instant::now() + Duration::from_secs(20);
+    while cluster.status(leader).unwrap().purged <= before {
+        assert!(std::time::Instant::now() < deadline, "the log is not purged: {:?}", cluster.status(leader));
+        sleep(Duration::from_millis(50));
+    }
+    cluster.launch(away);
+    cluster.leader();
+    cluster.assert_equal_digests();
+    // The node says so a moment after its storage has it.
+    wait_for("a snapshot on the follower", || {
+        cluster.status(away).is_some_and(|status| status.snapshot > before)
+    });
+    let value: String = redis::cmd("GET").arg("key:399").query(&mut cluster.connect(away)).unwrap();
+    assert_eq!(value.len(), 16 * 1024);
+}
+
+fn fill(connection: &mut redis::Connection, count: usize, size: usize) {
+    let value = "v".repeat(size);
+    for key in 0..count {
+        let () = redis::cmd("SET").arg(format!("key:{key}")).arg(&value).query(connection).unwrap();
+    }
+}
+
+#[test]
+fn a_follower_that_takes_a_snapshot_needs_no_second_one_for_what_is_written_meanwhile() {
+    let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
+    let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
+    let leader = cluster.leader();
+    let away = (leader + 1) % 3;
+    let status = |cluster: &Cluster| cluster.status(leader).unwrap();
+    cluster.kill(away);
+    let before = status(&cluster).last_log;
+    fill(&mut cluster.connect(leader), 40, 64 * 1024);
+    wait_for("the log is given up", || status(&cluster).purged > before);
+
+    cluster.nodes[away].stop_at = Some("install-filled".to_owned());
+    cluster.launch(away);
+    wait_for("a snapshot is being installed", || process::hangs(cluster.pid(away)));
+    let snapshot = status(&cluster).snapshot;
+    fill(&mut cluster.connect(leader), 40, 64 * 1024);
+    wait_for("a newer snapshot", || status(&cluster).snapshot > snapshot);
+    // The log is looked at once a second.
+    sleep(Duration::from_secs(2));
+    cluster.signal(away, Signal::SIGCONT);
+    cluster.assert_equal_digests();
+    let sent = cluster.log(leader).matches("\"snapshot_sent\"").count();
+    assert_eq!(sent, 1, "{}", cluster.log(leader));
+    wait_for("the log is given up again", || status(&cluster).purged > snapshot);
+}
+
+#[test]
+fn a_leader_that_was_paused_serves_no_stale_read_when_it_wakes() {
+    engine::on_each(wake_an_old_leader);
+}
+
+fn wake_an_old_leader(engine: Engine) {
+    let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+    let old = cluster.leader();
+    let mut at_old = cluster.connect(old);
+    let () = redis::cmd("SET").arg("k").arg("before").query(&mut at_old).unwrap();
+    cluster.signal(old, Signal::SIGSTOP);
+    let other = (old + 1) % 3;
+    let mut at_other = cluster.connect(other);
+    let deadline = std::time::Instant::now() + Duration::from_secs(20);
+    loop {
+        let written: redis::RedisResult<()> = redis::cmd("SET").arg("k").arg("after").query(&mut at_other);
+        if written.is_ok() {
+            break;
+        }
+        assert!(std::time::Instant::now() < deadline, "no new leader: {written:?}");
+    }
+    cluster.signal(old, Signal::SIGCONT);
+    let value: String = loop {
+        // While it finds out that it no longer leads it may refuse, but not answer what is old.
+        match redis::cmd("GET").arg("k").query(&mut at_old) {
+            Ok(value) => break value,
+            Err(error) => assert!(std::time::Instant::now() < deadline, "{error}"),
+        }
+    };
+    assert_eq!(value, "after");
+    cluster.leader();
+    cluster.assert_equal_digests();
+}
+
+#[test]
+fn a_stopped_leader_hands_over_and_exits_with_zero() {
+    engine::on_each(stop_the_leader);
+}
+
+fn stop_the_leader(engine: Engine) {
+    let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+    let writers = Writers::start(8, cluster.ports());
+    writers.wait_for(200);
+    let leader = cluster.leader();
+    cluster.stop(leader);
+    writers.wait_for(200);
+    cluster.launch(leader);
+    cluster.leader();
+    let history = writers.finish();
+    // It answers reads of values when it has found its Kiwi again.
+    cluster.settle();
+    history.check(&mut cluster.connect(leader));
+    cluster.assert_equal_digests();
+}
+
+#[test]
+fn a_candidate_that_lacks_entries_does_not_hold_up_the_election() {
+    engine::on_each(elect_beside_one_that_lacks_entries);
+}
+
+fn elect_beside_one_that_lacks_entries(engine: Engine) {
+    // A follower stands 6 to 6.4 s after it last heard its leader, and votes for another from 3.2 s on.
+    let settings = [("raft.election_timeout_min", "3s"), ("raft.election_timeout_max", "3200ms")];
+    for lacks_higher in [true, false] {
+        let mut cluster = Cluster::start_linked(&[engine; 3], &settings);
+        let leader = cluster.leader();
+        let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
+        let (lacks, has) = (followers[usize::from(lacks_higher)], followers[usize::from(!lacks_higher)]);
+        cluster.link(lacks).cut();
+        let cut = std::time::Instant::now();
+        let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(leader)).unwrap();
+        sleep(Duration::from_millis(2200).saturating_sub(cut.elapsed()));
+        cluster.kill(leader);
+        cluster.link(lacks).mend();
+        while cluster.status(has).unwrap().role != Role::Leader {
+            assert!(cut.elapsed() < Duration::from_secs(20), "no leader\n{}", cluster.log(has));
+            sleep(Duration::from_millis(20));
+        }
+        let took = cut.elapsed();
+        // Without a candidate it would stand 8.2 s after the cut at the earliest.
+        println!("a leader {took:?} after the cut");
+        assert!(took < Duration::from_secs(8), "the election took {took:?}\n{}", cluster.log(has));
+        cluster.leader();
+        let value: String = redis::cmd("GET").arg("k").query(&mut cluster.connect(lacks)).unwrap();
+        assert_eq!(value, "v");
+    }
+}
+
+#[test]
+fn a_snapshot_whose_transfer_breaks_off_goes_on_where_it_was() {
+    // No election while the link is cut, and no newer snapshot.
+    let settings = [
+        ("raft.election_timeout_min", "4s"),
+        ("raft.election_timeout_max", "5s"),
+        ("raft.snapshot_log_bytes", "4MiB"),
+        ("raft.keep_entries", "2"),
+    ];
+    let mut cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
+    let leader = cluster.leader();
+    let away = (leader + 1) % 3;
+    cluster.kill(away);
+    let before = cluster.status(leader).unwrap().last_log;
+    fill_with_noise(&mut cluster.connect(leader), 24);
+    let deadline = std::time::Instant::now() + Duration::from_secs(30);
+    while cluster.status(leader).unwrap().purged <= before {
+        assert!(std::time::Instant::now() < deadline, "the log is not purged: {:?}", cluster.status(leader));
+        sleep(Duration::from_millis(50));
+    }
+    // 64 KiB each time: some three seconds for a snapshot.
+    cluster.link(away).delay(Duration::from_millis(8));
+    cluster.launch(away);
+    let snapshots = cluster.nodes[away].dir.join("data/snapshots");
+    let arriving = || {
+        let files = std::fs::read_dir(&snapshots).into_iter().flatten().flatten();
+        files
+            .filter(|file| file.file_name().to_string_lossy().starts_with("incoming-"))
+            .filter_map(|file| file.metadata().ok())
+            .map(|file| file.len())
+            .max()
+    };
+    while arriving().is_none_or(|bytes| bytes < 4 << 20) {
+        assert!(std::time::Instant::now() < deadline, "no snapshot arrives\n{}", cluster.log(away));
+        sleep(Duration::from_millis(5));
+    }
+    cluster.link(away).cut();
+    sleep(Duration::from_millis(500));
+    cluster.link(away).mend();
+    cluster.link(away).delay(Duration::ZERO);
+    while cluster.status(away).is_none_or(|status| status.snapshot <= before) {
+        assert!(std::time::Instant::now() < deadline, "it did not come by snapshot\n{}", cluster.log(away));
+        sleep(Duration::from_millis(20));
+    }
+    let log = cluster.log(away);
+    let line = log.lines().find(|line| line.contains("a snapshot's transfer goes on"));
+    let line = line.unwrap_or_else(|| panic!("it began anew\n{log}"));
+    let from = line.split("from=").nth(1).and_then(|rest| rest.split_whitespace().next());
+    let from: u64 = from.unwrap().parse().unwrap();
+    println!("went on from byte {from}");
+    // What was being written when the link was cut may not have been counted.
+    assert!(from >= 3 << 20, "it went on from byte {from}");
+    cluster.leader();
+    cluster.assert_equal_digests();
+}
+
+/// Values that cannot be packed, a MiB each.
+fn fill_with_noise(connection: &mut redis::Connection, count: u8) {
+    let noise = tests::seed::noise(1 << 20);
+    for key in 0..count {
+        let value: Vec<u8> = noise.iter().map(|byte| byte.wrapping_mul(2 * key + 1)).collect();
+        let () = redis::cmd("SET").arg(format!("noise:{key}")).arg(value).query(connection).unwrap();
+    }
+}
+
+#[test]
+fn a_client_may_be_closed_where_the_cluster_has_no_answer_for_it() {
+    let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("listen.close_on_failure", "true")]);
+    let mut client = Client::connect(cluster.ports()[0]);
+    client.check(&[("SET k v", "+OK"), ("INCR k", "-ERR value is not an integer or out of range")]);
+    cluster.kill(1);
+    cluster.kill(2);
+    client.say("PING");
+    client.say("SET k w");
+    assert_eq!(format!("{:?}", client.receive()), "+PONG");
+    assert!(is_closed(&client, PATIENCE));
+}

@@ -1,0 +1,25 @@
+//! Consensus, membership and storage under faults.
+
+mod adopt;
+mod backup;
+mod clocks;
+mod consistency;
+mod crashes;
+mod endurance;
+mod faults;
+mod health;
+mod histories;
+mod hung_leader;
+mod kiwi;
+mod large;
+mod large_values;
+mod losses;
+mod lost_data;
+mod membership;
+mod migration;
+mod power;
+mod running_digest;
+mod stand_in;
+mod stored;
+mod upgrading;
+mod work;
