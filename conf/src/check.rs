@@ -29,7 +29,11 @@ pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
 pub fn dangers(config: &ClusterConfig) -> Vec<String> {
     let (listen, cluster) = (&config.listen, &config.cluster);
     let mut found = Vec::new();
-    let doors = [("listen.resp", Some(listen.resp)), ("listen.http", listen.http)];
+    let doors = [
+        ("listen.resp", Some(listen.resp)),
+        ("listen.http", listen.http),
+        ("listen.sentinel", listen.sentinel),
+    ];
     let open: Vec<String> = doors
         .into_iter()
         .filter_map(|(name, address)| address.filter(|a| is_open(*a)).map(|a| format!("{name} ({a})")))
@@ -105,10 +109,13 @@ fn addresses(loaded: &Loaded) -> Result<(), ConfigError> {
     if loaded.config.cluster.enabled && same(listen.resp, listen.raft) {
         return Err(loaded.error("listen.raft", format!("{} is listen.resp as well", listen.raft)));
     }
-    if let Some(http) = listen.http
-        && (same(http, listen.resp) || same(http, listen.raft))
-    {
-        return Err(loaded.error("listen.http", format!("{http} is another listener's address as well")));
+    let mut taken = vec![listen.resp, listen.raft];
+    for (name, address) in [("listen.http", listen.http), ("listen.sentinel", listen.sentinel)] {
+        let Some(address) = address else { continue };
+        if taken.iter().any(|other| same(address, *other)) {
+            return Err(loaded.error(name, format!("{address} is another listener's address as well")));
+        }
+        taken.push(address);
     }
     Ok(())
 }

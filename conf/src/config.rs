@@ -84,12 +84,40 @@ pub struct Listen {
     pub protected_mode: bool,
     /// Whether a client's connection is closed where a command fails because the cluster has no answer.
     pub close_on_failure: bool,
+    /// How clients learn that the cluster could not serve a command.
+    pub failure_replies: FailureReplies,
+    /// The kind of server that clients are told this is.
+    pub redis_mode: RedisMode,
+    /// A listener that presents itself as a Redis Sentinel.
+    pub sentinel: Option<SocketAddr>,
+    /// The service name that Sentinel clients ask for.
+    pub sentinel_service: String,
     /// The level of reads of clients that name none; none for that of `[raft]`.
     pub consistency: Option<Consistency>,
     /// Which changes of keys are published (`notify-keyspace-events`).
     pub keyspace_events: KeyspaceEvents,
     /// Who may call `DEBUG` (`enable-debug-command`).
     pub debug_commands: DebugCommands,
+}
+
+/// How clients learn that the cluster could not serve a command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FailureReplies {
+    /// `CLUSTERDOWN`, `NOCLUSTER`, `BUSY` or `TIMEOUT`.
+    #[default]
+    Explicit,
+    /// `LOADING` if the command was not executed, a closed connection if its outcome is unknown.
+    Retryable,
+}
+
+/// The kind of server that clients are told this is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RedisMode {
+    /// `cluster` for a member of a cluster, otherwise `standalone`.
+    #[default]
+    Auto,
+    /// Always `standalone`.
+    Standalone,
 }
 
 /// Who may call `DEBUG`.
@@ -122,6 +150,8 @@ pub struct Advertise {
     pub resp: Option<String>,
     /// `host:port` for other nodes.
     pub raft: Option<String>,
+    /// `host:port` of the Sentinel listener.
+    pub sentinel: Option<String>,
 }
 
 /// `[cluster]`

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::config::{
-    Audit, Cluster, DebugCommands, Durability, Limits, Listen, Log, LogFormat, Node, Raft, Routing, Storage,
-    StorageKind,
+    Audit, Cluster, DebugCommands, Durability, FailureReplies, Limits, Listen, Log, LogFormat, Node, Raft,
+    RedisMode, Routing, Storage, StorageKind,
 };
 use crate::consistency::Consistency;
 use crate::keyspace_events::KeyspaceEvents;
@@ -39,6 +39,10 @@ impl Default for Listen {
             acl_file: None,
             protected_mode: true,
             close_on_failure: false,
+            failure_replies: FailureReplies::default(),
+            redis_mode: RedisMode::default(),
+            sentinel: None,
+            sentinel_service: "mymaster".to_owned(),
             consistency: None,
             keyspace_events: KeyspaceEvents::default(),
             debug_commands: DebugCommands::default(),

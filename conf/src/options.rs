@@ -4,13 +4,19 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::{ClusterConfig, DebugCommands, Durability, LogFormat, Routing, StorageKind};
+use crate::config::{
+    ClusterConfig, DebugCommands, Durability, FailureReplies, LogFormat, RedisMode, Routing, StorageKind,
+};
 use crate::consistency::Consistency;
 use crate::expected::Expected;
 use crate::keyspace_events::KeyspaceEvents;
 use crate::redis_parameters::Remembered;
 use crate::tls::{CERTIFICATE_USERS, CLIENT_AUTHS, MODES, VERSIONS};
 use crate::value;
+
+const FAILURE_REPLIES: &[(&str, FailureReplies)] =
+    &[("explicit", FailureReplies::Explicit), ("retryable", FailureReplies::Retryable)];
+const REDIS_MODES: &[(&str, RedisMode)] = &[("auto", RedisMode::Auto), ("standalone", RedisMode::Standalone)];
 
 /// How a value is written in TOML.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -214,12 +220,28 @@ pub static OPTIONS: &[ConfigOption] = &[
         "Whether a client's connection is closed instead of an answer `TIMEOUT …` or `CLUSTERDOWN …`, as a lone Redis that fails closes it. For applications that end at an error that they do not know, but connect anew.",
         |c| c.listen.close_on_failure.to_string(),
         |c, t| put(&mut c.listen.close_on_failure, value::boolean(t))),
+    live!("listen" "failure_replies", "explicit | retryable", "one of the two", Text,
+        "How a client learns that the cluster could not serve a command. `explicit`: CLUSTERDOWN, NOCLUSTER, BUSY or TIMEOUT. `retryable`, which client libraries and job queues recover from: LOADING if the command was not executed, a closed connection if its outcome is unknown.",
+        |c| name_of(c.listen.failure_replies, FAILURE_REPLIES),
+        |c, t| put(&mut c.listen.failure_replies, one_of(t, FAILURE_REPLIES))),
+    live!("listen" "redis_mode", "auto | standalone", "one of the two", Text,
+        "What INFO and HELLO report. With `standalone`, a cluster member presents itself as a single Redis and refuses CLUSTER commands.",
+        |c| name_of(c.listen.redis_mode, REDIS_MODES),
+        |c, t| put(&mut c.listen.redis_mode, one_of(t, REDIS_MODES))),
+    option!("listen" "sentinel", "ip:port", "any local address, or empty for none", Text,
+        "An extra listener that reports redis_mode:sentinel and serves no data. It has the users and TLS settings of listen.resp, which answers SENTINEL too.",
+        |c| c.listen.sentinel.map(|a| a.to_string()).unwrap_or_default(),
+        |c, t| put(&mut c.listen.sentinel, if t.is_empty() { Ok(None) } else { value::socket(t).map(Some) })),
+    option!("listen" "sentinel_service", "name", "printable ASCII without spaces; the same on all nodes", Text,
+        "The service name that Sentinel clients ask for.",
+        |c| c.listen.sentinel_service.clone(),
+        |c, t| put(&mut c.listen.sentinel_service, service_name(t))),
     live!("listen" "consistency", "level", "as raft.consistency; empty for raft.consistency", Text,
         "How recent the reads of clients of listen.resp are that name no level.",
         |c| c.listen.consistency.map(|level| level.to_string()).unwrap_or_default(),
         |c, t| put(&mut c.listen.consistency, if t.is_empty() { Ok(None) } else { consistency(t).map(Some) })),
     live!("listen" "keyspace_events", "letters", "any of g$lshzxetdnKEm, or A for the first ten; empty for none", Text,
-        "Which changes of keys are published to the subscribers of `__keyspace@<db>__:<key>` (K) and `__keyevent@<db>__:<event>` (E) on this node (Redis's notify-keyspace-events).",
+        "Which changes of keys are published to the subscribers of `__keyspace@<db>__:<key>` (K) and `__keyevent@<db>__:<event>` (E) (Redis's notify-keyspace-events).",
         |c| c.listen.keyspace_events.to_string(),
         |c, t| put(&mut c.listen.keyspace_events, KeyspaceEvents::parse(t).ok_or("letters out of Ag$lshzxetdnKEm".into()))),
     option!("listen" "debug_commands", "no | local | yes", "one of the three", Text,
@@ -234,6 +256,10 @@ pub static OPTIONS: &[ConfigOption] = &[
         "What other nodes are told to connect to. A host name is looked up anew for each connection.",
         |c| c.advertise.raft.clone().unwrap_or_default(),
         |c, t| put(&mut c.advertise.raft, optional_host_port(t))),
+    option!("advertise" "sentinel", "host:port", "empty for the host of advertise.resp with the port of listen.sentinel", Text,
+        "Where Sentinel clients are told to reach listen.sentinel.",
+        |c| c.advertise.sentinel.clone().unwrap_or_default(),
+        |c, t| put(&mut c.advertise.sentinel, optional_host_port(t))),
     option!("tls" "mode", "off | allow | prefer | require", "one of the four", Text,
         "Whether clients of listen.resp speak TLS: `allow` and `prefer` take both on the same port, `require` nothing else.",
         |c| name_of(c.tls.mode, MODES),
@@ -648,6 +674,16 @@ fn consistency(text: &str) -> Result<Consistency, Expected> {
     Consistency::parse(text).map_err(|_| {
         "linearizable, lease, session, eventual, or bounded and a duration, as in \"bounded 500ms\"".into()
     })
+}
+
+/// Sentinel's events separate their fields with spaces.
+fn service_name(text: &str) -> Result<String, Expected> {
+    let is_valid = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_valid {
+        Ok(text.to_owned())
+    } else {
+        Err("a name of printable ASCII characters without spaces".into())
+    }
 }
 
 fn non_empty(text: &str) -> Result<String, Expected> {

@@ -29,6 +29,9 @@
 //! | [`cli`] | the command line: serve, check, status, demo |
 //! | [`sources`] | where the configuration comes from |
 //! | [`reload`] | changing it while the node runs |
+//! | [`cluster_settings`] | the options that `CONFIG SET` changes on all nodes |
+//! | [`shared_state`] | reads the proxies' own replicated state |
+//! | [`shedding`] | disconnects waiting clients of a node without a majority |
 //! | [`audit`] | the audit log: who has come in, who was refused, who has changed what |
 //! | [`age`] | files that are encrypted with a passphrase |
 //! | [`protection`] | protected mode: who is served while no password is set |
@@ -48,6 +51,7 @@ mod caches;
 pub mod cli;
 mod client_socket;
 pub mod clients;
+mod cluster_settings;
 pub mod connection;
 mod data_limit;
 pub mod descriptors;
@@ -68,6 +72,8 @@ mod script_calls;
 pub mod server;
 pub mod session;
 pub mod shared;
+mod shared_state;
+mod shedding;
 mod slow_log;
 pub mod sources;
 pub mod stats;

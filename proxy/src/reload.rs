@@ -2,7 +2,7 @@
 //!
 //! The running parts read what is in force from one place ([`Live`]). A *reload* puts in force what the sources say;
 //! what `CONFIG SET` has changed since, and `CONFIG REWRITE` has not written, is undone by it. So after a reload a
-//! node runs as it would after a restart, but for the options that need one.
+//! node runs as it would after a restart, but for the options that need one. Cluster-wide settings stay in force.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use adapter::durable_file;
+use arc_swap::ArcSwap;
 use conf::change::Changes;
 use conf::check::check;
 use conf::expected::Expected;
@@ -66,6 +67,8 @@ pub struct Reloader {
     sources: Sources,
     /// What was asked for, and where each value came from. Who changes it changes `live` while the lock is held.
     loaded: Mutex<Loaded>,
+    /// The [cluster-wide settings](crate::cluster_settings), by option name. Changed while `loaded` is locked.
+    overrides: ArcSwap<Vec<(String, String)>>,
     /// What the process may have: `live` asks for no more.
     descriptors: Option<Descriptors>,
     audit: Audit,
@@ -74,7 +77,14 @@ pub struct Reloader {
 impl Reloader {
     /// Changes `live`, which holds what was loaded from these sources.
     pub fn new(live: Live, loaded: Loaded, sources: Sources) -> Self {
-        Self { live, sources, loaded: Mutex::new(loaded), descriptors: None, audit: Audit::default() }
+        Self {
+            live,
+            sources,
+            loaded: Mutex::new(loaded),
+            overrides: ArcSwap::default(),
+            descriptors: None,
+            audit: Audit::default(),
+        }
     }
 
     /// For a process that may have so many descriptors: what is in force is what was loaded, as far as it may be.
@@ -113,6 +123,40 @@ impl Reloader {
     /// Changes values, all of them or none.
     pub fn set(&self, values: &[Setting]) -> Result<(), Refused> {
         let mut loaded = self.lock();
+        let (next, shown) = self.changed(&loaded, values)?;
+        self.put_in_force(&mut loaded, next);
+        tracing::info!(options = shown, "the configuration was changed");
+        Ok(())
+    }
+
+    /// Checks that [`Self::set`] would accept these values.
+    pub(crate) fn validate(&self, values: &[Setting]) -> Result<(), Refused> {
+        self.changed(&self.lock(), values).map(drop)
+    }
+
+    /// Replaces the cluster-wide settings.
+    pub(crate) fn override_with(&self, values: Vec<(String, String)>) {
+        if **self.overrides.load() != values {
+            tracing::info!(settings = ?values, "cluster-wide settings override this node's configuration");
+            let mut loaded = self.lock();
+            self.overrides.store(values.into());
+            let same = loaded.clone();
+            self.put_in_force(&mut loaded, same);
+        }
+    }
+
+    fn overridden(&self, loaded: &Loaded) -> Loaded {
+        let mut loaded = loaded.clone();
+        for (name, value) in self.overrides.load().iter() {
+            if let Some(Err(wanted)) = by_name(name).map(|option| loaded.change(option, value)) {
+                tracing::warn!(name, %wanted, "a cluster-wide setting is ignored");
+            }
+        }
+        loaded
+    }
+
+    /// The configuration with these values, and a description of the change.
+    fn changed(&self, loaded: &Loaded, values: &[Setting]) -> Result<(Loaded, String), Refused> {
         let mut next = loaded.clone();
         let mut changed = Vec::new();
         for (which, setting) in values.iter().enumerate() {
@@ -143,7 +187,7 @@ impl Reloader {
             }
         }
         // One that came from no file need not be complete.
-        if check(&loaded).is_ok() {
+        if check(loaded).is_ok() {
             let last = values.len().saturating_sub(1);
             check(&next).map_err(|error| Refused { which: last, reason: error.to_string() })?;
         }
@@ -151,9 +195,7 @@ impl Reloader {
             .iter()
             .map(|option| format!("{} = {}", option.name(), option.shown(&next.config)))
             .collect();
-        self.put_in_force(&mut loaded, next);
-        tracing::info!(options = shown.join(", "), "the configuration was changed");
-        Ok(())
+        Ok((next, shown.join(", ")))
     }
 
     /// Reads the sources again and puts in force what can be. A source that is wrong changes nothing.
@@ -177,14 +219,16 @@ impl Reloader {
     pub fn rewrite(&self) -> Result<(), RewriteError> {
         let mut loaded = self.lock();
         let path = self.sources.file.as_ref().ok_or(RewriteError::NoFile)?;
-        let changed = loaded.changed();
+        let next = self.overridden(&loaded);
+        let changed = next.changed();
         if changed.is_empty() {
             return Ok(());
         }
-        let text = conf::rewrite::rewrite(&read(path)?, &loaded.config, &changed)?;
+        let text = conf::rewrite::rewrite(&read(path)?, &next.config, &changed)?;
         replace(path, text.as_bytes())?;
         let names: Vec<String> = changed.iter().map(|option| option.name()).collect();
         tracing::info!(options = names.join(", "), file = %path.display(), "the configuration file was rewritten");
+        *loaded = next;
         loaded.written(path);
         if let Ok(at_start) = self.sources.load() {
             let stronger: Vec<String> = changed
@@ -208,7 +252,7 @@ impl Reloader {
             tracing::error!(%wanted, "log.level was not changed");
         }
         telemetry::apply(log);
-        let mut config = next.config.clone();
+        let mut config = self.overridden(&next).config;
         if let Some(descriptors) = &self.descriptors {
             descriptors.lower(&mut config);
             caches::divide(&mut config, available());

@@ -25,6 +25,32 @@ const SHUTTING_DOWN: &str = "CLUSTERDOWN this node is shutting down";
 const NO_CLUSTER: &str = "NOCLUSTER No Raft Cluster";
 const JOINING: &str = "NOCLUSTER No Raft Cluster (joining now)";
 const NOT_COMMITTED: &str = "TIMEOUT not committed yet";
+const BUSY: &str = "BUSY too many writes are waiting to be committed";
+const NO_QUORUM: &str = "TIMEOUT no quorum for read";
+const NOT_APPLIED: &str = "TIMEOUT this node has not applied index";
+
+/// Why the cluster has not served a command.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Unserved<'a> {
+    /// It was not executed, for this reason.
+    Rejected(&'a str),
+    /// It may have been applied.
+    Unknown,
+}
+
+impl<'a> Unserved<'a> {
+    /// Classifies an error reply. Errors of the command itself, a script's included, give `None`.
+    pub(crate) fn of(reply: &'a Reply) -> Option<Self> {
+        let Reply::Error(text) = reply else { return None };
+        let rejected = || text.split_once(' ').map(|(_, reason)| Self::Rejected(reason));
+        match &**text {
+            NOT_COMMITTED => Some(Self::Unknown),
+            NO_LEADER | SHUTTING_DOWN | NO_CLUSTER | JOINING | BUSY | NO_QUORUM => rejected(),
+            text if text.starts_with(NOT_APPLIED) => rejected(),
+            _ => None,
+        }
+    }
+}
 
 /// Whether a command has failed because the cluster has no answer, or none in time.
 pub(crate) fn is_failure(reply: &Reply) -> bool {
@@ -52,7 +78,7 @@ impl RespError for ProposeError {
         Cow::Borrowed(match self {
             Self::NoLeader => NO_LEADER,
             Self::NoCluster => NO_CLUSTER,
-            Self::Busy => "BUSY too many writes are waiting to be committed",
+            Self::Busy => BUSY,
             Self::ShuttingDown => SHUTTING_DOWN,
             Self::Unknown => NOT_COMMITTED,
             Self::Joining => JOINING,
@@ -65,8 +91,8 @@ impl RespError for ReadError {
         match self {
             Self::NoLeader => NO_LEADER.into(),
             Self::NoCluster => NO_CLUSTER.into(),
-            Self::NoQuorum => "TIMEOUT no quorum for read".into(),
-            Self::NotApplied(index) => format!("TIMEOUT this node has not applied index {index} yet").into(),
+            Self::NoQuorum => NO_QUORUM.into(),
+            Self::NotApplied(index) => format!("{NOT_APPLIED} {index} yet").into(),
             Self::Stale(bound_ms) => {
                 format!("STALE this node may be behind the leader by more than {bound_ms} ms").into()
             }

@@ -4,18 +4,22 @@
 //! |---|---|
 //! | 1 | Pub/Sub |
 //! | 2 | clients that wait |
+//! | 3 | Pub/Sub, after a log index |
+//! | 4 | cluster-wide settings have changed at a log index |
+//! | 5 | the address of the Sentinel listener |
 //!
 //! A question about anything else, or one that is malformed, is answered with nothing.
 
 use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use raft::boxed::Boxed;
 use raft::proxies::Respondent;
 use raft::types::NodeId;
 
 use crate::blocked::Blocked;
-use crate::pubsub::{Heard, Subscriptions};
+use crate::cluster_settings::ClusterSettings;
+use crate::pubsub::{Heard, LogLink, Subscriptions};
 
 /// What a question is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +29,12 @@ pub(crate) enum Topic {
     PubSub = 1,
     /// [`crate::blocked`]
     Blocked = 2,
+    /// [`crate::pubsub`], once the messages of the log are delivered.
+    PubSubAfter = 3,
+    /// [`crate::cluster_settings`]
+    Settings = 4,
+    /// [`crate::front::sentinel`]
+    Sentinel = 5,
 }
 
 /// A question about something.
@@ -32,26 +42,50 @@ pub(crate) fn question(topic: Topic, text: &[u8]) -> Bytes {
     [&[topic as u8], text].concat().into()
 }
 
+/// A question that refers to the log up to an index.
+pub(crate) fn question_after(topic: Topic, index: u64, text: &[u8]) -> Bytes {
+    [&[topic as u8], &index.to_le_bytes()[..], text].concat().into()
+}
+
 /// See the module. It must not keep the node alive that it answers for: that has it.
+#[derive(Clone)]
 pub(crate) struct Responder {
     pub(crate) subscriptions: Arc<Subscriptions>,
-    pub(crate) heard: Heard,
+    pub(crate) heard: Arc<Heard>,
     pub(crate) blocked: Weak<Blocked>,
+    pub(crate) in_log: Weak<LogLink>,
+    pub(crate) settings: Weak<ClusterSettings>,
+    pub(crate) sentinel_address: Bytes,
+}
+
+impl Responder {
+    async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
+        use Topic::{Blocked, PubSub, PubSubAfter, Sentinel, Settings};
+        let code = question.try_get_u8().ok()?;
+        Some(
+            match [PubSub, Blocked, PubSubAfter, Settings, Sentinel]
+                .into_iter()
+                .find(|topic| *topic as u8 == code)?
+            {
+                PubSub => self.heard.answer(&self.subscriptions, from, &question),
+                Blocked => self.blocked.upgrade()?.respond(from, &question).await,
+                PubSubAfter => {
+                    self.in_log.upgrade()?.delivered(question.try_get_u64_le().ok()?).await;
+                    self.heard.answer(&self.subscriptions, from, &question)
+                }
+                Settings => {
+                    self.settings.upgrade()?.refresh_after(question.try_get_u64_le().ok()?).await;
+                    Bytes::new()
+                }
+                Sentinel => self.sentinel_address,
+            },
+        )
+    }
 }
 
 impl Respondent for Responder {
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes> {
-        let nothing = || -> Boxed<'static, Bytes> { Box::pin(std::future::ready(Bytes::new())) };
-        match question.split_first() {
-            Some((&topic, text)) if topic == Topic::PubSub as u8 => {
-                let answer = self.heard.answer(&self.subscriptions, from, text);
-                Box::pin(std::future::ready(answer))
-            }
-            Some((&topic, _)) if topic == Topic::Blocked as u8 => match self.blocked.upgrade() {
-                Some(blocked) => Box::pin(async move { blocked.respond(from, &question[1..]).await }),
-                None => nothing(),
-            },
-            _ => nothing(),
-        }
+        let answer = self.clone().answer(from, question);
+        Box::pin(async { answer.await.unwrap_or_default() })
     }
 }

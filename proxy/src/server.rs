@@ -2,23 +2,25 @@
 
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use raft::Handle;
 use raft::listener::{Accepted, Door, Limits, Listener, Refusal, Slot};
 use tokio::net::{TcpListener, TcpStream};
-use tokio_util::task::{AbortOnDropHandle, TaskTracker};
+use tokio::task::JoinSet;
+use tokio_util::task::TaskTracker;
 
 use crate::adoption::resume;
 use crate::audit::{Event, Kind, Outcome};
 use crate::client_socket::prepare;
 use crate::clients::Directive;
 use crate::connection::{Connection, TOO_MANY};
-use crate::protection;
+use crate::front::sentinel;
 use crate::reload::Reloader;
 use crate::shared::Shared;
+use crate::{protection, shedding};
 
 /// How long connections have, at the end, to finish the pipeline that they are in.
 pub const DRAIN: Duration = Duration::from_secs(5);
@@ -64,32 +66,67 @@ impl Server {
         shutdown: impl Future<Output = ()>,
         drain: Duration,
     ) -> bool {
-        let adoption = Arc::clone(&self.shared.adoption);
-        let _resuming = AbortOnDropHandle::new(tokio::spawn(resume(adoption, self.shared.handle.clone())));
-        let _serving = self.shared.blocked.start();
-        let shared = Arc::clone(&self.shared);
-        let _following =
-            AbortOnDropHandle::new(tokio::spawn(async move { shared.users.follow(&shared.clients).await }));
-        let mut shutdown = pin!(shutdown);
+        self.run_with_sentinel(listener, None, shutdown, drain).await
+    }
+
+    /// The same, with the socket of `listen.sentinel`.
+    pub(crate) async fn run_with_sentinel(
+        &self,
+        listener: TcpListener,
+        sentinel: Option<TcpListener>,
+        shutdown: impl Future<Output = ()>,
+        drain: Duration,
+    ) -> bool {
+        let _tasks = (self.spawn_tasks(), self.shared.blocked.start());
+        // Clients are served, and told of the new leader, while leadership is transferred.
+        let leaving = async {
+            shutdown.await;
+            self.shared.handle.step_down().await;
+            sentinel::announce(&self.shared);
+        };
         let listener = Listener::new("resp", listener);
-        loop {
-            tokio::select! {
-                () = &mut shutdown => break,
-                accepted = listener.accept(|| self.limits()) => match accepted {
-                    Accepted::Connection(stream, address, slot) => self.serve(listener.door(), stream, address, slot),
-                    Accepted::TurnedAway(stream, refusal) => self.turn_away(&stream, refusal),
-                },
-            }
+        let sentinel = sentinel.map(|socket| listener.beside("sentinel", socket));
+        tokio::select! {
+            () = leaving => {}
+            () = self.accept(listener, false) => {}
+            Some(()) = OptionFuture::from(sentinel.map(|listener| self.accept(listener, true))) => {}
         }
-        drop(listener);
         self.connections.close();
         self.shared.clients.ask_all(Directive::Drain);
-        if tokio::time::timeout(drain, self.connections.wait()).await.is_ok() {
+        let drained = async {
+            self.connections.wait().await;
+            self.shared.blocked.finish().await;
+        };
+        if tokio::time::timeout(drain, drained).await.is_ok() {
             return true;
         }
         tracing::warn!(connections = self.clients(), "connections are closed before they have finished");
         self.shared.clients.ask_all(Directive::Close);
         false
+    }
+
+    /// Starts the background tasks. They end when the set is dropped.
+    fn spawn_tasks(&self) -> JoinSet<()> {
+        let (shared, mut tasks) = (self.shared(), JoinSet::new());
+        tasks.spawn(resume(Arc::clone(&shared.adoption), shared.handle.clone()));
+        tasks.spawn(Arc::clone(&shared.pubsub.in_log).run());
+        tasks.spawn(Arc::clone(&shared.settings).run());
+        tasks.spawn(sentinel::watch(self.shared()));
+        tasks.spawn(shedding::run(self.shared()));
+        tasks.spawn(async move { shared.users.follow(&shared.clients).await });
+        tasks
+    }
+
+    /// Serves the connections of a listener. Never returns.
+    async fn accept(&self, listener: Listener, is_sentinel: bool) {
+        loop {
+            match listener.accept(|| self.limits()).await {
+                Accepted::Connection(stream, address, slot) => {
+                    self.serve(listener.door(), stream, address, slot, is_sentinel)
+                }
+                Accepted::TurnedAway(stream, refusal) => self.turn_away(&stream, refusal),
+            }
+        }
     }
 
     fn limits(&self) -> Limits {
@@ -116,7 +153,7 @@ impl Server {
         let _ = stream.try_write(format!("-{text}\r\n").as_bytes());
     }
 
-    fn serve(&self, door: Arc<Door>, stream: TcpStream, address: SocketAddr, slot: Slot) {
+    fn serve(&self, door: Arc<Door>, stream: TcpStream, address: SocketAddr, slot: Slot, is_sentinel: bool) {
         let local = match prepare(&stream).and_then(|()| stream.local_addr()) {
             Ok(local) => local,
             Err(error) => {
@@ -138,7 +175,8 @@ impl Server {
             return;
         }
         let client = self.shared.clients.add(address, local, stream.as_raw_fd());
-        let connection = Connection::new(Arc::clone(&self.shared), client, self.tls.accept(stream), slot);
+        let connection = Connection::new(Arc::clone(&self.shared), client, self.tls.accept(stream), slot)
+            .at_sentinel(is_sentinel);
         self.connections.spawn(async move {
             if let Some(refusal) = connection.run().await {
                 door.turn_away(refusal, format_args!("from {}", address.ip()));

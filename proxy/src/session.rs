@@ -36,6 +36,8 @@ pub struct Session {
     pub skip_next: bool,
     /// It has asked for the cluster's slots or nodes, or has said `READONLY`: it is told where commands go.
     pub cluster_aware: bool,
+    /// It has connected to `listen.sentinel`.
+    pub(crate) is_sentinel: bool,
     /// The connection is closed once the reply is written.
     pub closing: bool,
     /// Snapshots that are being read, which go with the connection.
@@ -84,6 +86,7 @@ impl Session {
             skip: false,
             skip_next: false,
             cluster_aware: false,
+            is_sentinel: false,
             closing: false,
             snapshots: Vec::new(),
             consistency: config.default_consistency(),

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use adapter::command::scripting;
-use conf::Live;
+use conf::{Live, RedisMode};
 use raft::Handle;
 use raft::listener::Guesses;
 use raft::status::{MemberStatus, Role};
@@ -16,12 +16,14 @@ use crate::adoption::Adoption;
 use crate::audit::Audit;
 use crate::blocked::Blocked;
 use crate::clients::Clients;
+use crate::cluster_settings::ClusterSettings;
 use crate::data_limit::DataLimit;
+use crate::front::sentinel::{self, Sentinel};
 use crate::metrics;
 use crate::metrics::latency::Latency;
 use crate::monitors::Monitors;
 use crate::pause::Pause;
-use crate::pubsub::{Heard, PubSub};
+use crate::pubsub::PubSub;
 use crate::reload::Reloader;
 use crate::respondent::Responder;
 use crate::script_calls::ScriptCalls;
@@ -42,6 +44,10 @@ pub struct Shared {
     pub config: Live,
     /// What changes it.
     pub reloader: Arc<Reloader>,
+    /// The part of it that is set for the whole cluster.
+    pub(crate) settings: Arc<ClusterSettings>,
+    /// What Sentinel clients have been told.
+    pub(crate) sentinel: Sentinel,
     /// Who has come in, who was refused, and who has changed what.
     pub audit: Audit,
     /// Who has given wrong passwords lately.
@@ -103,8 +109,15 @@ impl Shared {
         let events = StorageEvents { config: config.clone(), subscriptions: Arc::clone(&subscriptions) };
         handle.adapter().listeners().add(Arc::new(events));
         let (users, blocked) = (Users::new(handle.clone(), config.clone()), Blocked::new(handle.clone()));
-        let responder =
-            Responder { subscriptions, heard: Heard::default(), blocked: Arc::downgrade(&blocked) };
+        let settings = ClusterSettings::new(handle.clone(), Arc::clone(&reloader));
+        let responder = Responder {
+            subscriptions,
+            heard: Arc::default(),
+            in_log: Arc::downgrade(&pubsub.in_log),
+            settings: Arc::downgrade(&settings),
+            sentinel_address: sentinel::listener_address(&config.load()).into(),
+            blocked: Arc::downgrade(&blocked),
+        };
         handle.proxies().respond_with(Arc::new(responder));
         let registry = metrics::registry();
         let (stats, monitors) = (Arc::new(Stats::new(&registry)), Arc::<Monitors>::default());
@@ -123,6 +136,8 @@ impl Shared {
             handle,
             config: config.clone(),
             reloader,
+            settings,
+            sentinel: Sentinel::default(),
             audit,
             guesses: Guesses::default(),
             clients,
@@ -148,6 +163,11 @@ impl Shared {
         self.config.load().cluster.enabled && self.handle.status().role != Role::Standalone
     }
 
+    /// Whether clients are shown a Redis Cluster.
+    pub(crate) fn shows_cluster(&self) -> bool {
+        self.config.load().listen.redis_mode == RedisMode::Auto && self.is_clustered()
+    }
+
     /// Whether the cluster has come to a version, as far as this node has applied the log.
     pub fn has_version(&self, version: u16) -> bool {
         // It never goes back, and looking it up costs more than many a command.
@@ -170,7 +190,7 @@ impl Shared {
 
     /// What a client of Redis calls the kind of server.
     pub fn mode(&self) -> &'static str {
-        if self.is_clustered() { "cluster" } else { "standalone" }
+        if self.shows_cluster() { "cluster" } else { "standalone" }
     }
 
     /// How all members are, or were a moment ago.

@@ -1,6 +1,6 @@
 //! Which batches somebody on this node waits for.
 //!
-//! Every node applies every entry, but only the one that has proposed it gets to answer it. The others spare
+//! Every node applies every entry, but only the leader and the clients' own nodes answer it. The others spare
 //! themselves the replies, and with them the commands that do nothing but answer ([`Batch::silent`]).
 //!
 //! A batch is known by its seed, which is chosen at random for each. It is in here from before it is proposed until
@@ -11,9 +11,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use adapter::Batch;
 
+use crate::dedup::{Outstanding, Ticket};
+
 /// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct Awaited(Mutex<HashSet<u64>>);
+pub(crate) struct Awaited {
+    seeds: Mutex<HashSet<u64>>,
+    /// Groups of this node's clients, which any leader may have proposed.
+    pub(crate) outstanding: Arc<Outstanding>,
+}
 
 /// A batch is awaited until this is dropped.
 #[derive(Debug)]
@@ -30,12 +36,17 @@ impl Awaited {
     }
 
     /// The batch as this node is to run it.
-    pub(crate) fn mark(&self, batch: Batch) -> Batch {
-        if self.lock().contains(&batch.seed()) { batch } else { batch.silent() }
+    pub(crate) fn mark(&self, batch: Batch, tickets: impl IntoIterator<Item = Ticket>) -> Batch {
+        let is_proposed_here = self.lock().contains(&batch.seed());
+        if is_proposed_here || tickets.into_iter().any(|ticket| self.outstanding.wants(ticket)) {
+            batch
+        } else {
+            batch.silent()
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, HashSet<u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -54,9 +65,9 @@ mod tests {
         let awaited = Arc::<Awaited>::default();
         let (own, other) = (Batch::new(0, 1, []), Batch::new(0, 2, []));
         let awaiting = awaited.begin(&own);
-        assert!(!awaited.mark(own.clone()).is_silent());
-        assert!(awaited.mark(other).is_silent());
+        assert!(!awaited.mark(own.clone(), []).is_silent());
+        assert!(awaited.mark(other, []).is_silent());
         drop(awaiting);
-        assert!(awaited.mark(own).is_silent());
+        assert!(awaited.mark(own, []).is_silent());
     }
 }

@@ -11,3 +11,6 @@ pub struct Committed {
     /// One reply for each command.
     pub replies: Vec<Reply>,
 }
+
+/// Receives the replies to commands that were applied after their outcome had been reported as unknown.
+pub type LateReplies = tokio::sync::oneshot::Sender<Committed>;

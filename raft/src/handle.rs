@@ -11,7 +11,7 @@ use conf::Consistency;
 use crate::backup::{Backups, Begun, TakeError};
 use crate::boxed::Boxed;
 use crate::checkpoint::DigestError;
-use crate::committed::Committed;
+use crate::committed::{Committed, LateReplies};
 pub use crate::error::{ProposeError, ReadError};
 use crate::health::HealthView;
 pub use crate::membership::change::{Change, ChangeError};
@@ -40,11 +40,28 @@ impl Clone for Handle {
     }
 }
 
-/// What a cluster node and a stand-alone node both offer. No method has a body here, so that the compiler names what an
-/// implementation that passes calls on has forgotten.
+/// What a cluster node and a stand-alone node both offer. The provided methods suit a node without a cluster; an
+/// implementation that passes calls on must override them.
 pub trait Service: Send + Sync + 'static {
     /// Has the commands applied, in their order and next to each other, and answers one reply for each.
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>>;
+    /// As [`Self::propose`]. If the outcome is unknown and this node applies the commands later, `late` receives their
+    /// replies.
+    fn propose_tracked(
+        &self,
+        commands: CommandBuffer,
+        _late: LateReplies,
+    ) -> Boxed<'_, Result<Committed, ProposeError>> {
+        self.propose(commands)
+    }
+    /// The members and their addresses, without asking any of them. Only this node has a status.
+    fn roster(&self) -> Vec<MemberStatus> {
+        Vec::new()
+    }
+    /// Transfers leadership away, if this node leads, and keeps serving. The first step of a shutdown.
+    fn step_down(&self) -> Boxed<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
     /// When this answers, a read of the local storage keeps what the level promises. `seen` is the position that the
     /// session has seen.
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>>;

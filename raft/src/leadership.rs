@@ -60,6 +60,8 @@ pub(crate) struct Leadership {
     silence: Duration,
     /// This node is giving up leading: it takes nothing new on.
     paused: Arc<AtomicBool>,
+    /// See [`crate::majority`].
+    fails_fast: Arc<AtomicBool>,
     clocks: Arc<RemoteClocks>,
     /// The voters, and the log entry that says so.
     voters: Arc<Mutex<(Option<LogId>, Voters)>>,
@@ -74,6 +76,7 @@ impl Leadership {
             present: elections.presence(),
             silence: elections.longest_timeout(),
             paused: Arc::default(),
+            fails_fast: Arc::default(),
             clocks: Arc::default(),
             voters: Arc::default(),
         }
@@ -89,6 +92,7 @@ impl Leadership {
             present: watch::channel(true).1,
             silence: Duration::from_secs(1),
             paused: Arc::default(),
+            fails_fast: Arc::default(),
             clocks: Arc::default(),
             voters: Arc::default(),
         }
@@ -108,6 +112,15 @@ impl Leadership {
     /// Has this node take nothing on as a leader, or ends that.
     pub(crate) fn pause(&self, paused: bool) {
         self.paused.store(paused, Ordering::Release);
+    }
+
+    /// Whether requests end before their deadline, because this node has no majority.
+    pub(crate) fn fails_fast(&self) -> bool {
+        self.fails_fast.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_fails_fast(&self, fails_fast: bool) {
+        self.fails_fast.store(fails_fast, Ordering::Release);
     }
 
     /// Where what is for the leader goes.
@@ -177,7 +190,7 @@ impl Leadership {
         if let Some(known) = self.clocks.deadline(leader, after()) {
             return Some(known);
         }
-        let nothing = wire::encode_groups(Reading::default(), [].into_iter());
+        let nothing = wire::encode_groups(Reading::default(), [].into_iter(), None);
         let asked = self.ask(leader, (path::PROPOSE, nothing), deadline, Patience::NONE).await;
         let (_, reading) = wire::decode::<Proposed>(&asked.ok()?).ok()?;
         self.clocks.heard(leader, reading);

@@ -11,6 +11,8 @@
 //! | [`state_machine`] | committed entries onto an [`adapter::Adapter`]; snapshots |
 //! | [`network`] | nodes talking over HTTP |
 //! | [`server`] | what a peer may ask of this node |
+//! | [`majority`] | whether this node is in contact with a majority |
+//! | [`dedup`] | how a write is retried without being applied twice |
 //! | [`discovery`] | how a member is found |
 //! | [`active_expiry`] | a switch for the removal of keys that nobody asks for |
 //! | [`applying`] | whether the storage is busy with a run that takes long |
@@ -63,6 +65,7 @@ mod committed;
 mod concurrent;
 mod consensus;
 pub mod data_id;
+mod dedup;
 mod discovery;
 mod elections;
 mod error;
@@ -78,6 +81,7 @@ pub mod listener;
 mod log_clock;
 pub mod log_store;
 pub mod logger;
+mod majority;
 mod membership;
 pub mod network;
 pub mod node;
@@ -98,7 +102,7 @@ pub mod types;
 pub mod version;
 mod watermark;
 
-pub use committed::Committed;
+pub use committed::{Committed, LateReplies};
 pub use conf::Consistency;
 pub use handle::{Handle, ProposeError, ReadError};
 pub use node::{Node, StartError};

@@ -55,6 +55,7 @@ pub trait Respondent: Send + Sync + 'static {
 pub struct Proxies {
     respondent: OnceLock<Arc<dyn Respondent>>,
     leader: watch::Sender<Leader>,
+    is_cut_off: watch::Sender<bool>,
 }
 
 impl Proxies {
@@ -73,6 +74,22 @@ impl Proxies {
     /// Tells who leads, and every change of it.
     pub fn leader(&self) -> watch::Receiver<Leader> {
         self.leader.subscribe()
+    }
+
+    /// False once this node has lost contact with the majority. It stays true during an ordinary election.
+    pub fn has_majority(&self) -> bool {
+        !*self.is_cut_off.borrow()
+    }
+
+    /// Returns as soon as this node has no majority.
+    pub async fn majority_lost(&self) {
+        // The sender is borrowed, so the channel cannot close.
+        let _ = self.is_cut_off.subscribe().wait_for(|is_cut_off| *is_cut_off).await;
+    }
+
+    /// Returns whether the value has changed.
+    pub(crate) fn set_majority(&self, has_majority: bool) -> bool {
+        self.is_cut_off.send_if_modified(|known| std::mem::replace(known, !has_majority) == has_majority)
     }
 
     pub(crate) fn set_leader(&self, leader: Leader) {

@@ -19,6 +19,7 @@ use crate::backup::{Backups, Begun, TakeError};
 use crate::boxed::Boxed;
 use crate::checkpoint::{Checkpointer, DigestError};
 use crate::committed::Committed;
+use crate::dedup::Ticket;
 use crate::failure;
 use crate::handle::{Change, ChangeError, Handle, Lead, ProposeError, ReadError, Service};
 use crate::health::{HealthView, MemberHealth, MemberState};
@@ -110,7 +111,7 @@ impl Consensus for Direct {
         None
     }
 
-    async fn submit(&self, groups: &[CommandBuffer]) -> Outcome {
+    async fn submit(&self, groups: &[CommandBuffer], _: &[Option<Ticket>]) -> Outcome {
         let batch = Batch::new(self.clock.next_ms(), rand::random(), groups);
         let _turn = self.checkpointer.turn().await;
         let index = self.adapter.applied().position.index + 1;
@@ -132,7 +133,13 @@ impl Consensus for Direct {
         }
     }
 
-    async fn forward(&self, _: NodeId, groups: &[CommandBuffer], _: &[tokio::time::Instant]) -> Vec<Outcome> {
+    async fn forward(
+        &self,
+        _: NodeId,
+        groups: &[CommandBuffer],
+        _: &[Option<Ticket>],
+        _: &[tokio::time::Instant],
+    ) -> Vec<Outcome> {
         // Never routed anywhere.
         vec![Outcome::NotDone; groups.len()]
     }

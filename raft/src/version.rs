@@ -14,6 +14,7 @@
 //! | 2 | the cluster version in the position, and the log entry that raises it; large commands in pieces |
 //! | 3 | revisions of keys, in records and in snapshots; databases: commands that say theirs, keys of others than 0 |
 //! | 4 | streams, HyperLogLog, geo, deadlines of hash fields, a limit of the memory for data; which process has proposed a script |
+//! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts |
 //!
 //! A cluster that is formed anew, with no data to go back to, begins at the newest version of its members.
 
@@ -28,6 +29,12 @@ pub const WITH_REVISIONS: u16 = 3;
 
 /// From this version on, commands may be in other databases than 0, and name others.
 pub const WITH_DATABASES: u16 = 3;
+
+/// From this version on, writes carry tickets and are deduplicated.
+pub(crate) const WITH_TICKETS: u16 = 5;
+
+/// From this version on, the log holds subscription counts and cluster-wide settings.
+pub const WITH_SHARED_STATE: u16 = 5;
 
 /// The newest version whose forms this program knows.
 #[cfg(not(debug_assertions))]
@@ -49,7 +56,7 @@ pub fn newest() -> u16 {
 }
 
 /// What this source code knows.
-const CURRENT: u16 = 4;
+const CURRENT: u16 = 5;
 
 /// Data, or a log, of a cluster whose version this program does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -114,6 +114,33 @@ impl Cluster {
         }
     }
 
+    /// Gives every node the example configuration that is shipped, with the tests' addresses and this password.
+    pub fn with_shipped_config(mut self, password: &str) -> Self {
+        for node in &mut self.nodes {
+            node.set("config", &format!("{}/../examples/three-nodes/node1.conf", env!("CARGO_MANIFEST_DIR")));
+            node.set("listen.password", password);
+        }
+        self.with_http()
+    }
+
+    /// Starts nodes with the shipped configuration and no password, and waits for the newest cluster version.
+    pub fn start_shipped(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
+        let mut cluster = Self::prepare(engines, settings).with_shipped_config("");
+        cluster.launch_all();
+        cluster.wait_for_newest_version();
+        cluster
+    }
+
+    /// Transfers leadership if this node has it. Returns the leader.
+    pub fn leader_other_than(&self, index: usize) -> usize {
+        if self.leader() == index {
+            ask::<()>(&mut self.connect(index), "RAFT.TRANSFER_LEADER").unwrap();
+        }
+        let leader = self.leader();
+        assert_ne!(leader, index);
+        leader
+    }
+
     /// Gives every node a listener for HTTP.
     pub fn with_http(mut self) -> Self {
         for node in &mut self.nodes {
@@ -261,6 +288,12 @@ impl Cluster {
         }
     }
 
+    /// Kills a node, unless it has exited with this reason in its log.
+    pub fn kill_unless_refused(&mut self, index: usize, reason: &str) {
+        let killed = process::kill_running(self.nodes[index].child.take().expect("the node runs"));
+        assert!(killed.is_ok() || self.log(index).contains(reason), "node {}: {killed:?}", index + 1);
+    }
+
     /// Stops a node as an operator does, and checks that it exits with 0.
     pub fn stop(&mut self, index: usize) {
         self.signal(index, Signal::SIGTERM);
@@ -383,7 +416,6 @@ impl Cluster {
 
     /// Waits until every running node has applied what any of them has, and its content is where it is kept in the end.
     pub fn settle(&self) {
-        let deadline = Instant::now() + PATIENCE;
         let running = || (0..self.nodes.len()).filter(|index| self.runs(*index));
         let applied = running().filter_map(|index| Some(self.status(index)?.applied)).max().unwrap_or(0);
         for index in running() {
@@ -391,8 +423,16 @@ impl Cluster {
                 let is_there = storage.ok && storage.detail.contains("; 0 changes");
                 is_there || !self.nodes[index].engine.is_kiwi()
             };
+            let (mut deadline, mut fewest) = (Instant::now() + PATIENCE, u64::MAX);
             loop {
                 let status = self.status(index);
+                // A large backlog may take as long as it keeps shrinking.
+                if status.is_some() && self.nodes[index].engine.is_kiwi() {
+                    let pending = self.backend(index, "pending_changes").parse().unwrap();
+                    if (1..fewest).contains(&pending) {
+                        (deadline, fewest) = (Instant::now() + PATIENCE, pending);
+                    }
+                }
                 if status
                     .as_ref()
                     .is_some_and(|status| status.applied >= applied && has_arrived(&status.storage))

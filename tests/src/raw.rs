@@ -30,6 +30,13 @@ impl Client {
         Self::over(stream)
     }
 
+    /// Waits until `INFO` has this line.
+    pub fn await_info(&mut self, section: &str, line: &str) {
+        crate::ask::wait_for(line, || {
+            self.ask(&format!("INFO {section}")).contains(&format!("\\n{line}\\r"))
+        });
+    }
+
     /// Whether nothing more comes for a while.
     pub fn hangs(&mut self) -> bool {
         self.stream.set_read_timeout(Some(HANGS)).unwrap();

@@ -45,6 +45,11 @@ pub struct User {
 }
 
 impl User {
+    /// The cluster version from which every node can read its rules.
+    pub fn version(&self) -> u16 {
+        self.selectors.iter().map(Selector::version).max().unwrap_or(1)
+    }
+
     /// A new user, who may do nothing.
     pub fn new(name: &[u8]) -> Self {
         Self {

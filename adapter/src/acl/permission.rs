@@ -37,12 +37,28 @@ impl Denied {
 /// A command, what it is a subcommand of, and its arguments.
 pub type Called<'a, 'b> = (&'static Spec, Option<&'static Spec>, &'a [&'b [u8]]);
 
+/// Finds the keys of a call, and how each is used.
+type KeyUses = fn(&Spec, &[&[u8]]) -> Vec<(usize, &'static str)>;
+
+/// The key uses for a check inside the log, whose result must never change. There, `RAFT.ONCE` and `RAFT.IF` need full
+/// access to their first argument. A client meets this only if its permissions change while the call is in flight.
+fn uses_in_log(spec: &Spec, args: &[&[u8]]) -> Vec<(usize, &'static str)> {
+    match spec.name {
+        "raft.once" | "raft.if" => (1..args.len().min(2)).map(|index| (index, "RW access update")).collect(),
+        _ => spec.keys_and_uses(args),
+    }
+}
+
 impl User {
     /// Whether it may make a call. Of one that makes another, that is to be asked for too ([`User::denied`] does).
-    pub fn may(&self, (spec, _, args): Called<'_, '_>) -> Result<(), Denied> {
+    pub fn may(&self, called: Called<'_, '_>) -> Result<(), Denied> {
+        self.may_by(called, Spec::keys_and_uses)
+    }
+
+    fn may_by(&self, (spec, _, args): Called<'_, '_>, uses: KeyUses) -> Result<(), Denied> {
         let mut why = None;
         for selector in &self.selectors {
-            match selector.check(spec, args) {
+            match selector.check(spec, args, uses) {
                 Ok(()) => return Ok(()),
                 Err(denied) => why = why.max(Some(denied)),
             }
@@ -52,12 +68,21 @@ impl User {
 
     /// What the user may not do of a call, and of the calls that it makes; with the arguments that this is about.
     pub fn denied<'a, 'b>(&self, called: Called<'a, 'b>) -> Option<(Denied, Called<'a, 'b>)> {
+        self.denied_by(called, Spec::keys_and_uses)
+    }
+
+    /// The same, while a log entry is applied.
+    pub(crate) fn denied_in_log<'a, 'b>(&self, called: Called<'a, 'b>) -> Option<(Denied, Called<'a, 'b>)> {
+        self.denied_by(called, uses_in_log)
+    }
+
+    fn denied_by<'a, 'b>(&self, called: Called<'a, 'b>, uses: KeyUses) -> Option<(Denied, Called<'a, 'b>)> {
         if self.may_do_everything() {
             return None;
         }
         let mut next = Some(called);
         while let Some((spec, parent, args)) = next {
-            if let Err(denied) = self.may((spec, parent, args)) {
+            if let Err(denied) = self.may_by((spec, parent, args), uses) {
                 return Some((denied, (spec, parent, args)));
             }
             next = command::nested_call(spec, args).ok().flatten().map(|(spec, args)| (spec, None, args));
@@ -67,7 +92,16 @@ impl User {
 
     /// Refuses a call that the user may not make, with the text that a client is told.
     pub fn check(&self, called: Called<'_, '_>) -> Result<(), Stop> {
-        match self.denied(called) {
+        self.check_by(called, Spec::keys_and_uses)
+    }
+
+    /// The same, while a log entry is applied.
+    pub(crate) fn check_in_log(&self, called: Called<'_, '_>) -> Result<(), Stop> {
+        self.check_by(called, uses_in_log)
+    }
+
+    fn check_by(&self, called: Called<'_, '_>, uses: KeyUses) -> Result<(), Stop> {
+        match self.denied_by(called, uses) {
             Some((denied, called)) => {
                 Err(Stop::say(format!("NOPERM {}", self.text_of(denied, called, false))))
             }
@@ -80,7 +114,9 @@ impl User {
         if !matches!(spec.name, "sort" | "sort_ro") || self.may_do_everything() {
             return Ok(());
         }
-        let reads_all = |selector: &Selector| selector.reads_all_keys() && selector.check(spec, args).is_ok();
+        let reads_all = |selector: &Selector| {
+            selector.reads_all_keys() && selector.check(spec, args, Spec::keys_and_uses).is_ok()
+        };
         if self.selectors.iter().any(reads_all) {
             return Ok(());
         }
@@ -123,11 +159,11 @@ impl User {
 }
 
 impl Selector {
-    fn check(&self, spec: &'static Spec, args: &[&[u8]]) -> Result<(), Denied> {
+    fn check(&self, spec: &'static Spec, args: &[&[u8]], uses: KeyUses) -> Result<(), Denied> {
         if !spec.flags.has(Flags::NO_AUTH) && !self.allows_command(spec, args) {
             return Err(Denied::Command);
         }
-        let uses = spec.keys_and_uses(args);
+        let uses = uses(spec, args);
         // Channels of shards are told of as if they were keys.
         for (index, does) in uses.iter().filter(|(_, does)| !does.contains("not_key")) {
             if !self.allows_key(args[*index], Access::of(does)) {

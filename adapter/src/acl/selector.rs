@@ -70,6 +70,15 @@ impl KeyPattern {
 }
 
 impl Selector {
+    /// The cluster version from which every node knows the commands that its rules name.
+    pub(super) fn version(&self) -> u16 {
+        let named = self
+            .rules
+            .iter()
+            .filter_map(|(_, rule)| crate::command::lookup(rule.split('|').next()?.as_bytes()));
+        named.map(|spec| spec.version).max().unwrap_or(1)
+    }
+
     pub(super) fn of_everything() -> Self {
         Self {
             has_all_keys: true,

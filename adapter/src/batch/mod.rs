@@ -2,7 +2,7 @@
 //! copied, everywhere else.
 //!
 //! ```text
-//! batch    := commands | piece | last | raise
+//! batch    := commands | piece | last | raise | wrapped
 //! commands := 1 u8 | now_ms u64 | seed u64 | count u32 | command * count
 //! command  := head u32 | (length u32 | bytes) * argc
 //! head     := argc, below 2^24, and in its upper 8 bits the database: 0 for a command from before there were
@@ -10,6 +10,7 @@
 //! piece    := 2 u8 | 0 u64 | upload u64 | 0 u32 | total u64 | offset u64 | bytes
 //! last     := 3 u8 | now_ms u64 | seed u64 | count u32 | upload u64 | total u64
 //! raise    := 4 u8 | 0 u64 | cluster version u64 | 0 u32
+//! wrapped  := 5 u8 | now_ms u64 | seed u64 | 0 u32 | length u32 | label | (commands | last)
 //! ```
 //! Commands that are too large for one entry of the log travel in pieces of their bytes, one behind the other, so that
 //! nothing else waits for all of them. They take effect where the `last` is, and not at all without it.
@@ -18,6 +19,7 @@
 
 mod assembly;
 mod head;
+mod wrapped;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -30,6 +32,7 @@ const COMMANDS: u8 = 1;
 const PIECE: u8 = 2;
 const LAST: u8 = 3;
 const RAISE: u8 = 4;
+const WRAPPED: u8 = 5;
 /// Bytes of a batch before its first command.
 pub const HEADER: usize = 1 + 8 + 8 + 4;
 /// Bytes of a piece before those that it carries.
@@ -149,9 +152,20 @@ impl Batch {
         seed: u64,
         groups: impl IntoIterator<Item = &'a CommandBuffer> + Clone,
     ) -> Self {
+        Self::after(&[], now_ms, seed, groups)
+    }
+
+    /// Encodes commands after `prefix`, in one allocation.
+    fn after<'a>(
+        prefix: &[u8],
+        now_ms: u64,
+        seed: u64,
+        groups: impl IntoIterator<Item = &'a CommandBuffer> + Clone,
+    ) -> Self {
         let size: usize = groups.clone().into_iter().map(|group| group.bytes.len()).sum();
         let count: u32 = groups.clone().into_iter().map(|group| group.count).sum();
-        let mut raw = BytesMut::with_capacity(HEADER + size);
+        let mut raw = BytesMut::with_capacity(prefix.len() + HEADER + size);
+        raw.put_slice(prefix);
         put_header(&mut raw, COMMANDS, now_ms, seed, count);
         for group in groups {
             raw.put_slice(&group.bytes);
@@ -193,6 +207,11 @@ impl Batch {
             (Some(&COMMANDS), HEADER..) | (Some(&PIECE), PIECE_HEADER..) | (Some(&LAST), LAST_SIZE) => {
                 Ok(Self::of(raw))
             }
+            (Some(&WRAPPED), _) => {
+                let batch = Self::of(raw);
+                batch.unwrapped().ok_or_else(|| malformed("no commands after its label"))?;
+                Ok(batch)
+            }
             (Some(&RAISE), HEADER) => {
                 let batch = Self::of(raw);
                 let is_raise = batch.count() == 0 && u16::try_from(batch.seed()).is_ok();
@@ -219,6 +238,7 @@ impl Batch {
             // `decode` has checked that it fits.
             RAISE => Form::Raise { version: u16::try_from(self.seed()).unwrap_or(u16::MAX) },
             LAST => Form::Last { upload: number(HEADER), total: number(HEADER + 8) },
+            WRAPPED => Form::Wrapped,
             _ => Form::Commands,
         }
     }
@@ -290,6 +310,8 @@ pub enum Form<'a> {
         /// These.
         bytes: &'a [u8],
     },
+    /// Another batch with a label: see [`Batch::unwrapped`].
+    Wrapped,
     /// The cluster version rises.
     Raise {
         /// To what.

@@ -313,7 +313,7 @@ fn check_again(user: &User, mut args: &[&[u8]]) -> Outcome<()> {
     let spec = resolve(args)?;
     let parent =
         args.first().and_then(|name| super::lookup(name)).filter(|parent| !std::ptr::eq(*parent, spec));
-    user.check((spec, parent, args))
+    user.check_in_log((spec, parent, args))
 }
 
 #[cfg(test)]

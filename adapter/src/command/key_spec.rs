@@ -187,7 +187,10 @@ impl Spec {
             Keys::Counted { extra, .. } if !is_last => (BeginSearch::Index(extra), range(0, 1)),
             Keys::Counted { count, .. } => (BeginSearch::Index(count), FindKeys::Counted),
             // Those of the command that is called in it.
-            Keys::Found(_) if matches!(self.handler, Handler::Front) || self.flags.has(Flags::INTERNAL) => {
+            Keys::Found(_)
+                if matches!(self.handler, Handler::Front | Handler::Nested(_))
+                    || self.flags.has(Flags::INTERNAL) =>
+            {
                 UNKNOWN
             }
             Keys::Found(_) => (BeginSearch::Index(1 + before), range(0, 1)),
@@ -221,6 +224,14 @@ impl Spec {
 
     /// The indices of the keys of a call, and what is done to each; none if the call is malformed, or has no keys.
     pub fn keys_and_uses(&self, args: &[&[u8]]) -> Vec<(usize, &'static str)> {
+        if let (Handler::Nested(_), Ok(Some((spec, inner)))) = (self.handler, super::nested_call(self, args))
+        {
+            // A command that wraps another only compares its own keys.
+            let before = args.len() - inner.len();
+            let own = self.key_indices(args).into_iter().filter(|index| *index < before);
+            let wrapped = spec.keys_and_uses(inner).into_iter().map(|(index, does)| (before + index, does));
+            return own.map(|index| (index, "RO access")).chain(wrapped).collect();
+        }
         let specs = self.key_specs();
         let is_vague =
             |spec: &KeySpec| spec.begin == BeginSearch::Unknown || spec.flags.ends_with("incomplete");

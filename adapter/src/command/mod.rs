@@ -27,6 +27,7 @@ pub mod random;
 pub mod revision;
 pub mod scan;
 pub mod scripting;
+mod sentinel;
 pub mod server;
 pub mod set;
 pub mod slot;
@@ -34,6 +35,7 @@ pub mod spec;
 mod store;
 pub mod stream;
 pub mod string;
+pub mod subscribers;
 pub mod syntax;
 pub mod text;
 pub mod zset;
@@ -64,6 +66,7 @@ pub struct Call<'a> {
 pub static GROUPS: &[&[Spec]] = &[
     server::COMMANDS,
     cluster::COMMANDS,
+    sentinel::COMMANDS,
     introspection::COMMANDS,
     acl::COMMANDS,
     string::COMMANDS,
@@ -196,6 +199,19 @@ fn in_database<T>(keyspace: &dyn Keyspace, database: u8, look: impl FnOnce() -> 
     let found = look();
     keyspace.select(selected);
     found
+}
+
+/// Changes another database than the selected one.
+fn in_database_mut<T>(
+    keyspace: &mut dyn KeyspaceMut,
+    database: u8,
+    change: impl FnOnce(&mut dyn KeyspaceMut) -> Outcome<T>,
+) -> Outcome<T> {
+    let selected = keyspace.selected();
+    keyspace.select(database);
+    let changed = change(keyspace);
+    keyspace.select(selected);
+    changed
 }
 
 /// Refuses what is for clients while data is being adopted.

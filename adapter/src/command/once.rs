@@ -166,7 +166,7 @@ fn close(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
 /// The call that a `RAFT.ONCE` makes, if it has a number, and is one that it may make. `EXEC` is one: the connection
 /// puts in its place what was queued.
 pub(super) fn call_of_once<'a, 'b>(args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a, 'b>> {
-    sequence(args[2])?;
+    sequence(args.get(2).ok_or_else(|| super::text::wrong_arity(ONCE))?)?;
     let inner = &args[INNER..];
     let spec = resolve(inner)?;
     let is_data = match spec.handler {

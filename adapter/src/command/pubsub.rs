@@ -2,7 +2,7 @@
 //! entry of the log, and every node tells its own subscribers when it applies it.
 
 use crate::Reply;
-use crate::command::{Call, Flags, Group, Keys, Spec};
+use crate::command::{Call, Flags, Group, Keys, Spec, arg, subscribers};
 use crate::error::Outcome;
 use crate::keyspace::KeyspaceMut;
 
@@ -51,7 +51,7 @@ pub(super) static COMMANDS: &[Spec] = &[
     )
     .costs("O(N) where N is the number of patterns to unsubscribe.")
     .syntax("[pattern...]"),
-    Spec { flags: PUBLISHES, ..Spec::write("spublish", 3, G, spublish).keys(Keys::None) }
+    Spec { flags: PUBLISHES, ..Spec::write("spublish", 3, G, publish).keys(Keys::None) }
         .with(
             NONE,
             "7.0.0",
@@ -123,15 +123,18 @@ const fn looks(name: &'static str, arity: i16, since: &'static str, summary: &'s
     )
 }
 
+/// `PUBLISH` and `SPUBLISH`.
 fn publish(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    keyspace.publish(call.arg(1), call.arg(2), false);
-    Ok(NOBODY)
+    let receivers = subscribers::receivers(keyspace, call.arg(1), is_sharded(call))?;
+    publish_uncounted(keyspace, call).map(|_| Reply::count(receivers))
 }
 
-fn spublish(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    keyspace.publish(call.arg(1), call.arg(2), true);
-    Ok(NOBODY)
+/// The same in a script from before cluster version 5, whose budget must not pay for counting.
+pub(super) fn publish_uncounted(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
+    keyspace.publish(call.arg(1), call.arg(2), is_sharded(call));
+    Ok(Reply::Integer(0))
 }
 
-/// How many hear it differs from node to node, and a script must come out the same on all.
-const NOBODY: Reply = Reply::Integer(0);
+fn is_sharded(call: &Call<'_>) -> bool {
+    arg::is(call.arg(0), "spublish")
+}

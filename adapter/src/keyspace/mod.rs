@@ -181,6 +181,9 @@ pub const SCRIPTS: u8 = 252;
 pub(crate) const SESSIONS: u8 = 253;
 /// Where the running digest of what scripts have written is.
 pub(crate) const DIGEST: u8 = 254;
+/// Where small replicated state is kept, under fixed keys: subscription counts, settings, and the clock and usage of
+/// scripts. It shares the digest's database.
+pub const SHARED_STATE: u8 = DIGEST;
 
 /// A key of a database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

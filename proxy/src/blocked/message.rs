@@ -6,6 +6,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::barrier::KeyHash;
+
 /// A question to another member.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Question {
@@ -18,6 +20,8 @@ pub(super) enum Question {
         key: SentKey,
         ids: Vec<u64>,
     },
+    /// To the leader: answer with the awaited keys, once what the log up to `index` added to `keys` is handed over.
+    Handover { keys: Vec<KeyHash>, index: u64 },
 }
 
 /// Who has come to wait at a node, and who waits no longer.

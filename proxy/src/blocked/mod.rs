@@ -17,13 +17,17 @@
 //! | what happens | what becomes of it |
 //! |---|---|
 //! | the client goes before its turn | nothing is taken for it |
-//! | it goes while its call is being committed | what was taken is put back where it was ([`turns`]) |
+//! | it goes while its call is being committed | what was taken is put back where it was ([`put_back`]) |
+//! | its node shuts down then | it receives the reply first |
+//! | its node loses the majority then | it is told that the outcome is unknown; if the call is applied later, the element is put back |
 //! | its node dies then | the outcome is unknown to the client, as that of any write |
 //! | its node hangs, or cannot be reached | the others get what comes; it is asked again later |
 //! | the leader dies | all keep waiting, in the same order; at different nodes, who came within a few milliseconds of each other may change places |
 
+mod barrier;
 mod handover;
 mod message;
+mod put_back;
 mod queue;
 mod readers;
 mod register;
@@ -33,20 +37,22 @@ mod turns;
 mod waiters;
 
 use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::{Arc, Mutex};
 
+use adapter::Reply;
 use adapter::command::blocking::Wait;
-use adapter::{CommandBuffer, Reply};
 use bytes::Bytes;
 use raft::Handle;
 use raft::boxed::Boxed;
 use raft::types::NodeId;
-use tokio::sync::Notify;
-use tokio_util::task::AbortOnDropHandle;
+use tokio::sync::{Notify, watch};
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use crate::clients::Client;
+pub(crate) use barrier::{Awaited, KeyHash, key_hash};
 use message::Question;
+pub(crate) use put_back::Pop;
 use queue::Queue;
 use readers::Readers;
 pub(crate) use waiters::Waiting;
@@ -66,6 +72,11 @@ pub(crate) struct Blocked {
     news: Notify,
     queue: Arc<Queue>,
     readers: Arc<Readers>,
+    /// How many clients had to be reported to another node's queue, and how many of them it has acknowledged.
+    arrivals: AtomicU64,
+    reported: watch::Sender<u64>,
+    /// Turns and put-backs.
+    in_flight: TaskTracker,
 }
 
 impl Blocked {
@@ -80,6 +91,9 @@ impl Blocked {
             news: Notify::new(),
             queue: Arc::default(),
             readers: Arc::default(),
+            arrivals: AtomicU64::new(0),
+            reported: watch::Sender::default(),
+            in_flight: TaskTracker::new(),
         });
         let listeners = blocked.handle.adapter().listeners();
         listeners.add(Arc::<Queue>::clone(&blocked.queue));
@@ -102,6 +116,7 @@ impl Blocked {
         if !waiter.wait.takes() {
             self.readers.add(&waiter);
         } else if !self.inform_queue(false) {
+            self.arrivals.fetch_add(1, Release);
             self.news.notify_one();
         }
         Waiting::new(Arc::clone(self), waiter)
@@ -142,26 +157,16 @@ impl Blocked {
                 message::encode(&taken.await.unwrap_or_default())
             }
             Some(Question::Turn { ids, .. }) => message::encode(&vec![message::Turn::Gone; ids.len()]),
+            Some(Question::Handover { keys, index }) => {
+                message::encode(&self.after_handover_here(&keys, index).await)
+            }
             None => Bytes::new(),
         }
     }
 
-    /// What a waiting client that was served has not taken goes back.
-    fn put_back(self: &Arc<Self>, waiter: &Waiter, reply: &Reply) {
-        let Some(call) = waiter.wait.put_back(reply) else { return };
-        let mut commands = CommandBuffer::default();
-        commands.push_in(Some(waiter.database), &call.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
-        let this = Arc::clone(self);
-        tokio::spawn(async move {
-            let failure = match this.handle.propose(commands).await {
-                Ok(committed) => {
-                    committed.replies.into_iter().find(Reply::is_error).map(|error| format!("{error:?}"))
-                }
-                Err(error) => Some(error.to_string()),
-            };
-            if let Some(error) = failure {
-                tracing::warn!(error, "what a client has left behind could not be put back for others");
-            }
-        });
+    /// Waits for the pops in flight, and until what their clients did not receive is put back.
+    pub(crate) async fn finish(&self) {
+        self.in_flight.close();
+        self.in_flight.wait().await;
     }
 }

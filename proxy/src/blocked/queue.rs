@@ -12,6 +12,7 @@ use raft::types::NodeId;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
 
+use super::barrier::{Awaited, KeyHash, key_hash};
 use super::message::{News, Registration, Turn};
 use super::stock::{Stock, Wanted};
 
@@ -35,6 +36,8 @@ pub(super) struct Queue {
     ready: Notify,
     /// A node has told who waits there.
     told: Notify,
+    /// A look at a key has ended.
+    looked: Notify,
 }
 
 #[derive(Default)]
@@ -260,6 +263,23 @@ impl Queue {
         }
         drop(inner);
         self.ready.notify_one();
+        self.looked.notify_waiters();
+    }
+
+    /// The keys on which clients are blocked.
+    pub(super) fn awaited(&self) -> Awaited {
+        Awaited::of(self.inner().by_key.keys().map(|key| &key.key[..]))
+    }
+
+    /// Returns when no client that was blocked on these keys at `since` is due a turn.
+    pub(super) async fn handed_over(&self, keys: &[KeyHash], since: Instant) {
+        loop {
+            let looked = self.looked.notified();
+            if !self.inner().is_handing_over(keys, since) {
+                return;
+            }
+            looked.await;
+        }
     }
 
     /// A node that did not answer is asked again.
@@ -287,6 +307,12 @@ impl Listener for Queue {
 }
 
 impl Inner {
+    fn is_handing_over(&self, keys: &[KeyHash], since: Instant) -> bool {
+        let active =
+            self.is_ready.iter().chain(&self.served).filter(|key| keys.contains(&key_hash(&key.key)));
+        active.filter_map(|key| self.by_key.get(key)?.keys().next()).any(|(came, _)| *came <= since)
+    }
+
     /// Until when other nodes may tell who waits there, if they have not all done so.
     fn awaits_until(&self) -> Option<Instant> {
         let (nodes, until) = self.awaited.as_ref()?;
@@ -351,151 +377,4 @@ impl Inner {
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
-mod tests {
-    use super::*;
-
-    fn waits(id: u64, waited_us: u64, keys: &[&'static str]) -> Registration {
-        let keys = keys.iter().map(|key| (*key).into()).collect();
-        Registration { id, waited_us, database: 0, kind: Kind::List, keys }
-    }
-
-    /// All who wait at a node.
-    fn news(process: u64, came: Vec<Registration>) -> News {
-        News { term: 0, process, number: 1, is_all: true, came, gone: Vec::new() }
-    }
-
-    fn offer(node: Option<NodeId>, process: u64, ids: &[u64]) -> Offer {
-        Offer { node, process, ids: ids.to_vec() }
-    }
-
-    #[tokio::test]
-    async fn turns_go_to_those_who_have_waited_longest_on_whichever_node() {
-        let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
-        assert!(!queue.register(None, news(1, vec![waits(1, 0, &["k"])])), "it does not lead");
-        queue.reset(Some(Lead::default()));
-        assert!(queue.register(None, news(1, vec![waits(1, 100, &["k"]), waits(2, 300, &["k"])])));
-        assert!(queue.register(Some(2), news(5, vec![waits(1, 200, &["k"]), waits(2, 0, &["k", "l"])])));
-        assert_eq!(queue.next_key().await, key);
-        let offers = queue.offer(&key, Stock::Elements(Kind::List, 3));
-        assert_eq!(offers, [offer(None, 1, &[2]), offer(Some(2), 5, &[1]), offer(None, 1, &[1])]);
-        assert_eq!(
-            queue.offer(&key, Stock::Elements(Kind::List, 3)),
-            [offer(Some(2), 5, &[2])],
-            "nobody has two turns at once"
-        );
-        queue.settle(&key, &offers[0], Some(&[Turn::Served]));
-        queue.settle(&key, &offers[1], Some(&[Turn::Missed]));
-        queue.settle(&key, &offers[2], Some(&[Turn::Gone]));
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::SortedSet, 3)), []);
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 3)), [offer(Some(2), 5, &[1])]);
-    }
-
-    #[tokio::test]
-    async fn a_new_leader_gives_no_turn_before_it_has_heard_who_has_waited_longer() {
-        let queue = Queue::default();
-        queue.reset(Some(Lead { others: vec![2, 3], ..Lead::default() }));
-        queue.register(None, news(1, vec![waits(1, 0, &["k"])]));
-        queue.register(Some(2), news(5, vec![waits(1, 900, &["k"])]));
-        assert!(tokio::time::timeout(GRACE / 5, queue.opened()).await.is_err(), "node 3 has not told yet");
-        queue.register(Some(3), news(7, Vec::new()));
-        assert!(tokio::time::timeout(GRACE / 5, queue.opened()).await.is_ok());
-        let key = DatabaseKey::of_first("k");
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 1)), [offer(Some(2), 5, &[1])]);
-        // One that is gone is not waited for any longer.
-        queue.reset(Some(Lead { others: vec![4], ..Lead::default() }));
-        assert!(tokio::time::timeout(2 * GRACE, queue.opened()).await.is_ok());
-    }
-
-    #[test]
-    fn who_tells_a_node_that_leads_again_before_it_knows_that_itself_tells_it_again() {
-        let queue = Queue::default();
-        let news = |term| News { term, ..news(5, vec![waits(1, 0, &["k"])]) };
-        queue.reset(Some(Lead { term: 3, others: vec![2] }));
-        assert!(queue.register(Some(2), news(3)));
-        assert!(!queue.register(Some(2), news(5)), "it would be forgotten");
-        queue.reset(Some(Lead { term: 5, others: vec![2] }));
-        assert!(queue.register(Some(2), news(5)) && !queue.is_empty());
-    }
-
-    #[tokio::test]
-    async fn who_was_passed_over_at_a_key_because_of_another_one_is_thought_of_again() {
-        let (queue, k, l) = (Queue::default(), DatabaseKey::of_first("k"), DatabaseKey::of_first("l"));
-        queue.reset(Some(Lead::default()));
-        queue.register(None, news(1, vec![waits(1, 0, &["k", "l"])]));
-        assert_eq!([queue.next_key().await, queue.next_key().await], [k.clone(), l.clone()]);
-        let offers = queue.offer(&k, Stock::Elements(Kind::List, 1));
-        assert_eq!(queue.offer(&l, Stock::Elements(Kind::List, 1)), []);
-        queue.done(l.clone(), false);
-        queue.settle(&k, &offers[0], Some(&[Turn::Missed]));
-        assert_eq!(queue.next_key().await, l);
-    }
-
-    #[tokio::test]
-    async fn a_node_that_does_not_answer_is_passed_over_until_it_is_tried_again() {
-        let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
-        queue.reset(Some(Lead::default()));
-        queue.register(Some(2), news(5, vec![waits(1, 50, &["k"])]));
-        queue.register(None, news(1, vec![waits(1, 0, &["k"])]));
-        let offers = queue.offer(&key, Stock::Elements(Kind::List, 1));
-        assert_eq!(offers, [offer(Some(2), 5, &[1])]);
-        queue.settle(&key, &offers[0], None);
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), [offer(None, 1, &[1])]);
-        queue.try_node_again(Some(2));
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), offers);
-        // A node that has something to tell is there.
-        queue.settle(&key, &offers[0], None);
-        assert!(
-            queue.register(Some(2), News { number: 2, is_all: false, ..news(5, vec![waits(2, 0, &["l"])]) })
-        );
-        assert_eq!(queue.next_key().await, key, "who waited there before is thought of");
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), offers);
-        // A process that was started anew knows nothing of the clients of the old one.
-        queue.register(Some(2), news(6, vec![]));
-        queue.settle(&key, &offers[0], Some(&[Turn::Missed]));
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), []);
-    }
-
-    #[tokio::test]
-    async fn consumers_have_as_many_turns_as_their_group_has_entries_and_one_if_it_is_gone() {
-        let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
-        queue.reset(Some(Lead::default()));
-        let reads = |id, group| Registration { kind: Kind::Stream, ..waits(id, 100 - id, &["k", group]) };
-        queue.register(None, news(1, vec![reads(1, "g"), reads(2, "h"), reads(3, "g"), reads(4, "gone")]));
-        let stock = |entries: &[(&'static str, u64)]| {
-            Stock::Entries(entries.iter().map(|(group, count)| ((*group).into(), *count)).collect())
-        };
-        assert_eq!(queue.offer(&key, stock(&[("g", 1), ("h", 0)])), [offer(None, 1, &[1, 4])]);
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 0)), [offer(None, 1, &[2, 3])]);
-    }
-
-    #[test]
-    fn a_write_takes_along_who_waits_here_but_nobody_overtakes_another() {
-        let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
-        queue.reset(Some(Lead::default()));
-        let here = [(1, 40_000_000), (2, 30_000_000), (4, 10_000_000)];
-        queue.register(None, news(1, here.map(|(id, waited)| waits(id, waited, &["k"])).into()));
-        queue.register(Some(2), news(5, vec![waits(3, 20_000_000, &["k"])]));
-        assert!(queue.claim(&key, Kind::SortedSet, 9).is_empty());
-        assert_eq!(queue.claim(&key, Kind::List, 1), [1]);
-        assert_eq!(queue.claim(&key, Kind::List, 9), [2], "the next one waits at another node");
-        queue.settle(&key, &offer(None, 1, &[1, 2]), Some(&[Turn::Missed; 2]));
-        // The first takes what is there already: who came later must not find it in its place.
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 1)), [offer(None, 1, &[1])]);
-        assert!(queue.claim(&key, Kind::List, 9).is_empty());
-    }
-
-    #[tokio::test]
-    async fn news_that_arrive_late_or_in_part_make_nobody_forgotten() {
-        let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
-        queue.reset(Some(Lead::default()));
-        let came = |id| vec![waits(id, 100 - id, &["k"])];
-        assert!(
-            !queue.register(Some(2), News { is_all: false, ..news(5, came(1)) }),
-            "others may wait there"
-        );
-        assert!(queue.register(Some(2), News { number: 3, ..news(5, came(2)) }));
-        assert!(queue.register(Some(2), News { number: 2, ..news(5, vec![]) }), "it is older");
-        assert!(queue.register(Some(2), News { number: 4, is_all: false, ..news(5, came(3)) }));
-        assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), [offer(Some(2), 5, &[2, 3])]);
-    }
-}
+mod tests;

@@ -1,6 +1,6 @@
 //! Each node tells the leader who waits there, and the next leader again.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -42,6 +42,7 @@ impl Blocked {
     async fn inform(&self, Leader { term, place }: Leader) {
         let mut is_all = true;
         loop {
+            let arrivals = self.arrivals.load(Acquire);
             let is_told = match place {
                 LeaderPlace::Here => self.inform_queue(is_all),
                 LeaderPlace::Member(node) => match self.take_news(term, is_all) {
@@ -52,6 +53,7 @@ impl Blocked {
             };
             is_all = !is_told;
             if is_told {
+                self.reported.send_replace(arrivals);
                 self.news.notified().await;
             } else {
                 tokio::time::sleep(PAUSE).await;

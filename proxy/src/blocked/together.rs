@@ -16,8 +16,9 @@ use raft::{Committed, ProposeError};
 
 use super::Blocked;
 use super::message::Turn;
+use super::put_back::Pop;
 use super::queue::Offer;
-use super::turns::push_call;
+use super::turns::{pops_of, push_call};
 use super::waiters::Waiter;
 
 /// Clients that are served with one write. Others have their turn behind it.
@@ -61,21 +62,25 @@ impl Gift {
 }
 
 impl Blocked {
-    /// Has commands done, and right behind them the calls of those who wait for what they bring.
+    /// Has commands done, and right behind them the calls of those who wait for what they bring. `pop` is the
+    /// blocking pop among the commands, if there is one.
     pub(crate) async fn propose(
         self: &Arc<Self>,
         mut commands: CommandBuffer,
+        pop: Option<Box<Pop>>,
     ) -> Result<Committed, ProposeError> {
         let own = commands.count() as usize;
         let is_looked_through = !self.queue.is_empty() && commands.bytes().len() <= MOST_BYTES;
         let joined = if is_looked_through { self.join(&mut commands) } else { Vec::new() };
-        if joined.is_empty() {
+        if joined.is_empty() && pop.is_none() {
             return self.handle.propose(commands).await;
         }
         let this = Arc::clone(self);
         // Their turns end whatever becomes of this connection.
-        let done = tokio::spawn(async move {
-            let mut outcome = this.handle.propose(commands).await;
+        let done = self.in_flight.spawn(async move {
+            let of_joined = || pops_of(own, joined.iter().map(|(_, waiter)| waiter));
+            let pops = || pop.map(|pop| *pop).into_iter().chain(of_joined()).collect();
+            let mut outcome = this.propose_pops(commands, pops).await;
             let replies = match &mut outcome {
                 Ok(committed) => committed.replies.split_off(own.min(committed.replies.len())),
                 Err(_) => Vec::new(),

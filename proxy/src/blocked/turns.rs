@@ -9,12 +9,14 @@ use raft::ProposeError;
 
 use super::Blocked;
 use super::message::Turn;
+use super::put_back::Pop;
 use super::waiters::{Answer, Waiter};
 use crate::resp_error::RespError;
 
 impl Blocked {
     /// Makes the calls of these clients for a key that has something, in this order; says what became of each.
     pub(super) async fn take_turn(self: &Arc<Self>, key: &DatabaseKey, ids: &[u64]) -> Vec<Turn> {
+        let _in_flight = self.in_flight.token();
         let (mut turns, mut taking) = (Vec::with_capacity(ids.len()), Vec::new());
         let mut commands = CommandBuffer::default();
         for id in ids {
@@ -31,7 +33,8 @@ impl Blocked {
         if taking.is_empty() {
             return turns;
         }
-        let (index, replies) = match self.handle.propose(commands).await {
+        let pops = || pops_of(0, taking.iter().map(|(_, waiter)| waiter)).collect();
+        let (index, replies) = match self.propose_pops(commands, pops).await {
             Ok(committed) => (Ok(committed.index), committed.replies),
             Err(error) => (Err(error), Vec::new()),
         };
@@ -77,7 +80,7 @@ impl Blocked {
             return Turn::Missed;
         };
         if let Some(Answer { reply, .. }) = waiter.serve(Answer { reply, index: Some(index) }) {
-            self.put_back(waiter, &reply);
+            self.put_back([(waiter.database, &waiter.wait, &reply)]);
         }
         Turn::Served
     }
@@ -90,4 +93,17 @@ pub(super) fn push_call(commands: &mut CommandBuffer, waiter: &Waiter, key: &Dat
     let caller = waiter.user().map(|user| acl::prefix_to_check(&user));
     let call: Vec<_> = caller.into_iter().flatten().chain(waiter.wait.call_for(&key.key)).collect();
     commands.push_in(Some(key.database), &call.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
+}
+
+/// The pops that [`push_call`] has added for these clients, after `before` other commands.
+pub(super) fn pops_of<'a>(
+    before: usize,
+    waiters: impl Iterator<Item = &'a Arc<Waiter>>,
+) -> impl Iterator<Item = Pop> {
+    let places = (before + 1..).step_by(2);
+    waiters.zip(places).map(|(waiter, place)| Pop {
+        place,
+        database: waiter.database,
+        wait: waiter.wait.clone(),
+    })
 }

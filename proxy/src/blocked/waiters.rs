@@ -245,7 +245,7 @@ impl Drop for Waiting {
         };
         if let State::Answered(answer) = std::mem::replace(&mut *state, left) {
             drop(state);
-            self.blocked.put_back(&self.waiter, &answer.reply);
+            self.blocked.put_back([(self.waiter.database, &self.waiter.wait, &answer.reply)]);
         }
     }
 }

@@ -209,7 +209,8 @@ fn write_configs(
         let node = node_dir(dir, id);
         private::make_directory(&node)?;
         let text = format!(
-            "[node]\nid = {id}\ndata_dir = {:?}\n\n[listen]\nresp = \"127.0.0.1:{}\"\nraft = \"127.0.0.1:{}\"\n\n\
+            "[node]\nid = {id}\ndata_dir = {:?}\n\n[listen]\nresp = \"127.0.0.1:{}\"\nraft = \"127.0.0.1:{}\"\n\
+             failure_replies = \"retryable\"\n\n\
              [cluster]\nsecret = {secret:?}\nmembers = [{}]\n\n[storage]\nkind = {backend:?}\n{}",
             node.join("data").display().to_string(),
             port + id - 1,

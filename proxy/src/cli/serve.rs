@@ -45,6 +45,7 @@ struct Listeners {
     resp: TcpListener,
     raft: Option<TcpListener>,
     http: Option<TcpListener>,
+    sentinel: Option<TcpListener>,
 }
 
 /// What is spoken on them.
@@ -158,6 +159,7 @@ fn bind(loaded: &Loaded) -> Result<Listeners, ConfigError> {
         resp: bind_one(loaded, "listen.resp", listen.resp)?,
         raft: raft.map(|address| bind_one(loaded, "listen.raft", address)).transpose()?,
         http: listen.http.map(|address| bind_one(loaded, "listen.http", address)).transpose()?,
+        sentinel: listen.sentinel.map(|address| bind_one(loaded, "listen.sentinel", address)).transpose()?,
     })
 }
 
@@ -206,6 +208,8 @@ async fn serve(
     };
     let resp =
         tokio::net::TcpListener::from_std(listeners.resp).map_err(Failure::because("cannot listen"))?;
+    let sentinel = listeners.sentinel.map(tokio::net::TcpListener::from_std).transpose();
+    let sentinel = sentinel.map_err(Failure::because("cannot listen"))?;
     let server = Server::new(handle.clone(), Arc::clone(&reloader)).over(ports.resp);
     let interval = config.log.performance_interval;
     let tell = metrics::performance::tell(registry, handle.clone(), interval);
@@ -240,7 +244,8 @@ async fn serve(
             () = serving => {}
         }
     };
-    server.run(resp, stop, DRAIN).await;
+    // A write in flight has until its deadline.
+    server.run_with_sentinel(resp, sentinel, stop, DRAIN.max(config.raft.request_timeout)).await;
     handle.shutdown().await;
     tracing::info!("stopped");
     arrived

@@ -6,14 +6,17 @@ use adapter::command::blocking::Wait;
 use adapter::command::text::WRONG_TYPE;
 use adapter::{CommandBuffer, ReadCall, Reply, Stop};
 use bytes::Bytes;
+use conf::Consistency;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::closed::Closed;
 use super::state::Connection;
 use super::waiting::at;
-use crate::blocked::Waiting;
+use crate::blocked::{Pop, Waiting};
+use crate::clients::Directive;
 use crate::front::in_log::InLog;
 use crate::lookup::Found;
+use crate::resp_error::RespError;
 
 /// When an XREAD that waits looks again which could not be read for now.
 const ANOTHER_LOOK: Duration = Duration::from_millis(100);
@@ -53,8 +56,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.put(&reply).await
     }
 
-    /// The reply, if there is one at once. Where this node's storage has none of the keys the log is not troubled: if
-    /// the leader knows better, it will be this client's turn in a moment.
+    /// The reply, if there is one at once. If none of the keys exists, nothing is written to the log.
     async fn take_now(&mut self, found: Found, args: &[&[u8]], wait: &Wait) -> Option<Reply> {
         let database = self.session.database;
         let user = &self.session.user;
@@ -64,18 +66,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         };
         // A group that is not there is an error, and no key to wait for.
         let needs_log = wait.group.is_some();
-        let exists = [Bytes::from_static(b"EXISTS")].into_iter().chain(wait.keys.iter().cloned()).collect();
-        if !needs_log
-            && self.shared.handle.adapter().read(database, exists, 0).await.reply == Reply::Integer(0)
-        {
-            return None;
+        if !needs_log && !self.has_any(&wait.keys).await {
+            // This node may be behind. Blocking, and the nil that may follow, claim that the keys were empty.
+            if let Err(error) = self.barrier(Consistency::Linearizable).await {
+                return Some(error.reply());
+            }
+            if !self.has_any(&wait.keys).await {
+                return None;
+            }
         }
         let mut commands = CommandBuffer::default();
         in_log.push(&mut commands, args);
-        match self.propose(commands).await {
+        match self
+            .propose_with(commands, Some(Box::new(Pop { place: 0, database, wait: wait.clone() })))
+            .await
+        {
             Ok(mut replies) => replies.pop().filter(|reply| !matches!(reply, Reply::Null | Reply::NullArray)),
             Err(reply) => Some(reply),
         }
+    }
+
+    /// Whether one of the keys exists in this node's storage.
+    async fn has_any(&self, keys: &[Bytes]) -> bool {
+        let exists = [Bytes::from_static(b"EXISTS")].into_iter().chain(keys.iter().cloned()).collect();
+        self.shared.handle.adapter().read(self.session.database, exists, 0).await.reply != Reply::Integer(0)
     }
 
     async fn wait_for_turn(&mut self, found: Found, args: &[&[u8]], wait: Wait) -> Result<Reply, Closed> {
@@ -117,7 +131,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 if has_turn { self.stand_by_silently().await } else { self.stand_by().await }
             };
             tokio::select! {
-                stood = stand_by => stood?,
+                stood = stand_by => match stood {
+                    // A draining connection receives the reply to a pop that is in flight.
+                    Err(Closed::Asked) if self.client.directive() == Directive::Drain && !waiting.give_up() => {
+                        self.client.asked().await;
+                    }
+                    stood => stood?,
+                },
                 // Who is late has its turn now, and is told when that ends.
                 () = at(deadline.filter(|_| !is_late)) => {}
             }

@@ -15,7 +15,7 @@ pub(super) enum Closed {
     NoUser,
     #[error("it sent an HTTP request")]
     Http,
-    #[error("the cluster had no answer for it, and listen.close_on_failure is on")]
+    #[error("the cluster had no answer for it")]
     Failed,
     #[error("it was idle for too long")]
     Idle,

@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::closed::Closed;
 use super::riding::{self, Rides};
 use super::state::Connection;
+use crate::blocked::Pop;
 use crate::front::in_log::InLog;
 use crate::lookup::Found;
 use crate::resp::Requests;
@@ -238,8 +239,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Has commands done, next to each other; one reply for each, or the one that answers all of them.
     pub(super) async fn propose(&mut self, commands: CommandBuffer) -> Result<Vec<Reply>, Reply> {
+        self.propose_with(commands, None).await
+    }
+
+    /// The same, where one of the commands may be a blocking pop.
+    pub(super) async fn propose_with(
+        &mut self,
+        commands: CommandBuffer,
+        pop: Option<Box<Pop>>,
+    ) -> Result<Vec<Reply>, Reply> {
         let count = commands.count() as usize;
-        match self.shared.blocked.propose(commands).await {
+        self.await_subscriptions().await;
+        match self.shared.blocked.propose(commands, pop).await {
             Ok(committed) if committed.replies.len() == count => {
                 self.session.wrote(committed.index);
                 self.committed = Some(committed.index);

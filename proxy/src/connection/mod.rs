@@ -13,6 +13,8 @@
 //! | [`riding`] | which reads stand in a log entry, between writes |
 //! | [`transaction`] | what is queued behind `MULTI`, and how it runs |
 //! | [`blocking`] | commands that wait for what they need |
+//! | [`feeding`] | blocked clients are served before the pusher's next command |
+//! | [`failure`] | retryable failure replies |
 //! | [`subscribing`] | Pub/Sub |
 //! | [`routing`] | where a command goes that is for the leader |
 //! | [`paused`] | waiting while clients are paused |
@@ -26,6 +28,8 @@
 mod blocking;
 mod closed;
 mod exchange;
+mod failure;
+mod feeding;
 mod group;
 mod holdings;
 mod paused;

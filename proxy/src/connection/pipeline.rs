@@ -48,6 +48,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut args: Vec<&[u8]> = Vec::with_capacity(8);
         let mut group = Group::default();
         self.committed = None;
+        self.fed.begin_pipeline();
         let unknown = match self.session.is_provisional {
             true => Box::pin(self.learn_users(requests)).await,
             false => None,
@@ -89,6 +90,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Box::pin(self.wait_while_paused(found, &args)).await?;
             }
             let admitted = self.with_version(admitted, &args).await;
+            if let Ok(found) = &admitted {
+                self.publishes_in_log |=
+                    matches!(found.spec.handler, Handler::Nested(_)) || self.session.transaction.is_some();
+                if let Some(keys) = self.note_keys(found.spec, &args) {
+                    Box::pin(self.serve_waiters_first(keys, &mut group, requests)).await?;
+                }
+            }
             let is_watched = self.shared.monitors.watch() && self.session.transaction.is_none();
             let shown = admitted.as_ref().ok().filter(|_| is_watched).map(|found| found.spec);
             // Who watches is shown its own commands behind their replies.
@@ -155,6 +163,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
         }
         self.answer_published().await?;
+        self.await_subscriptions().await;
         self.run_group(&mut group, requests).await
     }
 
@@ -177,6 +186,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// The error for a command that this connection may not call now.
     fn refused(&self, found: &Found, args: &[&[u8]]) -> Option<Stop> {
         let spec = found.spec;
+        if self.session.is_sentinel && !front::sentinel::offers(found) {
+            return Some(text::unknown_command(args));
+        }
         if self.session.debugs && spec.group == Commands::Scripting && !matches!(spec.handler, Handler::Front)
         {
             return Some(NO_DEBUGGER);
@@ -216,6 +228,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         // What came before is in the protocol of before.
         self.deliver_all();
         match self.ask_front(found, args).await {
+            // Operators and their tools need the cause.
+            Some(reply) if front::changes(found) || found.spec.group == Commands::Cluster => {
+                self.put_verbatim(&reply).await
+            }
             Some(reply) => self.put(&reply).await,
             None => Ok(()),
         }
@@ -241,6 +257,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Adds the reply to the command that runs, and waits for the client if it has too many unread ones.
     pub(super) async fn put(&mut self, reply: &Reply) -> Result<(), Closed> {
+        let retryable = if self.session.answers() { self.retryable(reply)? } else { None };
+        self.put_verbatim(retryable.as_ref().unwrap_or(reply)).await
+    }
+
+    /// The same, whatever `listen.failure_replies` says.
+    async fn put_verbatim(&mut self, reply: &Reply) -> Result<(), Closed> {
         if !self.session.answers() {
             return Ok(());
         }

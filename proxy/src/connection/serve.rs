@@ -15,6 +15,8 @@ use crate::resp::Requests;
 
 /// How long the last reply may take to leave before the connection is closed anyway.
 const LAST_REPLY: Duration = Duration::from_secs(5);
+/// For how long after its last reply a draining connection waits for the client to close first.
+const LINGER: Duration = Duration::from_millis(250);
 /// What a client is told when there are too many.
 pub(crate) const TOO_MANY: &str = "ERR max number of clients reached";
 
@@ -40,8 +42,17 @@ impl Connection<Stream> {
         let is_told =
             matches!(closed, Closed::Protocol(_) | Closed::Asked | Closed::Failed | Closed::TooMany);
         if is_told && self.client.directive() != Directive::Close {
+            if matches!(closed, Closed::Asked) && !self.session.closing {
+                self.deliver();
+            }
             let _ = tokio::time::timeout(LAST_REPLY, self.send_down_to(0)).await;
             let _ = self.stream.shutdown().await;
+            if self.client.directive() == Directive::Drain && !self.session.closing {
+                // Closing with unread input resets the connection, which discards replies that are still on their way.
+                let linger = LINGER.saturating_sub(self.client.shown().active.elapsed());
+                let mut sink = tokio::io::sink();
+                let _ = tokio::time::timeout(linger, tokio::io::copy(&mut self.stream, &mut sink)).await;
+            }
         }
         match closed {
             Closed::TooMany => {

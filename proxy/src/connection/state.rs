@@ -5,11 +5,13 @@ use std::time::{Duration, Instant};
 
 use adapter::command::Flags;
 use adapter::{Lookups, Reply, Spec};
+use raft::handle::Lead;
 use raft::listener::Slot;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::closed::Closed;
 use super::exchange::Sending;
+use super::feeding::Fed;
 use super::running::Running;
 use super::subscribing::Published;
 use crate::clients::{Client, LARGE};
@@ -50,6 +52,14 @@ pub struct Connection<S> {
     /// At so many bytes of replies, its memory is counted anew.
     pub(super) count_at: usize,
     pub(super) counted: Counted,
+    /// This node was the leader when the client connected.
+    pub(super) came_to_leader: bool,
+    /// The keys to which it has recently added elements.
+    pub(super) fed: Fed,
+    /// It has changed its subscriptions, and has not waited for the log to count them.
+    pub(super) has_resubscribed: bool,
+    /// It has run a script or a transaction, which may publish from the log.
+    pub(super) publishes_in_log: bool,
 }
 
 /// What a pipeline adds to the counts, gathered so that shared counters are touched once for a pipeline.
@@ -79,7 +89,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     pub fn new(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Slot) -> Self {
         shared.stats.connected();
         let session = Session::new(&shared.config.load(), &shared.users);
+        let came_to_leader = shared.handle.proxies().has_majority() && shared.handle.lead() == Lead::Here;
         Self {
+            came_to_leader,
+            fed: Fed::default(),
+            has_resubscribed: false,
+            publishes_in_log: false,
             shared,
             client,
             stream,
@@ -98,6 +113,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             count_at: 0,
             counted: Counted::default(),
         }
+    }
+
+    /// Says whether the client has connected to `listen.sentinel`.
+    pub(crate) fn at_sentinel(mut self, is_sentinel: bool) -> Self {
+        self.session.is_sentinel = is_sentinel;
+        self
     }
 
     /// Whether the client must say who it is before anything else.

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use adapter::command::Group as Commands;
 use adapter::{Reply, Spec};
+use raft::version::WITH_SHARED_STATE;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::closed::Closed;
@@ -96,10 +97,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let (began, names) = (Instant::now(), &args[1..]);
         let confirmations =
             if begins { self.subscribe(kind, names).await } else { self.unsubscribe(kind, names) };
+        self.has_resubscribed = !self.session.is_sentinel;
         // Whoever sees it in CLIENT LIST may count on it.
         self.show_command();
         self.count_group(began.elapsed());
         Some(confirmations)
+    }
+
+    /// Waits until scripts and transactions count this client's subscriptions. One wait serves a whole pipeline.
+    pub(super) async fn await_subscriptions(&mut self) {
+        if std::mem::take(&mut self.has_resubscribed) {
+            Box::pin(self.shared.pubsub.in_log.flushed()).await;
+        }
+    }
+
+    /// The index of this client's last write that may have published something, or 0.
+    fn last_logged_message(&self) -> u64 {
+        let may_have = self.publishes_in_log || self.shared.config.load().listen.keyspace_events.publishes();
+        if may_have && self.shared.has_version(WITH_SHARED_STATE) { self.session.written } else { 0 }
     }
 
     async fn subscribe(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
@@ -108,8 +123,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             return vec![TOO_MANY];
         }
         let pubsub = &self.shared.pubsub;
-        pubsub.follow_log(&self.shared.handle).await;
-        let new = || Box::new(Subscribed::new(&pubsub.here, &self.client));
+        if !self.session.is_sentinel && !pubsub.here.follows_log() {
+            pubsub.follow_log(&self.shared.handle).await;
+            // The log that was just applied may have turned keyspace notifications on.
+            self.shared.settings.refresh().await;
+        } else if !self.session.is_sentinel && !self.has_resubscribed {
+            pubsub.in_log.caught_up().await;
+        }
+        let table = if self.session.is_sentinel { &pubsub.of_sentinel } else { &pubsub.here };
+        let new = || Box::new(Subscribed::new(table, &self.client));
         self.session.subscribed.get_or_insert_with(new).add(kind, names)
     }
 
@@ -127,7 +149,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     async fn publish_message(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         self.count(found);
         self.show_command();
-        let receivers = self.shared.pubsub.publish(args[1], args[2], found.spec.name == "spublish");
+        let (after, sharded) = (self.last_logged_message(), found.spec.name == "spublish");
+        self.shared.pubsub.in_log.delivered(after).await;
+        let receivers = self.shared.pubsub.publish_after(after, args[1], args[2], sharded);
         let none = || Published { began: Instant::now(), receivers: Vec::new() };
         let published = self.published.get_or_insert_with(none);
         published.receivers.push(receivers);

@@ -19,7 +19,7 @@ use adapter::command::{once, revision, scripting};
 use adapter::error::Outcome;
 use adapter::{DatabaseKey, ReadCall, Reply, Stop, StorageError};
 use bytes::Bytes;
-use raft::version::WITH_REVISIONS;
+use raft::version::{WITH_REVISIONS, WITH_SHARED_STATE};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::closed::Closed;
@@ -197,9 +197,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         for command in queued {
             let reply = match command {
                 Queued::Data(_) => answered.next(),
-                // The log counts nobody, for that differs from node to node.
+                // Before cluster version 5 the log counts no subscribers.
                 Queued::Message(_, channel, sharded) => answered.next().map(|reply| match reply {
-                    Reply::Integer(_) => {
+                    Reply::Integer(_) if !self.shared.has_version(WITH_SHARED_STATE) => {
                         Reply::count(self.shared.pubsub.here.receivers(&channel, sharded) as u64)
                     }
                     other => other,

@@ -116,6 +116,7 @@ pub(super) async fn change(shared: &Shared, make: impl Fn(&Table) -> Outcome<Cha
         if put.is_empty() && removed.is_empty() {
             return Ok((put, removed));
         }
+        put.iter().try_for_each(|user| super::databases::require_version(shared, user.version()))?;
         let call = command::acl::call_of_change(
             table.version,
             &put.iter().collect::<Vec<_>>(),

@@ -5,19 +5,25 @@ use std::sync::Arc;
 use adapter::command::{arg, glob, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
+use conf::options::ConfigOption;
 use conf::redis_parameters::{IMMUTABLE, PROTECTED};
+use raft::ReadError;
+use raft::version::WITH_SHARED_STATE;
 
 use super::context::Context;
 use super::parameters::{self, Meaning};
-use super::{acl, help};
-use crate::reload::Setting;
+use super::{acl, databases, help};
+use crate::cluster_settings::{self, UNSET};
+use crate::reload::{Refused, Setting};
+use crate::resp_error::RespError;
+use crate::shared::Shared;
 
 /// Runs a subcommand.
 pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
     match name {
         "get" => Ok(get(context, &args[2..])),
         "set" => {
-            set(context, &args[2..])?;
+            set(context, &args[2..]).await?;
             context.shared.tracking.shrink().await;
             // As in Redis, the password is that of the user `default` from then on.
             let names = |name: &[u8]| arg::is(name, "requirepass") || arg::is(name, "listen.password");
@@ -50,9 +56,8 @@ fn get(context: &Context<'_>, patterns: &[&[u8]]) -> Reply {
     )
 }
 
-/// `CONFIG SET parameter value [parameter value ...]`: all of them or none. As in Redis, what is wrong with a name comes
-/// before what is wrong with a value.
-fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
+/// The changes that `CONFIG SET` asks for, by parameter. As in Redis, a wrong name is reported before a wrong value.
+fn parse(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<Vec<(String, Setting)>> {
     if !pairs.len().is_multiple_of(2) {
         return Err(text::SYNTAX);
     }
@@ -86,15 +91,47 @@ fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
     if let Some(name) = names_of_one_option(&settings) {
         return Err(failed(name, "duplicate parameter"));
     }
-    if settings.is_empty() {
-        return Ok(());
+    Ok(settings)
+}
+
+/// `CONFIG SET parameter value [parameter value ...]`: all of them or none.
+async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
+    let shared = context.shared;
+    let mut settings = parse(context, pairs)?;
+    let mut of_cluster: Vec<_> = settings.iter().filter_map(|(_, setting)| cluster_wide(setting)).collect();
+    if !of_cluster.is_empty() && is_replicated(shared).await? {
+        settings.retain(|(_, setting)| cluster_wide(setting).is_none_or(|(_, value)| value != UNSET));
+    } else {
+        of_cluster.clear();
     }
-    let (names, settings): (Vec<String>, Vec<Setting>) = settings.into_iter().unzip();
-    context
-        .shared
-        .reloader
-        .set(&settings)
-        .map_err(|refused| failed(names.get(refused.which).map_or("", String::as_str), &refused.reason))
+    let (names, mut settings): (Vec<String>, Vec<Setting>) = settings.into_iter().unzip();
+    let refusal =
+        |refused: Refused| failed(names.get(refused.which).map_or("", String::as_str), &refused.reason);
+    if !of_cluster.is_empty() {
+        shared.reloader.validate(&settings).map_err(refusal)?;
+        shared.settings.set(&of_cluster).await?;
+        settings.retain(|setting| cluster_wide(setting).is_none());
+    }
+    if settings.is_empty() { Ok(()) } else { shared.reloader.set(&settings).map_err(refusal) }
+}
+
+fn cluster_wide(setting: &Setting) -> Option<(&'static ConfigOption, String)> {
+    match setting {
+        Setting::Option(option, value) if cluster_settings::includes(option) => Some((option, value.clone())),
+        _ => None,
+    }
+}
+
+/// Whether this node is in a cluster whose log can hold settings.
+async fn is_replicated(shared: &Shared) -> Outcome<bool> {
+    if !shared.is_clustered() {
+        return Ok(false);
+    }
+    match databases::learn_version(shared, WITH_SHARED_STATE).await {
+        Ok(()) => Ok(shared.has_version(WITH_SHARED_STATE)),
+        Err(ReadError::NoCluster) => Ok(false),
+        Err(error) => Err(error.stop()),
+    }
 }
 
 /// The second of two names that mean one option.

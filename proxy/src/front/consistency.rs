@@ -41,7 +41,7 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
         "readonly" | "readwrite" if !context.shared.is_clustered() => Err(DISABLED),
         "readonly" => {
             context.session.consistency = Consistency::Eventual;
-            context.session.cluster_aware = true;
+            context.session.cluster_aware = context.shared.shows_cluster();
             Ok(Reply::OK)
         }
         "readwrite" => {

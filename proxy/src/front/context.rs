@@ -13,3 +13,10 @@ pub(crate) struct Context<'a> {
     /// The connection, as others see it.
     pub(crate) client: &'a Client,
 }
+
+impl Context<'_> {
+    /// The `redis_mode` that this client is told.
+    pub(super) fn mode(&self) -> &'static str {
+        if self.session.is_sentinel { "sentinel" } else { self.shared.mode() }
+    }
+}

@@ -16,12 +16,6 @@ pub(super) const NOT_YET: Stop = Stop::text(
      RAFT.CLUSTER VERSION FINALIZE",
 );
 
-/// While a program may be put back in place that does not know the command.
-const NOT_YET_KNOWN: Stop = Stop::text(
-    "ERR this command is there once the cluster version is 4 or later: upgrade all nodes, then call RAFT.CLUSTER \
-     VERSION FINALIZE",
-);
-
 /// Commands of other groups that are others since there are databases and scripts.
 const VERSIONED: &[&str] = &["copy", "move", "raft.if", "swapdb"];
 
@@ -54,7 +48,18 @@ pub(crate) fn rests_on_version(spec: &Spec, args: &[&[u8]]) -> bool {
 
 /// Refuses a call that not every node may know.
 pub(crate) fn check_version(shared: &Shared, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
-    if shared.has_version(command::version_of(spec, args)) { Ok(()) } else { Err(NOT_YET_KNOWN) }
+    require_version(shared, command::version_of(spec, args))
+}
+
+/// Refuses what needs a later cluster version.
+pub(super) fn require_version(shared: &Shared, version: u16) -> Outcome<()> {
+    if shared.has_version(version) {
+        return Ok(());
+    }
+    Err(Stop::say(format!(
+        "ERR this command is there once the cluster version is {version} or later: upgrade all nodes, then call \
+         RAFT.CLUSTER VERSION FINALIZE"
+    )))
 }
 
 /// Waits until this node knows whether the cluster has come to a version. It has that from the log: when it was started,

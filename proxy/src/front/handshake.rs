@@ -120,9 +120,12 @@ fn greeting(context: &Context<'_>) -> Reply {
         (text("version"), text(REDIS_VERSION)),
         (text("proto"), Reply::Integer(i64::from(context.session.protocol.number()))),
         (text("id"), Reply::count(context.client.id)),
-        (text("mode"), text(context.shared.mode())),
+        (text("mode"), text(context.mode())),
         // Every node takes writes, so every node is what a client understands by a master.
-        (text("role"), text("master")),
+        (
+            text("role"),
+            text(if context.shared.handle.proxies().has_majority() { "master" } else { "replica" }),
+        ),
         (text("modules"), Reply::Array(Vec::new())),
     ])
 }
@@ -131,7 +134,9 @@ fn greeting(context: &Context<'_>) -> Reply {
 pub(super) fn reset(context: &mut Context<'_>) -> Reply {
     context.shared.tracking.stop(context.client, &mut context.session.tracker);
     context.shared.monitors.leave(context.client);
-    *context.session = Session::new(&context.shared.config.load(), &context.shared.users);
+    let is_sentinel = context.session.is_sentinel;
+    *context.session =
+        Session { is_sentinel, ..Session::new(&context.shared.config.load(), &context.shared.users) };
     let mut shown = context.client.shown();
     shown.name = Bytes::new();
     shown.protocol = Protocol::Resp2;

@@ -245,9 +245,14 @@ pub(super) const COMMAND: &[&str] = &[
 
 /// `RAFT.HELP`: every command of the cluster, as the table has it.
 pub(super) fn raft() -> Reply {
-    let mut lines = vec!["RAFT.* commands are:".to_owned()];
+    from_table("RAFT.* commands are:", "raft.")
+}
+
+/// The commands whose names begin with `prefix`, with their summaries.
+pub(super) fn from_table(title: &str, prefix: &str) -> Reply {
+    let mut lines = vec![title.to_owned()];
     let ours =
-        command::all().filter(|spec| spec.name.starts_with("raft.") && !spec.flags.has(Flags::INTERNAL));
+        command::all().filter(|spec| spec.name.starts_with(prefix) && !spec.flags.has(Flags::INTERNAL));
     for spec in ours {
         if spec.subcommands.is_empty() {
             lines.extend([spec.name.to_ascii_uppercase(), format!("    {}", spec.summary)]);

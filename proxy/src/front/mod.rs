@@ -26,6 +26,7 @@ mod parameters;
 mod pause;
 mod pubsub;
 mod redis_cluster;
+pub(crate) mod sentinel;
 mod snapshot;
 mod tracking;
 
@@ -100,6 +101,7 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
         ("migrate", _) => migrate::migrate(context, args).await,
         ("asking", _) => redis_cluster::asking(context),
         ("cluster", true) => redis_cluster::run(context, found.spec.name, args).await,
+        ("sentinel", true) => sentinel::run(context, found.spec.name, args).await,
         ("raft.help", _) => Ok(help::raft()),
         ("raft.cluster", true) => cluster::run(context, found.spec.name, args).await,
         ("raft.node", true) => nodes::run(context, found.spec.name, args).await,
@@ -191,6 +193,7 @@ const ADMINISTRATION: &[&str] = &[
     "raft.transfer_leader",
     "role",
     "save",
+    "sentinel",
     "shutdown",
     "slowlog",
 ];

@@ -94,6 +94,7 @@ pub static CATALOG: &[Metric] = &[
     cluster("raft_proxy_proposals_pending", Gauge, "Groups of writes that are proposed and not yet answered."),
     cluster("raft_proxy_proposals_pending_bytes", Gauge, "Their bytes; bounded by limits.max_inflight_bytes."),
     cluster("raft_proxy_proposals_failed_total", Counter, "Groups of writes that were answered with CLUSTERDOWN, BUSY, NOCLUSTER or TIMEOUT."),
+    cluster("raft_proxy_proposals_retried_total", Counter, "Attempts to write whose outcome was unknown, and which this node went on to resolve."),
     cluster("raft_proxy_read_index_rounds_total", Counter, "Rounds in which this node, as leader, had a quorum confirm it; all waiting reads share one."),
     cluster("raft_proxy_read_index_failed_total", Counter, "Rounds without a quorum."),
     cluster("raft_proxy_read_index_duration_seconds", Histogram(LATENCY), "How long a round takes."),

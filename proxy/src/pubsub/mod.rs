@@ -5,12 +5,14 @@
 //! | [`subscriptions`] | who is subscribed to what on this node |
 //! | [`subscribed`] | what one client is subscribed to |
 //! | [`question`] | what the nodes tell and ask each other |
+//! | [`in_log`] | subscription counts in the log, and the order of messages from it |
 //! | [`others`] | the way to the other members |
 //!
 //! A message does not go through the log: it is sent to the subscribers here, and to every other member, which sends
 //! it to its own. What a transaction or a script publishes is in the log, and each node tells its own subscribers
 //! when it applies that ([`StorageEvents`](crate::storage_events::StorageEvents)).
 
+mod in_log;
 mod others;
 mod question;
 mod subscribed;
@@ -23,6 +25,7 @@ use bytes::Bytes;
 use raft::{Consistency, Handle};
 use tokio::sync::oneshot;
 
+pub(crate) use in_log::LogLink;
 use others::Others;
 pub use question::Heard;
 use question::{Answer, Call};
@@ -33,6 +36,9 @@ pub use subscriptions::{Kind, Subscriptions};
 pub struct PubSub {
     /// The subscriptions on this node.
     pub here: Arc<Subscriptions>,
+    /// Those of `listen.sentinel`, which receive only Sentinel events.
+    pub(crate) of_sentinel: Arc<Subscriptions>,
+    pub(crate) in_log: Arc<LogLink>,
     others: Others,
 }
 
@@ -45,20 +51,33 @@ pub struct Receivers {
 impl PubSub {
     /// Nobody is subscribed to anything.
     pub fn new(handle: Handle) -> Self {
-        Self { here: Arc::default(), others: Others::new(handle) }
+        let here = Arc::new(Subscriptions::recording_changes());
+        let in_log = Arc::new(LogLink::new(handle.clone(), Arc::clone(&here)));
+        Self { here, of_sentinel: Arc::default(), in_log, others: Others::new(handle) }
     }
 
     /// Sends a message to all subscribers on all nodes. Those of this node have it when this returns.
     pub fn publish(&self, channel: &[u8], message: &[u8], sharded: bool) -> Receivers {
+        self.publish_after(0, channel, message, sharded)
+    }
+
+    /// The same. The other nodes first deliver the messages of the log up to `index`.
+    pub(crate) fn publish_after(
+        &self,
+        index: u64,
+        channel: &[u8],
+        message: &[u8],
+        sharded: bool,
+    ) -> Receivers {
         let (channel, message) = (Bytes::copy_from_slice(channel), Bytes::copy_from_slice(message));
         let here = self.here.publish(&channel, &message, sharded) as u64;
-        Receivers { here, elsewhere: self.others.ask(&Call::Publish { channel, message, sharded }) }
+        Receivers { here, elsewhere: self.others.ask(&Call::Publish { channel, message, sharded }, index) }
     }
 
     /// The names that somebody on any node is subscribed to, and that match the pattern, if there is one.
     pub async fn names(&self, kind: Kind, pattern: Option<&[u8]>) -> BTreeSet<Bytes> {
         let pattern = pattern.map(Bytes::copy_from_slice);
-        let elsewhere = self.others.ask(&Call::Names { kind, pattern: pattern.clone() });
+        let elsewhere = self.others.ask(&Call::Names { kind, pattern: pattern.clone() }, 0);
         let mut all: BTreeSet<Bytes> = self.here.names(kind, pattern.as_deref()).into_iter().collect();
         for answer in elsewhere {
             if let Ok(Answer::Names(names)) = answer.await {
@@ -71,7 +90,7 @@ impl PubSub {
     /// How many clients of all nodes are subscribed to each of these names.
     pub async fn counts(&self, kind: Kind, names: Vec<Bytes>) -> Vec<u64> {
         let mut counts = self.here.counts(kind, &names);
-        for answer in self.others.ask(&Call::Counts { kind, names }) {
+        for answer in self.others.ask(&Call::Counts { kind, names }, 0) {
             if let Ok(Answer::Counts(more)) = answer.await {
                 counts.iter_mut().zip(more).for_each(|(count, more)| *count = count.saturating_add(more));
             }

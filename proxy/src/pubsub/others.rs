@@ -58,6 +58,8 @@ struct Waiting {
     /// For each call who waits for its answer.
     askers: Vec<Option<oneshot::Sender<Answer>>>,
     bytes: usize,
+    /// The log index that the member applies first.
+    after: u64,
     /// The member has not answered soon, the last time.
     is_silent: bool,
 }
@@ -69,7 +71,7 @@ impl Others {
     }
 
     /// Has all other members do something. Answers what will have the answers of those that can be waited for.
-    pub(super) fn ask(&self, call: &Call) -> Vec<oneshot::Receiver<Answer>> {
+    pub(super) fn ask(&self, call: &Call, after: u64) -> Vec<oneshot::Receiver<Answer>> {
         let members = self.handle.others();
         if members.is_empty() {
             return Vec::new();
@@ -78,7 +80,8 @@ impl Others {
         if links.len() > members.len() {
             links.retain(|member, _| members.contains(member));
         }
-        let ask = |member| links.entry(member).or_insert_with(|| self.link(member)).queue.add(call.clone());
+        let ask =
+            |member| links.entry(member).or_insert_with(|| self.link(member)).queue.add(call.clone(), after);
         members.into_iter().filter_map(ask).collect()
     }
 
@@ -91,7 +94,7 @@ impl Others {
 }
 
 impl Queue {
-    fn add(&self, call: Call) -> Option<oneshot::Receiver<Answer>> {
+    fn add(&self, call: Call, after: u64) -> Option<oneshot::Receiver<Answer>> {
         let mut waiting = self.lock();
         let size = call.size();
         if !waiting.calls.is_empty() && waiting.bytes + size > MOST_BYTES {
@@ -100,6 +103,7 @@ impl Queue {
         }
         let (asker, answer) = if waiting.is_silent { None } else { Some(oneshot::channel()) }.unzip();
         waiting.bytes += size;
+        waiting.after = waiting.after.max(after);
         waiting.calls.push(call);
         waiting.askers.push(asker);
         drop(waiting);
@@ -139,12 +143,16 @@ impl Queue {
 /// Carries what waits for a member to it, one request after the other.
 async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) {
     for number in 1.. {
-        let Waiting { calls, mut askers, bytes, .. } = queue.take().await;
+        let Waiting { calls, mut askers, bytes, after, .. } = queue.take().await;
         let count = calls.len();
         // Writing to memory does not fail.
         let question = postcard::to_allocvec(&Question { process, number, calls }).unwrap_or_default();
         let patience = PATIENCE + Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
-        let mut asked = pin!(handle.ask(member, respondent::question(Topic::PubSub, &question), patience));
+        let question = match after {
+            0 => respondent::question(Topic::PubSub, &question),
+            index => respondent::question_after(Topic::PubSubAfter, index, &question),
+        };
+        let mut asked = pin!(handle.ask(member, question, patience));
         let answer = match timeout(SOON, &mut asked).await {
             Ok(answer) => answer,
             Err(_) => {

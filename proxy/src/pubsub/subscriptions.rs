@@ -1,17 +1,18 @@
 //! Who is subscribed to what on this node.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use adapter::Reply;
 use adapter::command::glob;
 use bytes::Bytes;
+use tokio::sync::Notify;
 
 use crate::clients::Client;
 
 /// What a name that clients subscribe to stands for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Kind {
     /// A channel.
     Channel,
@@ -38,12 +39,39 @@ pub struct Subscriptions {
     table: RwLock<[Subscribers; 3]>,
     /// This node has applied what the log had when somebody subscribed for the first time.
     follows_log: AtomicBool,
+    /// The names whose counts have changed since they were last taken, if that is recorded.
+    changes: Option<Mutex<HashSet<(Kind, Bytes)>>>,
+    pub(super) changed: Notify,
 }
 
 impl Subscriptions {
+    /// An empty table that records its changes for [`Self::take_changes`].
+    pub(super) fn recording_changes() -> Self {
+        Self { changes: Some(Mutex::default()), ..Self::default() }
+    }
+
+    /// Called with the table locked, so that a count that is read afterwards includes the change.
+    fn record(&self, kind: Kind, name: &Bytes) {
+        if let Some(changes) = &self.changes {
+            changes.lock().unwrap_or_else(PoisonError::into_inner).insert((kind, name.clone()));
+            self.changed.notify_one();
+        }
+    }
+
+    pub(super) fn take_changes(&self) -> HashSet<(Kind, Bytes)> {
+        let changes =
+            self.changes.as_ref().map(|changes| changes.lock().unwrap_or_else(PoisonError::into_inner));
+        changes.map(|mut changes| std::mem::take(&mut *changes)).unwrap_or_default()
+    }
+
+    pub(super) fn has_subscribers(&self) -> bool {
+        self.read().iter().any(|names| !names.is_empty())
+    }
+
     /// Subscribes a client, who is not yet, to a name.
     pub(super) fn add(&self, kind: Kind, name: Bytes, client: &Arc<Client>) {
         let mut table = self.write();
+        self.record(kind, &name);
         let clients = table[kind as usize].entry(name).or_default();
         if let Err(at) = clients.binary_search_by_key(&client.id, |client| client.id) {
             clients.insert(at, Arc::clone(client));
@@ -53,6 +81,7 @@ impl Subscriptions {
     /// Ends that.
     pub(super) fn remove(&self, kind: Kind, name: &Bytes, client: &Client) {
         let mut table = self.write();
+        self.record(kind, name);
         let names = &mut table[kind as usize];
         let Some(clients) = names.get_mut(name) else { return };
         if let Ok(at) = clients.binary_search_by_key(&client.id, |client| client.id) {
@@ -70,6 +99,17 @@ impl Subscriptions {
     /// Sends a message to the subscribers of its channel. Answers how many there are; who is subscribed to the
     /// channel and to patterns has it more than once, and counts as often.
     pub fn publish(&self, channel: &Bytes, message: &Bytes, sharded: bool) -> usize {
+        self.publish_to(|_, _| true, channel, message, sharded)
+    }
+
+    /// The same, for the subscribers that `is_for` accepts, given the pattern that has matched.
+    pub(crate) fn publish_to(
+        &self,
+        is_for: impl Fn(&Client, Option<&Bytes>) -> bool,
+        channel: &Bytes,
+        message: &Bytes,
+        sharded: bool,
+    ) -> usize {
         let bulk = |bytes: &Bytes| Reply::Bulk(bytes.clone());
         let word = if sharded { "smessage" } else { "message" };
         self.each(channel, sharded, |pattern, clients| {
@@ -78,7 +118,7 @@ impl Subscriptions {
                 Some(pattern) => vec![text("pmessage"), bulk(pattern), bulk(channel), bulk(message)],
             };
             let push = Arc::new(Reply::Push(items));
-            for client in clients {
+            for client in clients.iter().filter(|client| is_for(client, pattern)) {
                 client.push(Arc::clone(&push));
             }
         })

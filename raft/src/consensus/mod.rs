@@ -20,27 +20,21 @@ use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
 use crate::applying::{self, Applying};
 use crate::awaited::Awaited;
-use crate::boot_clock;
 use crate::boxed::Boxed;
 use crate::committed::Committed;
+use crate::dedup::{Outstanding, Ticket, encode_label};
 use crate::error::ProposeError;
 use crate::leadership::{Leadership, Patience};
 use crate::lease::Lease;
 use crate::log_clock::LogClock;
 use crate::log_store::LogStore;
+use crate::majority;
 use crate::network::message::Proposed;
 use crate::network::path;
 use crate::network::pool::CallError;
 use crate::network::wire;
 use crate::proposer::{Consensus, LARGE, Outcome, Route, allowance};
 use crate::types::{NodeId, Raft, Vote};
-
-/// With up to this many voters, an entry that a new leader made this node truncate can never be committed: the two
-/// of them are a majority that has another entry in its place. With more, a third node could still bring it back.
-const VOTERS_WHERE_TRUNCATED_IS_GONE: usize = 3;
-/// A leader that no quorum has answered for this many times `raft.election_timeout_max` takes nothing on: the others
-/// have had the time to elect another one.
-const UNHEARD_TIMEOUTS: u32 = 2;
 
 /// See the module.
 pub(crate) struct RaftConsensus {
@@ -144,30 +138,25 @@ impl RaftConsensus {
     /// What became of a batch that openraft refuses: it was not appended, or it was cut off. `truncations` were counted
     /// before it was handed over.
     fn refused(&self, truncations: u64) -> Outcome {
-        if self.means.log.truncations() == truncations {
-            return Outcome::NotDone;
-        }
-        let most = self.leadership.voters().iter().map(|config| config.len()).max().unwrap_or(0);
-        if most <= VOTERS_WHERE_TRUNCATED_IS_GONE { Outcome::NotDone } else { Outcome::Unknown }
-    }
-
-    /// Whether a quorum has answered this leader lately.
-    fn is_heard(&self) -> bool {
-        // Without a clock nothing can be told.
-        let Some(now) = boot_clock::now() else { return true };
-        let within = self.leadership.silence() * UNHEARD_TIMEOUTS;
-        let metrics = self.leadership.metrics();
-        let configs = metrics.membership_config.membership().get_joint_config();
-        self.means.lease.hears_quorum(metrics.vote, configs, now, within)
+        // Another node may still hold a truncated entry, and commit it as a later leader.
+        if self.means.log.truncations() == truncations { Outcome::NotDone } else { Outcome::Unknown }
     }
 }
 
 impl Consensus for RaftConsensus {
     fn route(&self) -> Route {
         match self.leadership.route() {
-            Route::Here if !self.is_heard() => Route::Nowhere,
+            Route::Here if !majority::is_heard(&self.leadership, &self.means.lease) => Route::Nowhere,
             route => route,
         }
+    }
+
+    fn outstanding(&self) -> Option<&Arc<Outstanding>> {
+        Some(&self.means.awaited.outstanding)
+    }
+
+    fn fails_fast(&self) -> bool {
+        self.leadership.fails_fast()
     }
 
     fn busy(&self) -> Arc<Applying> {
@@ -178,22 +167,32 @@ impl Consensus for RaftConsensus {
         Some(Arc::clone(&self.pieces).write_owned().await)
     }
 
-    async fn submit(&self, groups: &[CommandBuffer]) -> Outcome {
+    async fn submit(&self, groups: &[CommandBuffer], tickets: &[Option<Ticket>]) -> Outcome {
+        let label = encode_label(groups, tickets);
         let patience = groups.iter().map(allowance).sum();
         if groups.iter().map(|group| group.bytes().len()).sum::<usize>() > LARGE && self.may_upload() {
-            return self.upload(groups, patience).await;
+            return self.upload(groups, label, patience).await;
         }
-        let batch = Batch::new(self.now_ms(), rand::random(), groups);
+        let batch = match label {
+            Some(label) => Batch::wrapped(&label, self.now_ms(), rand::random(), groups),
+            None => Batch::new(self.now_ms(), rand::random(), groups),
+        };
         self.begin(batch, patience).await.await
     }
 
-    async fn forward(&self, leader: NodeId, groups: &[CommandBuffer], deadlines: &[Instant]) -> Vec<Outcome> {
+    async fn forward(
+        &self,
+        leader: NodeId,
+        groups: &[CommandBuffer],
+        tickets: &[Option<Ticket>],
+        deadlines: &[Instant],
+    ) -> Vec<Outcome> {
         let not_done = vec![Outcome::NotDone; groups.len()];
         let Some(last) = deadlines.iter().max().copied() else { return not_done };
         let Some(until) = self.leadership.deadline(leader, last).await else { return not_done };
         let Some(pool) = self.leadership.peer(leader) else { return not_done };
         let earlier = deadlines.iter().map(|deadline| last - *deadline);
-        let body = wire::encode_groups(until, earlier.zip(groups));
+        let body = wire::encode_groups(until, earlier.zip(groups), encode_label(groups, tickets));
         let patience = Patience { elsewhere: Patience::AFTER_TRANSFER, nowhere: self.leadership.silence() };
         let given_up = async {
             tokio::select! {
@@ -219,6 +218,7 @@ impl Consensus for RaftConsensus {
 
 fn outcome(answer: Result<Committed, ProposeError>) -> Outcome {
     match answer {
+        Ok(committed) if committed.replies.is_empty() => Outcome::Skipped(committed.index),
         Ok(committed) => Outcome::Done(committed),
         Err(ProposeError::Unknown) => Outcome::Unknown,
         Err(

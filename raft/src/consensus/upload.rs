@@ -24,7 +24,12 @@ const TRANSFER_PAUSE: Duration = Duration::from_millis(10);
 impl RaftConsensus {
     /// Proposes what is too large for one entry: its pieces, a few at a time, and when all of them are applied the
     /// entry that has it take effect. Until that one is proposed it is not done, whatever becomes of the pieces.
-    pub(super) async fn upload(&self, groups: &[CommandBuffer], patience: Duration) -> Outcome {
+    pub(super) async fn upload(
+        &self,
+        groups: &[CommandBuffer],
+        label: Option<Vec<u8>>,
+        patience: Duration,
+    ) -> Outcome {
         let _turn = self.uploading.lock().await;
         let total = groups.iter().map(|group| group.bytes().len() as u64).sum();
         let count = groups.iter().map(CommandBuffer::count).sum();
@@ -57,6 +62,7 @@ impl RaftConsensus {
             return self.give_up(upload).await;
         };
         let last = Batch::last(self.now_ms(), rand::random(), count, upload, total);
+        let last = label.map(|label| last.wrap(&label)).unwrap_or(last);
         let outcome = self.begin(last, patience).await.await;
         drop(held);
         match outcome {

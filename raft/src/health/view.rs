@@ -41,6 +41,13 @@ pub enum MemberState {
     Unreachable,
 }
 
+impl MemberState {
+    /// Whether no member is in contact with it.
+    pub fn is_down(self) -> bool {
+        matches!(self, Self::Dead | Self::Unreachable)
+    }
+}
+
 /// Why a link is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -119,6 +119,11 @@ impl Listener {
         Self { acceptor, slots: Arc::default(), door: Arc::new(Door::new(port)) }
     }
 
+    /// Another socket, whose connections count towards the same limits.
+    pub fn beside(&self, port: &'static str, socket: TcpListener) -> Self {
+        Self { acceptor: Acceptor::new(port, socket), slots: Arc::clone(&self.slots), door: self.door() }
+    }
+
     /// For connections that are turned away after they have got a place.
     pub fn door(&self) -> Arc<Door> {
         Arc::clone(&self.door)

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::committed::Committed;
 use crate::data_id::DataId;
+use crate::dedup::Ticket;
 use crate::error::ProposeError;
 use crate::read_index::Refused;
 use crate::remote_clock::Reading;
@@ -112,13 +113,14 @@ pub(crate) struct Asker {
 }
 
 /// What the leader answers to each forwarded group.
+/// A group that was skipped because of its ticket has an index and no replies.
 pub(crate) type Answers = Vec<Result<Committed, ProposeError>>;
 
 /// The whole of that answer: what its clock shows goes with it, for the deadlines of what is forwarded next.
 pub(crate) type Proposed = (Answers, Reading);
 
 /// A group that is forwarded, and when whoever waits for it will do so no longer, by the receiver's clock.
-pub(crate) type Forwarded = (Reading, CommandBuffer);
+pub(crate) type Forwarded = (Reading, CommandBuffer, Option<Ticket>);
 
 /// What the leader answers to a question for its read index.
 pub(crate) type ReadIndexAnswer = Result<u64, Refused>;

@@ -6,7 +6,7 @@
 //! append  := vote | log id? prev | log id? commit | matched u64 | count u32 | entry frame * count  (see crate::codec)
 //! vote    := term u64 | node u64 | committed u8
 //! log id? := present u8 | term u64 | node u64 | index u64
-//! propose := process u64 | deadline u64 | count u32 | group * count    (see crate::remote_clock)
+//! propose := process u64 | deadline u64 | count u32 | group * count | label?  (see crate::remote_clock, crate::dedup)
 //! group   := milliseconds before the deadline u32 | commands u32 | length u32 | bytes
 //! appended := the answer, in postcard | promise, milliseconds, in postcard
 //! ```
@@ -25,6 +25,7 @@ use super::message::Forwarded;
 use super::version::{Bodies, Version};
 use crate::TypeConfig;
 use crate::codec::decode_entry;
+use crate::dedup::decode_label;
 use crate::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Vote};
 
@@ -138,6 +139,7 @@ pub(crate) fn decode_vote(mut body: Bytes) -> Result<Vote, Malformed> {
 pub(crate) fn encode_groups<'a>(
     deadline: Reading,
     groups: impl ExactSizeIterator<Item = (Duration, &'a CommandBuffer)>,
+    label: Option<Vec<u8>>,
 ) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(deadline.process);
@@ -150,6 +152,7 @@ pub(crate) fn encode_groups<'a>(
         out.put_u32_le(group.bytes().len() as u32);
         out.put_slice(group.bytes());
     }
+    out.put_slice(&label.unwrap_or_default());
     out.freeze()
 }
 
@@ -169,9 +172,14 @@ pub(crate) fn decode_groups(mut body: &[u8]) -> Result<Vec<Forwarded>, Malformed
         };
         body = rest;
         let group = CommandBuffer::decode(bytes, commands).map_err(|error| Malformed(error.to_string()))?;
-        groups.push((deadline.earlier(earlier), group));
+        groups.push((deadline.earlier(earlier), group, None));
     }
-    if body.is_empty() { Ok(groups) } else { Err(Malformed("bytes after the last group".to_owned())) }
+    if !body.is_empty() {
+        let parts = decode_label(body).filter(|parts| parts.len() == groups.len());
+        let parts = parts.ok_or_else(|| Malformed("bytes after the last group".to_owned()))?;
+        groups.iter_mut().zip(parts).for_each(|((.., ticket), part)| *ticket = part.ticket);
+    }
+    Ok(groups)
 }
 
 /// Encodes with postcard. The types here are plain data, for which it has no errors; were there one, the peer
@@ -290,14 +298,14 @@ mod tests {
         group.push(&[b"GET", b"k"]);
         let deadline = Reading { process: 3, ms: 700 };
         let earlier = [0, 40].map(Duration::from_millis);
-        let body = encode_groups(deadline, earlier.into_iter().zip([&group, &group]));
+        let body = encode_groups(deadline, earlier.into_iter().zip([&group, &group]), None);
         for length in 0..body.len() {
             assert!(decode_groups(&body[..length]).is_err(), "cut at {length}");
         }
         let groups = decode_groups(&body).unwrap();
-        let deadlines: Vec<Reading> = groups.iter().map(|(deadline, _)| *deadline).collect();
+        let deadlines: Vec<Reading> = groups.iter().map(|(deadline, ..)| *deadline).collect();
         assert_eq!(deadlines, [deadline, Reading { ms: 660, ..deadline }]);
-        assert!(groups.iter().all(|(_, arrived)| arrived.bytes() == group.bytes()));
+        assert!(groups.iter().all(|(_, arrived, _)| arrived.bytes() == group.bytes()));
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //! | bounded | nothing, if [`Freshness`] is within the bound; else a round |
 //! | eventual | nothing |
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,8 +24,10 @@ use crate::freshness::Freshness;
 use crate::leadership::{Leadership, Patience};
 use crate::lease::Lease;
 use crate::log_store::LogStore;
+use crate::majority;
 use crate::network::{message, path, wire};
 use crate::proposer::Route;
+use crate::proxies::LeaderPlace;
 use crate::read_index::{Index, Quorum, ReadIndex, Refused, Survey};
 use crate::state_machine::Progress;
 use crate::types::{NodeId, Vote};
@@ -154,11 +157,27 @@ impl Reads {
 
     async fn ordered_in_time(self: &Arc<Self>, proof: Proof) -> Result<(), ReadError> {
         let deadline = Instant::now() + self.timeout();
-        match timeout_at(deadline, self.ordered(proof)).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(ReadError::NoQuorum),
-            Err(_) if self.leadership.route() == Route::Nowhere => Err(ReadError::NoLeader),
-            Err(_) => Err(ReadError::NoQuorum),
+        let mut ordered = pin!(self.ordered(proof));
+        loop {
+            match timeout_at(majority::next_check(deadline), &mut ordered).await {
+                Ok(ordered) => return ordered.map_err(|_| ReadError::NoQuorum),
+                Err(_) if Instant::now() < deadline && !self.leadership.fails_fast() => {}
+                Err(_) if self.leadership.route() == Route::Nowhere => return Err(ReadError::NoLeader),
+                Err(_) => return Err(ReadError::NoQuorum),
+            }
+        }
+    }
+
+    /// Whether this node knows a leader that a quorum has answered recently. The leader is asked only if the two are
+    /// not a quorum by themselves.
+    pub(crate) async fn has_confirmed_leader(self: &Arc<Self>) -> bool {
+        match self.leadership.leader_of_term().place {
+            LeaderPlace::Here => majority::is_heard(&self.leadership, &self.lease),
+            LeaderPlace::Member(leader) => {
+                majority::is_quorum(&self.leadership.voters(), &[self.id, leader])
+                    || self.index_there(Proof::Lease).await.is_ok()
+            }
+            LeaderPlace::Nowhere => false,
         }
     }
 

@@ -8,10 +8,9 @@
 //! **Who hands over.** Whoever queues a group and finds that it can leave has it leave, and all others that wait with
 //! it, in its own task. What cannot leave yet is left to the loop of [`Proposer::run`].
 //!
-//! **Outcomes.** A group is *done* (its replies), *not done* (it never reached a log that could be committed: it is
-//! proposed again until its deadline), or *unknown* (it was handed over and no answer came: it is never proposed
-//! again). A group whose deadline passes while it is still queued is not done, and nobody proposes it any more; once
-//! handed over it is unknown.
+//! **Outcomes.** An attempt is applied, rejected, or has an unknown outcome. A rejected group is retried until its
+//! deadline. So is one with an unknown outcome, if it has a ticket ([`crate::dedup`]). At the deadline a group is
+//! reported as rejected only if every attempt was, and it is never proposed afterwards.
 //!
 //! **Another leader.** Nothing here waits for a leader that this node does not look to any more. The loop that hands
 //! groups over leaves any wait as soon as the route may have changed ([`Proposer::route_changed`]), and
@@ -19,7 +18,9 @@
 //!
 //! **Order.** A connection has one group under way at a time, so groups need no order among each other.
 
+mod group;
 pub(crate) mod limits;
+mod outcome;
 mod queue;
 mod under_way;
 mod waiting;
@@ -35,12 +36,16 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use self::limits::Limits;
 use crate::applying::Applying;
-use crate::committed::Committed;
+use crate::committed::{Committed, LateReplies};
+use crate::dedup::{Outstanding, Ticket};
 use crate::error::ProposeError;
 use crate::finishing::Finishing;
+use crate::majority::next_check;
 use crate::types::NodeId;
+use group::{Group, Source};
+pub(crate) use outcome::Outcome;
 pub(crate) use queue::Pending;
-use queue::{Group, Queue};
+use queue::Queue;
 use under_way::UnderWay;
 pub(crate) use waiting::Waiting;
 
@@ -76,33 +81,35 @@ pub(crate) enum Route {
     Nowhere,
 }
 
-/// What became of a batch or of one group of it.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Outcome {
-    /// Applied.
-    Done(Committed),
-    /// It will never take effect.
-    NotDone,
-    /// It may take effect, or have.
-    Unknown,
-}
-
 /// What the proposer proposes to.
 pub(crate) trait Consensus: Send + Sync + 'static {
     fn route(&self) -> Route;
+    /// Issues tickets, where outcomes can be unknown.
+    fn outstanding(&self) -> Option<&Arc<Outstanding>> {
+        None
+    }
+    /// Whether requests end before their deadline, because this node has no majority.
+    fn fails_fast(&self) -> bool {
+        false
+    }
     /// Whether the storage is busy with what takes long.
     fn busy(&self) -> Arc<Applying>;
     /// Returns when every piece of what is too large for one entry is answered. None is proposed until the answer is
     /// dropped.
     fn hold_uploads(&self) -> impl Future<Output = Option<OwnedRwLockWriteGuard<()>>> + Send;
     /// Has the groups applied next to each other as one entry. Bounded in time.
-    fn submit(&self, groups: &[CommandBuffer]) -> impl Future<Output = Outcome> + Send;
+    fn submit(
+        &self,
+        groups: &[CommandBuffer],
+        tickets: &[Option<Ticket>],
+    ) -> impl Future<Output = Outcome> + Send;
     /// Has the leader propose each group before the deadline at the same place in `deadlines`; one outcome for each.
     /// Ends early when this node does not look to that leader any more.
     fn forward(
         &self,
         leader: NodeId,
         groups: &[CommandBuffer],
+        tickets: &[Option<Ticket>],
         deadlines: &[Instant],
     ) -> impl Future<Output = Vec<Outcome>> + Send;
 }
@@ -149,10 +156,20 @@ impl<C: Consensus> Proposer<C> {
         self: &Arc<Self>,
         commands: CommandBuffer,
     ) -> Result<Committed, ProposeError> {
-        let answer = match self.queue(commands, (self.limits)().request_timeout, true) {
+        self.propose_tracked(commands, None).await
+    }
+
+    /// The same. If the outcome is unknown and this node applies the commands later, `late` receives their replies.
+    pub(crate) async fn propose_tracked(
+        self: &Arc<Self>,
+        commands: CommandBuffer,
+        late: Option<LateReplies>,
+    ) -> Result<Committed, ProposeError> {
+        let source = Source::Local { claim: None, is_retry: false, late };
+        let answer = match self.queue(commands, (self.limits)().request_timeout, source) {
             Ok(waiting) => {
-                self.leave(waiting.deadline).await;
-                waiting.answer().await
+                self.leave(next_check(waiting.deadline)).await;
+                waiting.answer_unless(|| self.consensus.fails_fast()).await
             }
             Err(error) => Err(error),
         };
@@ -187,19 +204,20 @@ impl<C: Consensus> Proposer<C> {
     pub(crate) fn queue_here(
         &self,
         commands: CommandBuffer,
+        ticket: Option<Ticket>,
         budget: Duration,
     ) -> Result<Waiting, ProposeError> {
         if self.consensus.route() != Route::Here {
             return Err(ProposeError::NoLeader);
         }
-        self.queue(commands, budget.min((self.limits)().request_timeout), false)
+        self.queue(commands, budget.min((self.limits)().request_timeout), Source::Forwarded(ticket))
     }
 
     fn queue(
         &self,
         commands: CommandBuffer,
         budget: Duration,
-        may_forward: bool,
+        source: Source,
     ) -> Result<Waiting, ProposeError> {
         let deadline = Instant::now() + budget + allowance(&commands);
         let (sender, answer) = oneshot::channel();
@@ -212,8 +230,16 @@ impl<C: Consensus> Proposer<C> {
             return Err(ProposeError::ShuttingDown);
         }
         let most = (self.limits)().max_inflight_bytes;
-        let state =
-            self.queue.push(commands, deadline, may_forward, sender, most).ok_or(ProposeError::Busy)?;
+        let _reserved = self.queue.reserve(commands.bytes().len(), most).ok_or(ProposeError::Busy)?;
+        let state = Arc::default();
+        self.queue.push(Group {
+            commands,
+            deadline,
+            source,
+            state: Arc::clone(&state),
+            reply: sender,
+            _reserved,
+        });
         Ok(Waiting { answer, state: Some(state), deadline, busy: self.consensus.busy() })
     }
 
@@ -353,7 +379,7 @@ impl<C: Consensus> Proposer<C> {
         leader: NodeId,
         slot: Option<OwnedSemaphorePermit>,
     ) -> Option<impl Future<Output = ()> + Send + use<C>> {
-        let (groups, stranded) = self.take().into_iter().partition(|group| group.may_forward);
+        let (groups, stranded) = self.take().into_iter().partition(Group::may_forward);
         stranded_groups(stranded);
         if Vec::is_empty(&groups) {
             return None;
@@ -376,14 +402,23 @@ impl<C: Consensus> Proposer<C> {
         self.queue.take(limits.max_batch_bytes, limits.max_batch_commands)
     }
 
+    /// Takes the commands and tickets of groups for one attempt.
+    fn attempt(&self, groups: &mut [Group]) -> (Vec<CommandBuffer>, Vec<Option<Ticket>>) {
+        let outstanding = self.consensus.outstanding();
+        groups
+            .iter_mut()
+            .map(|group| (std::mem::take(&mut group.commands), group.ticket(outstanding)))
+            .unzip()
+    }
+
     async fn submit(self: Arc<Self>, mut groups: Vec<Group>, slot: Option<OwnedSemaphorePermit>) {
         let bytes = bytes_of(&groups);
-        let commands = take_commands(&mut groups);
-        let outcome = self.consensus.submit(&commands).await;
+        let (commands, tickets) = self.attempt(&mut groups);
+        let outcome = self.consensus.submit(&commands, &tickets).await;
         self.entries_under_way.end(bytes, self.queue.pending(), Instant::now());
         drop(slot);
         self.queue.look_again();
-        let outcomes = fan_out(outcome, &commands);
+        let outcomes = outcome.fan_out(&commands, &tickets);
         self.settle(groups, commands, outcomes);
     }
 
@@ -394,10 +429,10 @@ impl<C: Consensus> Proposer<C> {
         slot: Option<OwnedSemaphorePermit>,
     ) {
         let bytes = bytes_of(&groups);
-        let commands = take_commands(&mut groups);
+        let (commands, tickets) = self.attempt(&mut groups);
         let deadlines: Vec<Instant> = groups.iter().map(|group| group.deadline).collect();
         let outcomes = {
-            let mut forwarded = pin!(self.consensus.forward(leader, &commands, &deadlines));
+            let mut forwarded = pin!(self.consensus.forward(leader, &commands, &tickets, &deadlines));
             let in_time = timeout(SLOT_PATIENCE, &mut forwarded).await;
             self.forwards_under_way.end(bytes, self.queue.pending(), Instant::now());
             drop(slot);
@@ -410,27 +445,17 @@ impl<C: Consensus> Proposer<C> {
         self.settle(groups, commands, outcomes);
     }
 
-    /// Answers the groups; what is not done waits a little and queues again.
+    /// Answers the groups, or queues them again after a pause.
     fn settle(self: &Arc<Self>, groups: Vec<Group>, commands: Vec<CommandBuffer>, outcomes: Vec<Outcome>) {
-        let mut again = Vec::new();
         let outcomes = outcomes.into_iter().chain(std::iter::repeat(Outcome::Unknown));
-        for ((mut group, commands), outcome) in groups.into_iter().zip(commands).zip(outcomes) {
-            match outcome {
-                Outcome::Done(committed) => group.answer(Ok(committed)),
-                Outcome::Unknown => group.answer(Err(ProposeError::Unknown)),
-                Outcome::NotDone if !group.may_forward => group.answer(Err(ProposeError::NoLeader)),
-                Outcome::NotDone => {
-                    group.commands = commands;
-                    group.is_not_done();
-                    again.push(group);
-                }
-            }
-        }
+        let settle =
+            |((group, commands), outcome): ((Group, _), _)| Group { commands, ..group }.settle(outcome);
+        let again: Vec<Group> = groups.into_iter().zip(commands).zip(outcomes).filter_map(settle).collect();
         if !again.is_empty() {
             let proposer = Arc::clone(self);
             tokio::spawn(async move {
                 sleep(RETRY_PAUSE).await;
-                proposer.queue.put_back(again);
+                proposer.queue.put_back(again.into_iter().filter_map(Group::unless_applied).collect());
             });
         }
     }
@@ -445,38 +470,11 @@ fn bytes_of(groups: &[Group]) -> usize {
     groups.iter().map(Group::size).sum()
 }
 
-fn take_commands(groups: &mut [Group]) -> Vec<CommandBuffer> {
-    groups.iter_mut().map(|group| std::mem::take(&mut group.commands)).collect()
-}
-
 /// Forwarded groups on a node that does not lead any more: not done, and one hop is enough.
 fn stranded_groups(groups: Vec<Group>) {
     for group in groups {
         group.answer(Err(ProposeError::NoLeader));
     }
-}
-
-/// Gives each group its share of a batch's replies.
-fn fan_out(outcome: Outcome, groups: &[CommandBuffer]) -> Vec<Outcome> {
-    let Committed { index, replies } = match outcome {
-        Outcome::Done(committed) => committed,
-        other => return vec![other; groups.len()],
-    };
-    let expected: usize = groups.iter().map(|group| group.count() as usize).sum();
-    if replies.len() != expected {
-        tracing::error!(
-            expected,
-            replies = replies.len(),
-            "the storage has answered another number of replies"
-        );
-        return vec![Outcome::Unknown; groups.len()];
-    }
-    let mut replies = replies.into_iter();
-    let mut share = |group: &CommandBuffer| {
-        let replies = replies.by_ref().take(group.count() as usize).collect();
-        Outcome::Done(Committed { index, replies })
-    };
-    groups.iter().map(&mut share).collect()
 }
 
 #[cfg(test)]

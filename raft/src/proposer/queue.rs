@@ -1,91 +1,13 @@
 //! Groups of commands that wait to be proposed, bounded by bytes.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use adapter::CommandBuffer;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use crate::committed::Committed;
-use crate::error::ProposeError;
-
-const QUEUED: u8 = 0;
-const TAKEN: u8 = 1;
-const CANCELLED: u8 = 2;
-
-/// Whether a group is still in the queue, agreed between who waits for it and who takes it.
-pub(super) struct State(AtomicU8);
-
-impl State {
-    /// Takes the group out of the queue for good; false if it has been handed over.
-    pub(super) fn cancel(&self) -> bool {
-        self.move_to(CANCELLED) || self.0.load(Ordering::Acquire) == CANCELLED
-    }
-
-    fn take(&self) -> bool {
-        self.move_to(TAKEN)
-    }
-
-    fn give_back(&self) {
-        self.0.store(QUEUED, Ordering::Release);
-    }
-
-    fn move_to(&self, to: u8) -> bool {
-        self.0.compare_exchange(QUEUED, to, Ordering::AcqRel, Ordering::Acquire).is_ok()
-    }
-}
-
-/// One submitter's commands.
-pub(super) struct Group {
-    pub(super) commands: CommandBuffer,
-    pub(super) deadline: Instant,
-    pub(super) may_forward: bool,
-    state: Arc<State>,
-    reply: oneshot::Sender<Result<Committed, ProposeError>>,
-    _reserved: Reserved,
-}
-
-impl Group {
-    /// Bytes of its commands.
-    pub(super) fn size(&self) -> usize {
-        self.commands.bytes().len()
-    }
-
-    pub(super) fn answer(self, answer: Result<Committed, ProposeError>) {
-        // Who no longer waits needs no answer.
-        let _ = self.reply.send(answer);
-    }
-
-    /// It was taken and is not done: from here on whoever waits for it may give it up again.
-    pub(super) fn is_not_done(&self) {
-        self.state.give_back();
-    }
-
-    /// Whether somebody still waits for it. A node that has forwarded it may have closed its connection.
-    fn is_wanted(&self, now: Instant) -> bool {
-        self.deadline > now && !self.reply.is_closed()
-    }
-
-    /// It is not done, and will not be.
-    fn drop_unwanted(self) {
-        self.state.cancel();
-        self.answer(Err(ProposeError::NoLeader));
-    }
-}
-
-/// Bytes of the bound, given back when the group is answered.
-struct Reserved {
-    bytes: usize,
-    total: Arc<AtomicUsize>,
-}
-
-impl Drop for Reserved {
-    fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::AcqRel);
-    }
-}
+use super::group::{Group, Reserved};
 
 /// Groups that are not answered yet.
 #[derive(Clone, Copy, Debug)]
@@ -136,25 +58,12 @@ impl Waiting {
 }
 
 impl Queue {
-    /// Adds a group; none if there are `max_in_flight` bytes of groups already. Nobody is told of it: that is for
-    /// [`Queue::look_again`], once there is enough.
-    pub(super) fn push(
-        &self,
-        commands: CommandBuffer,
-        deadline: Instant,
-        may_forward: bool,
-        reply: oneshot::Sender<Result<Committed, ProposeError>>,
-        max_in_flight: usize,
-    ) -> Option<Arc<State>> {
-        let reserved = self.reserve(commands.bytes().len(), max_in_flight)?;
-        let state = Arc::new(State(AtomicU8::new(QUEUED)));
-        let group =
-            Group { commands, deadline, may_forward, state: Arc::clone(&state), reply, _reserved: reserved };
+    /// Adds a group. Nobody is told of it: that is for [`Queue::look_again`], once there is enough.
+    pub(super) fn push(&self, group: Group) {
         self.lock().push_back(group);
-        Some(state)
     }
 
-    /// Puts groups of which [`Group::is_not_done`] was told to the front again.
+    /// Puts groups that are to be retried to the front again.
     pub(super) fn put_back(&self, groups: Vec<Group>) {
         let mut waiting = self.lock();
         for group in groups.into_iter().rev() {
@@ -194,9 +103,10 @@ impl Queue {
         let mut waiting = self.lock();
         let (mut stranded, mut rest) = (Vec::new(), Waiting::default());
         while let Some(group) = waiting.pop_front() {
-            if !group.is_wanted(now) || group.state.0.load(Ordering::Acquire) == CANCELLED {
+            let Some(group) = group.unless_applied() else { continue };
+            if !group.is_wanted(now) || group.state.is_cancelled() {
                 group.drop_unwanted();
-            } else if group.may_forward {
+            } else if group.may_forward() {
                 rest.push_back(group);
             } else if group.state.take() {
                 stranded.push(group);
@@ -265,7 +175,7 @@ impl Queue {
     }
 
     /// A group that is larger than the bound passes when it is alone.
-    fn reserve(&self, bytes: usize, most: usize) -> Option<Reserved> {
+    pub(super) fn reserve(&self, bytes: usize, most: usize) -> Option<Reserved> {
         let fits = |used: usize| (used == 0 || used + bytes <= most).then_some(used + bytes);
         self.in_flight.fetch_update(Ordering::AcqRel, Ordering::Acquire, fits).ok()?;
         Some(Reserved { bytes, total: Arc::clone(&self.in_flight) })

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod retries;
+
 use super::*;
 use adapter::Reply;
 use std::sync::Mutex;
@@ -10,6 +12,8 @@ use tokio::task::JoinHandle;
 /// A consensus that answers each command with its number, when it is let.
 struct Script {
     route: Mutex<Route>,
+    outstanding: Arc<Outstanding>,
+    tickets: Mutex<Vec<Ticket>>,
     outcomes: Mutex<Vec<Outcome>>,
     /// So many requests to the leader are never answered.
     lost: AtomicUsize,
@@ -30,6 +34,10 @@ impl Consensus for Script {
         *self.route.lock().unwrap()
     }
 
+    fn outstanding(&self) -> Option<&Arc<Outstanding>> {
+        Some(&self.outstanding)
+    }
+
     fn busy(&self) -> Arc<Applying> {
         Arc::default()
     }
@@ -38,7 +46,7 @@ impl Consensus for Script {
         None
     }
 
-    async fn submit(&self, groups: &[CommandBuffer]) -> Outcome {
+    async fn submit(&self, groups: &[CommandBuffer], _: &[Option<Ticket>]) -> Outcome {
         let commands = groups.iter().map(CommandBuffer::count).sum();
         let index = {
             let mut batches = self.batches.lock().unwrap();
@@ -49,7 +57,14 @@ impl Consensus for Script {
         self.next(index, commands)
     }
 
-    async fn forward(&self, _: NodeId, groups: &[CommandBuffer], _: &[Instant]) -> Vec<Outcome> {
+    async fn forward(
+        &self,
+        _: NodeId,
+        groups: &[CommandBuffer],
+        tickets: &[Option<Ticket>],
+        _: &[Instant],
+    ) -> Vec<Outcome> {
+        self.tickets.lock().unwrap().extend(tickets.iter().flatten());
         if self.lost.fetch_update(SeqCst, SeqCst, |lost| lost.checked_sub(1)).is_ok() {
             std::future::pending::<()>().await;
         }
@@ -75,6 +90,8 @@ impl Bench {
         let forwards = Arc::new(Semaphore::new(0));
         let script = Script {
             route: Mutex::new(route),
+            outstanding: Arc::default(),
+            tickets: Mutex::default(),
             outcomes: Mutex::new(outcomes),
             lost: AtomicUsize::new(lost),
             gate: Arc::clone(&gate),
@@ -272,10 +289,10 @@ async fn what_nobody_waits_for_any_more_is_not_proposed() {
     let under_way = [bench.propose(1, 1).await, bench.propose(1, 1).await];
     let mut group = CommandBuffer::default();
     group.push(&[b"SET", b"k", b"v"]);
-    let waiting = bench.proposer.queue_here(group.clone(), Duration::from_millis(300)).ok().unwrap();
+    let waiting = bench.proposer.queue_here(group.clone(), None, Duration::from_millis(300)).ok().unwrap();
     // As when the node that has forwarded it has closed its connection.
     drop(waiting);
-    let late = bench.proposer.queue_here(group, Duration::from_millis(20)).ok().unwrap();
+    let late = bench.proposer.queue_here(group, None, Duration::from_millis(20)).ok().unwrap();
     sleep(Duration::from_millis(40)).await;
     bench.let_through(10);
     for handle in under_way {
@@ -308,7 +325,7 @@ async fn a_forwarded_group_makes_one_hop_at_most() {
     let bench = Bench::new(Route::To(2), Vec::new());
     let mut group = CommandBuffer::default();
     group.push(&[b"PING"]);
-    let refused = bench.proposer.queue_here(group, Duration::from_secs(1)).err();
+    let refused = bench.proposer.queue_here(group, None, Duration::from_secs(1)).err();
     assert_eq!(refused, Some(ProposeError::NoLeader));
 }
 

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::queue::State;
+use super::group::State;
 use crate::applying::{self, Applying};
 use crate::committed::Committed;
 use crate::error::ProposeError;
+use crate::majority::next_check;
 
 /// A group that is proposed and not yet answered.
 pub(crate) struct Waiting {
@@ -26,18 +27,28 @@ impl Waiting {
 
     /// Waits for the replies, until the deadline; what was handed over longer, while the storage is busy with what
     /// takes long.
-    pub(crate) async fn answer(mut self) -> Result<Committed, ProposeError> {
+    pub(crate) async fn answer(self) -> Result<Committed, ProposeError> {
+        self.answer_unless(|| false).await
+    }
+
+    /// The same, but gives up early once `fails_fast` returns true.
+    pub(super) async fn answer_unless(
+        mut self,
+        fails_fast: impl Fn() -> bool,
+    ) -> Result<Committed, ProposeError> {
         loop {
-            match timeout_at(self.deadline, &mut self.answer).await {
-                Ok(Ok(answer)) => return answer,
-                // Whoever had the group has ended with it.
-                Ok(Err(_)) => return Err(ProposeError::Unknown),
+            match timeout_at(next_check(self.deadline), &mut self.answer).await {
+                // Without an answer, the task that held the group has ended.
+                Ok(answer) => return answer.unwrap_or(Err(ProposeError::Unknown)),
+                Err(_) if fails_fast() => break,
+                Err(_) if Instant::now() < self.deadline => {}
                 Err(_) if self.busy.is_long() => self.deadline = Instant::now() + applying::PAUSE,
-                Err(_) if self.state.as_ref().is_some_and(|state| state.cancel()) => {
-                    return Err(ProposeError::NoLeader);
-                }
-                Err(_) => return Err(ProposeError::Unknown),
+                Err(_) => break,
             }
         }
+        // After this, the sender knows that its answer was not received.
+        self.answer.close();
+        let error = self.state.map_or(ProposeError::Unknown, |state| state.give_up());
+        self.answer.try_recv().unwrap_or(Err(error))
     }
 }

@@ -8,13 +8,15 @@ use adapter::snapshot::{self, Origin};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::dedup::Table;
 use crate::types::{LogId, NodeId, StoredMembership};
 use crate::version;
 
 /// The last applied log id, and the last applied membership with the log id that brought it.
 ///
 /// Stored as `postcard(applied, membership) | postcard(used) | postcard(version, upload)`. Version 1 has no third part,
-/// and before there were used ids there was no second; then the members are what is known to be used.
+/// and before there were used ids there was no second; then the members are what is known to be used. From version 5
+/// on, `postcard(tickets)` follows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) applied: Option<LogId>,
@@ -26,6 +28,8 @@ pub(crate) struct Mark {
     pub(crate) version: u16,
     /// The commands of which some pieces were applied, and not the last.
     pub(crate) upload: Option<Upload>,
+    /// The tickets that have been applied.
+    pub(crate) tickets: Table,
 }
 
 /// Why a position says nothing, or an entry cannot be applied behind it.
@@ -51,6 +55,9 @@ pub enum MarkError {
     /// The entry belongs to an upload whose beginning is gone.
     #[error("the log has lost the first pieces of a large write")]
     PiecesLost,
+    /// The tickets of the entry do not describe its commands.
+    #[error("a log entry has malformed tickets")]
+    Tickets,
 }
 
 /// Commands that come in pieces: see [`super::pieces`].
@@ -70,6 +77,7 @@ impl Default for Mark {
             used: BTreeSet::new(),
             version: version::FIRST,
             upload: None,
+            tickets: Table::default(),
         }
     }
 }
@@ -116,6 +124,9 @@ impl Mark {
         if self.version > version::FIRST || self.upload.is_some() {
             mark.extend(postcard::to_stdvec(&(self.version, self.upload)).map_err(failed)?);
         }
+        if self.version >= version::WITH_TICKETS {
+            mark = postcard::to_extend(&self.tickets, mark).map_err(failed)?;
+        }
         Ok(Position { index: self.applied.map_or(0, |applied| applied.index), mark: mark.into() })
     }
 
@@ -131,11 +142,15 @@ impl Mark {
             [] => (BTreeSet::new(), rest),
             _ => postcard::take_from_bytes(rest).map_err(failed)?,
         };
-        let (version, upload) = match rest {
-            [] => (version::FIRST, None),
+        let ((version, upload), rest) = match rest {
+            [] => ((version::FIRST, None), rest),
+            _ => postcard::take_from_bytes(rest).map_err(failed)?,
+        };
+        let tickets = match version {
+            ..version::WITH_TICKETS => Table::default(),
             _ => postcard::from_bytes(rest).map_err(failed)?,
         };
-        let mut mark = Self { applied, used, version, upload, ..Self::default() };
+        let mut mark = Self { applied, used, version, upload, tickets, ..Self::default() };
         mark.set_membership(membership);
         let index = applied.map_or(0, |applied| applied.index);
         if index != position.index {

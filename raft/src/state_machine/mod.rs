@@ -5,6 +5,7 @@
 //! | [`mark`] | log id and membership, kept with the data |
 //! | [`machine`] | what the state machine, its snapshot builders and what rebuilds the storage share |
 //! | [`prepared`] | committed entries, made ready to be applied |
+//! | [`admission`] | which groups of a batch are duplicates |
 //! | [`digests`] | the running digest behind the last entries |
 //! | [`pieces`] | commands that came in pieces, put together |
 //! | [`files`] | the snapshots directory |
@@ -16,6 +17,7 @@
 //! The position is the adapter's: it is stored with the effects, so there is no second place that could disagree
 //! with it after a crash. Any failure here is fatal to the node; it must not guess what took effect.
 
+mod admission;
 mod builder;
 mod digests;
 pub(crate) mod files;
@@ -134,6 +136,8 @@ impl KiwiStateMachine {
         let (progress, _) = watch::channel(Progress { applied: mark.applied, snapshot });
         let (turn, cluster_id) = (Arc::default(), Bytes::copy_from_slice(cluster_id.as_bytes()));
         let checkpointer = Arc::new(Checkpointer::new(Arc::clone(&adapter), Arc::clone(&turn)));
+        let awaited = Arc::<Awaited>::default();
+        awaited.outstanding.reached(applied.position.index, mark.version);
         Ok(Self {
             shared: Arc::new(Machine {
                 adapter,
@@ -150,7 +154,7 @@ impl KiwiStateMachine {
                 watermark,
                 applying: metrics::histogram!("raft_proxy_apply_log_duration_seconds"),
                 busy: Arc::default(),
-                awaited: Arc::default(),
+                awaited,
             }),
             mark,
             pieces,
@@ -212,10 +216,12 @@ impl KiwiStateMachine {
         let prepared = Prepared::new(entries, &mut self.mark, &mut self.pieces);
         let unprepared =
             |error| StorageError::from(StorageIOError::write_state_machine(AnyError::error(error)));
-        let Some(Prepared { mut run, last, has_batch }) = prepared.map_err(unprepared)? else {
+        let Some(Prepared { mut run, last, has_batch, admissions }) = prepared.map_err(unprepared)? else {
             return Ok(());
         };
-        run.batches = run.batches.into_iter().map(|batch| self.shared.awaited.mark(batch)).collect();
+        let awaited = &self.shared.awaited;
+        let batches = run.batches.into_iter().zip(&admissions);
+        run.batches = batches.map(|(batch, admission)| awaited.mark(batch, admission.tickets())).collect();
         let failed = |error: AnyError| StorageError::from(StorageIOError::apply(last, error));
         let (expected, began) = (run.batches.len(), Instant::now());
         let _running = self.shared.busy.begin();
@@ -245,11 +251,15 @@ impl KiwiStateMachine {
         } else {
             self.shared.digests.unchanged(last.index);
         }
-        let mut applied = applied.into_iter();
+        let mut applied =
+            applied.into_iter().zip(admissions).zip(&run.batches).map(|((replies, admission), batch)| {
+                if batch.is_silent() { replies } else { admission.distribute(replies, &awaited.outstanding) }
+            });
         replies.extend(has_batch.into_iter().map(|has_batch| {
             let list = if has_batch { applied.next() } else { None };
             Replies(list.unwrap_or_default())
         }));
+        awaited.outstanding.reached(last.index, self.mark.version);
         let staged = self.pieces.stage(&*self.shared.adapter).await;
         staged.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.applying.record(began.elapsed());
@@ -355,6 +365,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         (self.mark, self.pieces) = (mark, Pieces::default());
         self.shared.logger.snapshot_installed(applied);
         let index = applied.map_or(0, |applied| applied.index);
+        self.shared.awaited.outstanding.reached(index, self.mark.version);
         self.shared.checkpointer.reached(index);
         self.shared.log.applied(index, &self.mark.membership);
         self.shared.progress.send_modify(|progress| {

@@ -73,6 +73,7 @@ impl Pieces {
     ) -> Result<Option<Batch>, MarkError> {
         match batch.form() {
             Form::Commands => Ok(Some(batch)),
+            Form::Wrapped => Err(MarkError::Tickets),
             Form::Raise { version } => Ok(mark.raise_version(version).map(|()| None)?),
             Form::Piece { upload, total, offset: 0, bytes } => {
                 let mut assembly = Assembly::new(upload, total);
@@ -103,6 +104,11 @@ impl Pieces {
                 Ok(whole)
             }
         }
+    }
+
+    /// The finished upload is not applied as it arrived, so its staged arguments are not needed.
+    pub(super) fn discard_staged(&mut self) {
+        self.is_stale = true;
     }
 
     /// Gives the storage what has come of long arguments. To be called behind each run, before the next.

@@ -1,8 +1,9 @@
 //! Committed entries, made ready to be applied.
 
-use adapter::Run;
+use adapter::{Batch, Run};
 use openraft::EntryPayload;
 
+use super::admission::Admission;
 use super::mark::{Mark, MarkError};
 use super::pieces::Pieces;
 use crate::types::{Entry, LogId, StoredMembership};
@@ -13,6 +14,8 @@ pub(super) struct Prepared {
     pub(super) last: LogId,
     /// For each entry, whether it has a batch.
     pub(super) has_batch: Vec<bool>,
+    /// One for each batch of the run.
+    pub(super) admissions: Vec<Admission>,
 }
 
 impl Prepared {
@@ -26,15 +29,17 @@ impl Prepared {
         let Some(last) = entries.last().map(|entry| entry.log_id) else { return Ok(None) };
         let mut has_batch = Vec::with_capacity(entries.len());
         let mut batches = Vec::with_capacity(entries.len());
+        let mut admissions = Vec::with_capacity(entries.len());
         for entry in entries {
             pieces.meet(mark, entry.log_id);
             let before = batches.len();
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(batch) => {
-                    let batch = pieces.take(mark, entry.log_id, batch)?;
-                    let revision = mark.revision(entry.log_id.index);
-                    batches.extend(batch.map(|batch| batch.at_revision(revision)));
+                    if let Some((batch, admission)) = commands(batch, entry.log_id, mark, pieces)? {
+                        batches.push(batch.at_revision(mark.revision(entry.log_id.index)));
+                        admissions.push(admission);
+                    }
                 }
                 EntryPayload::Membership(membership) => {
                     mark.set_membership(StoredMembership::new(Some(entry.log_id), membership));
@@ -44,6 +49,24 @@ impl Prepared {
         }
         mark.applied = Some(last);
         let position = mark.position()?;
-        Ok(Some(Self { run: Run { batches, position }, last, has_batch }))
+        Ok(Some(Self { run: Run { batches, position }, last, has_batch, admissions }))
     }
+}
+
+/// The commands that an entry applies, if it has any.
+fn commands(
+    batch: Batch,
+    log_id: LogId,
+    mark: &mut Mark,
+    pieces: &mut Pieces,
+) -> Result<Option<(Batch, Admission)>, MarkError> {
+    let (label, inner) = batch.unwrapped().unzip();
+    let Some(mut batch) = pieces.take(mark, log_id, inner.unwrap_or(batch))? else { return Ok(None) };
+    let Some(label) = label else { return Ok(Some((batch, Admission::default()))) };
+    let upload = batch.upload();
+    let admission = Admission::new(&label, &mut batch, log_id.index, &mut mark.tickets)?;
+    if batch.upload() != upload {
+        pieces.discard_staged();
+    }
+    Ok(Some((batch, admission)))
 }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
 
+mod duplicates;
+
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::sync::Mutex;

@@ -179,7 +179,11 @@ fn every_entry_of_the_table_is_that_of_redis() {
     assert!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
     let is_later = |about: &BTreeMap<String, String>| about["since"] > format!("{:?}", "7.2.9");
     let unknown = ours.iter().find(|(name, about)| {
-        !theirs.contains_key(*name) && !name.starts_with("raft.") && !is_later(about) && is_new
+        !theirs.contains_key(*name)
+            && !name.starts_with("raft.")
+            && !name.starts_with("sentinel")
+            && !is_later(about)
+            && is_new
     });
     assert_eq!(unknown, None, "Redis has no such command");
 }

@@ -104,12 +104,13 @@ fn a_node_that_is_full_takes_writes_again_when_enough_is_removed() {
 
 #[test]
 fn what_one_node_refuses_no_node_has_done() {
-    let cluster = Cluster::start(&[Engine::Embedded; 3]);
-    let leader = cluster.leader();
-    let other = (leader + 1) % 3;
+    let (mut cluster, other) = (Cluster::prepare(&[Engine::Embedded; 3], &[]), 2);
+    cluster.nodes[other].set("limits.max_data_bytes", "1");
+    cluster.launch_all();
+    let leader = cluster.leader_other_than(other);
     let (mut full, mut free) =
         (Client::connect(cluster.nodes[other].port), Client::connect(cluster.nodes[leader].port));
-    full.check(&[("CONFIG SET maxmemory 1", "+OK"), ("SET a 1", OOM)]);
+    full.check(&[("SET a 1", OOM)]);
     free.check(&[("SET a 2", "+OK")]);
     let script: [&[u8]; 3] = [b"EVAL", b"return redis.pcall('SET', 'a', '3')['err'] or 'done'", b"0"];
     assert!(format!("{:?}", full.call(&script)).contains("OOM"));

@@ -14,6 +14,7 @@ mod migrate;
 mod mixed_pipelines;
 mod notifications;
 mod once;
+mod one_server;
 mod parameters;
 mod public_surface;
 mod pubsub;

@@ -408,9 +408,10 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     (0..3).for_each(|index| cluster.launch(index));
     // Whoever hears of it first is refused; the others wait for that one.
     let says = |text: &str| (0..3).any(|index| cluster.log(index).contains(text));
-    wait_for("one of them is refused", || says("does not begin with what this node begins with"));
+    let refusal = "does not begin with what this node begins with";
+    wait_for("one of them is refused", || says(refusal));
     assert!(!says("ready for clients"));
-    (0..3).for_each(|index| cluster.kill(index));
+    (0..3).for_each(|index| cluster.kill_unless_refused(index, refusal));
     // One that was forgotten.
     for index in 0..3 {
         fs::remove_dir_all(data(&cluster, index)).unwrap();
@@ -420,7 +421,7 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     wait_for_line(&cluster, 1, "it waits for every member");
     let said = refused(&cluster, 0);
     assert!(said.contains("this node was restored from a backup, and it was not"), "{said}");
-    cluster.kill(1);
+    cluster.kill_unless_refused(1, refusal);
     // All from one.
     for index in 0..3 {
         let _ = fs::remove_dir_all(data(&cluster, index));
@@ -452,6 +453,7 @@ fn members_with_one_cluster_id_and_different_lists_of_members_form_no_cluster() 
     let said = refused(&cluster, 0);
     assert!(said.contains("its cluster.members are {1, 2}, and this node's are {1, 2, 3}"), "{said}");
     assert!(!cluster.log(1).contains("ready for clients"), "{}", cluster.log(1));
+    cluster.kill_unless_refused(1, "its cluster.members are");
 }
 
 #[test]

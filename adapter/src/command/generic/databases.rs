@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::Reply;
 use crate::keyspace::{
-    DatabaseKey, DatabaseSize, Flow, Keyspace, KeyspaceMut, MOST_DATABASES, Meta, Point, gather,
+    DatabaseKey, DatabaseSize, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Meta, Point, gather,
 };
 
 pub(super) const SAME_OBJECT: Stop = Stop::text("ERR source and destination objects are the same");
@@ -121,7 +121,14 @@ pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
     keyspace.clear()?;
     for own in own {
         keyspace.select(own.key.database);
-        keyspace.string_put(&own.key.key, &own.value, own.deadline)?;
+        match own.value {
+            OwnValue::String(value) => keyspace.string_put(&own.key.key, &value, own.deadline)?,
+            OwnValue::SortedSet(members) => {
+                for (member, score) in members {
+                    keyspace.zset_put(&own.key.key, &member, score)?;
+                }
+            }
+        }
     }
     keyspace.select(selected);
     Ok(Reply::OK)
@@ -130,11 +137,17 @@ pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
 /// A key of a database that is no client's.
 struct Own {
     key: DatabaseKey,
-    value: Bytes,
+    value: OwnValue,
+    /// Only strings have one.
     deadline: Option<u64>,
 }
 
-/// What is in the databases that are no client's: strings only, and not many. It is written again behind a removal of
+enum OwnValue {
+    String(Bytes),
+    SortedSet(Vec<(Vec<u8>, f64)>),
+}
+
+/// What is in the databases that are no client's: a few strings and sorted sets. It is written again behind a removal of
 /// everything, which costs a storage nothing, where the removal of each client's database would.
 fn own_content(keyspace: &dyn Keyspace) -> Outcome<Vec<Own>> {
     let mut found = Vec::new();
@@ -144,14 +157,23 @@ fn own_content(keyspace: &dyn Keyspace) -> Outcome<Vec<Own>> {
             keyspace.select(database);
             keyspace.visit_keys(Point(0), &mut |_, key, meta| {
                 let key = DatabaseKey { database, key: Bytes::copy_from_slice(key) };
-                found.push((key, meta.deadline));
+                found.push((key, meta.kind, meta.deadline));
                 Flow::Continue(())
             })?;
         }
     }
-    let contents = gather(found.into_iter().map(|(key, deadline)| {
+    let contents = gather(found.into_iter().map(|(key, kind, deadline)| {
         keyspace.select(key.database);
-        let value = keyspace.string(&key.key)?.unwrap_or_default();
+        let value = if kind == Kind::SortedSet {
+            let mut members = Vec::new();
+            keyspace.zset_visit(&key.key, Point(0), &mut |_, member, score| {
+                members.push((member.to_vec(), score));
+                Flow::Continue(())
+            })?;
+            OwnValue::SortedSet(members)
+        } else {
+            OwnValue::String(keyspace.string(&key.key)?.unwrap_or_default())
+        };
         Ok(Own { key, value, deadline })
     }));
     keyspace.select(selected);

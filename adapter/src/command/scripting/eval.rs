@@ -4,10 +4,11 @@ use bytes::Bytes;
 use script::{Failed, Library, Room, Script};
 
 use super::calls::{self, Calls};
+use super::clock::Clock;
 use super::host::{Commands, Data};
 use super::terms::{self, Terms};
 use super::worker::{Worker, with_worker};
-use super::{digest, functions, scripts};
+use super::{WITH_SHARED_STATE, digest, evaluated, functions, scripts};
 use crate::Reply;
 use crate::command::{Call, ReadRoom, resolve, text};
 use crate::error::{Outcome, Stop};
@@ -118,6 +119,11 @@ fn run(
         // Whatever ran in this thread before had limits of its own; a library that is loaded now has others again.
         worker.interpreter.limit(terms.limits());
         let runs = find(&mut data, named, call.arg(1), terms.version, worker)?;
+        if let (Data::Write(keyspace), Runs::Script(script), WITH_SHARED_STATE..) =
+            (&mut data, &runs, terms.version)
+        {
+            evaluated::used(&mut **keyspace, script)?;
+        }
         let (keys, args) = split?;
         worker.interpreter.limit(terms.limits());
         runs.run(&mut data, worker, &keys, args, call.seed, terms, room)
@@ -144,7 +150,7 @@ fn keys_and_args<'a>(call: &Call<'a>, named: Named) -> Outcome<KeysAndArgs<'a>> 
     Ok((keys.to_vec(), args))
 }
 
-/// Finds what a call names. A script that is named by its source is in the library from then on, if it can be.
+/// Finds what a call names.
 fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &mut Worker) -> Outcome<Runs> {
     match named {
         Named::Source => {
@@ -153,7 +159,7 @@ fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &m
             let compiled = worker.interpreter.compile(&script);
             worker.settle(compiled)?;
             worker.keep(&script);
-            if let Data::Write(keyspace) = data {
+            if let (Data::Write(keyspace), ..WITH_SHARED_STATE) = (data, version) {
                 scripts::add_evaluated(&mut **keyspace, &script)?;
             }
             Ok(Runs::Script(script))
@@ -216,14 +222,13 @@ impl Runs {
                     worker.interpreter.call_function(library, name, keys, args, size, &mut commands)
                 }
             };
-            let (is_pending, failure, written, told) =
-                (commands.is_pending, commands.failure.take(), commands.written, commands.told);
+            let Commands { is_pending, failure, written, clock, told, .. } = commands;
             let result = match (result, failure) {
                 (_, Some(failure)) => Err(Stop::Storage(failure)),
                 (Err(Failed::NeedsRoom), _) => Ok(None),
                 _ if is_pending => Err(Stop::Pending),
                 (Ok(reply) | Err(Failed::Reply(reply)), _) => {
-                    add_to_digest(data, written).map(|()| Some(reply))
+                    record(data, written, clock).map(|()| Some(reply))
                 }
                 (Err(failed), _) => Err(worker.stop(failed)),
             };
@@ -247,9 +252,12 @@ fn mark(data: &mut Data<'_>) {
     }
 }
 
-fn add_to_digest(data: &mut Data<'_>, written: digest::Written) -> Outcome<()> {
+/// Stores what a run leaves besides the effects of its commands.
+fn record(data: &mut Data<'_>, written: digest::Written, clock: Clock) -> Outcome<()> {
     match data {
-        Data::Write(keyspace) => digest::add(&mut **keyspace, written),
+        Data::Write(keyspace) => {
+            digest::add(&mut **keyspace, written).and_then(|()| clock.store(&mut **keyspace))
+        }
         Data::Read(_) | Data::ReadInLog(_) => Ok(()),
     }
 }

@@ -4,15 +4,20 @@ use std::time::Instant;
 
 use script::{Aborted, Host, LogLevel};
 
+use super::WITH_SHARED_STATE;
 use super::calls::Calls;
+use super::clock::Clock;
 use super::digest::Written;
 use super::metered::Metered;
 use super::terms::Terms;
 use crate::Reply;
 use crate::command::generic::{sort_for_script, sort_ro_for_script};
+use crate::command::pubsub::publish_uncounted;
 use crate::command::random::Chance;
 use crate::command::zset::zscan_in_hash_order;
-use crate::command::{self, Call, Flags, Group, Handler, ReadRoom, Spec, arg, generic, lookup, stream, text};
+use crate::command::{
+    self, Call, Flags, Group, Handler, ReadRoom, Spec, arg, generic, lookup, stream, subscribers, text,
+};
 use crate::error::{Outcome, Stop, StorageError};
 use crate::events::Gathered;
 use crate::keyspace::{Keyspace, KeyspaceMut};
@@ -28,6 +33,9 @@ const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:
 const WITH_ALL_THAT_WAIT: u16 = 4;
 /// Those that they may not call before.
 const NOT_BEFORE: [&str; 6] = ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
+
+/// `INFO` in a script: the fields that are equal on all nodes. Changing it needs a new cluster version.
+const INFO: &str = "# Server\r\nredis_version:7.2.0\r\n\r\n# Replication\r\nrole:master\r\n";
 
 /// The content, as a run may use it.
 pub(super) enum Data<'k> {
@@ -77,6 +85,7 @@ pub(super) struct Commands<'r, 'k> {
     /// Why it was given up.
     pub(super) failure: Option<StorageError>,
     pub(super) written: Written,
+    pub(super) clock: Clock,
     /// What it has called, if that is to be told here.
     pub(super) told: Option<Calls>,
 }
@@ -101,6 +110,7 @@ impl<'r, 'k> Commands<'r, 'k> {
             is_pending: false,
             failure: None,
             written,
+            clock: Clock::default(),
             told,
         }
     }
@@ -146,7 +156,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         }
         if let Some(user) = &self.terms.user {
             let parent = lookup(args[0]).filter(|parent| !std::ptr::eq(*parent, spec));
-            if let Some((denied, called)) = user.denied((spec, parent, args)) {
+            if let Some((denied, called)) = user.denied_in_log((spec, parent, args)) {
                 if let Some(told) = &mut self.told {
                     told.deny(user, denied, called);
                 }
@@ -209,7 +219,11 @@ impl<'r, 'k> Commands<'r, 'k> {
         let keyspace = &mut **keyspace;
         match spec.handler {
             Handler::Write(run) => {
-                let run = if spec.name == "sort" && self.terms.version >= 4 { sort_for_script } else { run };
+                let run = match (spec.name, self.terms.version) {
+                    ("sort", 4..) => sort_for_script,
+                    ("publish" | "spublish", ..WITH_SHARED_STATE) => publish_uncounted,
+                    _ => run,
+                };
                 if spec.group == Group::PubSub {
                     // Messages are in memory until the whole run is done, as replies are.
                     self.room.fill(args.iter().map(|arg| arg.len()).sum())?;
@@ -229,11 +243,22 @@ impl<'r, 'k> Commands<'r, 'k> {
     }
 
     /// What the proxy answers to clients, and has a meaning inside a script.
-    fn front(&self, spec: &Spec, args: &[&[u8]]) -> Outcome<Reply> {
+    fn front(&mut self, spec: &Spec, args: &[&[u8]]) -> Outcome<Reply> {
+        let has_shared_state = self.terms.version >= WITH_SHARED_STATE;
         match (spec.name, args) {
             ("ping", [_]) => Ok(Reply::status("PONG")),
             ("ping", [_, text]) | ("echo", [_, text]) => Ok(Reply::bulk(text)),
-            ("time", _) => Ok(time(self.data.view().now_ms())),
+            ("time", _) if has_shared_state => self.clock.tick(self.data.view()).map(time),
+            ("time", _) => Ok(time(self.data.view().now_ms().saturating_mul(1000))),
+            ("info", [name, ..]) if has_shared_state && arg::is(name, "info") => {
+                Ok(Reply::Verbatim(INFO.into()))
+            }
+            (subcommand, [_, _, rest @ ..]) if has_shared_state && spec.group == Group::PubSub => {
+                let keyspace = Metered::new(self.data.view(), self.terms.version);
+                let reply = subscribers::pubsub(&keyspace, subcommand, rest);
+                self.work = keyspace.work();
+                self.room.take(reply?)
+            }
             // It does not wait there, and no other node can be asked.
             ("wait", [_, count, timeout]) if self.terms.version >= 4 => {
                 arg::int(count).and(arg::int(timeout)).map(|_| Reply::Integer(0))
@@ -257,10 +282,10 @@ fn visible(args: &[&[u8]]) -> Option<&'static Spec> {
     }
 }
 
-/// The time of the log, which is one for a whole entry.
-fn time(now_ms: u64) -> Reply {
+/// The reply to `TIME`.
+fn time(now_us: u64) -> Reply {
     let texts =
-        [now_ms / 1000, now_ms % 1000 * 1000].map(|number| Reply::bulk(number.to_string().as_bytes()));
+        [now_us / 1_000_000, now_us % 1_000_000].map(|number| Reply::bulk(number.to_string().as_bytes()));
     Reply::Array(texts.into())
 }
 
@@ -288,7 +313,7 @@ impl Host for Commands<'_, '_> {
     fn may_call(&mut self, args: &[&[u8]]) -> Option<bool> {
         let spec = visible(args).filter(|spec| spec.version <= self.terms.version)?;
         let parent = lookup(args[0]).filter(|parent| !std::ptr::eq(*parent, spec));
-        Some(self.terms.user.as_ref().is_none_or(|user| user.denied((spec, parent, args)).is_none()))
+        Some(self.terms.user.as_ref().is_none_or(|user| user.denied_in_log((spec, parent, args)).is_none()))
     }
 
     fn seed(&self) -> u64 {

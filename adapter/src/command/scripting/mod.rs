@@ -8,6 +8,8 @@
 //! | [`calls`] | which those were, for who counts commands |
 //! | [`worker`] | the interpreter of a thread, and what it has compiled |
 //! | [`scripts`] | SCRIPT, and the replicated scripts |
+//! | [`evaluated`] | eviction of the scripts that EVAL has cached |
+//! | [`clock`] | TIME in a script |
 //! | [`functions`] | FUNCTION, and the replicated libraries |
 //! | [`terms`] | what a script may use, as the log says it |
 //! | [`digest`] | one number for all that scripts have written, to compare nodes by |
@@ -17,8 +19,10 @@
 //! `EVALSHA` works on any node after any failover. A script that passes a limit is undone whole.
 
 pub mod calls;
+mod clock;
 pub(crate) mod digest;
 mod eval;
+mod evaluated;
 mod functions;
 mod host;
 mod metered;
@@ -32,7 +36,10 @@ pub use eval::{is_reading_run, is_run};
 pub use terms::{Terms, limit_reads};
 
 use crate::command::arg::is;
-use crate::command::{Flags, Group, Keys, Spec, in_database, resolve};
+use crate::command::{Flags, Group, Keys, Spec, in_database, in_database_mut, resolve};
+
+/// The cluster version that brings [`clock`], [`evaluated`], and `INFO` and subscriber counts in scripts.
+const WITH_SHARED_STATE: u16 = 5;
 
 const G: Group = Group::Scripting;
 const NONE: Flags = Flags::NONE;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use script::{Failed, Script};
 
 use super::worker::{Worker, with_worker};
-use super::{in_database, is_flush};
+use super::{evaluated, in_database, in_database_mut, is_flush};
 use crate::Reply;
 use crate::command::Call;
 use crate::error::{Outcome, Stop};
@@ -56,7 +56,7 @@ pub(super) fn find(keyspace: &dyn Keyspace, name: &[u8], worker: &mut Worker) ->
     })
 }
 
-/// Keeps a script that EVAL has brought, unless there are too many.
+/// Keeps a script that EVAL has brought before cluster version 5, unless there are too many.
 pub(super) fn add_evaluated(keyspace: &mut dyn KeyspaceMut, script: &Script) -> Outcome<()> {
     let selected = keyspace.selected();
     keyspace.select(SCRIPTS);
@@ -88,10 +88,13 @@ pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         worker.keep(&script);
         Ok(script)
     })?;
-    let selected = keyspace.selected();
-    keyspace.select(SCRIPTS);
-    let is_kept = add(keyspace, &script, MOST);
-    keyspace.select(selected);
+    let most = MOST + evaluated::count(keyspace)?;
+    let is_kept =
+        in_database_mut(keyspace, SCRIPTS, |keyspace| match evaluated::contains(keyspace, script.sha())? {
+            true if keyspace.key_count()? >= most => Ok(false),
+            true => evaluated::pin(keyspace, script.sha()).map(|()| true),
+            false => add(keyspace, &script, most),
+        });
     if is_kept? { Ok(Reply::bulk(script.sha())) } else { Err(TOO_MANY) }
 }
 
@@ -111,11 +114,8 @@ pub(super) fn flush(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
     if !is_flush(call.from(2)) {
         return Err(BAD_FLUSH);
     }
-    let selected = keyspace.selected();
-    keyspace.select(SCRIPTS);
-    let cleared = keyspace.clear_database();
-    keyspace.select(selected);
-    cleared.map(|()| Reply::OK)
+    evaluated::clear(keyspace)?;
+    in_database_mut(keyspace, SCRIPTS, |keyspace| keyspace.clear_database()).map(|()| Reply::OK)
 }
 
 /// `SCRIPT KILL`: a script stops by itself where it passes its limits, on all nodes at the same point.

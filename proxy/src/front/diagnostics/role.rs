@@ -1,5 +1,5 @@
 //! What a client of Redis is told of replication, and what it may change of it. To such a client every node is a master
-//! without replicas; who leads is the cluster's own affair.
+//! without replicas; who leads is the cluster's own affair. A node without a majority is a replica whose link is down.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
@@ -40,6 +40,14 @@ pub(in crate::front) fn replication_offset(shared: &Shared) -> u64 {
 
 /// `ROLE`
 pub(super) fn role(context: &Context<'_>) -> Reply {
+    if context.session.is_sentinel {
+        let service = Reply::bulk(context.shared.config.load().listen.sentinel_service.as_bytes());
+        return Reply::Array(vec![Reply::bulk(b"sentinel"), Reply::Array(vec![service])]);
+    }
+    if !context.shared.handle.proxies().has_majority() {
+        let [role, host, link] = ["slave", "?", "connect"].map(|text| Reply::bulk(text.as_bytes()));
+        return Reply::Array(vec![role, host, Reply::Integer(0), link, Reply::Integer(-1)]);
+    }
     let offset = Reply::count(replication_offset(context.shared));
     Reply::Array(vec![Reply::bulk(b"master"), offset, Reply::Array(Vec::new())])
 }

@@ -25,6 +25,7 @@ use adapter::keyspace::{MOST_DATABASES, SCRIPTS};
 use bytes::Bytes;
 
 use super::context::Context;
+use super::sentinel;
 use crate::shared::Shared;
 
 pub(super) use memory::{Memory, human, percent};
@@ -48,6 +49,10 @@ const SECTIONS: [(&str, bool); 15] = [
     ("keyspace", true),
 ];
 
+/// Those of `listen.sentinel`.
+const SENTINEL_SECTIONS: [(&str, bool); 5] =
+    [("server", true), ("clients", true), ("stats", true), ("cpu", true), ("sentinel", true)];
+
 /// Writes `name:value` lines.
 fn lines(text: &mut String, fields: &[(&str, &dyn Display)]) {
     for (name, value) in fields {
@@ -61,7 +66,8 @@ pub(super) async fn info(context: &Context<'_>, asked: &[&[u8]]) -> Reply {
     let names = |name: &str| asked.iter().any(|asked| arg::is(asked, name));
     let (all, default) = (names("all") || names("everything"), asked.is_empty() || names("default"));
     let mut text = String::with_capacity(8 * 1024);
-    for (section, is_default) in SECTIONS {
+    let sections: &[_] = if context.session.is_sentinel { &SENTINEL_SECTIONS } else { &SECTIONS };
+    for &(section, is_default) in sections {
         if !(all || default && is_default || names(section)) {
             continue;
         }
@@ -69,7 +75,7 @@ pub(super) async fn info(context: &Context<'_>, asked: &[&[u8]]) -> Reply {
             text.push_str("\r\n");
         }
         title(&mut text, section);
-        write_section(context.shared, section, &mut text).await;
+        write_section(context, section, &mut text).await;
     }
     Reply::Verbatim(text.into())
 }
@@ -82,10 +88,19 @@ fn title(text: &mut String, section: &str) {
     text.push_str("\r\n");
 }
 
-async fn write_section(shared: &Shared, section: &str, text: &mut String) {
+async fn write_section(context: &Context<'_>, section: &str, text: &mut String) {
+    let shared = context.shared;
     match section {
-        "server" => server::server(shared, text),
-        "clients" => server::clients(shared, text),
+        "server" => server::server(shared, context.mode(), text),
+        "clients" => {
+            // A client that is counted as blocked is served by the next push, on any node.
+            shared.blocked.registered().await;
+            server::clients(shared, text);
+        }
+        "sentinel" => lines(
+            text,
+            &[("sentinel_masters", &1), ("sentinel_tilt", &0), ("master0", &sentinel::summary(context))],
+        ),
         "memory" => memory::write(shared, scripts(shared).await, text),
         "persistence" => {
             let is_loading = is_starting(shared) || is_loading(shared).await;
@@ -97,7 +112,7 @@ async fn write_section(shared: &Shared, section: &str, text: &mut String) {
         "commandstats" => stats::commands(shared, text),
         "errorstats" => stats::errors(shared, text),
         "latencystats" => stats::latencies(shared, text),
-        "cluster" => lines(text, &[("cluster_enabled", &u8::from(shared.is_clustered()))]),
+        "cluster" => lines(text, &[("cluster_enabled", &u8::from(shared.shows_cluster()))]),
         "raft" => raft::write(shared, text).await,
         "storage" => storage(shared, text),
         "keyspace" => keyspace(shared, text).await,

@@ -12,7 +12,7 @@ use crate::shared::Shared;
 /// The clock by which Redis's objects age: seconds, as far as 24 bits hold them.
 const LRU_CLOCK: u64 = (1 << 24) - 1;
 
-pub(super) fn server(shared: &Shared, text: &mut String) {
+pub(super) fn server(shared: &Shared, mode: &str, text: &mut String) {
     let (uptime, now) = (shared.started.elapsed().as_secs(), unix_time());
     let config_file =
         shared.reloader.file().map(std::path::absolute).and_then(Result::ok).unwrap_or_default();
@@ -26,7 +26,7 @@ pub(super) fn server(shared: &Shared, text: &mut String) {
             ("redis_git_sha1", &"00000000"),
             ("redis_git_dirty", &0),
             ("redis_build_id", &0),
-            ("redis_mode", &shared.mode()),
+            ("redis_mode", &mode),
             ("raft_proxy_version", &env!("CARGO_PKG_VERSION")),
             ("os", &os),
             ("arch_bits", &usize::BITS),
@@ -75,10 +75,22 @@ pub(super) fn clients(shared: &Shared, text: &mut String) {
 pub(super) fn replication(shared: &Shared, text: &mut String) {
     let status = shared.handle.status();
     let kept = status.last_log.saturating_sub(status.purged);
+    if shared.handle.proxies().has_majority() {
+        lines(text, &[("role", &"master")]);
+    } else {
+        lines(
+            text,
+            &[
+                ("role", &"slave"),
+                ("master_host", &"?"),
+                ("master_port", &0),
+                ("master_link_status", &"down"),
+            ],
+        );
+    }
     lines(
         text,
         &[
-            ("role", &"master"),
             ("connected_slaves", &0),
             ("master_failover_state", &"no-failover"),
             ("master_replid", &role::replication_id(shared)),

@@ -5,50 +5,51 @@ use std::net::SocketAddr;
 
 use raft::status::{MemberStatus, Role};
 use raft::types::NodeId;
+use rand::seq::IndexedRandom;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::front::context::Context;
 
 /// Where a node is reached, as Redis writes it: IPv6 addresses have no brackets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct HostPort {
+pub(in crate::front) struct HostPort {
     /// A name or an address; empty if it is not known.
-    pub(super) host: String,
+    pub(in crate::front) host: String,
     /// 0 if it is not known.
-    pub(super) port: u16,
+    pub(in crate::front) port: u16,
 }
 
 impl HostPort {
     /// Reads `host:port`.
-    pub(super) fn read(address: &str) -> Self {
+    pub(in crate::front) fn read(address: &str) -> Self {
         let Some((host, port)) = address.rsplit_once(':') else { return Self::default() };
         let host = host.trim_start_matches('[').trim_end_matches(']');
         Self { host: host.to_owned(), port: port.parse().unwrap_or(0) }
     }
 
     /// Whether the host is a name, which Redis shows apart.
-    pub(super) fn is_named(&self) -> bool {
+    pub(in crate::front) fn is_named(&self) -> bool {
         !self.host.is_empty() && self.host.parse::<std::net::IpAddr>().is_err()
     }
 }
 
 /// A node.
 #[derive(Clone, Debug)]
-pub(super) struct ClusterNode {
+pub(in crate::front) struct ClusterNode {
     /// Its id in the Raft cluster.
-    pub(super) id: NodeId,
+    pub(in crate::front) id: NodeId,
     /// Its name among clients: 40 hexadecimal digits.
-    pub(super) name: String,
+    pub(in crate::front) name: String,
     /// Where clients reach it.
-    pub(super) place: HostPort,
+    pub(in crate::front) place: HostPort,
     /// The port for nodes.
-    pub(super) bus_port: u16,
+    pub(in crate::front) bus_port: u16,
     /// Whether it answers now.
-    pub(super) is_up: bool,
+    pub(in crate::front) is_up: bool,
     /// How far it has applied the log.
-    pub(super) applied: u64,
+    pub(in crate::front) applied: u64,
     /// When a connection to it was last opened from here.
-    pub(super) connected_ms: u64,
+    pub(in crate::front) connected_ms: u64,
 }
 
 /// What is known of the cluster.
@@ -57,10 +58,12 @@ pub(super) struct Map {
     /// This node.
     pub(super) me: NodeId,
     /// Who has the slots: who leads or, while that is nobody or somebody who does not answer, this node, which takes
-    /// commands on for whoever will lead. None before there is a cluster.
+    /// commands on for whoever will lead. A node without a majority names a peer. None before there is a cluster.
     pub(super) master: Option<NodeId>,
     /// Whether somebody leads.
     pub(super) is_led: bool,
+    /// Whether a majority of the voters has answered.
+    sees_majority: bool,
     /// The term.
     pub(super) epoch: u64,
     /// All nodes, by id.
@@ -72,15 +75,20 @@ impl Map {
     pub(super) async fn look(context: &Context<'_>) -> Self {
         let handle = &context.shared.handle;
         let (status, members) = (handle.status(), handle.glance().await);
+        let has_majority = handle.proxies().has_majority();
+        let (answering, silent): (Vec<_>, Vec<_>) =
+            members.iter().filter(|member| member.voter).partition(|member| member.node.is_some());
         let leader = members
             .iter()
             .filter_map(|member| member.node.as_ref())
-            .filter(|node| node.role == Role::Leader)
+            .filter(|node| has_majority && node.role == Role::Leader)
             .max_by_key(|node| node.term);
         // One that is not in its cluster yet, or no more, takes nothing on.
         let is_member =
             !status.cluster_id.is_empty() && !matches!(status.role, Role::Starting | Role::Removed);
-        let master = leader.map_or(status.id, |leader| leader.id);
+        // The majority, if there is one, is among the silent voters. A client that asks again may be given another.
+        let elsewhere = silent.choose(&mut rand::rng()).filter(|_| !has_majority).map(|member| member.id);
+        let master = leader.map(|leader| leader.id).or(elsewhere).unwrap_or(status.id);
         let epoch = leader.map_or(status.term, |leader| leader.term);
         let entry = |member| entry(&status.cluster_id, member, status.id, context.client.local);
         let mut nodes: Vec<ClusterNode> = members.iter().map(entry).collect();
@@ -96,7 +104,14 @@ impl Map {
             };
             nodes.push(entry(&me));
         }
-        Self { me: status.id, master: is_member.then_some(master), is_led: leader.is_some(), epoch, nodes }
+        Self {
+            me: status.id,
+            master: is_member.then_some(master),
+            is_led: leader.is_some(),
+            sees_majority: answering.len() > silent.len(),
+            epoch,
+            nodes,
+        }
     }
 
     /// Finds a node by its name among clients.
@@ -104,10 +119,12 @@ impl Map {
         self.nodes.iter().find(|node| node.name.as_bytes() == name)
     }
 
-    /// The nodes that clients can be sent to, the master first. One that does not answer, or of which it is not known
-    /// where clients reach it, is left out.
+    /// The nodes that clients can be sent to, the master first. One whose address is not known is left out. So is one
+    /// that does not answer, unless this node may be the one that is cut off.
     pub(super) fn serving(&self) -> impl Iterator<Item = &ClusterNode> {
-        let known = |node: &&ClusterNode| node.is_up && node.place.port != 0;
+        let known = |node: &&ClusterNode| {
+            (node.is_up || !self.sees_majority || Some(node.id) == self.master) && node.place.port != 0
+        };
         let (master, nodes) = (self.master, self.nodes.iter());
         let masters = nodes.clone().filter(move |node| Some(node.id) == master);
         masters.chain(nodes.filter(move |node| Some(node.id) != master)).filter(known)
@@ -115,7 +132,12 @@ impl Map {
 }
 
 /// What clients are told of a member.
-fn entry(cluster: &str, member: &MemberStatus, me: NodeId, local: SocketAddr) -> ClusterNode {
+pub(in crate::front) fn entry(
+    cluster: &str,
+    member: &MemberStatus,
+    me: NodeId,
+    local: SocketAddr,
+) -> ClusterNode {
     // Who answers says it best; the membership may not have heard yet.
     let told = member.node.as_ref().map_or("", |node| &node.resp);
     let mut place = HostPort::read(if told.is_empty() { &member.resp } else { told });

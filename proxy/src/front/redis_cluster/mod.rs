@@ -7,7 +7,7 @@
 //! | [`manage`] | CLUSTER MEET, FORGET, REPLICATE, FAILOVER, RESET |
 
 mod manage;
-mod map;
+pub(super) mod map;
 mod show;
 
 use adapter::clock::unix_ms;
@@ -29,7 +29,7 @@ const INVALID_SLOT_OR_COUNT: Stop = Stop::text("ERR Invalid slot or number of ke
 
 /// `ASKING`: no slot is ever on its way from one node to another, so there is nothing to be asked for.
 pub(super) fn asking(context: &mut Context<'_>) -> Outcome<Reply> {
-    if !context.shared.is_clustered() {
+    if !context.shared.shows_cluster() {
         return Err(DISABLED);
     }
     context.session.cluster_aware = true;
@@ -38,7 +38,7 @@ pub(super) fn asking(context: &mut Context<'_>) -> Outcome<Reply> {
 
 /// Runs a subcommand of `CLUSTER`.
 pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
-    if !context.shared.is_clustered() {
+    if !context.shared.shows_cluster() {
         return Err(DISABLED);
     }
     if matches!(name, "slots" | "shards" | "nodes") {

@@ -49,7 +49,7 @@ impl Leader {
             let consensus = Arc::clone(&self.consensus);
             let mut group = CommandBuffer::default();
             group.push(&[b"SET", b"key", b"value"]);
-            waiting.push(tokio::spawn(async move { consensus.submit(&[group]).await }));
+            waiting.push(tokio::spawn(async move { consensus.submit(&[group], &[None]).await }));
             let waits = self.node.raft.wait(Some(Duration::from_secs(10)));
             waits.metrics(|metrics| metrics.last_log_index >= Some(index), "it is in the log").await.unwrap();
         }
@@ -81,7 +81,7 @@ async fn an_entry_that_is_removed_for_a_snapshot_which_may_hold_it_is_unknown_an
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_entry_that_gives_way_to_another_leaders_is_not_done() {
+async fn an_entry_that_gives_way_to_another_leaders_is_unknown() {
     let leader = leader().await;
     let waiting = leader.propose_two().await;
     let entries = (1..=3).map(|index| blank(5, index)).collect();
@@ -90,6 +90,6 @@ async fn an_entry_that_gives_way_to_another_leaders_is_not_done() {
     leader.node.raft.append_entries(append).await.unwrap();
     for outcome in waiting {
         let outcome = outcome.await.unwrap();
-        assert!(matches!(outcome, Outcome::NotDone), "{outcome:?}");
+        assert!(matches!(outcome, Outcome::Unknown), "{outcome:?}");
     }
 }

@@ -51,15 +51,15 @@ async fn one_of(voters: u64, directory: &Path) -> RaftConsensus {
 
 #[tokio::test]
 async fn what_was_never_appended_is_not_done_however_many_voters_there_are() {
-    for (voters, cut_off) in [(3, Outcome::NotDone), (5, Outcome::Unknown)] {
+    for voters in [3, 5] {
         let directory = tempfile::tempdir().unwrap();
         let consensus = one_of(voters, directory.path()).await;
         let mut group = CommandBuffer::default();
         group.push(&[b"SET", b"k", b"v"]);
-        assert_eq!(consensus.submit(&[group]).await, Outcome::NotDone, "{voters} voters");
-        // Of five, one that is not heard of may still have what was cut off here.
+        assert_eq!(consensus.submit(&[group], &[None]).await, Outcome::NotDone, "{voters} voters");
+        // A voter that is not heard of may still have what was cut off here.
         let before = consensus.means.log.truncations() + 1;
-        assert_eq!(consensus.refused(before), cut_off, "{voters} voters");
+        assert_eq!(consensus.refused(before), Outcome::Unknown, "{voters} voters");
         consensus.means.raft.shutdown().await.unwrap();
     }
 }

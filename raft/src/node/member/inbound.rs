@@ -52,8 +52,8 @@ impl Inbound for Member {
     fn propose(&self, follower: NodeId, groups: Vec<Forwarded>) -> Boxed<'_, Proposed> {
         Box::pin(async move {
             // All queue before any is waited for, so that they can share an entry.
-            let queue = |(deadline, group): Forwarded| match deadline.left() {
-                Some(budget) => self.proposer.queue_here(group, budget),
+            let queue = |(deadline, group, ticket): Forwarded| match deadline.left() {
+                Some(budget) => self.proposer.queue_here(group, ticket, budget),
                 // Its sender waits no longer, or means the process that was here before.
                 None => Err(ProposeError::NoLeader),
             };

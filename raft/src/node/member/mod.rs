@@ -12,6 +12,7 @@
 //! | [`glance`] | what clients are told of the cluster at once |
 //! | [`acknowledgements`] | on how many disks a log entry is |
 //! | [`introduction`] | what it tells a node that starts |
+//! | [`majority`] | whether it is in contact with a majority |
 //! | [`report`] | what it says of itself, and asks of the others |
 //! | [`saving`] | a snapshot of all that was applied |
 //! | [`metrics`] | its numbers, for operators |
@@ -26,6 +27,7 @@ mod comparison;
 mod glance;
 mod inbound;
 mod introduction;
+mod majority;
 mod metrics;
 mod report;
 mod saving;

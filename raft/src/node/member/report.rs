@@ -60,21 +60,25 @@ impl Member {
         self.ask_members(STATUS_TIMEOUT).await
     }
 
-    /// Asks all members how they are; each has this long to answer.
-    pub(super) async fn ask_members(&self, patience: Duration) -> Vec<MemberStatus> {
+    /// The members as the membership describes them. Only this node has a status.
+    pub(super) fn known_members(&self) -> Vec<MemberStatus> {
         let membership = self.raft.server_metrics().borrow().membership_config.membership().clone();
         let voters: Vec<NodeId> = membership.voter_ids().collect();
+        let member = |(&id, peer): (&NodeId, &Peer)| {
+            let Peer { raft, resp, .. } = peer.clone();
+            let node = (id == self.id).then(|| self.node_status());
+            MemberStatus { id, voter: voters.contains(&id), raft, resp, connected_ms: 0, node }
+        };
+        membership.nodes().map(member).collect()
+    }
+
+    /// Asks all members how they are; each has this long to answer.
+    pub(super) async fn ask_members(&self, patience: Duration) -> Vec<MemberStatus> {
         let mut asking = JoinSet::new();
-        let mut members = Vec::new();
-        for (id, peer) in membership.nodes() {
-            let (id, Peer { raft, resp, .. }) = (*id, peer.clone());
-            let voter = voters.contains(&id);
-            let mut member = MemberStatus { id, voter, raft, resp, connected_ms: 0, node: None };
-            if id == self.id {
-                member.node = Some(self.node_status());
-                members.push(member);
-                continue;
-            }
+        let (mut members, others): (Vec<_>, Vec<_>) =
+            self.known_members().into_iter().partition(|member| member.id == self.id);
+        for mut member in others {
+            let id = member.id;
             let pool = self.peers.at(id, &member.raft);
             let patience = if self.health.is_down(id) { DOWN_TIMEOUT } else { patience };
             asking.spawn(async move {

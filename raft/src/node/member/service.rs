@@ -14,7 +14,7 @@ use super::saving::snapshot_all;
 use crate::backup::{Backups, Begun, TakeError};
 use crate::boxed::Boxed;
 use crate::checkpoint::DigestError;
-use crate::committed::Committed;
+use crate::committed::{Committed, LateReplies};
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
 use crate::health::HealthView;
@@ -27,12 +27,38 @@ use crate::state_machine::Mark;
 use crate::status::{MemberStatus, NodeStatus};
 use crate::types::NodeId;
 
-impl Service for Member {
-    fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
+impl Member {
+    fn propose_as_member(
+        &self,
+        commands: CommandBuffer,
+        late: Option<LateReplies>,
+    ) -> Boxed<'_, Result<Committed, ProposeError>> {
         if self.elections.is_removed() {
             return Box::pin(std::future::ready(Err(ProposeError::NoCluster)));
         }
-        Box::pin(self.proposer.propose(commands))
+        Box::pin(self.proposer.propose_tracked(commands, late))
+    }
+}
+
+impl Service for Member {
+    fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
+        self.propose_as_member(commands, None)
+    }
+
+    fn propose_tracked(
+        &self,
+        commands: CommandBuffer,
+        late: LateReplies,
+    ) -> Boxed<'_, Result<Committed, ProposeError>> {
+        self.propose_as_member(commands, Some(late))
+    }
+
+    fn roster(&self) -> Vec<MemberStatus> {
+        self.known_members()
+    }
+
+    fn step_down(&self) -> Boxed<'_, ()> {
+        Box::pin(self.resign())
     }
 
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>> {

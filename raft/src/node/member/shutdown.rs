@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Member;
 use crate::membership::change::TransferError;
 use crate::proposer::Route;
+use crate::proxies::{Leader, LeaderPlace};
 use crate::types::NodeId;
 
 /// How long what is under way may take to be answered.
@@ -25,16 +26,26 @@ const FITNESS_INTERVAL: Duration = Duration::from_millis(500);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Member {
+    /// Stops standing for election and transfers leadership.
+    pub(super) async fn resign(&self) {
+        self.yielding.store(true, Ordering::Release);
+        if self.leadership.route() == Route::Here {
+            self.hand_over(self.transfer.heirs()).await;
+            if self.leadership.route() != Route::Here {
+                // The proxy tells its clients of the successor next.
+                let is_known = |leader: &Leader| matches!(leader.place, LeaderPlace::Member(_));
+                let _ = timeout(HAND_OVER_TIMEOUT, self.proxies.leader().wait_for(is_known)).await;
+            }
+        }
+    }
+
     pub(super) async fn leave(&self) {
         self.proposer.close();
         self.proposer.drain(Instant::now() + DRAIN_TIMEOUT).await;
         if self.stopping.swap(true, Ordering::AcqRel) {
             return;
         }
-        self.yielding.store(true, Ordering::Release);
-        if self.leadership.route() == Route::Here {
-            self.hand_over(self.transfer.heirs()).await;
-        }
+        self.resign().await;
         // No elections of our own any more, and nothing more to apply.
         self.raft.runtime_config().elect(false);
         match timeout(STOP_TIMEOUT, self.raft.shutdown()).await {

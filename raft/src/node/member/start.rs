@@ -251,7 +251,8 @@ impl Member {
         member.spawn_announcer();
         let fitness = Member::lead_only_when_fit(Arc::downgrade(&member));
         let comparison = Member::keep_compared(Arc::downgrade(&member));
-        member.tasks().extend([spawn(fitness), spawn(comparison), spawn(rebuilder.run())]);
+        let majority = Member::watch_majority(Arc::downgrade(&member));
+        member.tasks().extend([spawn(fitness), spawn(majority), spawn(comparison), spawn(rebuilder.run())]);
         // Restored, it has a membership already.
         if let (Some(candidacy), Some(Admission::Form(founders)), None) = (&candidacy, &admission, applied) {
             candidacy.form(&member.raft, founders).await?;

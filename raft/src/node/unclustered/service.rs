@@ -13,7 +13,7 @@ use super::Unclustered;
 use crate::backup::{Backups, Begun, TakeError};
 use crate::boxed::Boxed;
 use crate::checkpoint::DigestError;
-use crate::committed::Committed;
+use crate::committed::{Committed, LateReplies};
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
 use crate::health::HealthView;
@@ -33,6 +33,30 @@ impl Service for Unclustered {
                     None => Err(self.absent()),
                 }
             }),
+        }
+    }
+
+    fn propose_tracked(
+        &self,
+        commands: CommandBuffer,
+        late: LateReplies,
+    ) -> Boxed<'_, Result<Committed, ProposeError>> {
+        Box::pin(async {
+            match self.soon().await {
+                Some(member) => member.propose_tracked(commands, late).await,
+                None => Err(self.absent()),
+            }
+        })
+    }
+
+    fn roster(&self) -> Vec<MemberStatus> {
+        self.member.get().map_or_else(Vec::new, |member| member.roster())
+    }
+
+    fn step_down(&self) -> Boxed<'_, ()> {
+        match self.member.get() {
+            Some(member) => member.step_down(),
+            None => Box::pin(std::future::ready(())),
         }
     }
 

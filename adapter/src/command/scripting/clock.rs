@@ -1,0 +1,36 @@
+//! `TIME` in a script.
+//!
+//! A log entry has one timestamp, in milliseconds, but scripts use `TIME` as a unique value. So each call returns a
+//! later microsecond than any before it. The last one is replicated state.
+
+use super::{in_database, in_database_mut};
+use crate::error::Outcome;
+use crate::keyspace::{Keyspace, KeyspaceMut, SHARED_STATE};
+
+const KEY: &[u8] = b"script clock";
+
+/// The last time that one run was told, in Unix microseconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Clock(Option<u64>);
+
+impl Clock {
+    /// The time for the next call.
+    pub(super) fn tick(&mut self, keyspace: &dyn Keyspace) -> Outcome<u64> {
+        let last = match self.0 {
+            Some(last) => last,
+            None => {
+                let stored = in_database(keyspace, SHARED_STATE, || keyspace.string(KEY))?;
+                stored.and_then(|bytes| bytes.first_chunk().copied()).map_or(0, u64::from_le_bytes)
+            }
+        };
+        Ok(*self.0.insert(keyspace.now_ms().saturating_mul(1000).max(last.saturating_add(1))))
+    }
+
+    /// Stores the last time, if the run has asked for one.
+    pub(super) fn store(self, keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
+        let Some(last) = self.0 else { return Ok(()) };
+        in_database_mut(keyspace, SHARED_STATE, |keyspace| {
+            keyspace.string_put(KEY, &last.to_le_bytes(), None)
+        })
+    }
+}

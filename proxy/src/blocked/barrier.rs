@@ -1,0 +1,74 @@
+//! Lets a client that has pushed wait until the blocked clients, on any node, have had their turn.
+
+use std::collections::HashSet;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use raft::proxies::LeaderPlace;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::Blocked;
+use super::message::{Question, decode, encode};
+use crate::respondent::{self, Topic};
+
+/// The longest wait for a handover. A node that hangs must not stop the clients of the others.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// The longest wait for the leader to learn of this node's blocked clients.
+const REGISTRATION: Duration = Duration::from_millis(100);
+
+/// Stands for a key in any database. A collision only causes a needless wait.
+pub(crate) type KeyHash = u32;
+
+pub(crate) fn key_hash(key: &[u8]) -> KeyHash {
+    xxhash_rust::xxh3::xxh3_64(key) as KeyHash
+}
+
+/// The keys on which clients are blocked.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Awaited {
+    These(HashSet<KeyHash>),
+    /// Too many to list.
+    Any,
+}
+
+impl Awaited {
+    const MAX_LISTED: usize = 1024;
+
+    pub(super) fn of<'a>(keys: impl ExactSizeIterator<Item = &'a [u8]>) -> Self {
+        if keys.len() > Self::MAX_LISTED { Self::Any } else { Self::These(keys.map(key_hash).collect()) }
+    }
+
+    pub(crate) fn contains(&self, key: KeyHash) -> bool {
+        match self {
+            Self::These(keys) => keys.contains(&key),
+            Self::Any => true,
+        }
+    }
+}
+
+impl Blocked {
+    /// Waits briefly until the leader knows of every client that is blocked at this node.
+    pub(crate) async fn registered(&self) {
+        let last = self.arrivals.load(Relaxed);
+        let _ = timeout(REGISTRATION, self.reported.subscribe().wait_for(|reported| *reported >= last)).await;
+    }
+
+    /// Waits until what the log up to `index` added to these keys is handed over. Returns the keys that are awaited
+    /// then; none if the leader cannot be asked.
+    pub(crate) async fn after_handover(&self, keys: Vec<KeyHash>, index: u64) -> Awaited {
+        let place = self.handle.proxies().leader().borrow().place;
+        let LeaderPlace::Member(leader) = place else { return self.after_handover_here(&keys, index).await };
+        self.registered().await;
+        let question = respondent::question(Topic::Blocked, &encode(&Question::Handover { keys, index }));
+        let answer = self.handle.ask(leader, question, PATIENCE).await;
+        answer.ok().and_then(|answer| decode(&answer)).unwrap_or_else(|| Awaited::These(HashSet::new()))
+    }
+
+    pub(super) async fn after_handover_here(&self, keys: &[KeyHash], index: u64) -> Awaited {
+        if !keys.is_empty() && self.handle.wait_applied(index, PATIENCE).await {
+            let _ = timeout(PATIENCE, self.queue.handed_over(keys, Instant::now())).await;
+        }
+        self.queue.awaited()
+    }
+}

@@ -1,0 +1,91 @@
+//! The options that change the results of commands. `CONFIG SET` writes them to the log, and they override each node's
+//! own configuration until they are set to `default`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter::error::Outcome;
+use adapter::keyspace::SHARED_STATE;
+use adapter::{CommandBuffer, Reply, Stop};
+use conf::options::ConfigOption;
+use futures_util::future::{join, join_all};
+use raft::Handle;
+use tokio::sync::Mutex;
+
+use crate::reload::Reloader;
+use crate::resp_error::RespError;
+use crate::respondent::{self, Topic};
+use crate::shared_state;
+
+const OPTIONS: [&str; 3] = ["limits.max_bulk_bytes", "limits.max_data_bytes", "listen.keyspace_events"];
+/// A sorted set of `option=value`.
+const KEY: &[u8] = b"settings";
+/// The value that removes a cluster-wide setting.
+pub(crate) const UNSET: &str = "default";
+/// How long a node may take to put a change in force, and how often it checks for changes that it has missed.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Whether an option is set for the whole cluster.
+pub(crate) fn includes(option: &ConfigOption) -> bool {
+    OPTIONS.contains(&&*option.name())
+}
+
+/// See the module.
+pub(crate) struct ClusterSettings {
+    handle: Handle,
+    reloader: Arc<Reloader>,
+    /// Keeps an older read from being put in force after a newer one.
+    refreshing: Mutex<()>,
+}
+
+impl ClusterSettings {
+    pub(crate) fn new(handle: Handle, reloader: Arc<Reloader>) -> Arc<Self> {
+        Arc::new(Self { handle, reloader, refreshing: Mutex::default() })
+    }
+
+    /// Commits values that have been validated, and waits until every reachable node has them in force.
+    pub(crate) async fn set(&self, values: &[(&ConfigOption, String)]) -> Outcome<()> {
+        let mut commands = CommandBuffer::default();
+        for (option, value) in values {
+            let name = option.name();
+            // `>` is the character after `=`.
+            let (from, to) = (format!("[{name}="), format!("({name}>"));
+            commands.push_in(Some(SHARED_STATE), &[b"ZREMRANGEBYLEX", KEY, from.as_bytes(), to.as_bytes()]);
+            if value != UNSET {
+                commands
+                    .push_in(Some(SHARED_STATE), &[b"ZADD", KEY, b"0", format!("{name}={value}").as_bytes()]);
+            }
+        }
+        let committed = self.handle.propose(commands).await.map_err(|error| error.stop())?;
+        if let Some(Reply::Error(text)) = committed.replies.into_iter().find(Reply::is_error) {
+            return Err(Stop::Error(text));
+        }
+        let question = respondent::question_after(Topic::Settings, committed.index, &[]);
+        let others =
+            self.handle.others().into_iter().map(|node| self.handle.ask(node, question.clone(), PATIENCE));
+        join(join_all(others), self.refresh_after(committed.index)).await;
+        Ok(())
+    }
+
+    pub(crate) async fn refresh_after(&self, index: u64) {
+        self.handle.wait_applied(index, PATIENCE).await;
+        self.refresh().await;
+    }
+
+    /// Puts in force what this node's storage has.
+    pub(crate) async fn refresh(&self) {
+        let _turn = self.refreshing.lock().await;
+        let Some(members) = shared_state::members(&self.handle, KEY).await else { return };
+        let values = members.iter().filter_map(|member| std::str::from_utf8(member).ok()?.split_once('='));
+        let known = values.filter(|(name, _)| OPTIONS.contains(name));
+        self.reloader.override_with(known.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
+    }
+
+    /// Picks up changes from a replayed log or a snapshot. Never returns.
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            self.refresh().await;
+            tokio::time::sleep(PATIENCE).await;
+        }
+    }
+}

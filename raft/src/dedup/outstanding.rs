@@ -1,0 +1,153 @@
+//! The tickets that this process has issued and not resolved. The state machine leaves their replies here.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::ticket::Ticket;
+use crate::committed::{Committed, LateReplies};
+use crate::version::WITH_TICKETS;
+
+/// Abandoned tickets whose replies are still listened for.
+const MAX_LATE: usize = 1 << 16;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Outstanding {
+    origin: u64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The cluster version and the log index of the local storage.
+    version: u16,
+    applied: u64,
+    /// The highest index that a leader has reported for a skipped group.
+    reported: u64,
+    /// The sequence number of the first slot.
+    floor: u64,
+    slots: VecDeque<Slot>,
+    late: BTreeMap<u64, LateReplies>,
+}
+
+#[derive(Debug)]
+enum Slot {
+    Pending,
+    Applied(Committed),
+    Released,
+}
+
+impl State {
+    fn slot(&mut self, sequence: u64) -> Option<&mut Slot> {
+        self.slots.get_mut(usize::try_from(sequence.checked_sub(self.floor)?).ok()?)
+    }
+
+    /// Frees a slot, and returns the replies that were in it.
+    fn release(&mut self, sequence: u64) -> Option<Committed> {
+        let slot = std::mem::replace(self.slot(sequence)?, Slot::Released);
+        while matches!(self.slots.front(), Some(Slot::Released)) {
+            self.slots.pop_front();
+            self.floor += 1;
+        }
+        if let Slot::Applied(committed) = slot { Some(committed) } else { None }
+    }
+}
+
+impl Default for Outstanding {
+    fn default() -> Self {
+        Self { origin: rand::random(), state: Mutex::default() }
+    }
+}
+
+impl Outstanding {
+    /// Issues a ticket, if the cluster version has them.
+    pub(crate) fn issue(self: &Arc<Self>) -> Option<Claim> {
+        let mut state = self.lock();
+        if state.version < WITH_TICKETS {
+            return None;
+        }
+        let (floor, since) = (state.floor, state.applied.max(state.reported));
+        let ticket = Ticket { origin: self.origin, sequence: floor + state.slots.len() as u64, floor, since };
+        state.slots.push_back(Slot::Pending);
+        Some(Claim { ticket, outstanding: Arc::clone(self) })
+    }
+
+    /// Records the position of the local storage. All replies up to it have been delivered.
+    pub(crate) fn reached(&self, index: u64, version: u16) {
+        let mut state = self.lock();
+        (state.applied, state.version) = (index, version);
+    }
+
+    /// Whether this process issued the ticket.
+    pub(crate) fn is_own(&self, ticket: Ticket) -> bool {
+        ticket.origin == self.origin
+    }
+
+    /// Whether this process needs the replies for a ticket.
+    pub(crate) fn wants(&self, ticket: Ticket) -> bool {
+        self.is_own(ticket) && {
+            let mut state = self.lock();
+            // A late listener is also cleaned up by the delivery of a newer ticket.
+            matches!(state.slot(ticket.sequence), Some(Slot::Pending)) || !state.late.is_empty()
+        }
+    }
+
+    /// Stores the replies for a ticket of this process.
+    pub(crate) fn deliver(&self, ticket: Ticket, committed: Committed) {
+        let mut state = self.lock();
+        if let Some(slot @ Slot::Pending) = state.slot(ticket.sequence) {
+            *slot = Slot::Applied(committed);
+        } else if let Some(late) = state.late.remove(&ticket.sequence) {
+            let _ = late.send(committed);
+        }
+        // The table rejects these from now on.
+        state.late.retain(|sequence, _| *sequence >= ticket.floor);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A ticket may be retried until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Claim {
+    pub(crate) ticket: Ticket,
+    outstanding: Arc<Outstanding>,
+}
+
+impl Claim {
+    /// Takes the replies, if this node has applied the ticket.
+    pub(crate) fn take(&self) -> Option<Committed> {
+        let mut state = self.outstanding.lock();
+        let is_applied = matches!(state.slot(self.ticket.sequence), Some(Slot::Applied(_)));
+        if is_applied { state.release(self.ticket.sequence) } else { None }
+    }
+
+    /// Whether the local storage has reached a log index.
+    pub(crate) fn has_reached(&self, index: u64) -> bool {
+        self.outstanding.lock().applied >= index
+    }
+
+    /// The entry at `index` rejected the ticket as too old. The next one is issued as of that index.
+    pub(crate) fn rejected(self, index: u64) {
+        let mut state = self.outstanding.lock();
+        state.reported = state.reported.max(index);
+    }
+
+    /// Stops retrying. If the ticket is applied nevertheless, `late` receives the replies.
+    pub(crate) fn abandon(self, late: LateReplies) {
+        let mut state = self.outstanding.lock();
+        if let Some(committed) = state.release(self.ticket.sequence) {
+            let _ = late.send(committed);
+        } else if state.late.len() < MAX_LATE {
+            state.late.insert(self.ticket.sequence, late);
+        }
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.outstanding.lock().release(self.ticket.sequence);
+    }
+}

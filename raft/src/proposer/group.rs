@@ -1,0 +1,191 @@
+//! One submitter's commands, from the queue to their answer.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
+
+use adapter::CommandBuffer;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use super::RETRY_PAUSE;
+use super::outcome::Outcome;
+use crate::committed::{Committed, LateReplies};
+use crate::dedup::{Claim, Outstanding, Ticket};
+use crate::error::ProposeError;
+
+const QUEUED: u8 = 0;
+const TAKEN: u8 = 1;
+const CANCELLED: u8 = 2;
+
+/// What a group's submitter and the proposer both know of it.
+#[derive(Default)]
+pub(super) struct State {
+    phase: AtomicU8,
+    /// An attempt has ended with an unknown outcome.
+    is_uncertain: AtomicBool,
+}
+
+impl State {
+    /// Cancels the group unless it is in flight, and returns what its submitter is told.
+    pub(super) fn give_up(&self) -> ProposeError {
+        let is_cancelled = self.move_to(CANCELLED) || self.is_cancelled();
+        if is_cancelled && !self.is_uncertain.load(Ordering::Acquire) {
+            ProposeError::NoLeader
+        } else {
+            ProposeError::Unknown
+        }
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.phase.load(Ordering::Acquire) == CANCELLED
+    }
+
+    /// Marks the group as in flight, unless it was cancelled.
+    pub(super) fn take(&self) -> bool {
+        self.move_to(TAKEN)
+    }
+
+    fn move_to(&self, to: u8) -> bool {
+        self.phase.compare_exchange(QUEUED, to, Ordering::AcqRel, Ordering::Acquire).is_ok()
+    }
+}
+
+/// Where a group comes from.
+pub(super) enum Source {
+    /// This node, which retries it.
+    Local {
+        claim: Option<Claim>,
+        /// The ticket has been sent more than once.
+        is_retry: bool,
+        late: Option<LateReplies>,
+    },
+    /// Another node. It gets one attempt here and is not forwarded again.
+    Forwarded(Option<Ticket>),
+}
+
+/// See the module.
+pub(super) struct Group {
+    pub(super) commands: CommandBuffer,
+    pub(super) deadline: Instant,
+    pub(super) source: Source,
+    pub(super) state: Arc<State>,
+    pub(super) reply: oneshot::Sender<Result<Committed, ProposeError>>,
+    pub(super) _reserved: Reserved,
+}
+
+impl Group {
+    /// Bytes of its commands.
+    pub(super) fn size(&self) -> usize {
+        self.commands.bytes().len()
+    }
+
+    pub(super) fn may_forward(&self) -> bool {
+        matches!(self.source, Source::Local { .. })
+    }
+
+    /// Whether its submitter still waits. A node that forwarded it may have closed its connection.
+    pub(super) fn is_wanted(&self, now: Instant) -> bool {
+        self.deadline > now && !self.reply.is_closed()
+    }
+
+    /// The ticket for the attempt that begins now.
+    pub(super) fn ticket(&mut self, outstanding: Option<&Arc<Outstanding>>) -> Option<Ticket> {
+        match &mut self.source {
+            Source::Forwarded(ticket) => *ticket,
+            Source::Local { claim, is_retry, .. } => {
+                *is_retry = claim.is_some();
+                if claim.is_none() {
+                    *claim = outstanding?.issue();
+                }
+                claim.as_ref().map(|claim| claim.ticket)
+            }
+        }
+    }
+
+    /// Handles the outcome of an attempt. Returns the group if it is to be retried.
+    pub(super) fn settle(self, outcome: Outcome) -> Option<Self> {
+        let mut group = self.unless_applied()?;
+        let answer = match (outcome, &mut group.source) {
+            (Outcome::Done(committed), _) => Ok(committed),
+            (Outcome::NotDone, Source::Forwarded(_)) => Err(ProposeError::NoLeader),
+            (Outcome::NotDone, Source::Local { .. }) => return Some(group.requeued()),
+            (Outcome::Unknown, Source::Local { claim: Some(_), .. }) => {
+                metrics::counter!("raft_proxy_proposals_retried_total").increment(1);
+                group.state.is_uncertain.store(true, Ordering::Release);
+                return Some(group.requeued());
+            }
+            (Outcome::Unknown, _) => Err(ProposeError::Unknown),
+            (Outcome::Skipped(index), Source::Forwarded(_)) => Ok(Committed { index, replies: Vec::new() }),
+            // The only copy was skipped, so it was no duplicate: this node is far behind, and its ticket too old.
+            (Outcome::Skipped(index), Source::Local { claim, is_retry: false, .. }) => {
+                claim.take()?.rejected(index);
+                return Some(group.requeued());
+            }
+            (Outcome::Skipped(index), Source::Local { .. }) => {
+                tokio::spawn(group.await_original(index));
+                return None;
+            }
+        };
+        group.answer(answer);
+        None
+    }
+
+    fn requeued(self) -> Self {
+        self.state.phase.store(QUEUED, Ordering::Release);
+        self
+    }
+
+    /// Waits for this node to apply the original of the duplicate at `index`. If a snapshot replaces that entry, the
+    /// replies are lost.
+    async fn await_original(self, index: u64) {
+        while !self.reply.is_closed() && self.claim().is_some_and(|claim| !claim.has_reached(index)) {
+            sleep(RETRY_PAUSE).await;
+        }
+        self.drop_unwanted();
+    }
+
+    /// Answers the group if this node has applied it. Otherwise returns it.
+    pub(super) fn unless_applied(self) -> Option<Self> {
+        let Some(committed) = self.claim().and_then(Claim::take) else { return Some(self) };
+        self.answer(Ok(committed));
+        None
+    }
+
+    /// Stops retrying the group, and answers with what is known.
+    pub(super) fn drop_unwanted(self) {
+        if let Some(group) = self.unless_applied() {
+            let error = group.state.give_up();
+            group.answer(Err(error));
+        }
+    }
+
+    pub(super) fn answer(self, answer: Result<Committed, ProposeError>) {
+        let is_unknown = matches!(answer, Err(ProposeError::Unknown));
+        let undelivered = self.reply.send(answer).err();
+        let Source::Local { claim, late: Some(late), .. } = self.source else { return };
+        match (undelivered, claim) {
+            (Some(Ok(committed)), _) => drop(late.send(committed)),
+            (_, Some(claim)) if is_unknown => claim.abandon(late),
+            _ => {}
+        }
+    }
+
+    fn claim(&self) -> Option<&Claim> {
+        match &self.source {
+            Source::Local { claim, .. } => claim.as_ref(),
+            Source::Forwarded(_) => None,
+        }
+    }
+}
+
+/// A share of the limit on bytes in flight, released when the group is answered.
+pub(super) struct Reserved {
+    pub(super) bytes: usize,
+    pub(super) total: Arc<AtomicUsize>,
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::AcqRel);
+    }
+}
