@@ -7,18 +7,24 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/kiwi-raft/target
 PYTHON_ENV ?= $(HOME)/.cache/kiwi-raft/python
 NODE_ENV_DIR ?= $(HOME)/.cache/kiwi-raft/node
 
+# Tests link a prebuilt RocksDB where one is available. The product always has the bundled one.
+TEST_CARGO = scripts/test-env cargo
+RUN_TESTS = PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules scripts/test-env scripts/run-tests
+
 DEMO ?= --nodes 3 --port 6400
 BENCH ?=
 PROVE ?=
+TESTS ?=
 FUZZ ?= 60
 FUZZ_TARGETS = request batch append frames snapshot rdb pubsub handshake certificate
 
-.PHONY: help demo build test unit lint proof prove fuzz bench deny python node deps-build deps-test deps-bench
+.PHONY: help demo build test unit lint failover proof prove fuzz bench deny python node deps-build deps-test deps-bench
 
 help:
 	@echo 'make demo    a cluster of three nodes on this machine (DEMO="--nodes 5 --port 7000";'
 	@echo '             on Kiwis: DEMO="--backend kiwi --kiwi-bin PATH")'
 	@echo 'make test    format, lints, documentation, all tests'
+	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
 	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
 	@echo 'make bench   the benchmark beside Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
@@ -54,26 +60,37 @@ node: deps-test
 	  npm ci --prefix $(NODE_ENV_DIR) --loglevel=error --ignore-scripts --no-audit --no-fund && \
 	  cp tests/apps/package-lock.json $(NODE_ENV_DIR)/installed.json; }
 
-lint: deps-build
+lint: python node
 	cargo fmt --all --check
-	cargo clippy --profile bench --locked --workspace --all-targets -- --deny warnings
-	RUSTDOCFLAGS='--deny warnings' cargo doc --profile bench --locked --workspace --no-deps --document-private-items
+	shellcheck scripts/run-tests scripts/test-env
+	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues
+	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues
+	rubocop --lint --disable-pending-cops --cache false tests/apps/queues
+	$(TEST_CARGO) clippy --profile bench --locked --workspace --all-targets -- --deny warnings
+	RUSTDOCFLAGS='--deny warnings' $(TEST_CARGO) doc --profile bench --locked --workspace --no-deps --document-private-items
 
 # The tests start the product's own binary, with its assertions and openraft's on. `make build` makes it anew without.
 unit: python node
-	PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules scripts/run-tests
-	cargo test --profile bench --locked --workspace --doc
+	$(RUN_TESTS) $(TESTS)
+	$(TEST_CARGO) test --profile bench --locked --workspace --doc
 
 test: lint unit
 
+# The long form of what `make test` runs once. It needs root, for network namespaces.
+failover: export ROUNDS ?= 5
+failover: export FAULTS ?= 200
+failover: export ENGINES ?= embedded
+failover: python node
+	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
+
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
 proof: deps-test
-	cargo test --profile bench --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 \
+	$(TEST_CARGO) test --profile bench --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 \
 	  large:: large_values:: endurance:: hung_leader::
 
 # Leaves seed, journal, histories and logs in a directory, and says how to run it again. As root it can do more.
 prove: deps-test
-	cargo build --profile bench --locked --package raft-proxy --package tests --bin raft-proxy --bin kiwi-stand-in --bin prove
+	$(TEST_CARGO) build --profile bench --locked --package raft-proxy --package tests --bin raft-proxy --bin kiwi-stand-in --bin prove
 	$(CARGO_TARGET_DIR)/release/prove $(PROVE)
 
 # The crates of this repository are compiled once more, with counters; RocksDB is not. What was found is in the directory

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs what is missing on a Debian or Ubuntu machine that has a Rust toolchain and a C compiler.
 #   install-deps.sh build    libclang, for RocksDB's bindings
-#   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, dnsmasq, ip and tc, Python, Node with npm
+#   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, dnsmasq, ip and tc, Python, Node with npm,
+#                            HAProxy, Sidekiq; the linters; cargo-nextest
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 # Does nothing, and needs no network and no root, where everything is there.
 set -euo pipefail
@@ -30,6 +31,10 @@ case $what in
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
         need_command node nodejs
         need_command npm npm
+        [ -x /usr/sbin/haproxy ] || packages+=(haproxy)
+        ruby -e 'gem "sidekiq"' 2>/dev/null || packages+=(ruby-sidekiq)
+        need_command rubocop rubocop
+        need_command shellcheck shellcheck
         ;;
     *)
         echo "install-deps.sh: unknown part '$what'" >&2
@@ -44,6 +49,9 @@ command -v cargo >/dev/null 2>&1 || {
     echo "install-deps.sh: no cargo; install a Rust toolchain first (https://rustup.rs)" >&2
     exit 1
 }
+if [ "$what" = test ] && ! cargo nextest --version >/dev/null 2>&1; then
+    cargo install --locked cargo-nextest
+fi
 [ ${#packages[@]} -eq 0 ] && exit 0
 
 sudo=()

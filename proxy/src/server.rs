@@ -81,6 +81,7 @@ impl Server {
         // Clients are served, and told of the new leader, while leadership is transferred.
         let leaving = async {
             shutdown.await;
+            self.shared.blocked.wind_down.run().await;
             self.shared.handle.step_down().await;
             sentinel::announce(&self.shared);
         };

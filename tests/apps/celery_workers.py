@@ -11,9 +11,6 @@ import time
 from pathlib import Path
 
 from celery import Celery, chain, chord, group
-from celery.exceptions import TimeoutError
-from kombu.exceptions import OperationalError
-from redis.exceptions import RedisError
 
 PORT = os.environ.get("WORKER_PORT") or sys.argv[1]
 
@@ -77,15 +74,11 @@ def are_forgotten_when_revoked():
 
 
 def go_on_when_a_node_is_lost():
-    """For a while, tasks are sent again until they are answered, as whoever may lose none would."""
+    """Each task is sent once, and is answered."""
     done, slowest_at_last = 0, 0
     begun = last = time.monotonic()
     while last < begun + 9 or done < 150:
-        try:
-            assert add.apply_async((done, 1), task_id=f"task {done}").get(timeout=10) == done + 1
-        except (OperationalError, RedisError, TimeoutError) as error:
-            print(f"task {done} again: {error!r}", flush=True)
-            continue
+        assert add.apply_async((done, 1), task_id=f"task {done}").get(timeout=10) == done + 1
         done += 1
         now = time.monotonic()
         slowest_at_last, last = (0 if last < begun + 6 else max(slowest_at_last, now - last)), now

@@ -7,6 +7,7 @@
 const assert = require('node:assert/strict');
 const { createServer } = require('node:http');
 const { once } = require('node:events');
+const { Cluster } = require('ioredis');
 const { Server } = require('socket.io');
 const { io } = require('socket.io-client');
 const { createAdapter, createShardedAdapter } = require('@socket.io/redis-adapter');
@@ -61,6 +62,11 @@ async function areOne(servers) {
 run(async () => {
   const overChannels = (port) => createAdapter(ioredis({ port }), ioredis({ port }));
   await areOne(await Promise.all(PORTS.map((port) => server(overChannels(port)))));
+
+  // A cluster client adds up the subscribers that each node reports.
+  const cluster = (port) => new Cluster([{ host: '127.0.0.1', port }]);
+  const overACluster = (port) => createAdapter(cluster(port), cluster(port), { key: 'cluster' });
+  await areOne(await Promise.all(PORTS.map((port) => server(overACluster(port)))));
 
   const overAStream = (port) => createStreamAdapter(ioredis({ port }), { channelPrefix: 'streams', heartbeatInterval: 500 });
   await areOne(await Promise.all(PORTS.map((port) => server(overAStream(port)))));

@@ -18,7 +18,7 @@
 //! |---|---|
 //! | the client goes before its turn | nothing is taken for it |
 //! | it goes while its call is being committed | what was taken is put back where it was ([`put_back`]) |
-//! | its node shuts down then | it receives the reply first |
+//! | its node shuts down then | it receives the reply first ([`wind_down`]) |
 //! | its node loses the majority then | it is told that the outcome is unknown; if the call is applied later, the element is put back |
 //! | its node dies then | the outcome is unknown to the client, as that of any write |
 //! | its node hangs, or cannot be reached | the others get what comes; it is asked again later |
@@ -35,6 +35,7 @@ mod stock;
 mod together;
 mod turns;
 mod waiters;
+mod wind_down;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Relaxed, Release};
@@ -57,6 +58,7 @@ use queue::Queue;
 use readers::Readers;
 pub(crate) use waiters::Waiting;
 use waiters::{Waiter, Waiters};
+use wind_down::WindDown;
 
 /// The clients that wait at this node, and, where it leads, the queue of all that wait.
 pub(crate) struct Blocked {
@@ -77,6 +79,7 @@ pub(crate) struct Blocked {
     reported: watch::Sender<u64>,
     /// Turns and put-backs.
     in_flight: TaskTracker,
+    pub(crate) wind_down: WindDown,
 }
 
 impl Blocked {
@@ -94,6 +97,7 @@ impl Blocked {
             arrivals: AtomicU64::new(0),
             reported: watch::Sender::default(),
             in_flight: TaskTracker::new(),
+            wind_down: WindDown::default(),
         });
         let listeners = blocked.handle.adapter().listeners();
         listeners.add(Arc::<Queue>::clone(&blocked.queue));
@@ -120,6 +124,11 @@ impl Blocked {
             self.news.notify_one();
         }
         Waiting::new(Arc::clone(self), waiter)
+    }
+
+    /// The client that a turn is for, unless it has gone or this node is about to.
+    fn eligible(&self, id: u64) -> Option<Arc<Waiter>> {
+        self.waiters.get(id).filter(|_| !self.wind_down.has_begun())
     }
 
     /// How many clients wait at this node.

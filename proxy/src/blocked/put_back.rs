@@ -30,7 +30,9 @@ impl Blocked {
         pops: impl FnOnce() -> Vec<Pop>,
     ) -> Result<Committed, ProposeError> {
         let (late, applied) = oneshot::channel();
+        self.wind_down.note_pop();
         let outcome = self.handle.propose_tracked(commands, late).await;
+        self.wind_down.note_pop();
         if outcome == Err(ProposeError::Unknown) {
             let (this, pops) = (Arc::downgrade(self), pops());
             tokio::spawn(async move {

@@ -101,7 +101,7 @@ impl Blocked {
         let mut joined = Vec::new();
         while let Some(Gift { key, kind, count }) = gifts.pop_front() {
             for id in self.queue.claim(&key, kind, count.min(MOST - joined.len())) {
-                match self.waiters.get(id) {
+                match self.eligible(id) {
                     Some(waiter) if waiter.begin_turn() => {
                         push_call(commands, &waiter, &key);
                         let call = waiter.wait.call();

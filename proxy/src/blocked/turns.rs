@@ -20,7 +20,7 @@ impl Blocked {
         let (mut turns, mut taking) = (Vec::with_capacity(ids.len()), Vec::new());
         let mut commands = CommandBuffer::default();
         for id in ids {
-            let Some(waiter) = self.waiters.get(*id) else {
+            let Some(waiter) = self.eligible(*id) else {
                 turns.push(Turn::Gone);
                 continue;
             };

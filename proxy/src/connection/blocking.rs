@@ -36,10 +36,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.count_group(began.elapsed());
             return self.put(&reply).await;
         }
+        // This ends when the connection is closed.
+        while self.shared.blocked.wind_down.has_begun() {
+            self.stand_by().await?;
+        }
         let (reply, worked) = match self.take_now(found, args, &wait).await {
             Some(reply) => (reply, began.elapsed()),
             // Who waits for others is not slow.
-            None => (self.wait_for_turn(found, args, wait).await?, Duration::ZERO),
+            None => (self.wait_for_turn(found, args, wait, began).await?, Duration::ZERO),
         };
         if let Reply::Error(text) = &reply
             && text.starts_with("NOPERM ")
@@ -92,8 +96,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.shared.handle.adapter().read(self.session.database, exists, 0).await.reply != Reply::Integer(0)
     }
 
-    async fn wait_for_turn(&mut self, found: Found, args: &[&[u8]], wait: Wait) -> Result<Reply, Closed> {
-        let deadline = wait.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+    async fn wait_for_turn(
+        &mut self,
+        found: Found,
+        args: &[&[u8]],
+        wait: Wait,
+        began: Instant,
+    ) -> Result<Reply, Closed> {
+        let deadline = wait.timeout.and_then(|timeout| began.checked_add(timeout));
         let waiting = self.shared.blocked.wait(&self.client, self.session.database, wait);
         self.client.shown().is_blocked = true;
         let ended = self.until_answered(found, args, &waiting, deadline).await;

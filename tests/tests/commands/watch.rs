@@ -115,9 +115,9 @@ fn a_watched_key_that_expires_or_was_missing_and_is_made_and_removed() {
     let mut watching = Client::connect(cluster.nodes[0].port);
     let mut other = Client::connect(cluster.nodes[1].port);
     let (ok, queued) = ("+OK", "+QUEUED");
-    other.check(&[("SET short 1 PX 50", ok)]);
+    other.check(&[("SET short 1 PX 1000", ok)]);
     watching.check(&[("WATCH short", ok)]);
-    thread::sleep(Duration::from_millis(100));
+    thread::sleep(Duration::from_millis(1050));
     watching.check(&[("MULTI", ok), ("SET k 1", queued)]);
     assert_eq!(watching.ask("EXEC"), "null-array", "it has expired meanwhile");
     // The one difference to Redis: a key has no revision while it is missing.

@@ -60,7 +60,7 @@ fn applications_run_unchanged_on_a_follower() {
 }
 
 fn run_all(engine: Engine) {
-    let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+    let cluster = Cluster::start_shipped(&[engine; 3], &ALL_ON_KIWI);
     let follower = (cluster.leader() + 1) % 3;
     let (mut ports, dir) = (cluster.ports(), cluster.dir());
     ports.rotate_left(follower);
@@ -84,9 +84,7 @@ fn applications_go_on_when_the_leader_is_killed_or_hangs() {
         ("consumer_group.py", Signal::SIGKILL),
         ("bull_queue.cjs", Signal::SIGSTOP),
     ] {
-        let settings = [("listen.close_on_failure", "true")];
-        let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
-        cluster.wait_for_newest_version();
+        let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
         let leader = cluster.leader();
         let mut ports = cluster.ports();
         ports.rotate_left(leader + 1);

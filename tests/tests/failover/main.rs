@@ -3,4 +3,13 @@
 mod applications;
 mod clients;
 mod cluster_clients;
+mod jobs;
+mod matrix;
+mod minority;
 mod routing;
+mod sentinel;
+
+/// A number of repetitions, which `make failover` raises through the environment.
+fn rounds(variable: &str, default: usize) -> usize {
+    std::env::var(variable).map_or(default, |rounds| rounds.parse().expect("a number of rounds"))
+}

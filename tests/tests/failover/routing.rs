@@ -143,22 +143,22 @@ fn a_client_that_is_passed_on_sees_latency_and_no_error_while_a_leader_is_lost()
 #[test]
 fn without_a_majority_a_command_waits_and_is_refused_as_not_done() {
     let mut cluster = Cluster::start_with(&THREE, &[("raft.request_timeout", "1s")]);
+    wait_for_addresses(&cluster);
     let leader = cluster.leader();
     let survivor = (leader + 1) % 3;
     let mut connection = cluster.connect(survivor);
     let () = ask(&mut connection, "CLUSTER SLOTS").unwrap();
     cluster.kill(leader);
     cluster.kill((leader + 2) % 3);
-    // It may believe in its leader for a moment.
-    sleep(Duration::from_millis(700));
+    tests::raw::Client::connect(cluster.nodes[survivor].port).await_info("replication", "role:slave");
     let began = Instant::now();
     assert_eq!(error_of(&mut connection, "SET k v"), "CLUSTERDOWN No raft leader");
     assert!(began.elapsed() > Duration::from_millis(900), "{:?}", began.elapsed());
     let info: String = ask(&mut connection, "CLUSTER INFO").unwrap();
     assert!(info.starts_with("cluster_state:fail\r\n"), "{info}");
-    // This node would take commands on for a leader: it is the one to ask.
-    let slots: Vec<(i64, i64, Shown)> = ask(&mut connection, "CLUSTER SLOTS").unwrap();
-    assert_eq!(slots[0].2.1, cluster.nodes[survivor].port);
+    let slots: Vec<(i64, i64, Shown, Shown, Shown)> = ask(&mut connection, "CLUSTER SLOTS").unwrap();
+    let named = [slots[0].2.1, slots[0].3.1, slots[0].4.1];
+    assert!(cluster.ports().iter().all(|port| named.contains(port)), "{named:?}");
 }
 
 #[test]

@@ -94,6 +94,8 @@ fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
     assert_eq!(http::call(cluster.http(0), "PUT", "/log-level", &right, level).status, 200);
     let foreign = [("Authorization", &*bearer), ("Origin", "http://elsewhere.example")];
     assert_eq!(http::call(cluster.http(0), "PUT", "/log-level", &foreign, level).status, 403);
+    // A refusal does not wait for its line.
+    wait_for("the refusal to be written", || !outcomes(&audit, "denied", "PUT /log-level").is_empty());
     assert_eq!(outcomes(&audit, "login", "PUT /log-level"), ["failed"]);
     assert_eq!(outcomes(&audit, "change", "PUT /log-level {\"level\":\"info\"}"), ["begun", "done"]);
     assert_eq!(outcomes(&audit, "denied", "PUT /log-level"), ["failed"]);

@@ -450,7 +450,9 @@ fn a_line_in_the_log_says_how_fast_the_node_is() {
     let leader = cluster.leader();
     let writers = Writers::start(4, cluster.ports());
     writers.wait_for(500);
-    std::thread::sleep(Duration::from_millis(2500));
+    let reports = || cluster.log(leader).matches(r#""message":"performance""#).count();
+    let before = reports();
+    tests::ask::wait_for("two more reports", || reports() >= before + 2);
     writers.finish();
     let log = cluster.log(leader);
     let lines: Vec<serde_json::Value> =

@@ -62,6 +62,8 @@ pub(super) struct Map {
     pub(super) master: Option<NodeId>,
     /// Whether somebody leads.
     pub(super) is_led: bool,
+    /// Whether commands are served, at the latest after an election.
+    pub(super) is_ok: bool,
     /// Whether a majority of the voters has answered.
     sees_majority: bool,
     /// The term.
@@ -78,6 +80,7 @@ impl Map {
         let has_majority = handle.proxies().has_majority();
         let (answering, silent): (Vec<_>, Vec<_>) =
             members.iter().filter(|member| member.voter).partition(|member| member.node.is_some());
+        let sees_majority = answering.len() > silent.len();
         let leader = members
             .iter()
             .filter_map(|member| member.node.as_ref())
@@ -108,7 +111,8 @@ impl Map {
             me: status.id,
             master: is_member.then_some(master),
             is_led: leader.is_some(),
-            sees_majority: answering.len() > silent.len(),
+            is_ok: leader.is_some() || is_member && has_majority && sees_majority,
+            sees_majority,
             epoch,
             nodes,
         }

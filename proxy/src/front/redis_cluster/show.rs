@@ -11,7 +11,7 @@ use super::map::{ClusterNode, Map};
 
 /// `CLUSTER INFO`
 pub(super) fn info(map: &Map) -> Reply {
-    let is_ok = map.is_led;
+    let is_ok = map.is_ok;
     let assigned = if map.master.is_some() { SLOTS } else { 0 };
     let failing = if is_ok { 0 } else { assigned };
     let text = format!(

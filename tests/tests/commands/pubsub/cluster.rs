@@ -94,7 +94,7 @@ fn what_a_transaction_or_a_script_publishes_is_heard_once_on_every_node() {
             ("MULTI", "+OK"),
             ("INCR n", "+QUEUED"),
             (&format!("PUBLISH log multi{index}"), "+QUEUED"),
-            ("EXEC", &format!("[:{}, :1]", index + 1)),
+            ("EXEC", &format!("[:{}, :3]", index + 1)),
         ]);
         let script = "redis.call('publish',KEYS[1],ARGV[1]) return redis.call('incr','m')";
         let text = format!("script{index}");

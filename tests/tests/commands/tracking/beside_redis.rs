@@ -420,8 +420,8 @@ fn a_key_that_expires_is_told_without_anybody_asking_for_it() {
         talk.play("a: CLIENT TRACKING ON");
         talk.play("b: CLIENT TRACKING ON BCAST");
         for round in 0..3 {
-            // It may be gone before it is read; the reply does not matter.
-            talk.play("a: SET x 1 PX 100");
+            // It is tracked only if it is read before it expires.
+            talk.play("a: SET x 1 PX 1000");
             talk.play("a: GET x");
             assert_eq!(format!("{:?}", talk.hear("a")), ">[\"invalidate\", [\"x\"]]", "{round}");
             assert_eq!(format!("{:?}", talk.hear("b")), ">[\"invalidate\", [\"x\"]]", "{round}");

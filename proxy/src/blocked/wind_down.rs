@@ -1,0 +1,40 @@
+//! Before a node shuts down, it stops popping and lets workers acknowledge the jobs that they have just received.
+//!
+//! Celery, for one, records a popped job in a second command, and loses the job if its connection closes in between.
+
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+/// How long clients are served after the last pop.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct WindDown {
+    has_begun: AtomicBool,
+    last_pop: Mutex<Option<Instant>>,
+}
+
+impl WindDown {
+    /// Whether blocking pops are held until their connections close.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.has_begun.load(SeqCst)
+    }
+
+    /// A pop is proposed or answered now.
+    pub(super) fn note_pop(&self) {
+        *self.last_pop.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// Stops new pops, and returns when the last one is long enough ago.
+    pub(crate) async fn run(&self) {
+        self.has_begun.store(true, SeqCst);
+        let end = || self.last_pop.lock().unwrap_or_else(PoisonError::into_inner).map(|last| last + GRACE);
+        while let Some(end) = end().filter(|end| *end > Instant::now()) {
+            sleep_until(end).await;
+        }
+    }
+}

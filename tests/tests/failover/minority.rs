@@ -1,0 +1,82 @@
+//! What a node without a majority tells its clients.
+
+use nix::sys::signal::Signal;
+use tests::ask::wait_for;
+use tests::cluster::{Cluster, PATIENCE};
+use tests::engine::Engine::Embedded;
+use tests::raw::Client;
+use tests::solo::is_closed;
+
+#[test]
+fn a_leader_that_is_cut_off_says_so_names_its_peers_and_releases_its_clients() {
+    let cluster = Cluster::start_linked(&[Embedded; 3], &[]);
+    cluster.wait_for_newest_version();
+    let leader = cluster.leader();
+    let port = cluster.nodes[leader].port;
+    let waiting = ["BLPOP k 0", "XREAD BLOCK 0 STREAMS s $", "SUBSCRIBE c"].map(|line| {
+        let mut client = Client::connect(port);
+        client.say(line);
+        client
+    });
+    let mut client = Client::connect(port);
+    wait_for("the clients to wait", || {
+        let list = client.ask("CLIENT LIST");
+        ["flags=b", "flags=P"].map(|flag| list.matches(flag).count()) == [2, 1]
+    });
+
+    cluster.isolate(leader);
+    client.await_info("replication", "role:slave");
+    assert!(waiting.iter().all(|client| is_closed(client, PATIENCE)));
+    assert!(client.ask("ROLE").starts_with(r#"["slave""#));
+    assert!(client.ask("CLUSTER INFO").contains("cluster_state:fail"));
+    assert!(client.call(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", b"mymaster"]).items().is_empty());
+    let slots = client.call(&[b"CLUSTER", b"SLOTS"]);
+    let named: Vec<_> = slots.items()[0].items()[2..].iter().map(|node| node.items()[1].integer()).collect();
+    assert!(named.len() == 3 && named[0] != Some(port.into()), "{named:?}");
+    // The replies of existing configurations are unchanged.
+    client.check(&[("SET k v", "-CLUSTERDOWN No raft leader")]);
+
+    cluster.mend_all();
+    client.await_info("replication", "role:master");
+}
+
+#[test]
+fn a_follower_that_hears_only_its_leader_among_five_has_no_majority() {
+    let mut cluster = Cluster::start(&[Embedded; 5]);
+    let leader = cluster.leader();
+    (2..5).for_each(|step| cluster.kill((leader + step) % 5));
+    Client::connect(cluster.nodes[(leader + 1) % 5].port).await_info("replication", "role:slave");
+}
+
+#[test]
+fn retryable_replies_tell_rejected_from_unknown_and_an_undelivered_job_goes_back() {
+    let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
+    let leader = cluster.leader();
+    let connect = || Client::connect(cluster.nodes[leader].port);
+    let signal_others = |signal| (1..3).for_each(|step| cluster.signal((leader + step) % 3, signal));
+    let [mut consumer, mut idle, mut caching] = [connect(), connect(), connect()];
+    caching.check(&[("CLIENT TRACKING ON", "+OK")]);
+    idle.check(&[("RPUSH jobs a b", ":2")]);
+
+    signal_others(Signal::SIGSTOP);
+    assert!(consumer.try_ask("BLPOP jobs 0").is_err(), "an unknown outcome closes the connection");
+    idle.check(&[("INCR n", "-LOADING No raft leader")]);
+    assert!(is_closed(&idle, PATIENCE), "a client of the former leader looks for the new one");
+    assert!(is_closed(&caching, PATIENCE), "its cache would go stale");
+    let mut client = connect();
+    client.check(&[
+        ("INCR n", "-LOADING No raft leader"),
+        ("GET n", "-LOADING no quorum for read"),
+        ("MULTI", "+OK"),
+        ("INCR n", "+QUEUED"),
+        ("EXEC", "-LOADING No raft leader"),
+        ("ASKING", "+OK"),
+        ("INCR n", "-CLUSTERDOWN No raft leader"),
+    ]);
+
+    signal_others(Signal::SIGCONT);
+    client.await_info("replication", "role:master");
+    let mut client = connect();
+    client.check(&[("INCR n", ":1")]);
+    wait_for("the job to be back", || client.ask("LRANGE jobs 0 -1") == r#"["a", "b"]"#);
+}

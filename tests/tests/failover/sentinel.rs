@@ -1,0 +1,118 @@
+//! `SENTINEL` on the RESP port and on its own listener, and the other ways in which a node can present itself.
+
+use std::collections::{BTreeSet, HashMap};
+
+use tests::ask::{ask, connect, wait_for};
+use tests::certificates::Certificates;
+use tests::cluster::Cluster;
+use tests::differential::resp::Frame;
+use tests::engine::Engine::Embedded;
+use tests::ports;
+use tests::raw::Client;
+use tests::solo::Solo;
+
+const ADDR: &str = "SENTINEL get-master-addr-by-name mymaster";
+
+fn address(port: u16) -> String {
+    format!(r#"["127.0.0.1", "{port}"]"#)
+}
+
+fn listed_ports(port: u16, command: &str) -> BTreeSet<u16> {
+    let entries: Vec<HashMap<String, String>> = ask(&mut connect(port), command).unwrap();
+    entries.iter().map(|entry| entry["port"].parse().unwrap()).collect()
+}
+
+fn with_listeners(cluster: &mut Cluster) -> Vec<u16> {
+    let ports: Vec<u16> = cluster.nodes.iter().map(|_| ports::free()).collect();
+    for (node, port) in cluster.nodes.iter_mut().zip(&ports) {
+        node.set("listen.sentinel", &format!("127.0.0.1:{port}"));
+    }
+    ports
+}
+
+#[test]
+fn both_ports_describe_the_cluster_and_announce_a_new_leader() {
+    let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
+    let (listeners, ports) = (with_listeners(&mut cluster), cluster.ports());
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    for (entrances, is_killed) in [(&ports, true), (&listeners, false)] {
+        let old = cluster.leader_other_than(0);
+        // A leader that shuts down tells its own subscribers first.
+        let at = if is_killed { 0 } else { old };
+        let without = |all: &[u16], node: usize| (1..3).map(|step| all[(node + step) % 3]).collect();
+        wait_for("all sentinels", || {
+            listed_ports(entrances[at], "SENTINEL SENTINELS mymaster") == without(entrances, at)
+        });
+        assert_eq!(listed_ports(entrances[at], "SENTINEL MASTERS"), [ports[old]].into());
+        assert_eq!(listed_ports(entrances[at], "SENTINEL REPLICAS mymaster"), without(&ports, old));
+        let [mut subscriber, mut application] = [entrances[at], ports[0]].map(Client::connect);
+        subscriber.ask("SUBSCRIBE +switch-master");
+        application.ask("PSUBSCRIBE *");
+
+        if is_killed {
+            cluster.kill(old)
+        } else {
+            cluster.stop(old)
+        }
+        assert!(
+            Client::connect(ports[0]).ask("CLUSTER INFO").contains("cluster_state:ok"),
+            "an election is no failure"
+        );
+        let answer = Client::connect(entrances[0]).ask(ADDR);
+        let new = ports[cluster.leader()];
+        assert_eq!(answer, address(new), "the dead leader is never named");
+        let switch = format!("mymaster 127.0.0.1 {} 127.0.0.1 {new}", ports[old]);
+        assert_eq!(subscriber.receive().items()[2].bytes(), Some(switch.as_bytes()));
+        application.check(&[("PING", r#"["pong", ""]"#)]);
+        cluster.launch(old);
+    }
+    let old = cluster.leader();
+    Client::connect(listeners[old]).check(&[("SENTINEL FAILOVER mymaster", "+OK")]);
+    assert_ne!(cluster.leader(), old);
+}
+
+#[test]
+fn passwords_tls_and_resp3_work_on_both_ports_and_the_listener_serves_no_data() {
+    let (certificates, mut cluster) = (Certificates::new(), Cluster::prepare(&[Embedded], &[]));
+    let (listener, port) = (with_listeners(&mut cluster)[0], cluster.ports()[0]);
+    certificates.issue("client", None);
+    let settings =
+        [("tls.mode", "require"), ("listen.password", "secret"), ("listen.sentinel_service", "jobs")];
+    certificates.give(&mut cluster, &settings);
+    cluster.launch_each();
+    wait_for("the node", || certificates.ask(port, "client", "-a secret SET k v") == "OK");
+    for (entrance, mode) in [(port, "cluster"), (listener, "sentinel")] {
+        let mut client = certificates.redis(entrance, Some("client"));
+        client.check(&[("RESET", "+RESET"), (ADDR, "-NOAUTH Authentication required.")]);
+        assert!(client.ask("HELLO 3 AUTH default secret").contains(mode));
+        assert!(client.ask("INFO").contains(&format!("redis_mode:{mode}")));
+        client.check(&[
+            ("SENTINEL GET-MASTER-ADDR-BY-NAME jobs", &address(port)),
+            (ADDR, "null"),
+            ("SENTINEL MASTER mymaster", "-ERR No such master with that name"),
+        ]);
+        assert!(matches!(client.call(&[b"SENTINEL", b"MASTER", b"jobs"]), Frame::Map(_)));
+        assert_eq!(client.ask("GET k").starts_with("-ERR unknown command"), entrance == listener);
+        assert_eq!(client.ask("ROLE") == r#"["sentinel", ["jobs"]]"#, entrance == listener);
+    }
+}
+
+#[test]
+fn a_node_without_a_cluster_names_itself() {
+    let solo = Solo::start(&[]);
+    solo.client().check(&[(ADDR, &address(solo.port)), ("SENTINEL REPLICAS mymaster", "[]")]);
+}
+
+#[test]
+fn a_member_can_present_itself_as_a_standalone_redis() {
+    let cluster = Cluster::start_with(&[Embedded; 3], &[("listen.redis_mode", "standalone")]);
+    let mut client = Client::connect(cluster.nodes[(cluster.leader() + 1) % 3].port);
+    let info = client.ask("INFO");
+    assert!(info.contains("redis_mode:standalone") && info.contains("cluster_enabled:0"), "{info}");
+    client.check(&[
+        ("CLUSTER NODES", "-ERR This instance has cluster support disabled"),
+        ("READONLY", "+OK"),
+        ("SET k v", "+OK"),
+    ]);
+}
