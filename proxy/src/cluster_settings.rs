@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use crate::reload::Reloader;
 use crate::resp_error::RespError;
 use crate::respondent::{self, Topic};
-use crate::shared_state;
+use crate::shared_state::PolledSet;
 
 const OPTIONS: [&str; 3] = ["limits.max_bulk_bytes", "limits.max_data_bytes", "listen.keyspace_events"];
 /// A sorted set of `option=value`.
@@ -34,13 +34,13 @@ pub(crate) fn includes(option: &ConfigOption) -> bool {
 pub(crate) struct ClusterSettings {
     handle: Handle,
     reloader: Arc<Reloader>,
-    /// Keeps an older read from being put in force after a newer one.
-    refreshing: Mutex<()>,
+    /// The lock keeps an older read from being put in force after a newer one.
+    stored: Mutex<PolledSet>,
 }
 
 impl ClusterSettings {
     pub(crate) fn new(handle: Handle, reloader: Arc<Reloader>) -> Arc<Self> {
-        Arc::new(Self { handle, reloader, refreshing: Mutex::default() })
+        Arc::new(Self { handle, reloader, stored: Mutex::new(PolledSet::new(KEY)) })
     }
 
     /// Commits values that have been validated, and waits until every reachable node has them in force.
@@ -74,8 +74,8 @@ impl ClusterSettings {
 
     /// Puts in force what this node's storage has.
     pub(crate) async fn refresh(&self) {
-        let _turn = self.refreshing.lock().await;
-        let Some(members) = shared_state::members(&self.handle, KEY).await else { return };
+        let mut stored = self.stored.lock().await;
+        let Some(members) = stored.members(&self.handle).await else { return };
         let values = members.iter().filter_map(|member| std::str::from_utf8(member).ok()?.split_once('='));
         let known = values.filter(|(name, _)| OPTIONS.contains(name));
         self.reloader.override_with(known.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());

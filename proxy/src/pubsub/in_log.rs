@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::subscriptions::{Kind, Subscriptions};
-use crate::shared_state;
+use crate::shared_state::PolledSet;
 
 /// How often the replicated counts are checked for stale or missing nodes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -70,24 +70,24 @@ impl LogLink {
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // The entry as of which the log has this process's counts, apart from the recorded changes.
         let mut synced = None;
+        let mut nodes = PolledSet::new(NODES);
         loop {
             let is_check = tokio::select! {
                 _ = checks.tick() => true,
                 () = self.here.changed.notified() => false,
             };
             let requested = self.requested.load(Ordering::Acquire);
-            synced = self.sync(synced, is_check).await;
+            synced = self.sync(&mut nodes, synced, is_check).await;
             self.ended.send_replace(requested);
         }
     }
 
-    async fn sync(&self, synced: Option<u64>, is_check: bool) -> Option<u64> {
+    async fn sync(&self, nodes: &mut PolledSet, synced: Option<u64>, is_check: bool) -> Option<u64> {
         let (status, mut changes) = (self.handle.status(), self.here.take_changes());
         if self.handle.cluster_version() < WITH_SHARED_STATE || !self.handle.proxies().has_majority() {
             return None;
         }
-        let (node, listed) =
-            (Bytes::from(status.id.to_string()), shared_state::members(&self.handle, NODES).await?);
+        let (node, listed) = (Bytes::from(status.id.to_string()), nodes.members(&self.handle).await?);
         let is_intact = synced.is_some_and(|index| status.applied < index || listed.contains(&node));
         let mut commands = CommandBuffer::default();
         if !is_intact {

@@ -80,3 +80,11 @@ fn retryable_replies_tell_rejected_from_unknown_and_an_undelivered_job_goes_back
     client.check(&[("INCR n", ":1")]);
     wait_for("the job to be back", || client.ask("LRANGE jobs 0 -1") == r#"["a", "b"]"#);
 }
+
+#[test]
+fn a_starting_node_gives_cluster_clients_an_error_instead_of_an_empty_map() {
+    let mut cluster = Cluster::prepare(&[Embedded; 3], &[]).with_shipped_config("");
+    cluster.launch(0);
+    let refused = tests::ask::ask::<()>(&mut cluster.connect(0), "CLUSTER SLOTS").unwrap_err();
+    assert_eq!(refused.code(), Some("LOADING"));
+}

@@ -16,6 +16,7 @@ use adapter::command::slot::{self, SLOTS};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 use bytes::Bytes;
+use conf::FailureReplies;
 
 use super::context::Context;
 use super::help;
@@ -24,6 +25,7 @@ pub(super) use map::name;
 
 /// What stand-alone nodes answer to commands of Redis Cluster.
 pub(super) const DISABLED: Stop = Stop::text("ERR This instance has cluster support disabled");
+const NO_MAP: Stop = Stop::text("LOADING this node is not in its cluster");
 const INVALID_SLOT: Stop = Stop::text("ERR Invalid slot");
 const INVALID_SLOT_OR_COUNT: Stop = Stop::text("ERR Invalid slot or number of keys");
 
@@ -64,7 +66,10 @@ async fn with_map(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<
         return Err(stop);
     }
     let map = Map::look(context).await;
+    let is_retryable = context.shared.config.load().listen.failure_replies == FailureReplies::Retryable;
     match name {
+        // After an error a client asks the next node. node-redis would keep an empty map for good.
+        "slots" | "shards" if is_retryable && map.master.is_none() => Err(NO_MAP),
         "info" => Ok(show::info(&map)),
         "nodes" => Ok(show::nodes(&map)),
         "slots" => Ok(show::slots(&map)),
