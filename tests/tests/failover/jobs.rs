@@ -102,6 +102,8 @@ fn a_killed_leader_is_a_pause_for_the_clients_of_a_follower() {
     engine::on_each(|engine| {
         run(Cluster::start_shipped(&[engine; 3], &[]), SURVIVOR, rounds("FAULTS", 4), |cluster, progress| {
             let leader = cluster.leader_other_than(SURVIVOR);
+            // Otherwise each restart replays the log of all rounds so far.
+            ask::<()>(&mut cluster.connect(leader), "RAFT.SNAPSHOT CREATE").unwrap();
             progress();
             cluster.kill(leader);
             progress();

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use adapter::clock::unix_ms;
 use nix::sys::signal::Signal;
+use tests::ask::ask;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::netns::Network;
@@ -71,6 +72,10 @@ impl Site {
             "URL" => self.cluster.leader_other_than(SURVIVOR),
             _ => self.cluster.leader(),
         };
+        if fault == Fault::Kill {
+            // Otherwise each restart replays the log of all rounds so far.
+            ask::<()>(&mut self.cluster.connect(leader), "RAFT.SNAPSHOT CREATE").unwrap();
+        }
         self.expect_work();
         let links =
             [1, 2].map(|step| (leader + step) % 3).map(|peer| [(leader, peer), (peer, leader)]).concat();
