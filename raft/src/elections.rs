@@ -148,18 +148,19 @@ impl Elections {
     }
 
     /// Stands, as the leader that gives up with this vote asks it to: what was promised to that one is void.
-    /// `current` was this node's vote at a moment after `before`.
+    /// It counts as standing before it reads its `current` vote, so a late append of that leader cannot hold it back.
     pub(crate) async fn take_over(
         &self,
         raft: &Raft,
-        before: Instant,
-        current: Vote,
+        current: impl Fn() -> Vote,
         gives_up: Vote,
     ) -> Result<(), openraft::error::Fatal<NodeId>> {
-        if current == gives_up {
-            self.release(before);
+        let (_standing, before) = (self.begin(&mut self.heard()), Instant::now());
+        if current() != gives_up {
+            return self.stand_for_election(raft).await;
         }
-        self.stand_for_election(raft).await
+        self.release(before);
+        raft.trigger().elect().await
     }
 
     fn begin(&self, heard: &mut LeaderContact) -> Standing<'_> {

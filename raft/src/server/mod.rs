@@ -39,7 +39,7 @@ mod tests;
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
@@ -213,8 +213,7 @@ impl Server {
             }
             path::ELECT => {
                 let gives_up = wire::decode_vote(small(body).await?)?;
-                let before = Instant::now();
-                let stood = self.elections.take_over(node.raft(), before, node.vote(), gives_up).await;
+                let stood = self.elections.take_over(node.raft(), || node.vote(), gives_up).await;
                 stood.map_err(stopping)?;
                 Ok(Bytes::new().into())
             }

@@ -5,6 +5,7 @@
 )]
 
 use std::net::SocketAddr;
+use std::time::Instant;
 
 use openraft::{CommittedLeaderId, Snapshot, SnapshotMeta};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
