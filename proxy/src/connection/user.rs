@@ -57,7 +57,8 @@ impl<S> Connection<S> {
         let shared = Arc::clone(&self.shared);
         let users = &shared.users;
         let (has_caught_up, changes) = (users.has_caught_up(), users.changes());
-        let table = users.now().await.map_err(|error| {
+        let patience = shared.config.load().raft.request_timeout;
+        let table = users.once_loaded(patience).await.map_err(|error| {
             tracing::warn!(?error, "the users cannot be read, so nobody is served");
             Closed::NoUser
         })?;

@@ -27,13 +27,16 @@ use conf::{ClusterConfig, Consistency, Live};
 use raft::status::Role;
 use raft::{Handle, ReadError};
 use tokio::sync::{Mutex, Notify};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::clients::Clients;
 pub(crate) use denials::{Denials, Place, Reason};
 
 /// When users are read again that could not be read.
 const AGAIN: Duration = Duration::from_secs(1);
+
+/// How often a client checks whether the storage has been rebuilt.
+const WHILE_LOADING: Duration = Duration::from_millis(20);
 
 /// Who somebody is: a user, or none for the `default` that may do everything and is no user of the cluster yet.
 pub(crate) type Who = Option<Arc<User>>;
@@ -181,6 +184,18 @@ impl Users {
     /// Another number after each change.
     pub(crate) fn changes(&self) -> u64 {
         self.heard.changes.load(Ordering::Acquire)
+    }
+
+    /// As [`Self::now`], but waits up to `patience` for a storage that is being rebuilt.
+    pub(crate) async fn once_loaded(&self, patience: Duration) -> Outcome<Arc<Table>> {
+        let deadline = Instant::now() + patience;
+        loop {
+            match self.now().await {
+                Err(Stop::Error(text)) if text.starts_with("LOADING ") && Instant::now() < deadline => {}
+                read => return read,
+            }
+            sleep(WHILE_LOADING).await;
+        }
     }
 
     /// All of them as they are now, as far as this node has applied the log.
