@@ -109,7 +109,7 @@ fn the_ten_lines_of_the_documentation_do_what_they_say() {
     let lines = lines
         .replace("raft-proxy", &binary().display().to_string())
         .replace(" serve ", &format!(" serve --listen-resp 127.0.0.1:{port} "))
-        .replace("redis-cli ", &format!("redis-cli -p {port} "));
+        .replace("-p 6400 ", &format!("-p {port} "));
     // Who types waits long enough for the node.
     let (before, after) = lines.split_at(lines.find("as admin").unwrap());
     let waits = "trap 'kill $!' EXIT; until as admin PING >/dev/null 2>&1; do sleep 0.05; done";
