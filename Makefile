@@ -62,7 +62,8 @@ node: deps-test
 
 lint: python node
 	cargo fmt --all --check
-	shellcheck scripts/run-tests scripts/test-env
+	shellcheck scripts/check-walkthroughs scripts/run-tests scripts/test-env
+	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
 	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues
 	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues
 	rubocop --lint --disable-pending-cops --cache false tests/apps/queues
@@ -74,7 +75,9 @@ unit: python node
 	$(RUN_TESTS) $(TESTS)
 	$(TEST_CARGO) test --profile bench --locked --workspace --doc
 
+# The walk-throughs use the binary that `unit` has built.
 test: lint unit
+	scripts/check-walkthroughs $(CARGO_TARGET_DIR)/release/raft-proxy
 
 # The long form of what `make test` runs once. It needs root, for network namespaces.
 failover: export ROUNDS ?= 5
