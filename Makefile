@@ -27,7 +27,7 @@ help:
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
 	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
-	@echo 'make bench   the benchmark beside Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
+	@echo 'make bench   performance targets, and a comparison with Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
 	@echo 'make build   the binary: $$CARGO_TARGET_DIR/release/raft-proxy'
 	@echo 'make deny    licences and advisories of the dependencies (needs cargo-deny)'
 
@@ -109,9 +109,13 @@ fuzz: deps-build
 	    || exit 1; \
 	done
 
-bench: build deps-bench
+# Without BENCH, the engine's targets and then the comparison with other systems.
+bench: export RAFT_PROXY_BIN ?= $(CARGO_TARGET_DIR)/release/raft-proxy
+bench: export NODE_PATH = $(NODE_ENV_DIR)/node_modules
+bench: build deps-bench node
 	cargo build --release --locked --package tests --bin bench --bin kiwi-stand-in
-	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/release/raft-proxy $(CARGO_TARGET_DIR)/release/bench $(BENCH)
+	$(if $(BENCH),,$(CARGO_TARGET_DIR)/release/bench --targets all)
+	$(CARGO_TARGET_DIR)/release/bench $(BENCH)
 
 deny:
 	cargo deny check

@@ -6,6 +6,8 @@
 //! Everything runs on this machine, the client included, so compare rows of one run with each other and with
 //! nothing else. CPU is that of all processes of a system, in seconds per 100,000 operations; busy is the machine,
 //! everything included. When others took much of it, the run says so and fails.
+//!
+//! `--targets` measures the performance [targets] of the storage engine instead.
 
 mod counts;
 mod data;
@@ -16,6 +18,7 @@ mod others;
 mod report;
 mod resp;
 mod systems;
+mod targets;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -40,12 +43,12 @@ const CONNECTS: Duration = Duration::from_micros(300);
 #[derive(Parser)]
 #[command(about = "Measures commands beside Redis and etcd, and on Kiwi beside Kiwi")]
 struct Options {
-    /// Seconds that each row is measured in each round
-    #[arg(long, default_value_t = 3.0)]
-    seconds: f64,
-    /// Rounds; the median of them is printed
-    #[arg(long, default_value_t = 3)]
-    rounds: usize,
+    /// Seconds that each row is measured in each round [default: 3; each part of --targets has its own]
+    #[arg(long)]
+    seconds: Option<f64>,
+    /// Rounds; the median of them is printed [default: 3; each part of --targets has its own]
+    #[arg(long)]
+    rounds: Option<usize>,
     /// Clients
     #[arg(long, value_delimiter = ',', default_values_t = [1, 50, 200])]
     clients: Vec<usize>,
@@ -79,6 +82,8 @@ struct Options {
     /// Where `--growth` draws its charts
     #[arg(long, default_value = "docs/growth")]
     charts: PathBuf,
+    #[command(flatten)]
+    targets: targets::Selection,
 }
 
 /// One row of the table.
@@ -96,7 +101,10 @@ pub(crate) struct Load {
 
 fn main() -> ExitCode {
     let options = Options::parse();
-    let time = Duration::from_secs_f64(options.seconds);
+    if options.targets.is_requested() {
+        return targets::measure(&options.targets, options.seconds, options.rounds);
+    }
+    let time = Duration::from_secs_f64(options.seconds.unwrap_or(3.0));
     if !options.growth.is_empty() {
         return growth::measure(&options, time);
     }
@@ -111,7 +119,7 @@ fn main() -> ExitCode {
     }
     let mut others = Others::default();
     let mut report = report::Report::default();
-    for round in 0..options.rounds {
+    for round in 0..options.rounds.unwrap_or(3) {
         for load in loads(&options) {
             for system in systems.all().iter().filter(|system| system.does(load.operation)) {
                 let watch = Watch::begin(systems.all());

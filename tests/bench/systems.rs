@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use conf::{Tls, TlsMode};
+use nix::time::ClockId;
+use nix::unistd::Pid;
 use tempfile::TempDir;
 use tests::certificates::Certificates;
 use tests::cluster::Cluster;
@@ -61,6 +63,7 @@ impl Usage {
 }
 
 /// Everything that was started.
+#[derive(Default)]
 pub(crate) struct Systems {
     systems: Vec<System>,
     processes: Vec<Child>,
@@ -88,6 +91,12 @@ impl System {
             }
             Target::Etcd(_) => matches!(operation, Operation::Set | Operation::Get),
         }
+    }
+
+    /// The port for its clients.
+    pub(crate) fn port(&self) -> u16 {
+        let (Target::Resp(port) | Target::Kiwi(port) | Target::Etcd(port)) = self.target;
+        port
     }
 
     /// What all its processes have used.
@@ -145,13 +154,10 @@ pub(crate) fn idle_seconds() -> f64 {
 /// Of proc(5), on every Linux architecture that matters here.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// `utime` and `stime` of proc(5).
+/// The CPU time of a process, user and system.
 pub(crate) fn cpu_seconds(pid: u32) -> f64 {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    let behind_name = stat.rsplit_once(')').unwrap().1;
-    let fields: Vec<&str> = behind_name.split_whitespace().collect();
-    let ticks: u64 = fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap();
-    ticks as f64 / TICKS_PER_SECOND
+    let clock = ClockId::pid_cpu_clock_id(Pid::from_raw(pid as i32)).unwrap();
+    Duration::from(clock.now().unwrap()).as_secs_f64()
 }
 
 impl Systems {
@@ -160,14 +166,7 @@ impl Systems {
         let unknown = names.iter().find(|name| !NAMES.contains(&&name[..]));
         assert!(unknown.is_none(), "there is no system {unknown:?}, but {}", NAMES.join(", "));
         let wanted = |name: &str| names.iter().any(|wanted| wanted == name);
-        let mut systems = Self {
-            systems: Vec::new(),
-            processes: Vec::new(),
-            clusters: Vec::new(),
-            kiwis: Vec::new(),
-            dirs: Vec::new(),
-            certificates: None,
-        };
+        let mut systems = Self::default();
         if wanted("leader") || wanted("follower") {
             systems.start_cluster(wanted("leader"), wanted("follower"));
         }
@@ -194,6 +193,16 @@ impl Systems {
         if wanted("on-kiwi-uncached") {
             systems.start_on_kiwi(", no cache", &[("storage.cache_size", "0")]);
         }
+        systems
+    }
+
+    /// Starts three nodes with these settings, and a Redis, in this order.
+    pub(crate) fn beside_redis(settings: &[(&str, &str)]) -> Self {
+        let (cluster, system) = nodes(3, settings);
+        let mut systems = Self::default();
+        systems.systems.push(system);
+        systems.clusters.push(cluster);
+        systems.start_redis();
         systems
     }
 

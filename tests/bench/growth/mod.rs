@@ -2,7 +2,7 @@
 //! that is there: a table and a chart for each.
 
 mod chart;
-mod stored;
+pub(crate) mod stored;
 
 use std::fmt::Write;
 use std::fs;

@@ -1,5 +1,7 @@
 //! What a node with much data takes for what it does now and then, and how long clients wait meanwhile.
 
+use std::collections::HashSet;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{scope, sleep};
@@ -18,7 +20,7 @@ use crate::resp;
 use super::chart::Line;
 
 /// Bytes of a value.
-const VALUE: usize = 1000;
+pub(crate) const VALUE: usize = 1000;
 /// Connections that fill the nodes.
 const LOADERS: u64 = 8;
 /// Clients that write meanwhile, each one command after the other.
@@ -67,22 +69,14 @@ fn measure_one(data: Data, nodes: usize, mut row: impl FnMut(&str, Duration, Vec
     }
 
     let began = Instant::now();
-    scope(|scope| {
-        let part = data.keys.div_ceil(LOADERS);
-        for first in (0..data.keys).step_by(part as usize) {
-            scope.spawn(move || resp::preload_some(port, data, first..(first + part).min(data.keys)));
-        }
-    });
+    fill(port, data);
     let disk = size_of_all(&cluster.nodes[leader].dir) as f64 / 1e9;
     row(&format!("{FILLED}: {disk:.1} GB on the leader's disk"), began.elapsed(), Vec::new());
 
     let (took, times) = meanwhile(port, data, || sleep(QUIET));
     row(QUIETLY, took, times);
 
-    let (took, times) = meanwhile(port, data, || {
-        let upto: u64 = ask(&mut cluster.connect(leader), "RAFT.SNAPSHOT CREATE").unwrap();
-        wait_until(|| cluster.status(leader).is_some_and(|status| status.snapshot >= upto));
-    });
+    let (took, times) = meanwhile(port, data, || snapshot(&cluster, leader));
     row("a snapshot on the leader", took, times);
 
     if other != leader {
@@ -104,8 +98,24 @@ fn measure_one(data: Data, nodes: usize, mut row: impl FnMut(&str, Duration, Vec
     row("from the start of a node that was killed to its first answer", began.elapsed(), Vec::new());
 }
 
+/// Writes every key once, over several connections.
+pub(crate) fn fill(port: u16, data: Data) {
+    scope(|scope| {
+        let part = data.keys.div_ceil(LOADERS);
+        for first in (0..data.keys).step_by(part as usize) {
+            scope.spawn(move || resp::preload_some(port, data, first..(first + part).min(data.keys)));
+        }
+    });
+}
+
+/// Takes a snapshot on a node and waits until it is complete.
+pub(crate) fn snapshot(cluster: &Cluster, node: usize) {
+    let upto: u64 = ask(&mut cluster.connect(node), "RAFT.SNAPSHOT CREATE").unwrap();
+    wait_until(|| cluster.status(node).is_some_and(|status| status.snapshot >= upto));
+}
+
 /// Writes while something is done: how long that took, and the microseconds of each write.
-fn meanwhile(port: u16, data: Data, act: impl FnOnce()) -> (Duration, Vec<u32>) {
+pub(crate) fn meanwhile(port: u16, data: Data, act: impl FnOnce()) -> (Duration, Vec<u32>) {
     let is_done = AtomicBool::new(false);
     let write = |number| {
         let (mut client, mut keys) = (Client::connect(port), Keys::new(number, data));
@@ -135,14 +145,18 @@ fn wait_until(mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// The bytes of all files below a directory that are not removed meanwhile.
-fn size_of_all(dir: &Path) -> u64 {
+/// The bytes of all files below a directory that are not removed meanwhile. Hard links to one file count once.
+pub(crate) fn size_of_all(dir: &Path) -> u64 {
+    size_of_unseen(dir, &mut HashSet::new())
+}
+
+fn size_of_unseen(dir: &Path, inodes: &mut HashSet<u64>) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries
         .map(|entry| match entry.metadata() {
-            Ok(found) if found.is_dir() => size_of_all(&entry.path()),
-            Ok(found) => found.len(),
-            Err(_) => 0,
+            Ok(found) if found.is_dir() => size_of_unseen(&entry.path(), inodes),
+            Ok(found) if inodes.insert(found.ino()) => found.len(),
+            _ => 0,
         })
         .sum()
 }

@@ -1,0 +1,151 @@
+//! `--targets`: the performance targets of the storage engine. Each part prints a Markdown table with the measured
+//! value, the target, and whether the target is met.
+
+mod bullmq;
+mod churn;
+mod large;
+mod probe;
+mod rates;
+mod scaling;
+mod stalls;
+mod table;
+mod template;
+mod wire;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+
+use crate::others::Others;
+
+use self::table::Table;
+
+/// A group of targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
+    /// Every part.
+    All,
+    /// CPU time per command with N and with 10 N elements.
+    Scaling,
+    /// CPU time per step before and after many elements have passed through.
+    Churn,
+    /// Throughput of three nodes relative to one Redis.
+    Rates,
+    /// CPU time per BullMQ job relative to Redis.
+    Bullmq,
+    /// Disk, memory and latency with more data than memory.
+    Large,
+    /// The longest wait of a SET during a very large write or COPY.
+    Stalls,
+}
+
+/// The options of `--targets`.
+#[derive(Args)]
+#[command(next_help_heading = "Targets")]
+pub(crate) struct Selection {
+    /// Measure these targets instead of the comparison with other systems
+    #[arg(long, value_delimiter = ',')]
+    targets: Vec<Part>,
+    /// Measure only the rows whose names contain one of these texts, ignoring case
+    #[arg(long, value_delimiter = ',', requires = "targets")]
+    rows: Vec<String>,
+    /// Use shorter samples, fewer rounds and less data
+    #[arg(long, requires = "targets")]
+    short: bool,
+    /// scaling: the smaller number of elements; the larger is ten times as many
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(100..=10_000_000))]
+    elements: u64,
+    /// churn: the number of elements or keys that pass through
+    #[arg(long, default_value_t = 200_000)]
+    passed: u64,
+    /// bullmq: jobs per round [default: 20000, short: 3000]
+    #[arg(long)]
+    jobs: Option<u64>,
+    /// large: GB of data [default: 10, short: 1]
+    #[arg(long)]
+    data_gb: Option<f64>,
+    /// large: the memory budget in MiB [default: 1024, short: 256]
+    #[arg(long)]
+    budget_mib: Option<u64>,
+    /// stalls: MB of the large string [default: 500, short: 100]
+    #[arg(long)]
+    string_mb: Option<usize>,
+    /// stalls: arguments of a large command, and elements of a copied collection [default: 1000000, short: 200000]
+    #[arg(long)]
+    arguments: Option<u64>,
+    /// A node option, as in storage.record_cache_bytes=16MiB; may be repeated
+    #[arg(long = "set", value_parser = parse_setting, requires = "targets")]
+    settings: Vec<(String, String)>,
+}
+
+fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+impl Selection {
+    /// Whether any part is selected.
+    pub(crate) fn is_requested(&self) -> bool {
+        !self.targets.is_empty()
+    }
+}
+
+/// What the parts measure, and for how long.
+struct Plan<'a> {
+    options: &'a Selection,
+    seconds: Option<f64>,
+    rounds: Option<usize>,
+}
+
+impl Plan<'_> {
+    fn includes(&self, row: &str) -> bool {
+        let (filters, row) = (&self.options.rows, row.to_lowercase());
+        filters.is_empty() || filters.iter().any(|filter| row.contains(&filter.to_lowercase()))
+    }
+
+    fn by_form<T>(&self, long: T, short: T) -> T {
+        if self.options.short { short } else { long }
+    }
+
+    /// The duration of one sample, given its defaults in seconds.
+    fn sample_time(&self, long: f64, short: f64) -> Duration {
+        Duration::from_secs_f64(self.seconds.unwrap_or(self.by_form(long, short)))
+    }
+
+    fn rounds(&self, long: usize, short: usize) -> usize {
+        self.rounds.unwrap_or(self.by_form(long, short)).max(1)
+    }
+
+    fn settings(&self) -> Vec<(&str, &str)> {
+        self.options.settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    }
+}
+
+/// Measures the selected parts. A missed target is a result; a row that could not be measured is a failure.
+pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<usize>) -> ExitCode {
+    let plan = Plan { options, seconds, rounds };
+    let is_selected = |part| options.targets.contains(&part) || options.targets.contains(&Part::All);
+    let (mut table, mut others) = (Table::default(), Others::default());
+    if is_selected(Part::Scaling) {
+        scaling::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Churn) {
+        churn::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Rates) {
+        rates::measure(&plan, &mut table, &mut others);
+    }
+    if is_selected(Part::Bullmq) {
+        bullmq::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Stalls) {
+        stalls::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Large) {
+        large::measure(&plan, &mut table);
+    }
+    let is_complete = table.finish();
+    let quietness = others.exit_code();
+    if is_complete { quietness } else { ExitCode::FAILURE }
+}

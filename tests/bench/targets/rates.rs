@@ -1,0 +1,251 @@
+//! The throughput of three nodes relative to one Redis with `appendfsync always`, measured in turn.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use futures_util::future::try_join_all;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::data::{Data, Keys};
+use crate::operation::Operation;
+use crate::others::{Others, Watch};
+use crate::report::median;
+use crate::resp;
+use crate::systems::{System, Systems};
+
+use super::Plan;
+use super::probe::settle;
+use super::table::{Bound, Measured, Table, figure};
+use super::template::{self, FIRST};
+use super::wire::{Connection, Replies};
+
+const CLIENTS: usize = 50;
+const PIPELINE: usize = 16;
+/// The number of keys, and of members of the sorted set.
+const ELEMENTS: u64 = 100_000;
+/// The share of a sample's duration that runs before it, unmeasured.
+const WARM_UP: f64 = 0.2;
+
+const STRINGS: Data = Data { keys: ELEMENTS, value: 100 };
+const HASHES: Setup = Setup::Fill("<<HSET hash:{e} name user{e} visits 1 seen {e};>>");
+const SORTED_SET: Setup = Setup::Fill("ZADD zset <<{e} member:{e}>>");
+
+/// The data that a row starts with.
+#[derive(Clone, Copy)]
+enum Setup {
+    Empty,
+    /// The keys of [`STRINGS`].
+    Strings,
+    /// A template for [`ELEMENTS`] elements.
+    Fill(&'static str),
+    /// A template for this many elements, one of which each operation removes. Each sample starts with all of them, and
+    /// ends early when they run out.
+    Supply(&'static str, u64),
+}
+
+#[derive(Clone, Copy)]
+enum Request {
+    /// An operation of the comparison with other systems.
+    Operation(Operation, Data),
+    /// A template. `{r}` is one of the elements, `{any}` a random number, `{index}` and `{index+9}` are random ranks.
+    Text(&'static str),
+}
+
+struct Row {
+    name: &'static str,
+    target: f64,
+    pipeline: usize,
+    setup: Setup,
+    request: Request,
+}
+
+const fn pipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
+    Row { name, target, pipeline: PIPELINE, setup, request }
+}
+
+const fn unpipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
+    Row { name, target, pipeline: 1, setup, request }
+}
+
+const ROWS: &[Row] = &[
+    pipelined("SET of 100 bytes", 0.7, Setup::Strings, Request::Operation(Operation::Set, STRINGS)),
+    pipelined("SET EX", 0.5, Setup::Empty, Request::Text("SET session:{r} {any}-{any}-{any} EX 3600")),
+    pipelined(
+        "HSET of three fields",
+        0.45,
+        HASHES,
+        Request::Text("HSET hash:{r} name user{r} visits {index} seen {any}"),
+    ),
+    pipelined("LPUSH", 0.45, Setup::Empty, Request::Text("LPUSH list job:{any}")),
+    pipelined("RPOP", 0.45, Setup::Supply("LPUSH list <<job:{e}>>", 500_000), Request::Text("RPOP list")),
+    pipelined("XADD", 0.45, Setup::Empty, Request::Operation(Operation::XAdd, STRINGS)),
+    pipelined("SADD", 0.45, Setup::Fill("SADD set <<member:{e}>>"), Request::Text("SADD set member:{any}")),
+    pipelined("ZADD", 0.45, SORTED_SET, Request::Text("ZADD zset {any} member:{r}")),
+    pipelined("limiter script", 0.5, Setup::Empty, Request::Operation(Operation::EvalSha, STRINGS)),
+    pipelined("GET of 100 bytes", 0.85, Setup::Strings, Request::Operation(Operation::Get, STRINGS)),
+    pipelined("HGETALL of three fields", 0.7, HASHES, Request::Text("HGETALL hash:{r}")),
+    pipelined("ZRANGE of the first ten", 0.6, SORTED_SET, Request::Text("ZRANGE zset 0 9")),
+    pipelined(
+        "ZRANGE of ten at a random rank",
+        0.6,
+        SORTED_SET,
+        Request::Text("ZRANGE zset {index} {index+9}"),
+    ),
+    unpipelined(
+        "ZPOPMIN",
+        0.5,
+        Setup::Supply("ZADD zset <<{e} member:{e}>>", ELEMENTS),
+        Request::Text("ZPOPMIN zset"),
+    ),
+    unpipelined("ZRANK among 100,000", 0.4, SORTED_SET, Request::Text("ZRANK zset member:{r}")),
+    unpipelined(
+        "SET of 10 KB",
+        0.4,
+        Setup::Empty,
+        Request::Operation(Operation::Set, Data { keys: 10_000, value: 10_000 }),
+    ),
+];
+
+/// One sample of one system.
+struct Sample {
+    per_second: f64,
+    /// CPU microseconds per operation and process.
+    cpu: f64,
+}
+
+pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut Others) {
+    let title = format!("Rates: three nodes beside one Redis with appendfsync always, {CLIENTS} clients");
+    table.start(&title, &["pipeline", "ops/s", "Redis ops/s", "CPU µs per node", "Redis CPU µs", "ratio"]);
+    for row in ROWS.iter().filter(|row| plan.includes(row.name)) {
+        // New servers for each row, so that none pays for the compactions or snapshots that another caused.
+        let systems = Systems::beside_redis(&plan.settings());
+        table.row(row.name, Bound::AtLeast(row.target), compare(plan, row, systems.all(), others));
+    }
+}
+
+fn compare(plan: &Plan, row: &Row, systems: &[System], others: &mut Others) -> Result<Measured, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let pids: Vec<u32> = systems.iter().flat_map(|system| system.pids.clone()).collect();
+    let mut samples = [Vec::new(), Vec::new()];
+    for round in 0..plan.rounds(5, 3) {
+        for (system, samples) in systems.iter().zip(&mut samples) {
+            if round == 0 || matches!(row.setup, Setup::Supply(..)) {
+                prepare(system.port(), row.setup)?;
+            }
+            settle(&pids);
+            let watch = Watch::begin(systems);
+            samples.push(runtime.block_on(sample(system, row, plan.sample_time(3.0, 0.6), round))?);
+            others.add(watch.end(systems));
+        }
+    }
+    let [ours, redis] = &samples;
+    let rate = |samples: &[Sample]| figure(median(samples.iter().map(|sample| sample.per_second).collect()));
+    let cpu = |samples: &[Sample]| figure(median(samples.iter().map(|sample| sample.cpu).collect()));
+    let ratios = ours.iter().zip(redis).map(|(ours, redis)| ours.per_second / redis.per_second);
+    let details = vec![row.pipeline.to_string(), rate(ours), rate(redis), cpu(ours), cpu(redis)];
+    Ok(Measured { details, value: median(ratios.collect()) })
+}
+
+fn prepare(port: u16, setup: Setup) -> Result<(), String> {
+    let mut connection = Connection::open(port);
+    resp::load_script(port);
+    match setup {
+        Setup::Empty => {}
+        Setup::Strings => resp::preload(port, STRINGS),
+        Setup::Fill(add) => connection.fill(add, FIRST..FIRST + ELEMENTS)?,
+        Setup::Supply(add, count) => {
+            connection.run("FLUSHALL")?;
+            connection.fill(add, FIRST..FIRST + count)?;
+        }
+    }
+    Ok(())
+}
+
+async fn sample(system: &System, row: &Row, time: Duration, round: usize) -> Result<Sample, String> {
+    let mut clients = Vec::new();
+    for number in 0..CLIENTS {
+        clients.push(Client::connect(system.port(), row, round * CLIENTS + number).await);
+    }
+    let supply = if let Setup::Supply(_, count) = row.setup { count } else { u64::MAX };
+    let warm_up = drive(&mut clients, time.mul_f64(WARM_UP), (supply as f64 * WARM_UP) as u64).await?;
+    let (began, before) = (Instant::now(), system.usage());
+    let operations = drive(&mut clients, time, supply - warm_up).await? as f64;
+    let (seconds, cpu) = (began.elapsed().as_secs_f64(), system.usage().since(before).cpu);
+    Ok(Sample { per_second: operations / seconds, cpu: cpu * 1e6 / operations / system.pids.len() as f64 })
+}
+
+/// Keeps all clients busy for `time`, or for `limit` operations. Returns how many operations they completed.
+async fn drive(clients: &mut [Client<'_>], time: Duration, limit: u64) -> Result<u64, String> {
+    let (end, sent) = (Instant::now() + time, &Cell::new(0));
+    let runs = clients.iter_mut().map(|client| async move {
+        let pipeline = client.row.pipeline as u64;
+        while Instant::now() < end && sent.get() + pipeline <= limit {
+            sent.set(sent.get() + pipeline);
+            client.round_trip().await?;
+        }
+        Ok::<(), String>(())
+    });
+    try_join_all(runs).await?;
+    Ok(sent.get())
+}
+
+struct Client<'a> {
+    row: &'a Row,
+    stream: TcpStream,
+    keys: Keys,
+    replies: Replies,
+    text: String,
+    request: Vec<u8>,
+    buffer: Vec<u8>,
+}
+
+impl<'a> Client<'a> {
+    async fn connect(port: u16, row: &'a Row, seed: usize) -> Self {
+        let stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let data = match row.request {
+            Request::Operation(_, data) => data,
+            Request::Text(_) => Data { keys: u64::MAX, value: 0 },
+        };
+        let (keys, replies) = (Keys::new(seed, data), Replies::default());
+        Self {
+            row,
+            stream,
+            keys,
+            replies,
+            text: String::new(),
+            request: Vec::new(),
+            buffer: vec![0; 64 * 1024],
+        }
+    }
+
+    async fn round_trip(&mut self) -> Result<(), String> {
+        self.request.clear();
+        (0..self.row.pipeline).for_each(|_| self.write_request());
+        self.stream.write_all(&self.request).await.map_err(|error| error.to_string())?;
+        let mut missing = self.row.pipeline;
+        while missing > 0 {
+            let read = self.stream.read(&mut self.buffer).await.map_err(|error| error.to_string())?;
+            missing -= self.replies.feed(&self.buffer[..read])?;
+        }
+        Ok(())
+    }
+
+    fn write_request(&mut self) {
+        let text = match self.row.request {
+            Request::Operation(operation, _) => return operation.request(&mut self.request, &mut self.keys),
+            Request::Text(text) => text,
+        };
+        let (index, any) = (self.keys.next() % (ELEMENTS - 9), self.keys.next());
+        self.text.clear();
+        template::substitute(text, &mut self.text, |name| match name {
+            "r" => FIRST + index,
+            "any" => any,
+            "index" => index,
+            "index+9" => index + 9,
+            _ => panic!("unknown variable {name}"),
+        });
+        template::encode(&self.text, &mut self.request);
+    }
+}
