@@ -1,6 +1,7 @@
 //! The storage as the state machine sees it.
 
 use std::io::{Read, Write};
+use std::path::Path;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -193,6 +194,17 @@ pub trait Adapter: Send + Sync + 'static {
 
     /// Takes a snapshot of the current content, to be written to a stream later while writes go on.
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError>;
+
+    /// Whether [`Self::checkpoint`] works inside this directory without copying the data. Blocking.
+    fn can_checkpoint(&self, _directory: &Path) -> bool {
+        false
+    }
+
+    /// Durably creates a checkpoint of the last flushed position in the new directory `path`, and returns that
+    /// position. [`open_checkpoint`](crate::embedded::open_checkpoint) reads it. May run beside `apply`. Blocking.
+    fn checkpoint(&self, _path: &Path) -> Result<Applied, StorageError> {
+        Err(StorageError::Engine { what: "create a checkpoint", reason: "it has none".to_owned() })
+    }
 
     /// Reads and verifies a snapshot stream, and only then replaces all content, durably. A failure or a crash
     /// leaves the old content.

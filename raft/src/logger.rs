@@ -92,7 +92,7 @@ impl RaftLogger {
     pub(crate) fn snapshot_sending(self, at: Option<LogId>, to: NodeId, file: &Path) {
         let (term, index) = place(at);
         // It is only told: who sends it finds out whether it is there.
-        let bytes = std::fs::metadata(file).map_or(0, |file| file.len());
+        let bytes = crate::state_machine::files::usage(file).bytes;
         tell!(info, "snapshot_sending", self.node, term, index, "a snapshot is being sent", to, bytes);
     }
 

@@ -28,7 +28,8 @@ use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
 use crate::identity::{self, Identity, IdentityError, RECOVERING, STANDALONE};
 use crate::log_store::{LogStore, OpenError, Options};
-use crate::state_machine::files::Files;
+use crate::state_machine::checkpoints;
+use crate::state_machine::files::{Files, is_checkpoint};
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, Vote};
 use adapter::durable_file;
 
@@ -183,6 +184,10 @@ async fn end(log: &LogStore, snapshot: Option<LogId>) -> Result<Option<LogId>, R
 /// Makes the newest snapshot one of the new cluster; it is the same otherwise.
 fn adopt_snapshot(files: &Files, path: &Path, cluster_id: &str) -> Result<(), RecoverError> {
     let Some((meta, snapshot)) = files.newest() else { return Ok(()) };
+    if is_checkpoint(&snapshot.path) {
+        return checkpoints::set_cluster_id(&snapshot.path, cluster_id.as_bytes())
+            .map_err(on(&snapshot.path));
+    }
     let open = || File::open(&snapshot.path).map_err(on(&snapshot.path));
     let mut header = read_header(&mut open()?)?;
     if header.cluster_id == cluster_id.as_bytes() {

@@ -132,7 +132,7 @@ impl fmt::Display for Peer {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Replies(pub Vec<Reply>);
 
-/// A snapshot stream in a file. A received one is removed when this is dropped unless it was installed.
+/// A snapshot: a stream in a file, or a checkpoint in a directory. A received one is removed when this is dropped unless it was installed.
 #[derive(Debug)]
 pub struct SnapshotFile {
     /// Where it is.
@@ -145,7 +145,8 @@ impl Drop for SnapshotFile {
     fn drop(&mut self) {
         if self.temporary {
             // A leftover is removed at the next start.
-            let _ = std::fs::remove_file(&self.path);
+            let path = &self.path;
+            let _ = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::Reply;
 use crate::adapter::{Adapter, Health, ReadCall, ReadOutcome, Run, Snapshot};
 use crate::batch::LongArgument;
 use crate::command::{self, scripting};
+use crate::embedded::checkpoint;
 use crate::embedded::data_dir::{DataDir, Generation};
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::error::{OpenError, storage};
@@ -401,6 +402,14 @@ impl Adapter for EmbeddedAdapter {
 
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
         Ok(Box::new(self.take_snapshot(None)?))
+    }
+
+    fn can_checkpoint(&self, directory: &Path) -> bool {
+        checkpoint::is_possible(&self.store.load(), directory)
+    }
+
+    fn checkpoint(&self, path: &Path) -> Result<Applied, StorageError> {
+        checkpoint::create(&self.store.load_full(), path)
     }
 
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {

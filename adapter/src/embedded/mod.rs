@@ -6,6 +6,7 @@
 //! | [`reads`] | how it runs reading commands |
 //! | [`data_dir`] | the data directory: generations, the lock, leftovers |
 //! | [`snapshot`] | a snapshot of the content, streamed while writes go on |
+//! | [`checkpoint`] | the files at one position, hard-linked into another directory |
 //! | [`sweep`] | removing what was in databases that were flushed |
 //! | [`reclaim`] | giving back the room of removed data while a limit refuses writes |
 //! | [`background`] | a thread for either of these |
@@ -26,6 +27,7 @@
 
 pub(crate) mod adapter;
 mod background;
+mod checkpoint;
 mod data_dir;
 pub(crate) mod db;
 mod error;
@@ -41,5 +43,6 @@ mod sweep;
 mod tests;
 
 pub use adapter::EmbeddedAdapter;
+pub use checkpoint::open_checkpoint;
 pub use error::OpenError;
 pub(crate) use error::storage_error;

@@ -429,7 +429,8 @@ impl Pool {
         None
     }
 
-    fn give_back(&self, connection: Connection) {
+    /// Keeps a connection for the next request.
+    pub(super) fn give_back(&self, connection: Connection) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if !connection.sender.is_closed() && idle.len() < MAX_IDLE {
             idle.push((connection, Instant::now()));

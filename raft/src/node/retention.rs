@@ -5,6 +5,13 @@
 //! another snapshot, and so on for as long as clients write. So a leader keeps what a follower is still taking, up to
 //! `raft.follower_log_bytes` and no more than is free on the disk. For those that are away, it keeps `raft.keep_entries`,
 //! and no more of them than `raft.snapshot_log_bytes`.
+//!
+//! A checkpoint is cheap, so one is made whenever the log has grown by `raft.snapshot_log_bytes`. A full dump also waits
+//! until the log is as large as the last dump, which keeps the cost of dumps proportional to the writes.
+//!
+//! A checkpoint keeps files alive that the engine has since compacted away, and a received dump is a second copy of
+//! the data. When that takes too much space, the snapshot is *renewed*. A renewal does not purge the log, so followers
+//! that are away do not need a snapshot any sooner.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,7 +24,7 @@ use tokio::task::spawn_blocking;
 use crate::beat::beat;
 use crate::log_store::LogStore;
 use crate::network::matched::Matched;
-use crate::state_machine::Progress;
+use crate::state_machine::{Footprint, Keeper, Progress};
 use crate::types::{LogId, Raft};
 
 /// How often the size of the log is looked at.
@@ -25,38 +32,93 @@ const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A snapshot that takes longer is asked for again: whoever makes one already goes on with it.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Makes a snapshot whenever the log has grown by `raft.snapshot_log_bytes`, and gives up what nobody needs any more.
-/// For ever.
+/// Less is never worth a renewal. It exceeds a checkpoint's own files: the manifest is copied, and RocksDB starts a
+/// new one long before it has this size.
+const LEAST_PINNED: u64 = 16 << 20;
+/// A snapshot is renewed when it alone keeps more than this fraction of its size on disk.
+const PINNED_DIVISOR: u64 = 8;
+
+/// Why a snapshot is requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reason {
+    /// The log has grown, and is to be purged.
+    Log,
+    /// The newest snapshot takes too much space.
+    Renewal,
+}
+
+/// Whether a snapshot is due. `log_bytes` is the growth of the log, `least` is `raft.snapshot_log_bytes`.
+fn due(log_bytes: u64, least: u64, footprint: Footprint, free_disk: u64) -> Option<Reason> {
+    let Footprint { newest, next_is_checkpoint } = footprint;
+    // The next dump may be larger than the last by the log, and the log grows while it is written.
+    let is_disk_tight = free_disk < newest.bytes.saturating_mul(2).saturating_add(log_bytes);
+    if log_bytes >= least && (next_is_checkpoint || log_bytes >= newest.bytes || is_disk_tight) {
+        return Some(Reason::Log);
+    }
+    let is_wasteful = newest.exclusive > least.max(newest.bytes / PINNED_DIVISOR).max(LEAST_PINNED);
+    (next_is_checkpoint && is_wasteful).then_some(Reason::Renewal)
+}
+
+/// Makes snapshots when they are due, and purges the entries that are no longer needed. Runs until the node stops.
 pub(super) async fn bound_log(
     raft: Raft,
     log: LogStore,
+    keeper: Keeper,
     followers: Arc<Matched>,
     mut progress: watch::Receiver<Progress>,
     config: Live,
 ) {
     let mut sizes = Sizes::default();
+    // The newest snapshot, and the newest one that was not a renewal.
     let mut newest = progress.borrow().snapshot;
-    let mut asked: Option<Instant> = None;
+    let mut horizon = newest;
+    let mut asked: Option<(Reason, Instant)> = None;
     loop {
         beat(LOG_CHECK_INTERVAL).await;
         sizes.note(log.last_log_id().map_or(0, |last| last.index), log.appended_bytes());
-        if !purge(&raft, &log, &followers, &mut sizes, &config.load().raft).await {
-            return;
-        }
         let Progress { applied, snapshot } = *progress.borrow_and_update();
         if snapshot != newest {
-            (newest, asked) = (snapshot, None);
-            log.snapshot_made();
+            newest = snapshot;
+            if !matches!(asked.take(), Some((Reason::Renewal, _))) {
+                horizon = snapshot;
+                log.snapshot_made();
+            }
         }
-        let is_asked = asked.is_some_and(|at| at.elapsed() < SNAPSHOT_TIMEOUT);
-        if is_asked || log.log_bytes() < config.load().raft.snapshot_log_bytes || applied <= snapshot {
+        if !purge(&raft, &log, &followers, horizon, &mut sizes, &config.load().raft).await {
+            return;
+        }
+        if asked.is_some_and(|(_, at)| at.elapsed() < SNAPSHOT_TIMEOUT) {
             continue;
         }
-        tracing::info!(log_bytes = log.log_bytes(), "the log has grown: a snapshot is made");
+        let (measured, disk) = (keeper.clone(), log.clone());
+        let measuring = spawn_blocking(move || (measured.footprint(), disk.free_disk_bytes()));
+        let Ok((footprint, free_disk)) = measuring.await else { return };
+        let (log_bytes, least) = (log.log_bytes(), config.load().raft.snapshot_log_bytes);
+        let Some(reason) = due(log_bytes, least, footprint, free_disk) else { continue };
+        match reason {
+            Reason::Log if applied > snapshot => {
+                tracing::info!(log_bytes, "the log has grown: a snapshot is made")
+            }
+            Reason::Log => {
+                // The newest snapshot holds everything already.
+                if horizon != snapshot {
+                    horizon = snapshot;
+                    log.snapshot_made();
+                }
+                continue;
+            }
+            Reason::Renewal => {
+                tracing::info!(
+                    bytes = footprint.newest.exclusive,
+                    "the snapshot is renewed to free disk space"
+                );
+            }
+        }
         if raft.trigger().snapshot().await.is_err() {
             return;
         }
-        asked = Some(Instant::now());
+        // A renewal at the same position shows no progress to wait for.
+        asked = (applied > snapshot).then(|| (reason, Instant::now()));
     }
 }
 
@@ -65,6 +127,7 @@ async fn purge(
     raft: &Raft,
     log: &LogStore,
     followers: &Matched,
+    horizon: Option<LogId>,
     sizes: &mut Sizes,
     config: &conf::Raft,
 ) -> bool {
@@ -72,7 +135,7 @@ async fn purge(
         let metrics = raft.data_metrics();
         let metrics = metrics.borrow();
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
-        (index(metrics.snapshot), index(metrics.purged))
+        (index(metrics.snapshot).min(index(horizon)), index(metrics.purged))
     };
     sizes.forget(purged);
     let mut upto = unneeded(snapshot, sizes, config);
@@ -133,6 +196,7 @@ impl Sizes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state_machine::files::Usage;
 
     const MB: u64 = 1 << 20;
 
@@ -154,6 +218,32 @@ mod tests {
         assert_eq!(unneeded(900, &sizes(), &config(30)), 870);
         assert_eq!(unneeded(900, &sizes(), &config(20_000)), 800);
         assert_eq!(unneeded(0, &Sizes::default(), &config(30)), 0);
+    }
+
+    fn footprint(bytes: u64, exclusive: u64, next_is_checkpoint: bool) -> Footprint {
+        Footprint { newest: Usage { bytes: bytes * MB, exclusive: exclusive * MB }, next_is_checkpoint }
+    }
+
+    #[test]
+    fn a_dump_waits_for_as_much_log_as_the_last_dump_unless_the_disk_is_tight() {
+        let due = |log, dump, free| due(log * MB, 512 * MB, footprint(dump, dump, false), free * MB);
+        assert_eq!(due(511, 0, 100_000), None);
+        assert_eq!(due(512, 100, 100_000), Some(Reason::Log));
+        assert_eq!(due(3999, 4000, 100_000), None);
+        assert_eq!(due(4000, 4000, 100_000), Some(Reason::Log));
+        assert_eq!(due(600, 4000, 8600), None);
+        assert_eq!(due(600, 4000, 8599), Some(Reason::Log));
+        assert_eq!(due(511, 4000, 1), None);
+    }
+
+    #[test]
+    fn a_checkpoint_follows_the_log_and_is_renewed_when_it_pins_too_much() {
+        let due = |log, bytes, pinned| due(log * MB, 512 * MB, footprint(bytes, pinned, true), u64::MAX);
+        assert_eq!(due(512, 8000, 0), Some(Reason::Log));
+        assert_eq!(due(100, 8000, 1000), None);
+        assert_eq!(due(100, 8000, 1001), Some(Reason::Renewal));
+        assert_eq!(due(100, 500, 500), None);
+        assert_eq!(due(0, 600, 600), Some(Reason::Renewal), "a received dump");
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::inbound::Inbound;
 use crate::logger::RaftLogger;
 use crate::network::body::Outgoing;
 use crate::network::snapshot::form::{
-    BUSY, DONE, Head, MAX_HEAD_BYTES, SIGN_OF_LIFE_INTERVAL, STALLED_AFTER,
+    BUSY, DONE, Head, MAX_HEAD_BYTES, SIGN_OF_LIFE_INTERVAL, STALLED_AFTER, UNKNOWN_LENGTH,
 };
 use crate::network::wire;
 use crate::types::{LogId, NodeId, SnapshotFile};
@@ -54,7 +54,6 @@ struct Identity {
     sender: NodeId,
     last_log_id: Option<LogId>,
     snapshot_id: String,
-    bytes: u64,
     seal: u32,
 }
 
@@ -64,7 +63,6 @@ impl Identity {
             sender,
             last_log_id: head.meta.last_log_id,
             snapshot_id: head.meta.snapshot_id.clone(),
-            bytes: head.bytes,
             seal: head.seal,
         }
     }
@@ -76,6 +74,8 @@ struct Partial {
     file: Box<SnapshotFile>,
     /// Bytes that are in the file.
     have: u64,
+    /// How many of them were there when the sender last resumed.
+    resumed_at: u64,
     moved: Instant,
 }
 
@@ -87,8 +87,13 @@ impl Receiving {
     /// Answers how much has arrived of the snapshot that `request` describes.
     pub(crate) fn offset(&self, sender: NodeId, request: &[u8]) -> Result<Outgoing, ReceiveError> {
         let head: Head = wire::decode(request)?;
-        let partial = self.0.try_lock().map_err(|_| ReceiveError::Busy)?;
-        Ok(wire::encode(&have(&partial, &Identity::of(sender, &head))).into())
+        let mut partial = self.0.try_lock().map_err(|_| ReceiveError::Busy)?;
+        let from = have(&partial, &Identity::of(sender, &head));
+        if let Some(partial) = partial.as_mut().filter(|_| from > 0) {
+            (partial.resumed_at, partial.moved) = (from, Instant::now());
+            tracing::info!(snapshot = %head.meta.snapshot_id, from, "a snapshot's transfer goes on");
+        }
+        Ok(wire::encode(&from).into())
     }
 
     /// Writes a snapshot from a request's body to a file and has it installed. The answer is the response's body,
@@ -118,17 +123,18 @@ impl Receiving {
             *partial = None;
             let file = node.raft().begin_receiving_snapshot().await;
             let file = file.map_err(|error| ReceiveError::Stopping(error.to_string()))?;
-            *partial = Some(Partial { identity, file, have: 0, moved: Instant::now() });
-        } else {
-            let (bytes, from) = (head.bytes, head.from);
-            tracing::info!(snapshot = %head.meta.snapshot_id, from, bytes, "a snapshot's transfer goes on");
+            *partial = Some(Partial { identity, file, have: 0, resumed_at: 0, moved: Instant::now() });
         }
         if let Some(partial) = partial.as_mut() {
-            partial.write(rest, &mut body).await?;
+            partial.write(head.bytes, rest, &mut body).await?;
         }
-        let Some(Partial { file, .. }) = partial.take() else { return Err(ReceiveError::Busy) };
+        if head.bytes == UNKNOWN_LENGTH {
+            let current = node.vote();
+            return Ok((finished(&SnapshotResponse::new(current)), head.vote >= current));
+        }
+        let Some(Partial { file, resumed_at, .. }) = partial.take() else { return Err(ReceiveError::Busy) };
         metrics::counter!("raft_proxy_snapshot_received_total").increment(1);
-        metrics::counter!("raft_proxy_snapshot_received_bytes_total").increment(head.bytes - head.from);
+        metrics::counter!("raft_proxy_snapshot_received_bytes_total").increment(head.bytes - resumed_at);
         RaftLogger::of(node.raft()).snapshot_received(head.meta.last_log_id, head.bytes);
         // Another leader may have been heard of while it arrived.
         let is_led = head.vote >= node.vote();
@@ -153,9 +159,9 @@ fn have(partial: &Option<Partial>, identity: &Identity) -> u64 {
 }
 
 impl Partial {
-    /// Writes all that is still to come. What is written stays if that breaks off, or if this is dropped.
-    async fn write(&mut self, rest: Bytes, body: &mut Incoming) -> Result<(), ReceiveError> {
-        let expected = self.identity.bytes;
+    /// Writes the body of a request, for a stream of `expected` bytes. What is written stays if that breaks off, or if
+    /// this is dropped.
+    async fn write(&mut self, expected: u64, rest: Bytes, body: &mut Incoming) -> Result<(), ReceiveError> {
         let mut file = File::options().write(true).open(&self.file.path).await?;
         // A write that was under way when its transfer broke off may have got further than was counted. It has
         // written what will be written there again.
@@ -171,6 +177,9 @@ impl Partial {
             write_back.reached(&file, have);
             (self.have, self.moved) = (have, Instant::now());
             next = next_chunk(body).await?;
+        }
+        if expected == UNKNOWN_LENGTH {
+            return Ok(());
         }
         if self.have != expected {
             return Err(ReceiveError::Short { have: self.have, expected });

@@ -1,4 +1,4 @@
-//! A snapshot of what is applied, written to a file while writes go on.
+//! A snapshot of what is applied, made while writes go on: a checkpoint where possible, otherwise a full dump.
 
 use std::io::{BufWriter, Write};
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use adapter::durable_file::LargeFile;
 use openraft::{AnyError, RaftSnapshotBuilder, Snapshot, StorageIOError};
 use tokio::sync::OwnedMutexGuard;
 
+use super::checkpoints;
 use super::files::{self, Meta};
 use super::machine::Machine;
 use super::mark::{Mark, MarkError};
@@ -82,6 +83,48 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
 impl SnapshotBuilder {
     async fn build(&self) -> Result<(Meta, SnapshotFile), BuildError> {
+        if self.shared.uses_checkpoints() { self.checkpoint().await } else { self.dump().await }
+    }
+
+    async fn checkpoint(&self) -> Result<(Meta, SnapshotFile), BuildError> {
+        let began = Instant::now();
+        let changes = self.shared.adapter.listeners().activity().changes();
+        let wanted = self.shared.progress.borrow().applied;
+        self.shared.logger.snapshot_begun(wanted);
+        let _making = Making::begin(wanted.map_or(0, |wanted| wanted.index));
+        // A checkpoint holds only what is durable in the storage, so the log up to it may be purged.
+        self.shared.adapter.flush_ahead().await?;
+        let (mut mark, mut directory) = self.link_files().await?;
+        if mark.upload.is_some() || mark.applied < wanted {
+            // The flushed position is of no use. Only in this case are writes paused, to choose one.
+            let _turn = self.turn_between_uploads().await?;
+            let applied = self.shared.adapter.flush().await?.index;
+            (mark, directory) = self.link_files().await?;
+            let durable = mark.applied.map_or(0, |durable| durable.index);
+            if durable < applied {
+                return Err(BuildError::NotDurable { durable, applied });
+            }
+        }
+        let shared = Arc::clone(&self.shared);
+        tokio::task::spawn_blocking(move || {
+            checkpoints::set_cluster_id(&directory.path, &shared.cluster_id)?;
+            publish(&shared, &mark, directory, changes, began)
+        })
+        .await?
+    }
+
+    /// Creates an unpublished checkpoint of what the storage has flushed.
+    async fn link_files(&self) -> Result<(Mark, SnapshotFile), BuildError> {
+        let shared = Arc::clone(&self.shared);
+        tokio::task::spawn_blocking(move || {
+            let directory = shared.files.unfinished_checkpoint();
+            let applied = shared.adapter.checkpoint(&directory.path)?;
+            Ok((Mark::of(&applied.position)?, directory))
+        })
+        .await?
+    }
+
+    async fn dump(&self) -> Result<(Meta, SnapshotFile), BuildError> {
         // Nothing is applied while it is this task's turn. So most is written before.
         self.shared.adapter.flush_ahead().await?;
         // The log up to the snapshot may be given up once it exists. So what the snapshot holds must be durable in
@@ -144,8 +187,7 @@ fn write(
     durable: u64,
 ) -> Result<(Meta, SnapshotFile), BuildError> {
     let content = shared.adapter.snapshot()?;
-    let activity = shared.adapter.listeners().activity();
-    let changes = activity.changes();
+    let changes = shared.adapter.listeners().activity().changes();
     drop(turn);
     let mark = Mark::of(&content.applied().position)?;
     let taken_at = content.applied().position.index;
@@ -155,16 +197,27 @@ fn write(
     let began = Instant::now();
     shared.logger.snapshot_begun(mark.applied);
     let _making = Making::begin(taken_at);
-    let meta = files::meta(&mark);
-    let file = shared.files.unfinished(&meta);
+    let file = shared.files.unfinished(&files::meta(&mark));
     let mut out = BufWriter::with_capacity(BUFFER, LargeFile::create(&file.path)?);
     content.write(mark.origin(shared.cluster_id.clone()), &mut out)?;
     out.flush()?;
-    let bytes = out.get_ref().finish()?;
+    out.get_ref().finish()?;
+    publish(shared, &mark, file, changes, began)
+}
+
+/// Publishes a durable snapshot that holds so many changes, and returns the newest snapshot.
+fn publish(
+    shared: &Machine,
+    mark: &Mark,
+    file: SnapshotFile,
+    changes: u64,
+    began: Instant,
+) -> Result<(Meta, SnapshotFile), BuildError> {
+    let bytes = files::usage(&file.path).bytes;
     metrics::gauge!("raft_proxy_snapshot_bytes").set(bytes as f64);
     adapter::failpoint::reached("snapshot-written");
-    shared.files.publish(&meta, file)?;
-    note_saved(activity, changes);
+    shared.files.publish(&files::meta(mark), file)?;
+    note_saved(shared.adapter.listeners().activity(), changes);
     shared.logger.snapshot_made(mark.applied, bytes, began.elapsed());
     shared.files.newest().ok_or(BuildError::Gone)
 }

@@ -4,13 +4,15 @@
 //! |---|---|
 //! | `<index>-<term>.snap` | a snapshot stream |
 //! | `<index>-<term>.meta` | its log id and membership; there before the stream gets its name |
-//! | `*.tmp` | being written |
+//! | `<index>-<term>-<random>.checkpoint/` | a [checkpoint](super::checkpoints), with its log id and membership inside |
+//! | `*.tmp` | being written, read or removed |
 //! | `incoming-<n>` | being received |
 //!
 //! Unfinished files of a crash are removed when the directory is opened.
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -22,6 +24,9 @@ use crate::types::{NodeId, Peer, SnapshotFile};
 use adapter::durable_file;
 
 const STREAM: &str = "snap";
+const CHECKPOINT: &str = "checkpoint";
+/// The description inside a checkpoint.
+const CHECKPOINT_META: &str = "snapshot.meta";
 const META: &str = "meta";
 const INCOMING: &str = "incoming-";
 const MAGIC: &[u8; 4] = b"KRS1";
@@ -32,7 +37,36 @@ pub(crate) type Meta = SnapshotMeta<NodeId, Peer>;
 pub(crate) struct Files {
     directory: PathBuf,
     received: AtomicU64,
-    current: Mutex<Option<Meta>>,
+    /// The newest snapshot, and where it is.
+    current: Mutex<Option<(Meta, PathBuf)>>,
+}
+
+/// The disk space that a snapshot takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    /// The size of all its files.
+    pub(crate) bytes: u64,
+    /// The size of those that it does not share with the engine.
+    pub(crate) exclusive: u64,
+}
+
+/// Measures a snapshot. Files that are gone count as empty. Blocking.
+pub(crate) fn usage(snapshot: &Path) -> Usage {
+    let paths = match std::fs::read_dir(snapshot) {
+        Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
+        Err(_) => vec![snapshot.to_owned()],
+    };
+    let mut usage = Usage::default();
+    for file in paths.iter().filter_map(|path| std::fs::metadata(path).ok()) {
+        usage.bytes += file.len();
+        usage.exclusive += if file.nlink() == 1 { file.len() } else { 0 };
+    }
+    usage
+}
+
+/// Whether a finished snapshot is a checkpoint.
+pub(crate) fn is_checkpoint(snapshot: &Path) -> bool {
+    snapshot.extension().is_some_and(|extension| extension == CHECKPOINT)
 }
 
 /// What openraft wants to know of the snapshot at this place in the log.
@@ -47,15 +81,14 @@ impl Files {
     pub(crate) fn open(directory: PathBuf) -> io::Result<Self> {
         std::fs::create_dir_all(&directory)?;
         directory.parent().map_or(Ok(()), durable_file::sync_directory)?;
-        let mut current: Option<Meta> = None;
-        for entry in std::fs::read_dir(&directory)? {
-            let path = entry?.path();
-            if path.extension().is_none_or(|extension| extension != STREAM) {
-                continue;
-            }
-            match read_meta(&path.with_extension(META)) {
-                Ok(meta) if current.as_ref().is_none_or(|other| other.last_log_id < meta.last_log_id) => {
-                    current = Some(meta);
+        let mut current: Option<(Meta, PathBuf)> = None;
+        for path in list(&directory)? {
+            let Some(description) = description(&path) else { continue };
+            match read_meta(&description) {
+                Ok(meta)
+                    if current.as_ref().is_none_or(|(other, _)| other.last_log_id < meta.last_log_id) =>
+                {
+                    current = Some((meta, path));
                 }
                 Ok(_) => {}
                 Err(error) => {
@@ -63,16 +96,26 @@ impl Files {
                 }
             }
         }
-        let files = Self { directory, received: AtomicU64::new(0), current: Mutex::new(current) };
-        files.remove_others(&files.current())?;
-        Ok(files)
+        let kept = current.as_ref().map(|(_, path)| path.as_path());
+        for path in list(&directory)?.iter().filter(|path| !kept.is_some_and(|kept| is_part(path, kept))) {
+            if path.is_file() {
+                std::fs::remove_file(path)?;
+            } else if has_extension(path, &[CHECKPOINT, durable_file::UNFINISHED]) {
+                std::fs::remove_dir_all(retire(path)?.path.as_path())?;
+            }
+        }
+        Ok(Self { directory, received: AtomicU64::new(0), current: Mutex::new(current) })
     }
 
     /// The newest snapshot.
     pub(crate) fn newest(&self) -> Option<(Meta, SnapshotFile)> {
-        let meta = self.current().clone()?;
-        let path = self.stream_path(&meta);
+        let (meta, path) = self.current().clone()?;
         Some((meta, SnapshotFile { path, temporary: false }))
+    }
+
+    /// An unused name for a checkpoint that is being created.
+    pub(super) fn unfinished_checkpoint(&self) -> SnapshotFile {
+        scratch(&self.directory)
     }
 
     /// A new, empty file to receive into.
@@ -91,15 +134,26 @@ impl Files {
         SnapshotFile { path: durable_file::unfinished(&path), temporary: true }
     }
 
-    /// Makes a file, which is synced already, the newest snapshot and removes the one before; a file that is older
+    /// Makes a file or checkpoint, which is synced already, the newest snapshot and removes the one before; a file that is older
     /// than the newest is removed instead. A file that is not temporary belongs to somebody else and is copied.
     pub(crate) fn publish(&self, meta: &Meta, mut file: SnapshotFile) -> io::Result<()> {
         let mut current = self.current();
-        if current.as_ref().is_some_and(|current| current.last_log_id > meta.last_log_id) {
+        let is_needless = |(current, _): &(Meta, PathBuf)| {
+            current.last_log_id > meta.last_log_id
+                || (current.last_log_id == meta.last_log_id && !file.temporary)
+        };
+        if current.as_ref().is_some_and(is_needless) {
             return Ok(());
         }
-        durable_file::write(&self.meta_path(meta), &encode_meta(meta)?)?;
-        let path = self.stream_path(meta);
+        let path = if file.path.is_dir() {
+            durable_file::write(&file.path.join(CHECKPOINT_META), &encode_meta(meta)?)?;
+            // A checkpoint may replace another one of the same position.
+            self.directory.join(format!("{}-{:08x}.{CHECKPOINT}", meta.snapshot_id, rand::random::<u32>()))
+        } else {
+            let path = self.directory.join(format!("{}.{STREAM}", meta.snapshot_id));
+            durable_file::write(&path.with_extension(META), &encode_meta(meta)?)?;
+            path
+        };
         if file.temporary {
             durable_file::rename(&file.path, &path)?;
             file.temporary = false;
@@ -109,45 +163,54 @@ impl Files {
             File::open(&copy.path)?.sync_all()?;
             durable_file::rename(&copy.path, &path)?;
         }
-        *current = Some(meta.clone());
-        self.remove_finished_others(meta)
+        adapter::failpoint::reached("snapshot-published");
+        *current = Some((meta.clone(), path.clone()));
+        let is_replaced =
+            |other: &&PathBuf| has_extension(other, &[STREAM, META, CHECKPOINT]) && !is_part(other, &path);
+        let replaced: io::Result<Vec<SnapshotFile>> =
+            list(&self.directory)?.iter().filter(is_replaced).map(|other| retire(other)).collect();
+        // Removing gigabytes takes a while, so the lock is released first.
+        drop(current);
+        replaced.map(drop)
     }
 
-    fn current(&self) -> MutexGuard<'_, Option<Meta>> {
+    fn current(&self) -> MutexGuard<'_, Option<(Meta, PathBuf)>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    fn stream_path(&self, meta: &Meta) -> PathBuf {
-        self.directory.join(format!("{}.{STREAM}", meta.snapshot_id))
-    }
+/// The paths in a directory.
+pub(super) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
+}
 
-    fn meta_path(&self, meta: &Meta) -> PathBuf {
-        self.directory.join(format!("{}.{META}", meta.snapshot_id))
-    }
+/// An unused name in a directory. Whatever is put there is removed on drop, or at the next start.
+pub(super) fn scratch(directory: &Path) -> SnapshotFile {
+    let path = directory.join(format!("{:016x}", rand::random::<u64>()));
+    SnapshotFile { path: durable_file::unfinished(&path), temporary: true }
+}
 
-    /// Removes everything but the current snapshot's two files.
-    fn remove_others(&self, current: &Option<Meta>) -> io::Result<()> {
-        let keep = current.as_ref().map(|meta| [self.stream_path(meta), self.meta_path(meta)]);
-        self.remove(|path| !keep.as_ref().is_some_and(|keep| keep.iter().any(|kept| kept == path)))
-    }
+/// Renames a snapshot for removal, so that a half-removed checkpoint is never taken for a whole one.
+fn retire(path: &Path) -> io::Result<SnapshotFile> {
+    let retired = scratch(path.parent().unwrap_or(path));
+    std::fs::rename(path, &retired.path)?;
+    Ok(retired)
+}
 
-    /// Removes finished snapshots but this one. What is being written or received is somebody's.
-    fn remove_finished_others(&self, current: &Meta) -> io::Result<()> {
-        let keep = [self.stream_path(current), self.meta_path(current)];
-        let finished =
-            |path: &Path| path.extension().is_some_and(|extension| extension == STREAM || extension == META);
-        self.remove(|path| finished(path) && !keep.iter().any(|kept| kept == path))
-    }
+fn has_extension(path: &Path, extensions: &[&str]) -> bool {
+    path.extension().is_some_and(|found| extensions.iter().any(|extension| found == *extension))
+}
 
-    fn remove(&self, unwanted: impl Fn(&Path) -> bool) -> io::Result<()> {
-        for entry in std::fs::read_dir(&self.directory)? {
-            let path = entry?.path();
-            if unwanted(&path) && path.is_file() {
-                std::fs::remove_file(&path)?;
-            }
-        }
-        Ok(())
+/// Where the description of a snapshot is; none if the path is not that of a finished snapshot.
+fn description(snapshot: &Path) -> Option<PathBuf> {
+    if is_checkpoint(snapshot) {
+        return Some(snapshot.join(CHECKPOINT_META));
     }
+    has_extension(snapshot, &[STREAM]).then(|| snapshot.with_extension(META))
+}
+
+fn is_part(path: &Path, snapshot: &Path) -> bool {
+    path == snapshot || description(snapshot).is_some_and(|description| description == path)
 }
 
 /// `magic | crc u32 of the rest | postcard`

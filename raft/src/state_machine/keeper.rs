@@ -29,6 +29,14 @@ pub(crate) enum KeepError {
     Ended(#[from] tokio::task::JoinError),
 }
 
+/// What the newest snapshot takes on disk, and what the next one will be.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Footprint {
+    /// All zero if there is no snapshot, or if it is still being installed.
+    pub(crate) newest: files::Usage,
+    pub(crate) next_is_checkpoint: bool,
+}
+
 /// Takes received snapshots in.
 pub(crate) struct Keeper {
     pub(super) shared: Arc<Machine>,
@@ -44,6 +52,16 @@ impl Keeper {
     /// Counts the snapshots that have arrived, each before openraft hears of it.
     pub(crate) fn taken(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.shared.taken)
+    }
+
+    /// Measures the newest snapshot. Blocking.
+    pub(crate) fn footprint(&self) -> Footprint {
+        let applied = self.shared.progress.borrow().applied;
+        let newest = self.shared.files.newest().filter(|(meta, _)| meta.last_log_id <= applied);
+        Footprint {
+            newest: newest.map(|(_, snapshot)| files::usage(&snapshot.path)).unwrap_or_default(),
+            next_is_checkpoint: self.shared.uses_checkpoints(),
+        }
     }
 
     /// Checks a file, which is synced, and makes it the newest snapshot, unless there is a newer one. Answers the

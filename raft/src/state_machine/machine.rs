@@ -10,12 +10,14 @@ use tokio::sync::watch;
 
 use super::digests::Digests;
 use super::files::Files;
+use super::mark::Mark;
 use crate::applying::Applying;
 use crate::awaited::Awaited;
 use crate::checkpoint::Checkpointer;
 use crate::log_store::LogReader;
 use crate::logger::RaftLogger;
 use crate::types::LogId;
+use crate::version;
 use crate::watermark::Watermark;
 
 /// How far the local storage is.
@@ -34,6 +36,8 @@ pub(super) struct Machine {
     pub(super) turn: Arc<tokio::sync::Mutex<()>>,
     pub(super) checkpointer: Arc<Checkpointer>,
     pub(super) files: Files,
+    /// Whether the storage can create checkpoints in the snapshots directory.
+    pub(super) can_checkpoint: bool,
     pub(super) log: LogReader,
     pub(super) logger: RaftLogger,
     /// What is handed over for application below this index has been applied, with a snapshot that was installed early.
@@ -48,4 +52,12 @@ pub(super) struct Machine {
     pub(super) applying: Histogram,
     pub(super) busy: Arc<Applying>,
     pub(super) awaited: Arc<Awaited>,
+}
+
+impl Machine {
+    /// Whether the next snapshot is a checkpoint. Otherwise it is a full dump.
+    pub(super) fn uses_checkpoints(&self) -> bool {
+        let version = Mark::of(&self.adapter.applied().position).map(|mark| mark.version);
+        self.can_checkpoint && version.is_ok_and(|version| version >= version::WITH_CHECKPOINTS)
+    }
 }

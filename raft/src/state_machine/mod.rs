@@ -10,6 +10,7 @@
 //! | [`pieces`] | commands that came in pieces, put together |
 //! | [`files`] | the snapshots directory |
 //! | [`builder`] | a snapshot, written while writes go on |
+//! | [`checkpoints`] | a snapshot that shares the files of the engine, and its stream |
 //! | [`keeper`] | a snapshot that was received, kept before anything else is done with it |
 //! | [`rebuild`] | a storage that has lost data is given all of it again |
 //! | [`stream`] | a snapshot of this cluster, to be installed |
@@ -19,6 +20,7 @@
 
 mod admission;
 mod builder;
+pub(crate) mod checkpoints;
 mod digests;
 pub(crate) mod files;
 mod keeper;
@@ -64,7 +66,7 @@ use crate::watermark::Watermark;
 pub use self::builder::SnapshotBuilder;
 pub(crate) use self::builder::note_saved;
 pub(crate) use self::digests::Digests;
-pub(crate) use self::keeper::{KeepError, Keeper};
+pub(crate) use self::keeper::{Footprint, KeepError, Keeper};
 pub use self::rebuild::Rebuilder;
 
 /// A run is closed at this many bytes of batches: a reader waits for at most that much to be applied at once.
@@ -114,6 +116,7 @@ impl KiwiStateMachine {
         let path = data_dir.join("snapshots");
         let snapshots = |source| OpenError::Snapshots { path: path.clone(), source };
         let files = Files::open(path.clone()).map_err(snapshots)?;
+        let can_checkpoint = adapter.can_checkpoint(&path);
         let newest = files.newest();
         let mut applied = adapter.applied();
         let found = Mark::of(&applied.position)?;
@@ -125,7 +128,7 @@ impl KiwiStateMachine {
         if let Some((meta, file)) = newest.filter(|(meta, _)| meta.last_log_id > found.applied) {
             tracing::info!(snapshot = %meta, "the storage is behind the newest snapshot and is restored from it");
             let stream = stream::open(&file.path, cluster_id.as_bytes()).map_err(OpenError::Restore)?;
-            applied = adapter.install(Box::new(stream)).await.map_err(OpenError::Restore)?;
+            applied = adapter.install(stream).await.map_err(OpenError::Restore)?;
         }
         let mark = Mark::of(&applied.position)?;
         version::check(mark.version)?;
@@ -144,6 +147,7 @@ impl KiwiStateMachine {
                 turn,
                 checkpointer,
                 files,
+                can_checkpoint,
                 logger: RaftLogger::new(log.node_id()),
                 log,
                 restored: AtomicU64::new(0),
@@ -339,15 +343,12 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let began = Instant::now();
         let stream = stream::open(&snapshot.path, &self.shared.cluster_id);
         let stream = stream.map_err(|error| failed(AnyError::new(&error)))?;
-        stream.sync_all().map_err(|error| failed(AnyError::new(&error)))?;
+        let synced = std::fs::File::open(&snapshot.path).and_then(|file| file.sync_all());
+        synced.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
         self.shared.digests.forget();
-        let installed = self
-            .shared
-            .adapter
-            .install(Box::new(stream))
-            .await
-            .map_err(|error| failed(AnyError::new(&error)))?;
+        let installed =
+            self.shared.adapter.install(stream).await.map_err(|error| failed(AnyError::new(&error)))?;
         let mark = Mark::of(&installed.position).map_err(|error| failed(AnyError::error(error)))?;
         if mark.applied != meta.last_log_id {
             let error =

@@ -104,7 +104,7 @@ async fn install(shared: &Machine) -> Result<Mark, RebuildError> {
     let installed: Applied = match shared.files.newest() {
         Some((meta, file)) => {
             shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
-            shared.adapter.install(Box::new(stream::open(&file.path, &shared.cluster_id)?)).await?
+            shared.adapter.install(stream::open(&file.path, &shared.cluster_id)?).await?
         }
         None => {
             let (nothing, _) = SnapshotWriter::new(Vec::new(), &Header::default())?.finish()?;

@@ -1,25 +1,36 @@
-//! A snapshot's file, opened for those whom it is meant for.
+//! A snapshot's stream, opened for the cluster that it is meant for.
 
 use std::fs::File;
-use std::io::{Seek, SeekFrom};
+use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
 use adapter::StorageError;
 use adapter::snapshot::read_header;
 
+use super::{checkpoints, files};
+
 /// Opens a snapshot to be installed in a member of this cluster. That of another cluster is refused; one that comes
 /// from no cluster, as a stand-alone node's, is not.
-pub(super) fn open(path: &Path, cluster_id: &[u8]) -> Result<File, StorageError> {
-    let mut file = File::open(path).map_err(StorageError::engine("open a snapshot"))?;
-    let from = read_header(&mut file)?.cluster_id;
-    if !from.is_empty() && from != cluster_id {
-        let reason = format!(
-            "it is of the cluster {}, and this node belongs to {}",
-            from.escape_ascii(),
-            cluster_id.escape_ascii()
-        );
-        return Err(StorageError::Malformed { what: "snapshot", reason });
+pub(super) fn open(path: &Path, cluster_id: &[u8]) -> Result<Box<dyn Read + Send>, StorageError> {
+    let failed = || StorageError::engine::<std::io::Error>("open a snapshot");
+    if files::is_checkpoint(path) {
+        check_cluster(&checkpoints::cluster_id(path).map_err(failed())?, cluster_id)?;
+        return Ok(Box::new(checkpoints::stream(path).map_err(failed())?));
     }
-    file.seek(SeekFrom::Start(0)).map_err(StorageError::engine("read a snapshot"))?;
-    Ok(file)
+    let mut file = File::open(path).map_err(failed())?;
+    check_cluster(&read_header(&mut file)?.cluster_id, cluster_id)?;
+    file.seek(SeekFrom::Start(0)).map_err(failed())?;
+    Ok(Box::new(file))
+}
+
+fn check_cluster(from: &[u8], cluster_id: &[u8]) -> Result<(), StorageError> {
+    if from.is_empty() || from == cluster_id {
+        return Ok(());
+    }
+    let reason = format!(
+        "it is of the cluster {}, and this node belongs to {}",
+        from.escape_ascii(),
+        cluster_id.escape_ascii()
+    );
+    Err(StorageError::Malformed { what: "snapshot", reason })
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
 
+mod checkpoints;
 mod duplicates;
 
 use std::collections::BTreeSet;

@@ -2,6 +2,7 @@
 
 mod adopt;
 mod backup;
+mod checkpoints;
 mod clocks;
 mod consistency;
 mod crashes;

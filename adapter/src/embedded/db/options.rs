@@ -37,6 +37,8 @@ pub(crate) fn database(config: &Storage) -> Options {
     options.set_log_level(LogLevel::Warn);
     options.set_max_log_file_size(INFO_LOG);
     options.set_keep_log_file_num(2);
+    // Every checkpoint copies the manifest.
+    options.set_max_manifest_file_size(4 * 1024 * 1024);
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
     options

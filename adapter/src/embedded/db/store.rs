@@ -79,10 +79,19 @@ pub(crate) enum Log {
     OnDemand,
 }
 
+/// What a database is opened for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Create,
+    Write,
+    /// Nothing is repaired or written: for checkpoints.
+    Read,
+}
+
 impl Store {
     /// Creates an empty database.
     pub(crate) fn create(dir: &Path, setup: &Setup) -> Result<Self, OpenError> {
-        let store = Self::open_db(dir, setup, true)?;
+        let store = Self::open_db(dir, setup, Access::Create)?;
         let mut batch = WriteBatch::default();
         let state = State { next_version: 1, ..State::default() };
         store.put(&mut batch, Family::State, STATE_KEY, &state.encode())?;
@@ -94,7 +103,12 @@ impl Store {
 
     /// Opens an existing database.
     pub(crate) fn open(dir: &Path, setup: &Setup) -> Result<Self, OpenError> {
-        let store = Self::open_db(dir, setup, false)?;
+        Self::open_for(dir, setup, Access::Write)
+    }
+
+    /// Opens an existing database for writing or for reading.
+    pub(crate) fn open_for(dir: &Path, setup: &Setup, access: Access) -> Result<Self, OpenError> {
+        let store = Self::open_db(dir, setup, access)?;
         let stored = store.db.get(STATE_KEY).map_err(|error| OpenError::rocksdb(dir, &error))?;
         let damaged = |reason: &str| OpenError::Damaged { dir: dir.to_owned(), reason: reason.to_owned() };
         let stored = stored.ok_or_else(|| damaged("it has no state record"))?;
@@ -106,6 +120,10 @@ impl Store {
             None => return Err(damaged("its state record is cut short")),
         }
         let state = State::decode(&stored).ok_or_else(|| damaged("its state record is cut short"))?;
+        if access == Access::Read {
+            store.set_state(state);
+            return Ok(store);
+        }
         store.drop_unfinished(state.next_version)?;
         store.set_state(state);
         let staged = store.find_staged()?;
@@ -117,7 +135,8 @@ impl Store {
         Ok(store)
     }
 
-    fn open_db(dir: &Path, setup: &Setup, create: bool) -> Result<Self, OpenError> {
+    fn open_db(dir: &Path, setup: &Setup, access: Access) -> Result<Self, OpenError> {
+        let create = access == Access::Create;
         let mut database = options::database(&setup.storage);
         database.create_if_missing(create);
         database.create_missing_column_families(create);
@@ -128,7 +147,10 @@ impl Store {
         };
         let families = Family::ALL.iter().map(describe).collect::<Result<Vec<_>, _>>();
         let db = families
-            .and_then(|families| DB::open_cf_descriptors(&database, dir, families))
+            .and_then(|families| match access {
+                Access::Read => DB::open_cf_descriptors_read_only(&database, dir, families, false),
+                Access::Create | Access::Write => DB::open_cf_descriptors(&database, dir, families),
+            })
             .map_err(|error| OpenError::rocksdb(dir, &error))?;
         let mut writes = WriteOptions::default();
         writes.disable_wal(setup.log == Log::Off);
@@ -294,6 +316,11 @@ impl Store {
         let commits = self.lock_commits();
         self.drain_buffer(&commits)?;
         Ok((self.db.snapshot(), self.state()))
+    }
+
+    /// The database, for creating checkpoints.
+    pub(crate) fn db(&self) -> &DB {
+        &self.db
     }
 
     /// Removes the directory once the database is closed.

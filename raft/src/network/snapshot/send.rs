@@ -1,6 +1,7 @@
 //! The sender.
 
-use std::io::{self, SeekFrom};
+use std::io::{self, Read, SeekFrom};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,21 +11,25 @@ use hyper::body::Incoming;
 use openraft::Snapshot;
 use openraft::raft::SnapshotResponse;
 use tokio::fs::File;
-use tokio::io::{AsyncReadExt, AsyncSeekExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt};
 use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
 use super::super::body::Outgoing;
 use super::super::pool::{CallError, Pool};
 use super::super::{path, wire};
-use super::form::{BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, STALLED_AFTER};
+use super::form::{BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, STALLED_AFTER, UNKNOWN_LENGTH};
 use crate::TypeConfig;
+use crate::state_machine::{checkpoints, files};
 use crate::types::{NodeId, Vote};
 
 /// How long the receiver may take to say how much it has.
 const OFFSET_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes at either end of a file that its seal covers.
 const SEALED_END: u64 = 64 * 1024;
+/// Bytes of a generated stream in one request. One part is sent while the next is generated.
+const PART_BYTES: usize = 8 * 1024 * 1024;
 
 /// When something moved last.
 #[derive(Clone)]
@@ -57,41 +62,114 @@ pub(crate) async fn send(
     vote: Vote,
     snapshot: Snapshot<TypeConfig>,
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
+    let path = &snapshot.snapshot.path;
+    let head = Head { vote, meta: snapshot.meta.clone(), bytes: UNKNOWN_LENGTH, seal: 0, from: 0 };
+    if files::is_checkpoint(path) {
+        send_checkpoint(pool, head, path).await
+    } else {
+        send_file(pool, head, path).await
+    }
+}
+
+async fn send_file(pool: &Pool, mut head: Head, path: &Path) -> Result<SnapshotResponse<NodeId>, CallError> {
+    let lost = |error: io::Error| pool.lost(error);
+    let mut file = File::open(path).await.map_err(lost)?;
+    head.bytes = file.metadata().await.map_err(lost)?.len();
+    head.seal = seal(&mut file, head.bytes).await.map_err(lost)?;
+    head.from = ask_offset(pool, &head).await?;
+    file.seek(SeekFrom::Start(head.from)).await.map_err(lost)?;
+    let answer = request(pool, &head, file, head.bytes - head.from).await?;
+    count_sent(head.bytes - head.from);
+    Ok(answer)
+}
+
+async fn send_checkpoint(
+    pool: &Pool,
+    mut head: Head,
+    path: &Path,
+) -> Result<SnapshotResponse<NodeId>, CallError> {
+    let lost = |error: io::Error| pool.lost(error);
+    head.seal = crc32c::crc32c(path.as_os_str().as_encoded_bytes());
+    // This also finds out that the peer is away before any work is done for it.
+    let arrived = ask_offset(pool, &head).await?;
+    let path = path.to_owned();
+    let opened = spawn_blocking(move || checkpoints::stream(&path)).await;
+    let mut next = read_part(opened.map_err(io::Error::from).flatten().map_err(lost)?);
+    let mut end = 0;
+    loop {
+        let (stream, part) = next.await.map_err(io::Error::from).flatten().map_err(lost)?;
+        next = read_part(stream);
+        head.from = arrived.max(end);
+        end += part.len() as u64;
+        let is_last = part.len() < PART_BYTES;
+        if end <= arrived && !is_last {
+            continue;
+        }
+        let length =
+            end.checked_sub(head.from).ok_or_else(|| pool.lost("the peer has more than the snapshot"))?;
+        if is_last {
+            head.bytes = end;
+        }
+        let answer = request(pool, &head, &part[part.len() - length as usize..], length).await?;
+        if is_last {
+            count_sent(end - arrived);
+        }
+        if is_last || answer.vote > head.vote {
+            return Ok(answer);
+        }
+    }
+}
+
+/// Reads the next part of a stream in the background. Only the last part is shorter than [`PART_BYTES`].
+fn read_part<R: Read + Send + 'static>(mut stream: R) -> JoinHandle<io::Result<(R, Vec<u8>)>> {
+    spawn_blocking(move || {
+        let mut part = Vec::with_capacity(PART_BYTES);
+        stream.by_ref().take(PART_BYTES as u64).read_to_end(&mut part)?;
+        Ok((stream, part))
+    })
+}
+
+fn count_sent(bytes: u64) {
+    metrics::counter!("raft_proxy_snapshot_sent_total").increment(1);
+    metrics::counter!("raft_proxy_snapshot_sent_bytes_total").increment(bytes);
+}
+
+/// Sends one request with the `length` bytes of `content`, and gives up if it stalls.
+async fn request(
+    pool: &Pool,
+    head: &Head,
+    content: impl AsyncRead + Unpin,
+    length: u64,
+) -> Result<SnapshotResponse<NodeId>, CallError> {
     let progress = Progress::new();
     tokio::select! {
-        answer = exchange(pool, vote, &snapshot, &progress) => answer,
+        answer = exchange(pool, head, content, length, &progress) => answer,
         () = progress.stalled() => Err(pool.lost("the snapshot's transfer has stalled")),
     }
 }
 
 async fn exchange(
     pool: &Pool,
-    vote: Vote,
-    snapshot: &Snapshot<TypeConfig>,
+    head: &Head,
+    content: impl AsyncRead + Unpin,
+    length: u64,
     progress: &Progress,
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
     let lost = |error: io::Error| pool.lost(error);
-    let mut file = File::open(&snapshot.snapshot.path).await.map_err(lost)?;
-    let bytes = file.metadata().await.map_err(lost)?.len();
-    let seal = seal(&mut file, bytes).await.map_err(lost)?;
-    let mut head = Head { vote, meta: snapshot.meta.clone(), bytes, seal, from: 0 };
-    head.from = ask_offset(pool, &head).await?;
-    progress.note();
-    file.seek(SeekFrom::Start(head.from)).await.map_err(lost)?;
-    let encoded = wire::encode(&head);
+    let encoded = wire::encode(head);
     let mut first = BytesMut::with_capacity(4 + encoded.len());
     first.put_u32_le(encoded.len() as u32);
     first.put_slice(&encoded);
-    let length = first.len() as u64 + bytes - head.from;
+    let length = first.len() as u64 + length;
 
     let (chunks, source) = mpsc::channel(2);
     let body = Outgoing::Stream { source, length: Some(length) };
     let call = pool.send(path::SNAPSHOT, body);
     tokio::pin!(call);
-    let pump = pump(file, first.freeze(), chunks, progress);
+    let pump = pump(content, first.freeze(), chunks, progress);
     tokio::pin!(pump);
     let mut pumping = true;
-    let (response, _connection) = loop {
+    let (response, connection) = loop {
         tokio::select! {
             response = &mut call => break response?,
             pumped = &mut pump, if pumping => {
@@ -103,9 +181,12 @@ async fn exchange(
     let status = response.status();
     let answer = read_answer(response.into_body(), progress).await.map_err(|error| pool.lost(error))?;
     let answer = pool.judge(status, answer)?;
-    metrics::counter!("raft_proxy_snapshot_sent_total").increment(1);
-    metrics::counter!("raft_proxy_snapshot_sent_bytes_total").increment(bytes - head.from);
-    wire::decode(&answer).map_err(|error| pool.lost(error))
+    let answer: SnapshotResponse<NodeId> = wire::decode(&answer).map_err(|error| pool.lost(error))?;
+    if head.bytes == UNKNOWN_LENGTH && answer.vote <= head.vote {
+        // The peer has read the whole request, and another one follows.
+        pool.give_back(connection);
+    }
+    Ok(answer)
 }
 
 /// How much of this file has arrived already.
@@ -127,9 +208,9 @@ async fn seal(file: &mut File, bytes: u64) -> io::Result<u32> {
     Ok(crc32c::crc32c_append(first, &end))
 }
 
-/// Moves the file into the request's body. Ends early if the receiver no longer wants it.
+/// Moves the content into the request's body. Ends early if the receiver no longer wants it.
 async fn pump(
-    mut file: File,
+    mut content: impl AsyncRead + Unpin,
     first: Bytes,
     chunks: mpsc::Sender<Bytes>,
     progress: &Progress,
@@ -138,7 +219,7 @@ async fn pump(
     while !next.is_empty() && chunks.send(next).await.is_ok() {
         progress.note();
         let mut buffer = BytesMut::with_capacity(CHUNK_BYTES);
-        file.read_buf(&mut buffer).await?;
+        content.read_buf(&mut buffer).await?;
         next = buffer.freeze();
     }
     Ok(())

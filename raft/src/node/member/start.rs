@@ -267,6 +267,7 @@ impl Member {
         let bound = retention::bound_log(
             self.raft.clone(),
             self.log.clone(),
+            self.keeper.clone(),
             Arc::clone(&self.matched),
             self.progress.clone(),
             self.config.clone(),
