@@ -55,7 +55,7 @@ pub struct Node {
     pub watch_config: bool,
     /// Threads that serve clients and consensus; 0 for as many as there are processors.
     pub threads: usize,
-    /// Memory for all caches and write buffers together; unbounded where each is as large as its own option says.
+    /// The memory budget for all caches and buffers, with their overhead; unbounded where each is as large as its own option says.
     pub cache_memory: MemoryBound,
 }
 

@@ -23,7 +23,7 @@ impl Default for Node {
             data_dir: PathBuf::from("raft-proxy-data"),
             watch_config: false,
             threads: 0,
-            cache_memory: MemoryBound::Unbounded,
+            cache_memory: MemoryBound::Auto,
         }
     }
 }
@@ -95,7 +95,7 @@ impl Default for Storage {
         Self {
             kind: StorageKind::Embedded,
             block_cache_bytes: 256 * MIB,
-            record_cache_bytes: 64 * MIB,
+            record_cache_bytes: 128 * MIB,
             write_buffer_bytes: 64 * MIB,
             address: "127.0.0.1:7379".to_owned(),
             username: String::new(),

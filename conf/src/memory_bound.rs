@@ -1,5 +1,8 @@
 //! A bound on memory: none, bytes, or a part of what the process may have.
 
+/// The percentage that [`MemoryBound::Auto`] stands for. Clients and the page cache need the rest.
+const AUTO_PERCENT: u32 = 60;
+
 /// A bound on memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryBound {
@@ -9,6 +12,8 @@ pub enum MemoryBound {
     Bytes(u64),
     /// Percent of the memory that the process may have: the machine's, or its control group's if that is less.
     Percent(u32),
+    /// The default memory budget, a share of the same memory.
+    Auto,
 }
 
 impl MemoryBound {
@@ -17,6 +22,7 @@ impl MemoryBound {
         match self {
             Self::Bytes(bytes) => Some(bytes),
             Self::Percent(percent) if available > 0 => Some(available / 100 * u64::from(percent)),
+            Self::Auto => Self::Percent(AUTO_PERCENT).bytes(available),
             Self::Percent(_) | Self::Unbounded => None,
         }
     }

@@ -148,9 +148,18 @@ pub fn memory(text: &str, most: u64) -> Result<MemoryBound, Expected> {
     }
 }
 
+/// Reads a memory budget: `auto`, or a bound on memory.
+pub fn memory_budget(text: &str, most: u64) -> Result<MemoryBound, Expected> {
+    if text.trim().eq_ignore_ascii_case("auto") {
+        return Ok(MemoryBound::Auto);
+    }
+    memory(text, most).map_err(|wanted| Expected::from(format!("{wanted}, or \"auto\"")))
+}
+
 /// Writes a bound on memory.
 pub fn write_memory(value: MemoryBound) -> String {
     match value {
+        MemoryBound::Auto => "auto".to_owned(),
         MemoryBound::Unbounded => "0".to_owned(),
         MemoryBound::Bytes(bytes) => write_size(bytes),
         MemoryBound::Percent(percent) => format!("{percent}%"),
@@ -223,6 +232,7 @@ mod tests {
 
     #[test]
     fn a_bound_on_memory_is_a_size_or_a_percentage() {
+        assert_eq!(memory_budget("auto", 1).map(write_memory).as_deref(), Ok("auto"));
         for text in ["0", "1536B", "64MiB", "1%", "100%"] {
             assert_eq!(write_memory(memory(text, 1 << 40).unwrap()), text);
         }

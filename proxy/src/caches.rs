@@ -1,85 +1,139 @@
-//! The memory of a node's caches and write buffers together (`node.cache_memory`), divided among them.
+//! Divides the memory budget (`node.cache_memory`) among a node's caches and write buffers.
+//!
+//! Under load a process takes more than the sizes of its caches: a full memtable stays while it is flushed, runs and
+//! snapshots have buffers, and the allocator keeps freed memory for a second. So the caches get only part of the budget.
 
-use conf::{ClusterConfig, StorageKind};
+use conf::origin::Origin;
+use conf::{ClusterConfig, Loaded, MemoryBound, StorageKind};
 
-/// The least that a cache or a buffer has; 0 stays 0.
+const MIB: u64 = 1024 * 1024;
+/// The smallest size of a cache or buffer that is not switched off.
 const LEAST: usize = 1024 * 1024;
+/// The part of a budget that is left for the program, its threads and its buffers of fixed size.
+const RESERVE: u64 = 160 * MIB;
+/// The caches' share of the rest. The remainder covers overhead that grows with them.
+const CACHE_PERCENT: u64 = 70;
+/// Below this budget, transparent huge pages take too large a part of it.
+const HUGE_PAGES_FROM: u64 = 2048 * MIB;
 
-/// Gives each cache and each write buffer its share, in proportion to what its own option says. `available`: the memory that
-/// the process may have, 0 if nobody knows.
-pub(crate) fn divide(config: &mut ClusterConfig, available: u64) {
-    let Some(together) = config.node.cache_memory.bytes(available) else { return };
-    let is_clustered = config.cluster.enabled;
-    let is_kiwi = config.storage.kind == StorageKind::Kiwi;
+/// The options that share the budget.
+fn parts(config: &mut ClusterConfig) -> [(&'static str, &mut usize); 5] {
     let (raft, storage) = (&mut config.raft, &mut config.storage);
-    let log = if is_clustered { raft.entry_cache_bytes + raft.log_buffer_bytes() } else { 0 };
-    let values = if is_kiwi { storage.cache_size } else { 0 };
-    let engine = storage.block_cache_bytes + storage.record_cache_bytes + storage.write_buffer_bytes;
-    let asked = (log + values + engine) as u128;
-    let parts = [
-        &mut raft.entry_cache_bytes,
-        &mut storage.cache_size,
-        &mut storage.block_cache_bytes,
-        &mut storage.record_cache_bytes,
-        &mut storage.write_buffer_bytes,
-    ];
-    for part in parts.into_iter().filter(|part| **part > 0) {
-        *part = ((*part as u128 * u128::from(together) / asked) as usize).max(LEAST);
+    [
+        ("raft.entry_cache_bytes", &mut raft.entry_cache_bytes),
+        ("storage.cache_size", &mut storage.cache_size),
+        ("storage.block_cache_bytes", &mut storage.block_cache_bytes),
+        ("storage.record_cache_bytes", &mut storage.record_cache_bytes),
+        ("storage.write_buffer_bytes", &mut storage.write_buffer_bytes),
+    ]
+}
+
+/// The sum of the sizes in `sizes` of those caches and buffers that a node with `config` has.
+fn total(config: &ClusterConfig, sizes: &ClusterConfig) -> u64 {
+    let (raft, storage) = (&sizes.raft, &sizes.storage);
+    let log = if config.cluster.enabled { raft.entry_cache_bytes + raft.log_buffer_bytes() } else { 0 };
+    let values = if config.storage.kind == StorageKind::Kiwi { storage.cache_size } else { 0 };
+    (log + values + storage.block_cache_bytes + storage.record_cache_bytes + storage.write_buffer_bytes)
+        as u64
+}
+
+/// The caches' part of a budget. They get a third of one that is too small for the reserve.
+fn for_caches(budget: u64) -> u64 {
+    (budget.saturating_sub(RESERVE) * CACHE_PERCENT / 100).max(budget / 3)
+}
+
+/// The configuration with each cache and buffer at its share of the budget. `available` is the memory that the process
+/// may use, or 0 if that is unknown.
+///
+/// An explicit budget scales all options in proportion. The automatic one only lowers those that are not set.
+pub(crate) fn divide(loaded: &Loaded, available: u64) -> ClusterConfig {
+    let mut config = loaded.config.clone();
+    let Some(budget) = config.node.cache_memory.bytes(available) else { return config };
+    let is_automatic = config.node.cache_memory == MemoryBound::Auto;
+    let asked =
+        if is_automatic { total(&config, &ClusterConfig::default()) } else { total(&config, &config) };
+    let granted = if is_automatic { for_caches(budget).min(asked) } else { for_caches(budget) };
+    for (name, part) in parts(&mut config) {
+        if *part > 0 && (!is_automatic || *loaded.origin(name) == Origin::Default) {
+            *part = ((*part as u128 * u128::from(granted) / u128::from(asked)) as usize).max(LEAST);
+        }
+    }
+    config
+}
+
+/// Gives a changed configuration the sizes that are in force. They change only at a restart.
+pub(crate) fn keep_sizes(config: &mut ClusterConfig, in_force: &ClusterConfig) {
+    for ((_, part), (_, size)) in parts(config).into_iter().zip(parts(&mut in_force.clone())) {
+        *part = *size;
+    }
+}
+
+/// Switches transparent huge pages off for this process if its budget is small. The allocator asks for them, and one
+/// used byte then keeps 2 MiB resident.
+pub(crate) fn limit_huge_pages(config: &ClusterConfig, available: u64) {
+    if config.node.cache_memory.bytes(available).is_some_and(|budget| budget < HUGE_PAGES_FROM) {
+        #[cfg(target_os = "linux")]
+        if let Err(error) = nix::sys::prctl::set_thp_disable(true) {
+            tracing::warn!(%error, "transparent huge pages stay on; the node may exceed its memory budget");
+        }
     }
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
-    use conf::MemoryBound;
+    use conf::options::by_name;
 
     use super::*;
 
-    const MIB: usize = 1024 * 1024;
-
-    fn divided(kind: StorageKind, bound: MemoryBound) -> ClusterConfig {
-        let mut config = ClusterConfig::default();
-        config.storage.kind = kind;
-        config.node.cache_memory = bound;
-        divide(&mut config, 4096 * MIB as u64);
-        config
-    }
-
-    fn sum(config: &ClusterConfig) -> usize {
-        let (raft, storage) = (&config.raft, &config.storage);
-        let values = if storage.kind == StorageKind::Kiwi { storage.cache_size } else { 0 };
-        let log = raft.entry_cache_bytes + raft.log_buffer_bytes();
-        log + values + storage.block_cache_bytes + storage.record_cache_bytes + storage.write_buffer_bytes
-    }
-
-    #[test]
-    fn all_caches_together_have_what_one_option_says() {
-        for kind in [StorageKind::Embedded, StorageKind::Kiwi] {
-            for mib in [32, 100, 400] {
-                let config = divided(kind, MemoryBound::Bytes((mib * MIB) as u64));
-                assert!((mib * MIB).abs_diff(sum(&config)) < 8, "{kind:?}, {mib} MiB: {}", sum(&config));
-            }
-            let asked = ClusterConfig::default().storage;
-            assert_eq!(divided(kind, MemoryBound::Unbounded).storage, conf::Storage { kind, ..asked });
+    fn divided(settings: &[(&str, &str)], available_mib: u64) -> ClusterConfig {
+        let mut loaded = Loaded::from(ClusterConfig::default());
+        for (name, value) in settings {
+            loaded.change(by_name(name).unwrap(), value).unwrap();
         }
-        let config = divided(StorageKind::Embedded, MemoryBound::Percent(5));
-        assert!((4096 * MIB / 20).abs_diff(sum(&config)) < 64, "{}", sum(&config));
+        divide(&loaded, available_mib * MIB)
+    }
+
+    fn sizes(mut config: ClusterConfig) -> [usize; 5] {
+        parts(&mut config).map(|(_, part)| *part)
+    }
+
+    fn total_mib(config: &ClusterConfig) -> u64 {
+        (total(config, config) + MIB / 2) / MIB
     }
 
     #[test]
-    fn none_is_left_without_any_and_one_that_is_switched_off_stays_off() {
-        let mut config = ClusterConfig::default();
-        config.node.cache_memory = MemoryBound::Bytes(1);
-        config.storage.cache_size = 0;
-        divide(&mut config, 0);
-        let storage = &config.storage;
-        assert_eq!(
-            [
-                storage.block_cache_bytes,
-                storage.record_cache_bytes,
-                storage.write_buffer_bytes,
-                storage.cache_size
-            ],
-            [LEAST, LEAST, LEAST, 0]
-        );
+    fn an_explicit_budget_leaves_room_for_overhead() {
+        for kind in ["embedded", "kiwi"] {
+            for (budget, caches) in [("96MiB", 32), ("460MiB", 210), ("660MiB", 350), ("6%", 82)] {
+                let config = divided(&[("storage.kind", kind), ("node.cache_memory", budget)], 4096);
+                assert_eq!(total_mib(&config), caches, "{kind}, {budget}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_default_budget_follows_the_memory_limit_and_never_enlarges_a_cache() {
+        for kind in ["embedded", "kiwi"] {
+            assert_eq!(total_mib(&divided(&[("storage.kind", kind)], 512)), 103, "{kind}");
+        }
+        for available in [0, 2048, 1 << 20] {
+            assert_eq!(sizes(divided(&[], available)), sizes(ClusterConfig::default()), "{available}");
+        }
+    }
+
+    #[test]
+    fn the_default_budget_leaves_explicit_sizes_alone() {
+        let mut expected = divided(&[], 512);
+        (expected.storage.block_cache_bytes, expected.storage.write_buffer_bytes) = (400 << 20, 64 << 20);
+        let settings = [("storage.block_cache_bytes", "400MiB"), ("storage.write_buffer_bytes", "64MiB")];
+        assert_eq!(sizes(divided(&settings, 512)), sizes(expected));
+        assert_eq!(sizes(divided(&[("node.cache_memory", "0")], 512)), sizes(ClusterConfig::default()));
+    }
+
+    #[test]
+    fn every_cache_gets_some_memory_unless_it_is_switched_off() {
+        let config = divided(&[("node.cache_memory", "1"), ("storage.cache_size", "0")], 0);
+        assert_eq!(sizes(config), [LEAST, 0, LEAST, LEAST, LEAST]);
     }
 }

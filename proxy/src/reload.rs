@@ -89,9 +89,8 @@ impl Reloader {
 
     /// For a process that may have so many descriptors: what is in force is what was loaded, as far as it may be.
     pub fn within(descriptors: Descriptors, loaded: Loaded, sources: Sources) -> Self {
-        let mut config = loaded.config.clone();
+        let mut config = caches::divide(&loaded, available());
         descriptors.lower(&mut config);
-        caches::divide(&mut config, available());
         Self { descriptors: Some(descriptors), ..Self::new(Live::new(config), loaded, sources) }
     }
 
@@ -255,7 +254,7 @@ impl Reloader {
         let mut config = self.overridden(&next).config;
         if let Some(descriptors) = &self.descriptors {
             descriptors.lower(&mut config);
-            caches::divide(&mut config, available());
+            caches::keep_sizes(&mut config, &self.live.load());
             if loaded.config.limits.max_clients != next.config.limits.max_clients {
                 descriptors.tell(&next.config);
             }

@@ -25,11 +25,12 @@ use tokio_util::task::AbortOnDropHandle;
 use super::failure::Failure;
 use super::{exposed, private, reload, settings, stop};
 use crate::audit::{Audit, Event, Kind, Outcome};
+use crate::available_memory::available;
 use crate::descriptors::Descriptors;
 use crate::http::Http;
 use crate::reload::Reloader;
 use crate::server::{DRAIN, Server};
-use crate::{metrics, telemetry};
+use crate::{caches, metrics, telemetry};
 
 /// How long what still runs has to end, when everything that matters has.
 const LAST_TASKS: Duration = Duration::from_secs(1);
@@ -85,6 +86,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         return Err(Failure::Usage(NO_FILE.to_owned()));
     }
     telemetry::start(&loaded)?;
+    caches::limit_huge_pages(&loaded.config, available());
     let audit = Audit::open(&loaded)?;
     for danger in exposed::secrets(&loaded).into_iter().chain(conf::check::dangers(&loaded.config)) {
         tracing::warn!("{danger}");

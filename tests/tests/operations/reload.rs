@@ -231,18 +231,20 @@ fn a_node_that_waits_for_the_others_is_not_ended_by_a_reload() {
 }
 
 #[test]
-fn the_caches_of_a_node_have_together_what_one_option_says_also_after_a_change() {
-    let mut cluster = prepare(1, "[node]\ncache_memory = \"58MiB\"\n");
+fn the_caches_of_a_node_share_one_budget_also_after_a_change() {
+    let mut cluster = prepare(1, "[node]\ncache_memory = \"198MiB\"\n");
     cluster.launch_all();
     let mut connection = cluster.connect(0);
     let shares = [
         ("raft.entry_cache_bytes", "8MiB"),
         ("storage.block_cache_bytes", "32MiB"),
-        ("storage.record_cache_bytes", "8MiB"),
+        ("storage.record_cache_bytes", "16MiB"),
         ("storage.write_buffer_bytes", "8MiB"),
     ];
     for _ in 0..2 {
         shares.iter().for_each(|(name, share)| assert_eq!(get(&mut connection, name), *share, "{name}"));
         set(&mut connection, "raft.request_timeout", "3s");
     }
+    let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).unwrap();
+    assert!(status.contains("THP_enabled:\t0"), "a small budget switches huge pages off: {status}");
 }
