@@ -1,7 +1,7 @@
 # `make demo` and `make test` do everything on a bare Debian or Ubuntu machine with a Rust toolchain and a C compiler.
 #
 # Everything is built into one directory outside the checkout, so that RocksDB, which takes 15 to 25 minutes on two
-# cores, is compiled once for all of them. Set CARGO_TARGET_DIR to put it elsewhere.
+# cores, is compiled once if `make build` or `make demo` comes first. Set CARGO_TARGET_DIR to put it elsewhere.
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/kiwi-raft/target
 PYTHON_ENV ?= $(HOME)/.cache/kiwi-raft/python
@@ -40,8 +40,11 @@ deps-test:
 deps-bench:
 	@scripts/install-deps.sh bench
 
+# The second command compiles nothing. It records where RocksDB is, for scripts/test-env.
 build: deps-build
 	cargo build --release --locked --package raft-proxy
+	@cargo build --release --locked --package raft-proxy --quiet --message-format json | \
+	  sed -n '/"build-script-executed".*#librocksdb-sys@/s/.*"out_dir":"\([^"]*\)".*/\1/p' > $(CARGO_TARGET_DIR)/rocksdb-dir
 
 demo: build
 	@$(CARGO_TARGET_DIR)/release/raft-proxy demo $(DEMO)
