@@ -160,7 +160,7 @@ pub trait Adapter: Send + Sync + 'static {
     /// the later of it and the last batch's time are hidden.
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome;
 
-    /// The same with arguments that are only lent, where no read has to wait ([`Self::reads_wait`]); none elsewhere.
+    /// The same with arguments that are only lent, if the read does not have to wait; none otherwise.
     fn read_now(&self, _database: u8, _args: &[&[u8]], _now_ms: u64) -> Option<ReadOutcome> {
         None
     }

@@ -17,6 +17,7 @@ use crate::audit::Audit;
 use crate::blocked::Blocked;
 use crate::clients::Clients;
 use crate::cluster_settings::ClusterSettings;
+use crate::connection::SliceQueue;
 use crate::data_limit::DataLimit;
 use crate::front::sentinel::{self, Sentinel};
 use crate::metrics;
@@ -64,6 +65,8 @@ pub struct Shared {
     data_limit: DataLimit,
     /// Whether they wait (`CLIENT PAUSE`).
     pub(crate) pause: Pause,
+    /// Those of them that are in a long pipeline of reads.
+    pub(crate) slices: SliceQueue,
     /// What they are subscribed to, and the way to the subscribers of other nodes.
     pub pubsub: PubSub,
     /// The counts.
@@ -144,6 +147,7 @@ impl Shared {
             tracking,
             data_limit: DataLimit::default(),
             pause: Pause::default(),
+            slices: SliceQueue::new(config.load().node.worker_threads()),
             pubsub,
             stats,
             latency,

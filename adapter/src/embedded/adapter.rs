@@ -30,6 +30,7 @@ use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 use crate::embedded::reads::{lent, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
+use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
 use crate::embedded::staging::Staging;
 use crate::embedded::sweep::{Sweeper, Turn, sweep_some};
@@ -204,8 +205,8 @@ impl EmbeddedAdapter {
         self.lock_writer().staging.drop_all(&self.store.load_full())
     }
 
-    fn read_lent(&self, database: u8, args: &[&[u8]], now_ms: u64) -> ReadOutcome {
-        run_read(&self.store.load(), database, args, now_ms, None).unwrap_or_else(|| {
+    fn read_lent(&self, database: u8, args: &[&[u8]], now_ms: u64, attempt: &mut Attempt) -> ReadOutcome {
+        run_read(&self.store.load(), database, args, now_ms, None, attempt).unwrap_or_else(|| {
             let stop = Stop::Storage(StorageError::Corrupt("a value is not in the store".to_owned()));
             Reply::from(stop).into()
         })
@@ -335,7 +336,7 @@ pub(crate) fn applying<T>(run: &Run, work: impl FnOnce() -> T) -> T {
 }
 
 /// Runs blocking work without holding up other tasks, if the runtime has more than one thread.
-pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
+pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),
@@ -370,15 +371,16 @@ impl Adapter for EmbeddedAdapter {
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
-        self.read_lent(database, &lent(&args), now_ms)
+        slow_reads::read(|attempt| self.read_lent(database, &lent(&args), now_ms, attempt)).await
     }
 
     fn read_now(&self, database: u8, args: &[&[u8]], now_ms: u64) -> Option<ReadOutcome> {
-        Some(self.read_lent(database, args, now_ms))
+        slow_reads::try_read(|attempt| self.read_lent(database, args, now_ms, attempt))
     }
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
-        run_reads(&self.store.load(), &calls, now_ms, None).unwrap_or_default()
+        let read = slow_reads::read(|attempt| run_reads(&self.store.load(), &calls, now_ms, None, attempt));
+        read.await.unwrap_or_default()
     }
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {

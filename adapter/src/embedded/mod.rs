@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`adapter`] | the adapter: applying, reading, snapshots |
 //! | [`reads`] | how it runs reading commands |
+//! | [`slow_reads`] | how many slow ones run at once |
 //! | [`data_dir`] | the data directory: generations, the lock, leftovers |
 //! | [`snapshot`] | a snapshot of the content, streamed while writes go on |
 //! | [`checkpoint`] | the files at one position, hard-linked into another directory |
@@ -35,6 +36,7 @@ pub(crate) mod keyspace;
 pub(crate) mod offload;
 pub(crate) mod reads;
 mod reclaim;
+pub(crate) mod slow_reads;
 mod snapshot;
 pub(crate) mod staging;
 mod sweep;
@@ -42,7 +44,7 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 
-pub use adapter::EmbeddedAdapter;
+pub use adapter::{EmbeddedAdapter, blocking};
 pub use checkpoint::open_checkpoint;
 pub use error::OpenError;
 pub(crate) use error::storage_error;

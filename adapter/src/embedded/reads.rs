@@ -11,6 +11,7 @@ use crate::embedded::adapter::blocking;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::{Pace, View};
 use crate::embedded::offload::remote::RemoteValues;
+use crate::embedded::slow_reads::Attempt;
 use crate::error::Stop;
 use crate::keyspace::Keyspace;
 
@@ -22,13 +23,14 @@ pub(crate) fn lent(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 
-/// Runs a reading command on the current content. None if it is missing remote values.
+/// Runs a reading command on the current content. None if it is missing remote values or a permit.
 pub(crate) fn run_read(
     store: &Store,
     database: u8,
     args: &[&[u8]],
     now_ms: u64,
     remote: Option<&dyn RemoteValues>,
+    attempt: &mut Attempt,
 ) -> Option<ReadOutcome> {
     let has_missing = || remote.is_some_and(RemoteValues::has_missing);
     let now_ms = now_ms.max(store.now_ms());
@@ -62,7 +64,7 @@ pub(crate) fn run_read(
             }
         }
     }
-    blocking(|| {
+    attempt.run_slowly(|| {
         let view = View::fixed(store, now_ms).with(remote).of(database);
         match command::read_resolved(&view, spec, args, seed) {
             Err(Stop::Pending) if has_missing() => None,
@@ -71,12 +73,13 @@ pub(crate) fn run_read(
     })
 }
 
-/// Runs reading commands on one view. None if they are missing remote values.
+/// Runs reading commands on one view. None if they are missing remote values or a permit.
 pub(crate) fn run_reads(
     store: &Store,
     calls: &[ReadCall],
     now_ms: u64,
     remote: Option<&dyn RemoteValues>,
+    attempt: &mut Attempt,
 ) -> Option<Vec<ReadOutcome>> {
     let now_ms = now_ms.max(store.now_ms());
     // A few short ones need no snapshot, and so nothing of what is buffered written: not even a disk that takes it.
@@ -92,7 +95,7 @@ pub(crate) fn run_reads(
             return outcomes;
         }
     }
-    blocking(|| {
+    attempt.run_slowly(|| {
         let view = View::fixed(store, now_ms).with(remote);
         let outcomes = run_all(&view, calls, || remote.is_none_or(RemoteValues::keep_looking));
         // The others were run to find out what they are missing too.

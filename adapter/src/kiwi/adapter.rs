@@ -33,6 +33,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::RemoteValue;
 use crate::embedded::offload::worker_state::WorkerState;
 use crate::embedded::reads::{lent, run_read, run_reads};
+use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::{EmbeddedAdapter, OpenError};
 use crate::error::{Stop, StorageError};
 use crate::events::Listeners;
@@ -251,17 +252,21 @@ impl KiwiAdapter {
     /// Reads from the index until nothing is missing that is on Kiwi.
     async fn read_with<T: Send>(
         &self,
-        read: impl Fn(&Store, &ReadContext<'_>) -> Option<T> + Send + Sync,
+        read: impl Fn(&Store, &ReadContext<'_>, &mut Attempt) -> Option<T> + Send + Sync,
     ) -> Result<T, Stop> {
         let mut context = ReadContext::new(&self.cache);
         let mut misses = MissCounter::default();
         loop {
-            // The store is loaded before the flag is read: a store from before the rebuild began is still valid.
-            let store = self.index.store();
-            if self.rebuilding.load(Ordering::SeqCst) {
-                return Err(LOADING);
-            }
-            if let Some(outcome) = read(&store, &context) {
+            let (read, known) = (&read, &mut context);
+            let outcome = slow_reads::read(move |attempt| {
+                // The store is loaded before the flag is read: a store from before the rebuild began is still valid.
+                let store = self.index.store();
+                if self.rebuilding.load(Ordering::SeqCst) {
+                    return Err(LOADING);
+                }
+                Ok(read(&store, known, attempt))
+            });
+            if let Some(outcome) = outcome.await? {
                 return Ok(outcome);
             }
             match self.fetch(&mut context).await {
@@ -342,13 +347,17 @@ impl Adapter for KiwiAdapter {
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
         let args = lent(&args);
-        let read = self.read_with(|store, context| run_read(store, database, &args, now_ms, Some(context)));
+        let read = self.read_with(|store, context, attempt| {
+            run_read(store, database, &args, now_ms, Some(context), attempt)
+        });
         let read = read.await;
         read.unwrap_or_else(|stop| Reply::from(stop).into())
     }
 
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
-        let read = self.read_with(|store, context| run_reads(store, &calls, now_ms, Some(context))).await;
+        let read = self
+            .read_with(|store, context, attempt| run_reads(store, &calls, now_ms, Some(context), attempt))
+            .await;
         read.unwrap_or_else(|stop| {
             let reply = Reply::from(stop);
             calls.iter().map(|_| reply.clone().into()).collect()

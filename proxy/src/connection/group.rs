@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::closed::Closed;
 use super::riding::{self, Rides};
 use super::state::Connection;
+use super::time_slice::TimeSlice;
 use crate::blocked::Pop;
 use crate::front::in_log::InLog;
 use crate::lookup::Found;
@@ -309,7 +310,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let begin = |call: &ReadCall| shared.handle.adapter().read(database, call.args(requests), now_ms);
         let mut begun = (shared.handle.adapter().reads_wait())
             .then(|| Box::pin(stream::iter(calls).map(begin).buffered(READS_AT_ONCE)));
+        let mut slice = TimeSlice::begin();
         for (position, call) in calls.iter().enumerate() {
+            slice.count_read(&shared.slices).await;
             let begun = if let Some(begun) = &mut begun { begun.next().await } else { None };
             let mut outcome = match (begun, &removal) {
                 (_, Removal::Done) => self.read(*call, requests, 0).await,
@@ -321,6 +324,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 let mut keys = std::mem::take(&mut outcome.expired);
                 // One removal for all reads of the group, not one for each.
                 for later in &calls[position + 1..] {
+                    slice.count_read(&shared.slices).await;
                     keys.extend(self.read(*later, requests, now_ms).await.expired);
                 }
                 removal = self.expire(&keys).await;

@@ -11,6 +11,7 @@
 //! | [`pipeline`] | the commands that have arrived, cut into groups |
 //! | [`group`] | commands that run together: one log entry, and reads behind it |
 //! | [`riding`] | which reads stand in a log entry, between writes |
+//! | [`time_slice`] | a long pipeline of reads yields to other tasks |
 //! | [`transaction`] | what is queued behind `MULTI`, and how it runs |
 //! | [`blocking`] | commands that wait for what they need |
 //! | [`feeding`] | blocked clients are served before the pusher's next command |
@@ -40,9 +41,11 @@ mod running;
 mod serve;
 mod state;
 mod subscribing;
+mod time_slice;
 mod transaction;
 mod user;
 mod waiting;
 
 pub(crate) use serve::TOO_MANY;
 pub use state::Connection;
+pub(crate) use time_slice::SliceQueue;

@@ -28,6 +28,9 @@ use crate::resp_error::{RespError, is_failure};
 /// The command that names the level of the command in it.
 pub(super) const READ: &str = "raft.read";
 
+/// A larger reply of many elements is encoded off the worker thread, which heartbeats need.
+const SLOW_REPLY_BYTES: usize = 1024 * 1024;
+
 /// The command that notes revisions of keys.
 const WATCH: &str = "watch";
 
@@ -270,8 +273,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             return Err(Closed::Failed);
         }
         let most = self.shared.config.load().limits.reply_buffer_bytes;
+        let mut is_slow_to_encode = false;
         if !matches!(reply, Reply::Status(_) | Reply::Integer(_) | Reply::Null) {
             let size = reply.size();
+            is_slow_to_encode = size > SLOW_REPLY_BYTES && !matches!(reply, Reply::Bulk(_));
             if size > most {
                 return Err(Closed::LargeReply(size));
             }
@@ -279,7 +284,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 self.send_down_to(most - size).await?;
             }
         }
-        self.answer(reply);
+        if is_slow_to_encode {
+            adapter::embedded::blocking(|| self.answer(reply));
+        } else {
+            self.answer(reply);
+        }
         if self.output.len() >= self.count_at {
             self.count_output().await?;
         }

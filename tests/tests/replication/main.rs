@@ -20,6 +20,7 @@ mod membership;
 mod migration;
 mod power;
 mod running_digest;
+mod slow_reads;
 mod stand_in;
 mod stored;
 mod upgrading;
