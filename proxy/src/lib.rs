@@ -35,6 +35,7 @@
 //! | [`audit`] | the audit log: who has come in, who was refused, who has changed what |
 //! | [`age`] | files that are encrypted with a passphrase |
 //! | [`protection`] | protected mode: who is served while no password is set |
+//! | [`stalls`] | detects that the process was paused |
 //! | [`stats`] | what is counted |
 //! | [`telemetry`] | the log |
 //! | [`utc`] | times as texts |
@@ -76,6 +77,7 @@ mod shared_state;
 mod shedding;
 mod slow_log;
 pub mod sources;
+mod stalls;
 pub mod stats;
 pub mod storage_events;
 pub mod telemetry;

@@ -29,6 +29,7 @@ use crate::reload::Reloader;
 use crate::respondent::Responder;
 use crate::script_calls::ScriptCalls;
 use crate::slow_log::SlowLog;
+use crate::stalls::Stalls;
 use crate::stats::Stats;
 use crate::storage_events::StorageEvents;
 use crate::tracking::Tracking;
@@ -67,6 +68,8 @@ pub struct Shared {
     pub(crate) pause: Pause,
     /// Those of them that are in a long pipeline of reads.
     pub(crate) slices: SliceQueue,
+    /// Whether the process has just been stalled.
+    pub(crate) stalls: Stalls,
     /// What they are subscribed to, and the way to the subscribers of other nodes.
     pub pubsub: PubSub,
     /// The counts.
@@ -148,6 +151,7 @@ impl Shared {
             data_limit: DataLimit::default(),
             pause: Pause::default(),
             slices: SliceQueue::new(config.load().node.worker_threads()),
+            stalls: Stalls::default(),
             pubsub,
             stats,
             latency,

@@ -4,13 +4,14 @@
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use conf::CertificateUser;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::task::unconstrained;
 use tokio::time::{Timeout, timeout};
 use tokio_rustls::{Accept, TlsAcceptor, TlsStream, client};
 
@@ -83,6 +84,17 @@ impl Stream {
     pub fn users(&self, by: CertificateUser) -> Option<Vec<String>> {
         let State::Encrypted(stream) = &self.0 else { return None };
         Some(certificate::users(stream.get_ref().1.peer_certificates()?.first()?, by))
+    }
+
+    /// Whether the other end is known to have closed its sending side, even if unread input comes before that.
+    pub fn is_closed_by_peer(&self) -> bool {
+        let socket = match &self.0 {
+            State::Plain(socket) => socket,
+            State::Encrypted(stream) => stream.get_ref().0,
+            State::New { .. } | State::Accepting(..) | State::Failed => return false,
+        };
+        let ready = pin!(unconstrained(socket.ready(Interest::READABLE)));
+        matches!(ready.poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(ready)) if ready.is_read_closed())
     }
 
     /// Waits until it is known what is spoken, and a handshake is done. Reading and writing wait for it as well.

@@ -24,6 +24,16 @@ impl WindDown {
         self.has_begun.load(SeqCst)
     }
 
+    /// Whether a pop may be proposed now. If so, a shutdown that begins at the same moment waits for it.
+    pub(crate) fn admit_pop(&self) -> bool {
+        let mut last_pop = self.last_pop.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_admitted = !self.has_begun();
+        if is_admitted {
+            *last_pop = Some(Instant::now());
+        }
+        is_admitted
+    }
+
     /// A pop is proposed or answered now.
     pub(super) fn note_pop(&self) {
         *self.last_pop.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());

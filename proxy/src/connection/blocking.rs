@@ -36,11 +36,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.count_group(began.elapsed());
             return self.put(&reply).await;
         }
-        // This ends when the connection is closed.
-        while self.shared.blocked.wind_down.has_begun() {
-            self.stand_by().await?;
+        if self.shared.blocked.wind_down.has_begun() {
+            return Err(self.hold_until_closed().await);
         }
-        let (reply, worked) = match self.take_now(found, args, &wait).await {
+        let (reply, worked) = match self.take_now(found, args, &wait).await? {
             Some(reply) => (reply, began.elapsed()),
             // Who waits for others is not slow.
             None => (self.wait_for_turn(found, args, wait, began).await?, Duration::ZERO),
@@ -60,34 +59,45 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.put(&reply).await
     }
 
+    /// Holds a blocking pop during a shutdown. Returns why the connection ends.
+    async fn hold_until_closed(&mut self) -> Closed {
+        loop {
+            if let Err(closed) = self.stand_by().await {
+                return closed;
+            }
+        }
+    }
+
     /// The reply, if there is one at once. If none of the keys exists, nothing is written to the log.
-    async fn take_now(&mut self, found: Found, args: &[&[u8]], wait: &Wait) -> Option<Reply> {
+    async fn take_now(&mut self, found: Found, args: &[&[u8]], wait: &Wait) -> Result<Option<Reply>, Closed> {
         let database = self.session.database;
         let user = &self.session.user;
         let in_log = match InLog::of(&self.shared, database, found.spec, args, &self.client, user, false) {
             Ok(in_log) => in_log.by_user(user),
-            Err(stop) => return Some(Reply::from(stop)),
+            Err(stop) => return Ok(Some(Reply::from(stop))),
         };
         // A group that is not there is an error, and no key to wait for.
         let needs_log = wait.group.is_some();
         if !needs_log && !self.has_any(&wait.keys).await {
             // This node may be behind. Blocking, and the nil that may follow, claim that the keys were empty.
             if let Err(error) = self.barrier(Consistency::Linearizable).await {
-                return Some(error.reply());
+                return Ok(Some(error.reply()));
             }
             if !self.has_any(&wait.keys).await {
-                return None;
+                return Ok(None);
             }
         }
         let mut commands = CommandBuffer::default();
         in_log.push(&mut commands, args);
-        match self
-            .propose_with(commands, Some(Box::new(Pop { place: 0, database, wait: wait.clone() })))
-            .await
-        {
+        // A shutdown may have begun during the barrier.
+        if !self.shared.blocked.wind_down.admit_pop() {
+            return Err(self.hold_until_closed().await);
+        }
+        let pop = Box::new(Pop { place: 0, database, wait: wait.clone() });
+        Ok(match self.propose_with(commands, Some(pop)).await {
             Ok(mut replies) => replies.pop().filter(|reply| !matches!(reply, Reply::Null | Reply::NullArray)),
             Err(reply) => Some(reply),
-        }
+        })
     }
 
     /// Whether one of the keys exists in this node's storage.

@@ -9,6 +9,8 @@ use crate::resp::ProtocolError;
 pub(super) enum Closed {
     #[error("the client has closed it")]
     ByClient,
+    #[error("the client closed it while the process was stalled")]
+    Abandoned,
     #[error("it was asked to close")]
     Asked,
     #[error("its user was removed, or may not hear any more what it is subscribed to")]

@@ -72,6 +72,9 @@ impl Connection<Stream> {
             let parsed = self.parser.parse(&limits, most, &mut requests);
             let full = requests.len() == most;
             let ran = !requests.is_empty();
+            if ran && self.shared.stalls.is_recent() && self.stream.is_closed_by_peer() {
+                return Err(Closed::Abandoned);
+            }
             if ran {
                 self.has_spoken = true;
                 self.prove()?;

@@ -3,6 +3,7 @@
 mod applications;
 mod clients;
 mod cluster_clients;
+mod departures;
 mod jobs;
 mod matrix;
 mod minority;

@@ -103,6 +103,8 @@ pub(super) struct Member {
     stopping: Arc<AtomicBool>,
     /// It gives up leading, for now or for good.
     yielding: Arc<AtomicBool>,
+    /// It has tried to transfer leadership for a shutdown.
+    has_resigned: AtomicBool,
     leader_changes: Arc<LeaderChanges>,
     /// Ends with the member.
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,

@@ -26,10 +26,10 @@ const FITNESS_INTERVAL: Duration = Duration::from_millis(500);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Member {
-    /// Stops standing for election and transfers leadership.
+    /// Stops standing for election and transfers leadership. A shutdown makes one attempt.
     pub(super) async fn resign(&self) {
         self.yielding.store(true, Ordering::Release);
-        if self.leadership.route() == Route::Here {
+        if self.leadership.route() == Route::Here && !self.has_resigned.swap(true, Ordering::AcqRel) {
             self.hand_over(self.transfer.heirs()).await;
             if self.leadership.route() != Route::Here {
                 // The proxy tells its clients of the successor next.

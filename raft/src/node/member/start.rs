@@ -164,6 +164,7 @@ impl Components {
             proxies,
             cluster_map: ClusterMap::default(),
             stopping: Arc::default(),
+            has_resigned: AtomicBool::new(false),
             yielding,
             leader_changes: Arc::default(),
             tasks: Mutex::default(),
