@@ -7,7 +7,8 @@ use std::thread::{self, JoinHandle};
 use adapter::failpoint;
 use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions};
 
-use super::disk::{DiskError, DiskResult, FAMILIES};
+use super::database::FAMILIES;
+use super::disk::{DiskError, DiskResult};
 use super::journal::Journal;
 
 /// What is ahead of the database's files.

@@ -50,6 +50,16 @@ impl Blocks {
         &self.bytes[self.start..]
     }
 
+    /// All of them, to be read into.
+    pub(super) fn as_mut(&mut self) -> &mut [u8] {
+        &mut self.bytes[self.start..]
+    }
+
+    /// All of them, without a copy.
+    pub(super) fn into_bytes(self) -> bytes::Bytes {
+        bytes::Bytes::from(self.bytes).slice(self.start..)
+    }
+
     /// Keeps those from `first` up to `end`, and no more memory than `most` for them.
     pub(super) fn keep(&mut self, first: usize, end: usize, most: usize) {
         if self.bytes.capacity() > most.max(2 * (end - first)) + 2 * BLOCK {

@@ -1,46 +1,36 @@
-//! The log on disk: a RocksDB of its own with two column families, and the [`journal`] of what is not in
-//! its files yet.
+//! The log on disk, in either of its layouts, and the switch from one to the other.
 //!
-//! | column family | key | value |
-//! |---|---|---|
-//! | `entries` | index, u64 big-endian | the entry's frame ([`crate::codec`]) |
-//! | `meta` | `format`, `data`, `vote`, `committed`, `purged` | postcard |
+//! | format | entries, vote, committed and purged log id |
+//! |---|---|
+//! | 1 to 3 | in the [`database`](super::database), and from 3 on first in its journal |
+//! | 4 | in [`segments`]; entries from before the switch stay in the database until they are purged |
 //!
-//! Format 1 has no `data`, and format 2 no journal. What they lack is made when they are opened.
+//! The database always holds the format, the data id and the lock, so an earlier release refuses format 4 by name.
+//!
+//! The switch happens before the first write after [`Disk::allow_segments`], and copies no entry:
+//! 1. The journal is flushed into the database.
+//! 2. The first segment is created, with the state of the log. Format 3 ignores it, and another attempt replaces it.
+//! 3. The format is durably set to 4. This is the commit point.
+//! 4. The journal is removed. Format 4 ignores it, and the next start removes it.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::{self, JoinHandle};
 
-use bytes::Bytes;
+use adapter::failpoint;
 use conf::Durability;
-use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, DBRecoveryMode, Direction, IteratorMode, Options as DbOptions,
-    ReadOptions, WriteBatch, WriteOptions,
-};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-use super::ahead::{Ahead, flush, in_memory};
+use super::database::{Database, WITH_SEGMENTS};
 use super::error::OpenError;
 use super::extent::Reach;
-use super::journal::{self, End, Journal, ReadError};
-use super::key;
 use super::options::Options;
-use crate::codec::decode_entry;
+use super::reader::budget;
+use super::segments::{self, Index, Loaded, Segments, State};
 use crate::data_id::DataId;
 use crate::types::{Entry, LogId, Vote};
-
-const ENTRIES: &str = "entries";
-const META: &str = "meta";
-/// Both.
-pub(super) const FAMILIES: [&str; 2] = [ENTRIES, META];
-const FORMAT: u32 = 3;
-/// The first one with a journal.
-const WITH_JOURNAL: u32 = 3;
-/// Files kept open. What there is of the log is in a few large ones.
-const OPEN_FILES: i32 = 64;
 
 /// What the log knows when it is opened.
 #[derive(Debug, Default)]
@@ -62,18 +52,18 @@ impl Recovered {
     }
 }
 
-/// The open log.
-pub(super) struct Disk {
-    db: Arc<DB>,
-    path: PathBuf,
-    /// The bytes of entries that are in memory before they are put into files.
-    buffer_bytes: usize,
-    /// Whether every write is synced.
-    syncs: bool,
-    /// The end of the journal that was found.
-    found: Option<End>,
-    /// None until the log is claimed, and once a write has failed.
-    ahead: Mutex<Option<Ahead>>,
+/// One change of the log.
+pub(super) enum Change<'a> {
+    Append(&'a [Entry]),
+    Vote(Vote),
+    Committed(LogId),
+    /// Removes these entries, which are the last ones.
+    Truncate(Range<u64>),
+    /// Removes the entries from `first`, where the log begins, up to and including `upto`.
+    Purge {
+        first: u64,
+        upto: LogId,
+    },
 }
 
 /// Why an operation has failed.
@@ -107,6 +97,12 @@ pub(crate) enum DiskError {
     /// The journal cannot be written.
     #[error("its journal cannot be written: {0}")]
     Journal(String),
+    /// The segments cannot be written.
+    #[error("its segments cannot be written: {0}")]
+    Segments(String),
+    /// Nothing may be written.
+    #[error("a write has failed before, or the log is not claimed yet")]
+    Unusable,
     /// The file that says how far the log has been cannot be written.
     #[error("how far it is cannot be written: {0}")]
     Extent(String),
@@ -115,49 +111,53 @@ pub(crate) enum DiskError {
 /// The result of an operation.
 pub(super) type DiskResult<T> = Result<T, DiskError>;
 
+/// Where changes go.
+enum Target {
+    Database,
+    /// The segments are found, and the log is not claimed yet.
+    Loaded(Box<Loaded>),
+    Segments(Box<Segments>),
+    /// A write has failed. What is on disk is found out at the next start.
+    Failed,
+}
+
+/// The open log.
+pub(super) struct Disk {
+    pub(super) database: Arc<Database>,
+    options: Options,
+    target: Mutex<Target>,
+    /// Set from format 4 on.
+    index: OnceLock<Arc<Index>>,
+    may_switch: AtomicBool,
+    /// Removes files after a purge, which would hold up writes.
+    cleaner: Mutex<Option<JoinHandle<()>>>,
+}
+
 impl Disk {
     /// Opens the log, or a new one, and changes nothing in one that is there.
     pub(super) fn open(path: &Path, options: &Options) -> Result<(Self, Recovered), OpenError> {
-        let buffer_bytes = options.write_buffer_bytes;
-        let column_families = [
-            ColumnFamilyDescriptor::new(ENTRIES, entries_options(buffer_bytes)),
-            ColumnFamilyDescriptor::new(META, DbOptions::default()),
-        ];
-        let db = DB::open_cf_descriptors(&database_options(), path, column_families)
-            .map_err(|error| OpenError::from_rocksdb(path, &error))?;
-        let syncs = options.durability == Durability::Fsync;
-        let (db, path) = (Arc::new(db), path.to_owned());
-        let mut disk = Self { db, path, buffer_bytes, syncs, found: None, ahead: Mutex::default() };
-        let damaged = |reason: DiskError| OpenError::damaged(&disk.path, reason);
-        let format = disk.meta::<u32>(key::FORMAT).map_err(damaged)?;
-        if let Some(found) = format.filter(|found| *found > FORMAT) {
-            return Err(OpenError::Format { path: disk.path.clone(), found, known: FORMAT });
-        }
-        if format.is_some_and(|format| format >= WITH_JOURNAL) {
-            let data = disk.meta::<DataId>(key::DATA).map_err(damaged)?;
-            let data =
-                data.ok_or_else(|| OpenError::damaged(&disk.path, "it does not know which log it is"))?;
-            disk.found = Some(disk.replay(data)?);
-        }
-        let recovered = disk.recover().map_err(|reason| OpenError::damaged(&disk.path, reason))?;
-        Ok((disk, recovered))
-    }
-
-    /// Gives the database what it has not put into files yet.
-    fn replay(&self, data: DataId) -> Result<End, OpenError> {
-        let each = |batch: &[u8]| self.db.write_opt(WriteBatch::from_data(batch), &in_memory());
-        journal::replay(&self.path, data, each).map_err(|error| match error {
-            ReadError::Database(error) => OpenError::from_rocksdb(&self.path, &error),
-            ReadError::Foreign(found) => {
-                OpenError::Foreign { path: self.path.clone(), found: Some(found), expected: data }
-            }
-            ReadError::Io(_) | ReadError::Version(_) => {
-                OpenError::Other { path: self.path.clone(), reason: error.to_string() }
-            }
-            ReadError::Missing | ReadError::Header(_) | ReadError::Damaged(_) => {
-                OpenError::damaged(&self.path, error)
-            }
-        })
+        let (database, format) = Database::open(path, options)?;
+        let disk = Self {
+            database: Arc::new(database),
+            options: options.clone(),
+            target: Mutex::new(Target::Database),
+            index: OnceLock::new(),
+            may_switch: AtomicBool::new(false),
+            cleaner: Mutex::default(),
+        };
+        let damaged = |reason| OpenError::damaged(path, reason);
+        let found = disk.database.recover().map_err(damaged)?;
+        let Some(data) = found.data.filter(|_| format >= Some(WITH_SEGMENTS)) else {
+            return Ok((disk, found));
+        };
+        let loaded = segments::load(path, data, options.accepts_losses)?;
+        let State { vote, committed, purged, end } = loaded.state;
+        let index = disk.index.get_or_init(|| Arc::clone(&loaded.index));
+        let bytes = index.bytes() + if index.is_whole() { 0 } else { found.bytes };
+        let last = disk.read(end.saturating_sub(1)..end, usize::MAX).map_err(damaged)?;
+        let last = last.first().map(|entry| entry.log_id).or(purged);
+        *disk.target() = Target::Loaded(Box::new(loaded));
+        Ok((disk, Recovered { data: Some(data), vote, committed, purged, last, bytes }))
     }
 
     /// Whether there is a log in this directory.
@@ -165,207 +165,142 @@ impl Disk {
         path.join("CURRENT").exists()
     }
 
-    /// Notes which log this is, and proves by synced writes that it can be written. A log of an earlier format becomes one
-    /// of this.
-    pub(super) fn claim(&self, data: DataId) -> Result<(), OpenError> {
-        let damaged = |reason: DiskError| OpenError::damaged(&self.path, reason);
-        let refused = |error: rocksdb::Error| OpenError::from_rocksdb(&self.path, &error);
-        flush(&self.db).map_err(refused)?;
-        // Before the format says that there is one.
-        let journal = Journal::begin(&self.path, data, self.found, self.buffer_bytes, self.syncs);
-        let journal = journal.map_err(|error| {
-            let (path, reason) = (self.path.clone(), error.to_string());
-            match error.kind() {
-                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => OpenError::DiskFull { path, reason },
-                _ => OpenError::Other { path, reason },
-            }
-        })?;
-        let mut batch = WriteBatch::default();
-        self.put_meta(&mut batch, key::FORMAT, &FORMAT).map_err(damaged)?;
-        self.put_meta(&mut batch, key::DATA, &data).map_err(damaged)?;
-        let mut synced = WriteOptions::default();
-        synced.set_sync(true);
-        self.db.write_opt(batch, &synced).map_err(refused)?;
-        *self.ahead() = Some(Ahead::new(Arc::clone(&self.db), journal));
-        Ok(())
-    }
-
-    fn recover(&self) -> DiskResult<Recovered> {
-        let purged = self.meta::<LogId>(key::PURGED)?;
-        let last = match self.db.iterator_cf(self.family(ENTRIES)?, IteratorMode::End).next() {
-            Some(item) => {
-                let (key, value) = item?;
-                Some(decode(&key, Bytes::from(value))?.log_id)
-            }
-            None => purged,
-        };
-        let bytes = ["rocksdb.total-sst-files-size", "rocksdb.cur-size-all-mem-tables"]
-            .into_iter()
-            .map(|name| Ok(self.db.property_int_value_cf(self.family(ENTRIES)?, name)?))
-            .sum::<DiskResult<Option<u64>>>()?;
-        let (data, vote, committed) =
-            (self.meta(key::DATA)?, self.meta(key::VOTE)?, self.meta(key::COMMITTED)?);
-        Ok(Recovered { data, vote, committed, purged, last, bytes: bytes.unwrap_or(0) })
-    }
-
     /// The log's directory.
     pub(super) fn path(&self) -> &Path {
-        &self.path
+        self.database.path()
     }
 
-    /// Reads a value of `meta`.
-    pub(super) fn meta<T: DeserializeOwned>(&self, key: &str) -> DiskResult<Option<T>> {
-        let value = self.db.get_pinned_cf(self.family(META)?, key)?;
-        let malformed = |reason| DiskError::Meta { key: key.to_owned(), reason };
-        value.map(|value| postcard::from_bytes(&value).map_err(malformed)).transpose()
-    }
-
-    /// Has `batch` set a value of `meta`.
-    pub(super) fn put_meta(
-        &self,
-        batch: &mut WriteBatch,
-        key: &str,
-        value: &impl Serialize,
-    ) -> DiskResult<()> {
-        let malformed = |reason| DiskError::Meta { key: key.to_owned(), reason };
-        let value = postcard::to_stdvec(value).map_err(malformed)?;
-        batch.put_cf(self.family(META)?, key, value);
+    /// Notes which log this is, makes what it holds durable, and proves that it can be written.
+    pub(super) fn claim(&self, data: DataId) -> Result<(), OpenError> {
+        let mut target = self.target();
+        *target = match std::mem::replace(&mut *target, Target::Failed) {
+            Target::Loaded(loaded) => {
+                let resumed = Segments::resume(self.path(), *loaded, &self.options);
+                let resumed = resumed.and_then(|segments| self.database.remove_journal().map(|()| segments));
+                Target::Segments(Box::new(resumed.map_err(|error| OpenError::from_io(self.path(), &error))?))
+            }
+            other => self.database.claim(data).map(|()| other)?,
+        };
         Ok(())
     }
 
-    /// Has `batch` remove a value of `meta`.
-    #[cfg(test)]
-    pub(super) fn remove_meta(&self, batch: &mut WriteBatch, key: &str) -> DiskResult<()> {
-        batch.delete_cf(self.family(META)?, key);
-        Ok(())
+    /// Lets the log switch to segments, after which earlier releases cannot open it.
+    pub(super) fn allow_segments(&self) {
+        self.may_switch.store(true, Ordering::Relaxed);
     }
 
-    /// Has `batch` set the entry at `index` to a frame.
-    pub(super) fn put_entry(&self, batch: &mut WriteBatch, index: u64, frame: &[u8]) -> DiskResult<()> {
-        batch.put_cf(self.family(ENTRIES)?, index.to_be_bytes(), frame);
-        Ok(())
-    }
-
-    /// Has `batch` remove the entries with these indexes.
-    pub(super) fn delete_entries(&self, batch: &mut WriteBatch, indexes: Range<u64>) -> DiskResult<()> {
-        batch.delete_range_cf(self.family(ENTRIES)?, indexes.start.to_be_bytes(), indexes.end.to_be_bytes());
-        Ok(())
-    }
-
-    /// Writes `batch` as a whole; if `sync`, it is on disk when this returns, with everything written before it.
-    pub(super) fn write(&self, batch: WriteBatch, sync: bool) -> DiskResult<()> {
-        let mut ahead = self.ahead();
-        let result = ahead.as_mut().ok_or_else(unusable).and_then(|ahead| ahead.write(batch, sync));
-        if result.is_err() {
-            // Nobody knows what is where. It is found out at the next start.
-            *ahead = None;
-        }
-        result
+    /// Writes changes; a crash keeps a prefix of them. If `sync`, they are on disk when this returns, with everything
+    /// written before.
+    pub(super) fn write(&self, changes: &[Change<'_>], sync: bool) -> DiskResult<()> {
+        self.change(|target| {
+            if matches!(target, Target::Database) && self.may_switch.load(Ordering::Relaxed) {
+                *target = Target::Segments(Box::new(self.switch()?));
+            }
+            match target {
+                Target::Database => self.database.write(self.database.batch(changes)?, sync),
+                Target::Segments(segments) => segments.write(changes, sync).map_err(unwritable),
+                Target::Loaded(_) | Target::Failed => Err(DiskError::Unusable),
+            }
+        })
     }
 
     /// Puts everything that was written without a sync on disk.
     pub(super) fn sync(&self) -> DiskResult<()> {
-        self.ahead().as_mut().ok_or_else(unusable)?.sync()
+        self.change(|target| match target {
+            Target::Database => self.database.sync(),
+            Target::Segments(segments) => segments.sync().map_err(unwritable),
+            Target::Loaded(_) | Target::Failed => Err(DiskError::Unusable),
+        })
     }
 
-    fn ahead(&self) -> MutexGuard<'_, Option<Ahead>> {
-        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
+    fn change(&self, change: impl FnOnce(&mut Target) -> DiskResult<()>) -> DiskResult<()> {
+        let mut target = self.target();
+        change(&mut target).inspect_err(|_| *target = Target::Failed)
     }
 
-    /// Gives back the files that hold nothing but entries before `end`, which are removed already.
+    /// See the module.
+    fn switch(&self) -> DiskResult<Segments> {
+        self.database.close_journal()?;
+        failpoint::reached("log-switch-flushed");
+        let found = self.database.recover()?;
+        let Recovered { data, vote, committed, purged, .. } = found;
+        let state = State { vote, committed, purged, end: found.reach().end };
+        let segments = Segments::create(self.path(), data.ok_or(DiskError::Unusable)?, state, &self.options);
+        let segments = segments.map_err(unwritable)?;
+        self.database.set_format(WITH_SEGMENTS)?;
+        failpoint::reached("log-switch-committed");
+        self.index.get_or_init(|| Arc::clone(segments.index()));
+        self.database.remove_journal()?;
+        tracing::info!(index = state.end, "the Raft log continues in segment files");
+        Ok(segments)
+    }
+
+    /// Frees the space of the entries before `end`, whose purge is durable.
     pub(super) fn drop_files_before(&self, end: u64) -> DiskResult<()> {
-        let entries = self.family(ENTRIES)?;
-        // The end is inclusive.
-        let last = end.saturating_sub(1).to_be_bytes();
-        Ok(self.db.delete_file_in_range_cf(entries, 0u64.to_be_bytes(), last)?)
+        let (files, is_whole) = match &mut *self.target() {
+            Target::Segments(segments) => (segments.release(), segments.index().is_whole()),
+            _ => return self.database.drop_files_before(end),
+        };
+        let database = Arc::clone(&self.database);
+        let clean = move || {
+            let dropped = if is_whole { database.clear() } else { database.drop_files_before(end) };
+            let removed = files.iter().try_for_each(std::fs::remove_file).map_err(unwritable);
+            if let Err(error) = dropped.and(removed) {
+                tracing::warn!(%error, "the files of purged log entries could not be removed");
+            }
+        };
+        let mut cleaner = self.cleaner.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = cleaner.take();
+        let thread = thread::Builder::new().name("raft-log-files".to_owned()).spawn(move || {
+            drop(before.map(JoinHandle::join));
+            clean();
+        });
+        *cleaner = Some(thread.map_err(unwritable)?);
+        Ok(())
     }
 
-    /// Reads entries from `indexes` in order until `keep_on` says no to an entry's size in bytes. Indexes that are
-    /// not there are passed over.
-    pub(super) fn read(
-        &self,
-        indexes: Range<u64>,
-        mut keep_on: impl FnMut(usize) -> bool,
-    ) -> DiskResult<Vec<Entry>> {
-        let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(indexes.end.to_be_bytes());
-        options.fill_cache(false);
-        let start = indexes.start.to_be_bytes();
-        let mode = IteratorMode::From(&start, Direction::Forward);
+    /// Reads entries from `indexes` in order: the first, and more while their bytes are at most `max_bytes`. Indexes
+    /// that are not there are skipped.
+    pub(super) fn read(&self, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>> {
+        let Some(index) = self.index.get() else { return self.database.read(indexes, budget(max_bytes)) };
+        loop {
+            let start = indexes.start.max(index.start());
+            let read = self.read_segments(index, start..indexes.end, max_bytes);
+            // Otherwise a purge has overtaken the read, and its files may have been reused or removed.
+            if index.start() <= start {
+                return read;
+            }
+        }
+    }
+
+    fn read_segments(&self, index: &Index, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>> {
+        let (plan, mut keep_on) = (index.plan(indexes), budget(max_bytes));
         let mut entries = Vec::new();
-        for item in self.db.iterator_cf_opt(self.family(ENTRIES)?, options, mode) {
-            let (key, value) = item?;
-            if !keep_on(value.len()) {
+        if !plan.before.is_empty() {
+            entries = self.database.read(plan.before, &mut keep_on)?;
+        }
+        for span in plan.spans {
+            // Once the budget has refused an entry, it refuses all.
+            if !span.read(self.options.durability == Durability::Fsync, &mut entries, &mut keep_on)? {
                 break;
             }
-            entries.push(decode(&key, Bytes::from(value))?);
         }
         Ok(entries)
     }
 
-    fn family(&self, name: &str) -> DiskResult<&ColumnFamily> {
-        self.db.cf_handle(name).ok_or_else(|| DiskError::NoFamily(name.to_owned()))
-    }
-}
-
-fn decode(key: &[u8], mut frame: Bytes) -> DiskResult<Entry> {
-    let index = <[u8; 8]>::try_from(key).map(u64::from_be_bytes).map_err(|_| DiskError::Key)?;
-    let wrong = |reason: String| DiskError::Entry { index, reason };
-    let entry = decode_entry(&mut frame).map_err(|error| wrong(error.to_string()))?;
-    if entry.log_id.index != index {
-        return Err(wrong(format!("the entry there says that it is entry {}", entry.log_id.index)));
-    }
-    Ok(entry)
-}
-
-fn unusable() -> DiskError {
-    DiskError::Journal("a write has failed before, or the log is not claimed yet".to_owned())
-}
-
-impl From<io::Error> for DiskError {
-    fn from(error: io::Error) -> Self {
-        Self::Journal(error.to_string())
+    fn target(&self) -> MutexGuard<'_, Target> {
+        self.target.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Disk {
-    /// Leaves nothing that must be read again at the next start. If that fails, it is read again.
+    /// The database is closed, and its lock released, only when the cleaner has ended.
     fn drop(&mut self) {
-        let Some(mut ahead) = self.ahead().take() else { return };
-        if let Err(error) = ahead.close() {
-            tracing::warn!(%error, "the Raft log was not put in order at its end");
-        }
+        let cleaner = self.cleaner.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        drop(cleaner.map(JoinHandle::join));
     }
 }
 
-fn database_options() -> DbOptions {
-    let mut options = DbOptions::default();
-    options.create_if_missing(true);
-    options.create_missing_column_families(true);
-    // Only what a claim writes is in its own write-ahead files. Where one ends in the middle of a record, that was being
-    // written when the machine went down.
-    options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-    options.set_max_background_jobs(2);
-    // A file that is written all at once holds up every sync beside it, of other nodes on the same disk too.
-    options.set_bytes_per_sync(256 * 1024);
-    options.set_max_open_files(OPEN_FILES);
-    options.set_keep_log_file_num(2);
-    options.set_max_log_file_size(1024 * 1024);
-    options.set_max_manifest_file_size(4 * 1024 * 1024);
-    options
-}
-
-fn entries_options(write_buffer_bytes: usize) -> DbOptions {
-    let mut options = DbOptions::default();
-    // It is emptied when a file of the journal is full. What comes meanwhile has room too.
-    options.set_write_buffer_size(2 * write_buffer_bytes);
-    options.set_max_write_buffer_number(4);
-    options.set_compression_type(rocksdb::DBCompressionType::None);
-    // Indexes only grow, so files don't overlap and move from level 0 to level 1 without being rewritten. Only
-    // files below level 0 can be given back whole, so they should move soon; and none should move any further.
-    options.set_level_zero_file_num_compaction_trigger(2);
-    options.set_level_compaction_dynamic_level_bytes(false);
-    options.set_target_file_size_base(write_buffer_bytes as u64);
-    options.set_max_bytes_for_level_base(1 << 40);
-    options
+fn unwritable(error: io::Error) -> DiskError {
+    DiskError::Segments(error.to_string())
 }

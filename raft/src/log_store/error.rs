@@ -1,5 +1,6 @@
 //! Why the log cannot be opened, in words for the operator.
 
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use adapter::rocksdb_failure::{self, Cause};
@@ -122,6 +123,15 @@ impl OpenError {
             Cause::DiskFull => Self::DiskFull { path, reason },
             Cause::Damaged => Self::Damaged { path, reason },
             Cause::Other => Self::Other { path, reason },
+        }
+    }
+
+    /// An error of the file system.
+    pub(super) fn from_io(path: &Path, error: &io::Error) -> Self {
+        let (path, reason) = (path.to_owned(), error.to_string());
+        match error.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::DiskFull { path, reason },
+            _ => Self::Other { path, reason },
         }
     }
 

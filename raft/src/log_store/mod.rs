@@ -1,4 +1,4 @@
-//! The Raft log on a RocksDB of its own in `<data_dir>/log`.
+//! The Raft log, in `<data_dir>/log`.
 //!
 //! | module | what it says |
 //! |---|---|
@@ -6,9 +6,10 @@
 //! | [`options`] | how the log behaves |
 //! | [`core`] | what the log's parts share |
 //! | [`key`] | the names under which the log keeps what it knows of itself |
-//! | [`blocks`], [`journal`] | what was written last, in files that do not grow |
-//! | [`ahead`] | what is written, and not in the database's files yet |
-//! | [`disk`] | what is stored, and how |
+//! | [`disk`] | the two layouts on disk, and the switch between them |
+//! | [`segments`] | the layout from cluster version 5 on: append-only files |
+//! | [`database`], [`journal`], [`ahead`] | the layout before: RocksDB, behind a journal |
+//! | [`append_file`], [`blocks`] | files that take a durable record in one system call |
 //! | [`extent`] | how far the log has been, in a file of its own |
 //! | [`offline`] | what is done to the log of a node that does not run |
 //! | [`window`] | the end of the log in memory |
@@ -33,9 +34,11 @@
 //!   before it applies what it has.
 
 mod ahead;
+mod append_file;
 mod blocks;
 mod claim;
 mod core;
+mod database;
 mod disk;
 pub(crate) mod durable;
 mod early;
@@ -46,6 +49,7 @@ mod key;
 mod offline;
 mod options;
 mod reader;
+mod segments;
 mod timing;
 mod window;
 mod writer;
@@ -87,7 +91,7 @@ pub struct LogStore {
 }
 
 impl LogStore {
-    /// Opens or creates the log in `<data_dir>/log`. Blocking: recovery reads the journal.
+    /// Opens or creates the log in `<data_dir>/log`. Blocking: recovery reads the journal or the newest segment.
     pub fn open(data_dir: &Path, options: Options) -> Result<Self, OpenError> {
         let path = data_dir.join("log");
         if options.data.is_some() && !Disk::is_there(&path) {

@@ -21,8 +21,11 @@ pub struct Options {
     /// The most bytes that [`openraft::RaftLogReader::limited_get_log_entries`] answers, unless one entry alone has
     /// more.
     pub max_append_bytes: usize,
-    /// Bytes of a file of the journal, and so those that RocksDB collects before it writes files of its own.
+    /// Bytes of a segment, or of a file of the journal and so those that RocksDB collects before it writes files of its
+    /// own.
     pub write_buffer_bytes: usize,
+    /// Bytes of purged segments that are kept for reuse.
+    pub spare_bytes: u64,
 }
 
 impl Options {
@@ -36,6 +39,8 @@ impl Options {
             cache_bytes: raft.entry_cache_bytes,
             max_append_bytes: raft.max_append_bytes,
             write_buffer_bytes: raft.log_buffer_bytes(),
+            // The log grows by this much again before the next purge.
+            spare_bytes: raft.snapshot_log_bytes,
         }
     }
 }

@@ -37,6 +37,13 @@ impl LogReader {
         self.shared.early.applied(index, members);
     }
 
+    /// This cluster version is committed. The log may use its formats from now on.
+    pub(crate) fn reached_version(&self, version: u16) {
+        if version >= crate::version::WITH_SEGMENTS {
+            self.shared.disk.allow_segments();
+        }
+    }
+
     /// The log id of the entry at `index`, if there is one.
     pub(crate) async fn log_id(&self, index: u64) -> Result<Option<LogId>, StorageError> {
         let cached = self.shared.window().log_id(index);
@@ -90,14 +97,14 @@ impl LogReader {
         let start = indexes.start;
         let failed = |error: AnyError| StorageError::from(StorageIOError::read_log_at_index(start, error));
         let shared = Arc::clone(&self.shared);
-        let read = tokio::task::spawn_blocking(move || shared.disk.read(indexes, budget(max_bytes))).await;
+        let read = tokio::task::spawn_blocking(move || shared.disk.read(indexes, max_bytes)).await;
         let read = read.map_err(|error| failed(AnyError::new(&error)))?;
         read.map_err(|error| failed(AnyError::error(error)))
     }
 }
 
 /// Says yes to the first size, and to more as long as the sum is at most `max_bytes`.
-fn budget(max_bytes: usize) -> impl FnMut(usize) -> bool + Send + 'static {
+pub(super) fn budget(max_bytes: usize) -> impl FnMut(usize) -> bool + Send + 'static {
     let mut used = None::<usize>;
     move |bytes| {
         let sum = used.map_or(bytes, |used| used.saturating_add(bytes));

@@ -16,6 +16,7 @@ use super::*;
 use crate::codec::encode_entry;
 
 mod losses;
+mod segments;
 
 const OWN: NodeId = 1;
 
@@ -155,8 +156,8 @@ async fn a_damaged_entry_is_an_error_that_names_it() {
     encode_entry(&entry(1, 4, 100), &mut frame);
     frame[40] ^= 1;
     let mut batch = WriteBatch::default();
-    log.shared.disk.put_entry(&mut batch, 4, &frame).unwrap();
-    log.shared.disk.write(batch, true).unwrap();
+    log.shared.disk.database.put_entry(&mut batch, 4, &frame).unwrap();
+    log.shared.disk.database.write(batch, true).unwrap();
     drop(log);
     let mut again = open(directory.path());
     assert_eq!(again.try_get_log_entries(1..4).await.unwrap().len(), 3);
@@ -340,11 +341,11 @@ fn a_log_of_a_newer_program_is_named_and_not_called_damage() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(directory.path());
     let mut batch = WriteBatch::default();
-    log.shared.disk.put_meta(&mut batch, key::FORMAT, &9u32).unwrap();
-    log.shared.disk.write(batch, true).unwrap();
+    log.shared.disk.database.put_meta(&mut batch, key::FORMAT, &9u32).unwrap();
+    log.shared.disk.database.write(batch, true).unwrap();
     drop(log);
     let error = LogStore::open(directory.path(), options()).err().unwrap();
-    assert_eq!(error, OpenError::Format { path: directory.path().join("log"), found: 9, known: 3 });
+    assert_eq!(error, OpenError::Format { path: directory.path().join("log"), found: 9, known: 4 });
 }
 
 #[test]

@@ -6,28 +6,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
 use conf::Durability;
 use openraft::storage::LogFlushed;
-use rocksdb::WriteBatch;
 use tokio::sync::oneshot;
 
 use super::core::Core;
-use super::disk::{DiskError, DiskResult};
+use super::disk::{Change, DiskError, DiskResult};
 use super::extent::Reach;
-use super::{key, window};
+use super::window;
 use crate::TypeConfig;
-use crate::codec::encode_entry;
 use crate::failure;
 use crate::types::{Entry, LogId, Vote};
 
 /// A batch is closed at this many bytes of entries; what still waits comes in the next.
 const MAX_BATCH_BYTES: usize = 32 * 1024 * 1024;
-
-/// What a batch needs for an entry besides its bytes, at most.
-const RECORD_BYTES: usize = 16;
-/// What a batch needs besides entries, at most.
-const OTHER_BYTES: usize = 1024;
 
 /// A committed log id that no other write has carried to disk after this time goes there by itself.
 const COMMITTED_ALONE_AFTER: Duration = Duration::from_millis(10);
@@ -77,16 +69,8 @@ impl Writer {
     pub(super) fn start(shared: Arc<Core>) -> io::Result<Self> {
         let (jobs, queue) = channel();
         let (written, committed) = (shared.extent().reach(), shared.window().committed);
-        let state = Thread {
-            shared,
-            queue,
-            scratch: BytesMut::new(),
-            written,
-            committed,
-            attends: false,
-            unsynced: false,
-            failure: None,
-        };
+        let state =
+            Thread { shared, queue, written, committed, attends: false, unsynced: false, failure: None };
         let thread = std::thread::Builder::new().name("raft-log".to_owned()).spawn(move || state.run())?;
         Ok(Self { jobs: Mutex::new(Some(jobs)), thread: Some(thread) })
     }
@@ -112,7 +96,6 @@ impl Drop for Writer {
 struct Thread {
     shared: Arc<Core>,
     queue: Receiver<Job>,
-    scratch: BytesMut,
     /// How far the log is, on disk or not.
     written: Reach,
     /// The committed log id that was written last.
@@ -163,7 +146,7 @@ impl Thread {
         }
         let result = match &self.failure {
             Some(failure) => Err(failure.clone()),
-            None => self.commit(&jobs, bytes),
+            None => self.commit(&jobs),
         };
         if let Err(failure) = &result {
             self.fail(failure);
@@ -173,22 +156,18 @@ impl Thread {
         }
     }
 
-    /// Writes the jobs, which need a batch of so many bytes.
-    fn commit(&mut self, jobs: &[Job], bytes: usize) -> DiskResult<()> {
-        // One that grows copies everything that is in it.
-        let mut batch = WriteBatch::with_capacity_bytes(bytes + OTHER_BYTES);
+    /// Writes the jobs.
+    fn commit(&mut self, jobs: &[Job]) -> DiskResult<()> {
+        let mut changes: Vec<Change<'_>> = jobs.iter().filter_map(change).collect();
         let (mut reach, mut least) = (self.written, self.written.end);
         for job in jobs {
-            self.add(job, &mut batch)?;
             reach = reached(reach, job);
             least = least.min(reach.end);
         }
         let committed = self.shared.window().attend();
         self.attends = true;
         let is_news = committed != self.committed;
-        if is_news {
-            self.add_committed(committed, &mut batch)?;
-        }
+        changes.extend(committed.filter(|_| is_news).map(Change::Committed));
         // The log is never shorter than what is said of it.
         let known = self.shared.extent().reach();
         if least < known.end {
@@ -200,7 +179,7 @@ impl Thread {
             Job::Vote(..) | Job::Truncate(..) | Job::Purge { .. } => true,
         });
         let began = Instant::now();
-        self.shared.durable.during(|| self.shared.disk.write(batch, sync))?;
+        self.shared.durable.during(|| self.shared.disk.write(&changes, sync))?;
         self.written = reach;
         if sync {
             self.shared.timing.synced(began.elapsed());
@@ -213,39 +192,11 @@ impl Thread {
         Ok(())
     }
 
-    fn add_committed(&self, committed: Option<LogId>, batch: &mut WriteBatch) -> DiskResult<()> {
-        match committed {
-            Some(committed) => self.shared.disk.put_meta(batch, key::COMMITTED, &committed),
-            None => Ok(()),
-        }
-    }
-
     /// Says how far the log is, of what a sync has covered.
     fn extend(&self, reach: Reach, sync: bool) -> DiskResult<()> {
         let mut extent = self.shared.extent();
         let set = extent.set(reach).and_then(|()| if sync { extent.sync() } else { Ok(()) });
         set.map_err(|error| DiskError::Extent(error.to_string()))
-    }
-
-    fn add(&mut self, job: &Job, batch: &mut WriteBatch) -> DiskResult<()> {
-        let disk = &self.shared.disk;
-        match job {
-            Job::Append { entries, .. } => {
-                for entry in entries {
-                    self.scratch.clear();
-                    encode_entry(entry, &mut self.scratch);
-                    disk.put_entry(batch, entry.log_id.index, &self.scratch)?;
-                }
-                Ok(())
-            }
-            Job::Vote(vote, _) => disk.put_meta(batch, key::VOTE, vote),
-            Job::Committed => Ok(()),
-            Job::Truncate(indexes, _) => disk.delete_entries(batch, indexes.clone()),
-            Job::Purge { first, upto, .. } => {
-                disk.delete_entries(batch, *first..upto.index + 1)?;
-                disk.put_meta(batch, key::PURGED, upto)
-            }
-        }
     }
 
     fn finish(&self, job: Job, result: &DiskResult<()>) {
@@ -296,10 +247,8 @@ impl Thread {
 
     fn sync_committed(&mut self) -> DiskResult<()> {
         let committed = self.shared.window().attend();
-        if committed != self.committed {
-            let mut batch = WriteBatch::default();
-            self.add_committed(committed, &mut batch)?;
-            self.shared.disk.write(batch, false)?;
+        if let Some(committed) = committed.filter(|_| committed != self.committed) {
+            self.shared.disk.write(&[Change::Committed(committed)], false)?;
         }
         self.shared.disk.sync()?;
         (self.committed, self.unsynced) = (committed, false);
@@ -314,6 +263,16 @@ impl Thread {
             tracing::error!(%path, %failure, "the Raft log cannot be written: this node stops");
             self.failure = Some(failure.clone());
         }
+    }
+}
+
+fn change(job: &Job) -> Option<Change<'_>> {
+    match job {
+        Job::Append { entries, .. } => Some(Change::Append(entries)),
+        Job::Vote(vote, _) => Some(Change::Vote(*vote)),
+        Job::Committed => None,
+        Job::Truncate(indexes, _) => Some(Change::Truncate(indexes.clone())),
+        Job::Purge { first, upto, .. } => Some(Change::Purge { first: *first, upto: *upto }),
     }
 }
 
@@ -333,7 +292,7 @@ fn reached(before: Reach, job: &Job) -> Reach {
 
 fn bytes(job: &Job) -> usize {
     match job {
-        Job::Append { entries, .. } => entries.iter().map(|entry| window::size(entry) + RECORD_BYTES).sum(),
+        Job::Append { entries, .. } => entries.iter().map(window::size).sum(),
         _ => 0,
     }
 }

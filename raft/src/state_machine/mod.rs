@@ -133,6 +133,7 @@ impl KiwiStateMachine {
         let mark = Mark::of(&applied.position)?;
         version::check(mark.version)?;
         let pieces = Pieces::of(&mark, &log).await.map_err(|error| OpenError::Log(Box::new(error)))?;
+        log.reached_version(mark.version);
         log.applied(mark.applied.map_or(0, |applied| applied.index), &mark.membership);
         let watermark = Arc::<Watermark>::default();
         watermark.raise(applied.position.index);
@@ -268,6 +269,7 @@ impl KiwiStateMachine {
         staged.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.applying.record(began.elapsed());
         self.shared.checkpointer.reached(last.index);
+        self.shared.log.reached_version(self.mark.version);
         self.shared.log.applied(last.index, &self.mark.membership);
         self.shared.progress.send_modify(|progress| progress.applied = Some(last));
         Ok(())
@@ -368,6 +370,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let index = applied.map_or(0, |applied| applied.index);
         self.shared.awaited.outstanding.reached(index, self.mark.version);
         self.shared.checkpointer.reached(index);
+        self.shared.log.reached_version(self.mark.version);
         self.shared.log.applied(index, &self.mark.membership);
         self.shared.progress.send_modify(|progress| {
             *progress = Progress { applied, snapshot: progress.snapshot.max(applied) };

@@ -181,12 +181,14 @@ fn files(directory: &Path) -> Vec<String> {
     names
 }
 
-struct Stores;
+/// Stores of a cluster version.
+struct Stores(u16);
 
 impl StoreBuilder<TypeConfig, LogStore, KiwiStateMachine, tempfile::TempDir> for Stores {
     async fn build(&self) -> Result<(tempfile::TempDir, LogStore, KiwiStateMachine), StorageError> {
         let directory = tempfile::tempdir().unwrap();
         let log = LogStore::open(directory.path(), options()).unwrap();
+        log.reader().reached_version(self.0);
         let state_machine = open(&Arc::default(), directory.path()).await;
         Ok((directory, log, state_machine))
     }
@@ -194,7 +196,12 @@ impl StoreBuilder<TypeConfig, LogStore, KiwiStateMachine, tempfile::TempDir> for
 
 #[test]
 fn openrafts_own_suite_passes_on_the_log_and_the_state_machine() {
-    Suite::test_all(Stores).unwrap();
+    Suite::test_all(Stores(version::FIRST)).unwrap();
+}
+
+#[test]
+fn openrafts_own_suite_passes_on_segments() {
+    Suite::test_all(Stores(version::WITH_SEGMENTS)).unwrap();
 }
 
 #[tokio::test]

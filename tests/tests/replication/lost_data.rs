@@ -168,8 +168,16 @@ fn two_of_three_new_members_form_nothing_before_the_third_has_said_that_it_is_ne
 type Damage = (&'static str, fn(&Path), &'static str);
 
 /// What can become of a node's Raft log while its storage stays.
-fn damages() -> [Damage; 9] {
+fn damages() -> [Damage; 10] {
     [
+        (
+            "its newest segment is cut after the header",
+            |data| {
+                let file = fs::OpenOptions::new().write(true).open(segments(data).pop().unwrap()).unwrap();
+                file.set_len(4096).unwrap();
+            },
+            "was cut, or is an older copy",
+        ),
         (
             "its directory is removed",
             |data| fs::remove_dir_all(data.join("log")).unwrap(),
@@ -194,9 +202,9 @@ fn damages() -> [Damage; 9] {
         ),
         ("its newest file is removed", |data| fs::remove_file(newest_log_file(data)).unwrap(), "is damaged"),
         (
-            "its journal is removed",
-            |data| [0, 1].iter().for_each(|n| _ = fs::remove_file(data.join(format!("log/journal-{n}")))),
-            "its journal is gone",
+            "its segments are removed",
+            |data| segments(data).iter().for_each(|segment| fs::remove_file(segment).unwrap()),
+            "its segments are gone",
         ),
         (
             "what says how far it was is removed",
@@ -229,6 +237,14 @@ fn damages() -> [Damage; 9] {
             "its Raft log is empty: it is lost",
         ),
     ]
+}
+
+/// The log's segment files. None has been reused here, so they are in order.
+fn segments(data: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(data.join("log")).unwrap().map(|file| file.unwrap().path());
+    let mut segments: Vec<_> = files.filter(|path| path.to_string_lossy().contains("/segment-")).collect();
+    segments.sort();
+    segments
 }
 
 fn newest_log_file(data: &Path) -> PathBuf {

@@ -6,6 +6,7 @@ use bytes::{Buf, BufMut};
 
 use super::ReadError;
 use crate::data_id::DataId;
+use crate::log_store::append_file::ALIGNMENT;
 use crate::log_store::blocks::{BLOCK, Blocks};
 
 const HEADER_MAGIC: &[u8; 4] = b"KRJL";
@@ -16,8 +17,6 @@ const HEADER_BYTES: usize = 4 + 4 + 16 + 8 + 8 + 8;
 pub(super) const RECORD_MAGIC: &[u8; 4] = b"KRjr";
 /// What stands before the content of a record.
 pub(super) const HEAD_BYTES: usize = 4 + 4 + 8 + 8 + 4;
-/// Records begin at multiples of it.
-pub(super) const ALIGNMENT: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {

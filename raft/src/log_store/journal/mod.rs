@@ -1,8 +1,6 @@
 //! What was written to the log last, in two files that are written in turns.
 //!
-//! A database's own write-ahead file grows with each write, so each sync also has the file system write down how long
-//! the file is now. These files stay as they are and are written over, past the system's cache: a sync is one system call,
-//! and about half of the time. [`super::disk`] writes a record here, then gives it to the database, which keeps it in
+//! [`super::database`] writes a record to one of these [files](super::append_file), then gives it to the database, which keeps it in
 //! memory. When a file is full, the database puts everything in files of its own while the other file is written.
 //!
 //! ```text
@@ -18,33 +16,22 @@
 //! **What was being written when the machine went down may go; anything else must not be passed over.** Each record says
 //! up to which number all was on disk when it was written (`synced`). So if one is damaged, and another says that it was on
 //! disk, the log is damaged; else it was the last one.
-//!
-//! A block that is written again has what it had, and more behind that. A write that the power cuts short leaves the old or
-//! the new bytes in each sector of the disk, so what it had is safe; and a header is in one sector.
 
 mod form;
 mod replay;
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use adapter::durable_file;
-use nix::fcntl::OFlag;
 
-use self::form::{ALIGNMENT, Header, Record};
+use self::form::{Header, Record};
 pub(super) use self::replay::{ReadError, replay};
-use super::blocks::{BLOCK, Blocks};
+use super::append_file::AppendFile;
 use crate::data_id::DataId;
 
-/// A file that is new is made longer by so many bytes at a time.
-const STEP: usize = 1024 * 1024;
-/// Memory that is kept for the next record.
-const KEEP_BYTES: usize = 256 * 1024;
-
 /// Where the files are.
-fn path(directory: &Path, which: usize) -> PathBuf {
+pub(super) fn path(directory: &Path, which: usize) -> PathBuf {
     directory.join(format!("journal-{which}"))
 }
 
@@ -67,13 +54,7 @@ pub(super) struct Journal {
     /// The bytes at which a file is full.
     size: usize,
     which: usize,
-    file: File,
-    /// How long the file is, where it is not to grow with each write.
-    laid_out: u64,
-    /// What stands from [`Self::at`] on.
-    tail: Blocks,
-    /// Where the last block begins that is not full.
-    at: u64,
+    file: AppendFile,
     last: u64,
     synced: u64,
 }
@@ -91,7 +72,7 @@ impl Journal {
         let End { last, which } = end.unwrap_or(End { last: 0, which: 1 });
         let which = 1 - which;
         let header = Header { data, first: behind_a_gap(last), follows: last, kept: last };
-        let (file, laid_out) = start_file(&path(directory, which), &header, size, syncs)?;
+        let file = AppendFile::start(&path(directory, which), header.encode(), size, syncs)?;
         durable_file::sync_directory(directory)?;
         Ok(Self {
             directory: directory.to_owned(),
@@ -100,9 +81,6 @@ impl Journal {
             size,
             which,
             file,
-            laid_out,
-            tail: Blocks::with_capacity(KEEP_BYTES),
-            at: BLOCK as u64,
             last: header.first - 1,
             synced: header.first - 1,
         })
@@ -115,8 +93,7 @@ impl Journal {
 
     /// Whether the file has room for a content of so many bytes. The first one always has.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
-        let end = self.at as usize + self.tail.len();
-        end == BLOCK || end + Record::room(bytes) <= self.size
+        self.file.has_room(Record::room(bytes), self.size)
     }
 
     /// Goes on in the other file, where records up to `kept` are in the database's files, and so all that this one has.
@@ -124,13 +101,11 @@ impl Journal {
         self.sync()?;
         let which = 1 - self.which;
         let header = Header { data: self.data, first: self.last + 1, follows: self.last, kept };
-        (self.file, self.laid_out) =
-            start_file(&path(&self.directory, which), &header, self.size, self.syncs)?;
-        if self.laid_out <= BLOCK as u64 {
+        self.file = AppendFile::start(&path(&self.directory, which), header.encode(), self.size, self.syncs)?;
+        if self.file.is_bare() {
             durable_file::sync_directory(&self.directory)?;
         }
-        (self.which, self.at) = (which, BLOCK as u64);
-        self.tail.keep(0, 0, KEEP_BYTES);
+        self.which = which;
         Ok(())
     }
 
@@ -140,15 +115,7 @@ impl Journal {
             return Err(io::Error::new(ErrorKind::InvalidInput, "a record has 4 GiB at most"));
         }
         let record = Record { number: self.last + 1, synced: self.synced, content };
-        let end = self.tail.len() + Record::room(content.len());
-        self.tail.extend(&record.head(self.data));
-        self.tail.extend(content);
-        self.tail.extend(&[0; ALIGNMENT][..end - self.tail.len()]);
-        self.lay_out(self.at + end.next_multiple_of(BLOCK) as u64)?;
-        self.file.write_all_at(self.tail.whole(), self.at)?;
-        let full = end / BLOCK * BLOCK;
-        self.tail.keep(full, end, KEEP_BYTES);
-        self.at += full as u64;
+        self.file.append(&[&record.head(self.data), content])?;
         self.last += 1;
         if self.syncs {
             self.synced = self.last;
@@ -159,23 +126,8 @@ impl Journal {
     /// Puts on disk what is not there yet.
     pub(super) fn sync(&mut self) -> io::Result<()> {
         if self.synced < self.last {
-            self.file.sync_data()?;
+            self.file.sync()?;
             self.synced = self.last;
-        }
-        Ok(())
-    }
-
-    /// Makes a file that is too short for what comes longer, by much at once. What is longer than that by itself is
-    /// written as it is.
-    fn lay_out(&mut self, end: u64) -> io::Result<()> {
-        if !self.syncs || end <= self.laid_out {
-            return Ok(());
-        }
-        if end - self.laid_out < STEP as u64 {
-            self.file.write_all_at(Blocks::zeros(STEP).whole(), self.laid_out)?;
-            self.laid_out += STEP as u64;
-        } else {
-            self.laid_out = end;
         }
         Ok(())
     }
@@ -186,43 +138,12 @@ fn behind_a_gap(last: u64) -> u64 {
     ((last >> 32) + 1) << 32
 }
 
-/// Writes a header into a file, durably; what is behind it stays until it is written over. The file, and its length.
-fn start_file(path: &Path, header: &Header, size: usize, syncs: bool) -> io::Result<(File, u64)> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(false).mode(0o600);
-    let past_the_cache = OFlag::O_DIRECT | OFlag::O_DSYNC;
-    let ways: &[OFlag] = if syncs { &[past_the_cache, OFlag::O_DSYNC] } else { &[OFlag::empty()] };
-    let mut refusal = None;
-    for way in ways {
-        let started = options.clone().custom_flags(way.bits()).open(path).and_then(|file| {
-            let length = file.metadata()?.len();
-            file.write_all_at(header.encode().whole(), 0)?;
-            // A record that was larger than a whole file may have made it so. Not before the header says that what was there
-            // is needed no more.
-            let is_too_long = length > 2 * size as u64;
-            if is_too_long {
-                file.set_len(BLOCK as u64)?;
-            }
-            if !syncs {
-                file.sync_data()?;
-            }
-            let blocks = if is_too_long { 1 } else { (length / BLOCK as u64).max(1) };
-            Ok((file, blocks * BLOCK as u64))
-        });
-        match started {
-            // Not every file system can do without its cache.
-            Err(error) if error.kind() == ErrorKind::InvalidInput => refusal = Some(error),
-            started => return started,
-        }
-    }
-    Err(refusal.unwrap_or_else(|| ErrorKind::InvalidInput.into()))
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::form::HEAD_BYTES;
     use super::*;
+    use crate::log_store::blocks::BLOCK;
 
     const DATA: DataId = DataId(5);
     const SIZE: usize = 64 * 1024;

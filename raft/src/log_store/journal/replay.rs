@@ -3,9 +3,10 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use super::form::{ALIGNMENT, Header, RECORD_MAGIC, Record};
+use super::form::{Header, RECORD_MAGIC, Record};
 use super::{End, path};
 use crate::data_id::DataId;
+use crate::log_store::append_file::ALIGNMENT;
 use crate::log_store::blocks::BLOCK;
 
 /// Why a journal cannot be read.

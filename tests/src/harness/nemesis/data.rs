@@ -230,7 +230,8 @@ fn copy_dir(from: &Path, to: &Path) -> Result<()> {
 /// The file of a log that was written last.
 fn newest_journal(log: &Path) -> Result<PathBuf> {
     let files = fs::read_dir(log)?.flatten().map(|entry| entry.path());
-    let journals = files.filter(|path| path.to_string_lossy().contains("/journal-"));
+    let journals = files
+        .filter(|path| ["/journal-", "/segment-"].iter().any(|name| path.to_string_lossy().contains(name)));
     let newest = journals.max_by_key(|path| fs::metadata(path).and_then(|found| found.modified()).ok());
     newest.ok_or_else(|| Failure::Machine(format!("{} has no file to cut", log.display())))
 }

@@ -1,0 +1,140 @@
+//! A file of a header block and records, written in whole blocks over what it held before.
+//!
+//! Syncing a file that grows also makes the file system record its new length. These files are reused or preallocated
+//! and bypass the page cache, so a durable append is one system call and takes about half the time.
+//!
+//! A block that is written again keeps its bytes and gains more after them. A write cut short by a power failure leaves
+//! either the old or the new bytes in each sector, so earlier records are safe.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+
+use nix::fcntl::OFlag;
+
+use super::blocks::{BLOCK, Blocks};
+
+/// Records begin at multiples of this.
+pub(super) const ALIGNMENT: usize = 8;
+/// A new file is preallocated by writing so many zeros at a time.
+const STEP: usize = 1024 * 1024;
+/// For records that average this size, writing zeros first costs more than growing the file with each.
+const LARGE_RECORD: usize = 64 * 1024;
+/// Memory that is kept for the next record.
+const KEEP_BYTES: usize = 1024 * 1024;
+
+/// An open file.
+#[derive(Debug)]
+pub(super) struct AppendFile {
+    file: File,
+    /// Whether each record is durable when it has been appended.
+    syncs: bool,
+    /// The length of the file.
+    allocated: u64,
+    /// The bytes from [`Self::at`] on.
+    tail: Blocks,
+    /// Where the last block that is not full begins.
+    at: u64,
+    /// The moving average of the records' sizes.
+    average: usize,
+}
+
+impl AppendFile {
+    /// Durably writes the header block of a new or reused file that is full at `size` bytes. The old content after it
+    /// stays until it is overwritten. The caller syncs the directory.
+    pub(super) fn start(path: &Path, mut header: Blocks, size: usize, syncs: bool) -> io::Result<Self> {
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(false).mode(0o600);
+        let flags = if syncs { OFlag::O_DSYNC } else { OFlag::empty() };
+        let (file, length) = with_open(path, &options, flags, syncs, |file| {
+            let length = file.metadata()?.len();
+            file.write_all_at(header.whole(), 0)?;
+            Ok((file, length))
+        })?;
+        // One huge record may have made it so. It is cut only now that the header has given up the old content.
+        let is_too_long = length > 2 * size as u64;
+        if is_too_long {
+            file.set_len(BLOCK as u64)?;
+        }
+        if !syncs {
+            file.sync_data()?;
+        }
+        let blocks = if is_too_long { 1 } else { (length / BLOCK as u64).max(1) };
+        let (allocated, tail) = (blocks * BLOCK as u64, Blocks::with_capacity(KEEP_BYTES));
+        Ok(Self { file, syncs, allocated, tail, at: BLOCK as u64, average: 0 })
+    }
+
+    /// Continues the write pattern of the file before this one.
+    pub(super) fn after(self, previous: &Self) -> Self {
+        Self { average: previous.average, ..self }
+    }
+
+    /// Whether it has nothing but the header, so that it may just have been created.
+    pub(super) fn is_bare(&self) -> bool {
+        self.allocated <= BLOCK as u64
+    }
+
+    /// Where the next record begins.
+    pub(super) fn end(&self) -> u64 {
+        self.at + self.tail.len() as u64
+    }
+
+    /// Whether a record fits into a file of `size` bytes. The first one always does.
+    pub(super) fn has_room(&self, bytes: usize, size: usize) -> bool {
+        self.end() == BLOCK as u64 || self.end() + bytes as u64 <= size as u64
+    }
+
+    /// Appends the parts of one record, padded to [`ALIGNMENT`].
+    pub(super) fn append(&mut self, parts: &[&[u8]]) -> io::Result<()> {
+        let before = self.tail.len();
+        parts.iter().for_each(|part| self.tail.extend(part));
+        let end = self.tail.len().next_multiple_of(ALIGNMENT);
+        self.tail.extend(&[0; ALIGNMENT][..end - self.tail.len()]);
+        self.average = (7 * self.average + (end - before)) / 8;
+        self.allocate(self.at + end.next_multiple_of(BLOCK) as u64)?;
+        self.file.write_all_at(self.tail.whole(), self.at)?;
+        let full = end / BLOCK * BLOCK;
+        self.tail.keep(full, end, KEEP_BYTES);
+        self.at += full as u64;
+        Ok(())
+    }
+
+    /// Makes everything appended durable.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    /// Preallocates a file that ends before `end`, unless records are large.
+    fn allocate(&mut self, end: u64) -> io::Result<()> {
+        if !self.syncs || end <= self.allocated {
+            return Ok(());
+        }
+        if self.average < LARGE_RECORD && end - self.allocated < STEP as u64 {
+            self.file.write_all_at(Blocks::zeros(STEP).whole(), self.allocated)?;
+            self.allocated += STEP as u64;
+        } else {
+            self.allocated = end;
+        }
+        Ok(())
+    }
+}
+
+/// Opens a file and uses it. If `direct`, it bypasses the page cache where the file system allows that.
+pub(super) fn with_open<T>(
+    path: &Path,
+    options: &OpenOptions,
+    flags: OFlag,
+    direct: bool,
+    mut work: impl FnMut(File) -> io::Result<T>,
+) -> io::Result<T> {
+    let mut attempt =
+        |flags: OFlag| options.clone().custom_flags(flags.bits()).open(path).and_then(&mut work);
+    if direct {
+        match attempt(flags | OFlag::O_DIRECT) {
+            Err(error) if error.kind() == ErrorKind::InvalidInput => {}
+            done => return done,
+        }
+    }
+    attempt(flags)
+}
