@@ -116,7 +116,7 @@ impl Default for Limits {
         Self {
             max_data_bytes: 0,
             databases: 16,
-            script_instructions: 50_000_000,
+            script_instructions: 400_000_000,
             script_memory: 64 * MIB,
             max_clients: 10_000,
             max_bulk_bytes: 512 * MIB,

@@ -1,6 +1,7 @@
 //! The table `redis`.
 
 use mlua::{Lua, MultiValue, Table, Value};
+use smallvec::SmallVec;
 
 use crate::args::{Args, Text, as_number, as_text, one, to_number};
 use crate::convert::{command_error, error_table, to_lua};
@@ -11,6 +12,8 @@ use crate::script::sha1_hex;
 use crate::{Flags, LogLevel, Reply, number};
 
 type Results = mlua::Result<MultiValue>;
+/// The name and the arguments of a command.
+type Texts = SmallVec<[Text; 12]>;
 
 /// The version whose scripting this is.
 const VERSION: (&str, u32) = ("7.2.0", 0x0007_0200);
@@ -32,10 +35,8 @@ pub(crate) const NUMBERS: &[(&str, u32)] = &[
     ("REPL_ALL", 3),
 ];
 
-/// Functions of the table, for EVAL and functions.
+/// Functions of the table besides [`call`] and [`protected_call`], for EVAL and functions.
 pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
-    ("call", call),
-    ("pcall", protected_call),
     ("error_reply", error_reply),
     ("status_reply", status_reply),
     ("sha1hex", sha1hex),
@@ -73,24 +74,23 @@ fn refusal(lua: &Lua, text: &str) -> Results {
     Ok(one(Value::Table(error_table(lua, text.as_bytes())?)))
 }
 
-fn call(args: &Args<'_>) -> Results {
-    match run_command(args)? {
-        Ok(value) => Ok(one(value)),
-        Err(table) => Err(args.run.raise(Value::Table(table))),
-    }
+/// `redis.call`
+pub(crate) fn call(args: &Args<'_>) -> mlua::Result<Value> {
+    run_command(args)?.map_err(|table| args.run.raise(Value::Table(table)))
 }
 
-fn protected_call(args: &Args<'_>) -> Results {
-    Ok(one(run_command(args)?.unwrap_or_else(Value::Table)))
+/// `redis.pcall`
+pub(crate) fn protected_call(args: &Args<'_>) -> mlua::Result<Value> {
+    Ok(run_command(args)?.unwrap_or_else(Value::Table))
 }
 
 /// The inner error is the table of a command that failed, or was not called.
 fn run_command(args: &Args<'_>) -> mlua::Result<Result<Value, Table>> {
-    let texts = match command(args) {
-        Ok(texts) => texts,
-        Err(text) => return Ok(Err(error_table(args.lua, text.as_bytes())?)),
-    };
-    let slices: Vec<&[u8]> = texts.iter().map(|text| &**text).collect();
+    let mut texts = Texts::new();
+    if let Err(text) = command(args, &mut texts) {
+        return Ok(Err(error_table(args.lua, text.as_bytes())?));
+    }
+    let slices: SmallVec<[&[u8]; 12]> = texts.iter().map(|text| &**text).collect();
     args.run.charge(COMMAND)?;
     args.run.send(slices.iter().map(|s| s.len()).sum())?;
     let (reply, work) = HOST.with(|host| (host.call(&slices), host.work()));
@@ -102,7 +102,7 @@ fn run_command(args: &Args<'_>) -> mlua::Result<Result<Value, Table>> {
     }
 }
 
-fn command(args: &Args<'_>) -> Result<Vec<Text>, &'static str> {
+fn command(args: &Args<'_>, texts: &mut Texts) -> Result<(), &'static str> {
     if args.count() == 0 {
         return Err("Please specify at least one argument for this redis lib call");
     }
@@ -110,12 +110,16 @@ fn command(args: &Args<'_>) -> Result<Vec<Text>, &'static str> {
         Some(n) => Some(Text::Made(number::command_text(n))),
         None => as_text(value),
     };
-    let texts: Option<Vec<_>> = args.all().iter().map(text).collect();
-    texts.ok_or("Lua redis lib command arguments must be strings or integers")
+    for value in args.all() {
+        texts.push(text(value).ok_or("Lua redis lib command arguments must be strings or integers")?);
+    }
+    Ok(())
 }
 
 fn may_call(args: &Args<'_>) -> Results {
-    let texts = command(args).map_err(|text| fail(args, text))?;
+    let mut texts = Texts::new();
+    command(args, &mut texts).map_err(|text| fail(args, text))?;
+    args.run.charge_scan(texts.iter().map(|text| text.len()).sum())?;
     let slices: Vec<&[u8]> = texts.iter().map(|text| &**text).collect();
     match HOST.with(|host| host.may_call(&slices)) {
         Some(may) => Ok(one(Value::Boolean(may))),
@@ -129,6 +133,7 @@ fn error_reply(args: &Args<'_>) -> Results {
         return wrong_arguments(args);
     }
     let text = text.as_bytes();
+    args.run.charge_scan(text.len())?;
     let coded = if text.starts_with(b"-") { text.to_vec() } else { [b"-", &*text].concat() };
     Ok(one(Value::Table(error_table(args.lua, &coded)?)))
 }
@@ -151,7 +156,7 @@ fn sha1hex(args: &Args<'_>) -> Results {
     if args.count() != 1 {
         return Err(fail(args, "wrong number of arguments"));
     }
-    let text = as_text(args.get(1)).unwrap_or(Text::Made(Vec::new()));
+    let text = as_text(args.get(1)).unwrap_or(Text::Made(SmallVec::new()));
     args.run.charge(text.len() as u64 / 2)?;
     args.one_string(sha1_hex(&text))
 }

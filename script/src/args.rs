@@ -4,7 +4,7 @@ use std::ops::Deref;
 
 use mlua::{BorrowedBytes, Lua, MultiValue, Table, Value};
 
-use crate::number;
+use crate::number::{self, Digits};
 use crate::run::Run;
 
 /// The arguments of one call. Positions count from 1, as in Lua.
@@ -12,12 +12,14 @@ pub(crate) struct Args<'a> {
     pub(crate) lua: &'a Lua,
     pub(crate) run: &'a Run,
     values: &'a [Value],
+    /// The level of the stack at which the script has made the call.
+    caller: usize,
 }
 
 /// The bytes of a string argument, or of a number written out.
 pub(crate) enum Text {
     Lent(BorrowedBytes),
-    Made(Vec<u8>),
+    Made(Digits),
 }
 
 impl Deref for Text {
@@ -72,7 +74,12 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
 
 impl<'a> Args<'a> {
     pub(crate) fn new(lua: &'a Lua, run: &'a Run, values: &'a [Value]) -> Self {
-        Self { lua, run, values }
+        Self { lua, run, values, caller: 1 }
+    }
+
+    /// The same arguments, for a function that scripts call through a wrapper written in Lua.
+    pub(crate) fn wrapped(&self) -> Self {
+        Self { caller: self.caller + 1, ..*self }
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -139,7 +146,7 @@ impl<'a> Args<'a> {
 
     /// An error with the position of the caller before it.
     pub(crate) fn fail(&self, text: impl AsRef<[u8]>) -> mlua::Error {
-        let mut message = position(self.lua, 1);
+        let mut message = position(self.lua, self.caller);
         message.extend_from_slice(text.as_ref());
         self.run.raise_text(self.lua, message)
     }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use mlua::{Lua, Table, Value};
+use smallvec::SmallVec;
 
 use crate::args::{as_number, as_text, type_name};
 use crate::run::Run;
@@ -17,6 +18,7 @@ const TABLE: u64 = 200;
 
 /// What `redis.call` gives a script for a reply.
 pub(crate) fn to_lua(lua: &Lua, run: &Run, reply: Reply) -> mlua::Result<Value> {
+    run.check_memory(lua)?;
     let resp3 = run.resp3.get();
     Ok(match reply {
         Reply::Status(text) => single(lua, "ok", string(lua, run, text.as_bytes())?)?,
@@ -59,6 +61,9 @@ fn nested(lua: &Lua, run: &Run, entries: Vec<(Reply, Reply)>) -> mlua::Result<Va
 
 fn string(lua: &Lua, run: &Run, bytes: &[u8]) -> mlua::Result<Value> {
     run.charge_bytes(bytes.len())?;
+    if !run.is_legacy() {
+        run.check_fits(bytes.len())?;
+    }
     Ok(Value::String(lua.create_string(bytes)?))
 }
 
@@ -77,7 +82,8 @@ fn verbatim(lua: &Lua, run: &Run, bytes: &[u8]) -> mlua::Result<Value> {
 
 fn list(lua: &Lua, run: &Run, items: Vec<Reply>) -> mlua::Result<Value> {
     run.charge(items.len() as u64)?;
-    let table = lua.create_table()?;
+    // In RESP3 an element can be nil, and then the length of a table depends on its layout.
+    let table = run.list(lua, if run.resp3.get() { 0 } else { items.len() })?;
     for (at, item) in items.into_iter().enumerate() {
         table.raw_set(at + 1, to_lua(lua, run, item)?)?;
     }
@@ -169,7 +175,7 @@ enum Begun {
 
 /// The reply for what a script returns.
 pub(crate) fn to_reply(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Reply> {
-    let mut open: Vec<Open> = Vec::new();
+    let mut open: SmallVec<[Open; 4]> = SmallVec::new();
     let mut begun = begin(run, value, 0)?;
     // A table can be in it many times, and is written out each time.
     let mut size = 0;

@@ -117,8 +117,8 @@ fn convert(args: &Args<'_>, at: usize, conversion: u8, spec: &Spec, into: &mut V
             if spec.precision.is_none() && text.len() >= 100 {
                 into.extend_from_slice(&text);
             } else {
-                let text = &text[..memchr::memchr(0, &text).unwrap_or(text.len())];
-                pad(spec, b"", &text[..text.len().min(spec.precision.unwrap_or(usize::MAX))], false, into);
+                let text = &text[..text.len().min(spec.precision.unwrap_or(usize::MAX))];
+                pad(spec, b"", &text[..memchr::memchr(0, text).unwrap_or(text.len())], false, into);
             }
         }
         other => {

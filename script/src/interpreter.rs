@@ -5,11 +5,14 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use mlua::{Function as Chunk, Table, Value};
 
+use crate::bytecode;
 use crate::convert::{error_reply, raised_reply, to_reply};
 use crate::host::HOST;
 use crate::run::{Death, Registered};
 use crate::sandbox::{Sandbox, compile};
-use crate::{Aborted, Function, Host, Library, Limit, Limits, LogLevel, Reply, Script, random};
+use crate::{
+    Aborted, Function, Host, Library, Limit, Limits, LogLevel, Prices, Reply, Script, meters, random,
+};
 
 /// Compiled scripts and libraries that are kept, and the bytes of their sources. Their constants take memory that
 /// equal strings of a script do not take again: [`Run`](crate::run::Run) must not begin to collect for these.
@@ -55,7 +58,8 @@ pub enum Room {
 /// Runs scripts, one after the other. Not to be sent between threads: each worker has its own.
 pub struct Interpreter {
     limits: Limits,
-    warm: Warm,
+    /// A warm state for each of the [`Prices`], once it is needed.
+    warm: [Option<Warm>; 2],
 }
 
 struct Warm {
@@ -69,10 +73,19 @@ struct Warm {
 
 /// A compiled chunk.
 struct Kept {
-    chunk: Chunk,
+    code: Code,
     source: usize,
     /// The number of its last use.
     used: u64,
+}
+
+/// What is ready to run.
+#[derive(Clone)]
+enum Code {
+    /// A script, or a library that is run again for each call.
+    Chunk(Chunk),
+    /// The functions of a library without state, by name.
+    Functions(Table),
 }
 
 /// What a run calls.
@@ -84,7 +97,16 @@ enum Called<'a> {
 impl Interpreter {
     /// An interpreter with an empty cache.
     pub fn new(limits: Limits) -> Result<Self, Failed> {
-        Ok(Self { limits, warm: Warm::new()? })
+        let mut interpreter = Self { limits, warm: [None, None] };
+        interpreter.warm()?;
+        Ok(interpreter)
+    }
+
+    fn warm(&mut self) -> Result<&mut Warm, Failed> {
+        Ok(match &mut self.warm[self.limits.prices as usize] {
+            Some(warm) => warm,
+            none => none.insert(Warm::new(self.limits.prices)?),
+        })
     }
 
     /// From here on these limits hold.
@@ -94,11 +116,11 @@ impl Interpreter {
 
     /// Whether a script compiles. The error is the reply for the client.
     pub fn compile(&mut self, script: &Script) -> Result<(), Failed> {
-        let called = Called::Script(script);
-        if called.source().len() > self.limits.source {
-            return Warm::new()?.chunk(&called, &self.limits).map(|_| ());
+        let (called, limits) = (Called::Script(script), self.limits);
+        if called.source().len() > limits.source {
+            return Warm::new(limits.prices)?.code(&called, &limits).map(|_| ());
         }
-        self.warm.chunk(&called, &self.limits).map(|_| ())
+        self.warm()?.code(&called, &limits).map(|_| ())
     }
 
     /// Runs a script.
@@ -114,7 +136,7 @@ impl Interpreter {
     }
 
     /// Runs a function of a library. The library's own code runs before each call, so that no state of it lasts
-    /// from call to call on one node and not on another.
+    /// from call to call on one node and not on another, unless the library cannot have any.
     pub fn call_function(
         &mut self,
         library: &Library,
@@ -127,13 +149,12 @@ impl Interpreter {
         self.run(&Called::Function(library, function), keys, args, room, host)
     }
 
-    /// Reads and runs a library's code, which registers its functions. Runs in a fresh state.
+    /// Reads and runs a library's code, which registers its functions. Runs in a fresh state, within [`Limits::LOAD`].
     pub fn load(&mut self, source: Bytes) -> Result<Library, Failed> {
         let mut library = Library::parse(source).map_err(Failed::Reply)?;
-        let mut fresh = Warm::new()?;
-        let limits = self.limits;
-        let called = Called::Function(&library, b"");
-        let chunk = fresh.chunk(&called, &limits)?;
+        let limits = Limits::LOAD;
+        let mut fresh = Warm::new(limits.prices)?;
+        let chunk = fresh.compile(&Called::Function(&library, b""), &limits)?;
         let registered = fresh.limited(&limits, true, |sandbox| register(sandbox, &chunk))?;
         if registered.is_empty() {
             return Err(Failed::Reply(Reply::error("ERR No functions registered")));
@@ -144,8 +165,8 @@ impl Interpreter {
 
     /// Forgets the warm state and everything compiled (SCRIPT FLUSH, FUNCTION FLUSH).
     pub fn reset(&mut self) -> Result<(), Failed> {
-        self.warm = Warm::new()?;
-        Ok(())
+        self.warm = [None, None];
+        self.warm().map(|_| ())
     }
 
     fn run(
@@ -163,8 +184,8 @@ impl Interpreter {
             Room::Warm if called.source().len() > limits.source || given > limits.room / 4 => {
                 Err(Failed::NeedsRoom)
             }
-            Room::Warm => self.warm.run(called, keys, args, &limits, false, host),
-            Room::Fresh => Warm::new()?.run(called, keys, args, &limits, true, host),
+            Room::Warm => self.warm()?.run(called, keys, args, &limits, false, host),
+            Room::Fresh => Warm::new(limits.prices)?.run(called, keys, args, &limits, true, host),
         }
     }
 }
@@ -193,29 +214,77 @@ impl Called<'_> {
     }
 
     /// The name in errors.
-    fn name(&self) -> String {
-        let name: &[u8] = match self {
+    fn name(&self) -> &[u8] {
+        match self {
             Self::Script(script) => script.sha(),
             Self::Function(_, function) => function,
-        };
-        String::from_utf8_lossy(name).into_owned()
+        }
+    }
+}
+
+impl Code {
+    /// A function of a library, with the library's environment in place.
+    fn function(&self, sandbox: &Sandbox, name: &[u8]) -> Result<Option<Chunk>, Failed> {
+        match self {
+            Self::Chunk(chunk) => {
+                // Lines that the library logged when it was loaded are not written again.
+                let registered = HOST.set(&mut Silent, || register(sandbox, chunk))?;
+                Ok(registered.into_iter().find(|f| f.name == name).map(|f| f.callback))
+            }
+            Self::Functions(functions) => {
+                sandbox.lua.set_globals(sandbox.library_env.clone())?;
+                Ok(functions.raw_get(sandbox.lua.create_string(name)?)?)
+            }
+        }
     }
 }
 
 impl Warm {
-    fn new() -> Result<Self, Failed> {
-        let sandbox = Sandbox::new()?;
+    fn new(prices: Prices) -> Result<Self, Failed> {
+        let sandbox = Sandbox::new(prices)?;
         let live = sandbox.lua.used_memory();
         Ok(Self { sandbox, chunks: HashMap::new(), sources: 0, uses: 0, live })
     }
 
-    /// The compiled chunk, from the cache or into it.
-    fn chunk(&mut self, called: &Called<'_>, limits: &Limits) -> Result<Chunk, Failed> {
+    /// The code, from the cache or into it.
+    fn code(&mut self, called: &Called<'_>, limits: &Limits) -> Result<Code, Failed> {
         self.uses += 1;
         if let Some(kept) = self.chunks.get_mut(called.sha()) {
             kept.used = self.uses;
-            return Ok(kept.chunk.clone());
+            return Ok(kept.code.clone());
         }
+        let chunk = self.compile(called, limits)?;
+        let code = match limits.prices {
+            Prices::Legacy => Code::Chunk(chunk),
+            Prices::Current => self.prepare(called, &chunk)?,
+        };
+        let source = called.source().len();
+        self.make_space(source);
+        self.sources += source;
+        self.chunks.insert(*called.sha(), Kept { code: code.clone(), source, used: self.uses });
+        Ok(code)
+    }
+
+    /// Instruments a chunk, and loads it if it is a library without state.
+    fn prepare(&mut self, called: &Called<'_>, chunk: &Chunk) -> Result<Code, Failed> {
+        let dump = chunk.dump(false);
+        let bytecode = bytecode::Chunk::read(&dump)?;
+        let stays_loaded = matches!(called, Called::Function(..)) && bytecode.is_stateless();
+        let chunk = meters::instrumented(&self.sandbox.lua, bytecode)?;
+        if !stays_loaded {
+            return Ok(Code::Chunk(chunk));
+        }
+        // The caller pays nothing for this: another node may have the library loaded already.
+        self.limited(&Limits::LOAD, true, |sandbox| {
+            let functions = sandbox.lua.create_table()?;
+            for function in register(sandbox, &chunk)? {
+                functions.raw_set(sandbox.lua.create_string(&function.name)?, function.callback)?;
+            }
+            Ok(Code::Functions(functions))
+        })
+    }
+
+    fn compile(&self, called: &Called<'_>, limits: &Limits) -> Result<Chunk, Failed> {
         let (code, name, env, what) = match called {
             Called::Script(script) => {
                 (script.code(), "@user_script", &self.sandbox.eval_env, "script (new function)")
@@ -231,19 +300,13 @@ impl Warm {
         lua.set_memory_limit(if source > limits.source { lua.used_memory() + limits.memory } else { 0 })?;
         let compiled = compile(lua, code, name.as_bytes());
         lua.set_memory_limit(0)?;
-        let chunk = match compiled {
-            Ok(chunk) => chunk,
-            Err(mlua::Error::MemoryError(_)) => return Err(Failed::OverLimit(Limit::Memory)),
-            Err(mlua::Error::SyntaxError { message, .. }) => {
-                let text = format!("ERR Error compiling {what}: {message}");
-                return Err(Failed::Reply(error_reply(text.as_bytes())));
+        compiled.map_err(|error| match error {
+            mlua::Error::MemoryError(_) => Failed::OverLimit(Limit::Memory),
+            mlua::Error::SyntaxError { message, .. } => {
+                Failed::Reply(error_reply(format!("ERR Error compiling {what}: {message}").as_bytes()))
             }
-            Err(other) => return Err(other.into()),
-        };
-        self.make_space(source);
-        self.sources += source;
-        self.chunks.insert(*called.sha(), Kept { chunk: chunk.clone(), source, used: self.uses });
-        Ok(chunk)
+            other => other.into(),
+        })
     }
 
     fn make_space(&mut self, source: usize) {
@@ -263,26 +326,23 @@ impl Warm {
         fresh: bool,
         host: &mut dyn Host,
     ) -> Result<Reply, Failed> {
-        let chunk = self.chunk(called, limits)?;
-        let name = called.name();
+        let code = self.code(called, limits)?;
         let random = random::begin(host.seed());
         self.limited(limits, fresh, |sandbox| {
             sandbox.run.random.set(random);
             let (keys, args) = (strings(sandbox, keys)?, strings(sandbox, args)?);
-            HOST.set(host, || match called {
-                Called::Script(_) => {
+            HOST.set(host, || match (called, &code) {
+                (Called::Script(_), Code::Chunk(chunk)) => {
                     sandbox.lua.set_globals(sandbox.eval_env.clone())?;
                     sandbox.globals.raw_set("KEYS", keys)?;
                     sandbox.globals.raw_set("ARGV", args)?;
-                    call(sandbox, &chunk, None, &name)
+                    call(sandbox, chunk, None, called)
                 }
-                Called::Function(_, function) => {
-                    // Lines that the library logged when it was loaded are not written again.
-                    let registered = HOST.set(&mut Silent, || register(sandbox, &chunk))?;
-                    let found = registered.into_iter().find(|f| f.name == *function);
+                _ => {
+                    let found = code.function(sandbox, called.name())?;
                     let found = found.ok_or(Failed::Reply(Reply::error("ERR Function not found")))?;
                     sandbox.show_to_library(&sandbox.function_globals)?;
-                    call(sandbox, &found.callback, Some((keys, args)), &name)
+                    call(sandbox, &found, Some((keys, args)), called)
                 }
             })
         })
@@ -296,7 +356,7 @@ impl Warm {
         body: impl FnOnce(&Sandbox) -> Result<T, Failed>,
     ) -> Result<T, Failed> {
         let sandbox = &self.sandbox;
-        sandbox.run.start(limits, fresh, sandbox.lua.used_memory());
+        sandbox.run.start(limits, fresh, sandbox.lua.used_memory())?;
         sandbox.set_hook()?;
         let result = body(sandbox);
         sandbox.lua.set_memory_limit(0)?;
@@ -337,8 +397,9 @@ fn failed(death: Death) -> Failed {
 }
 
 fn strings(sandbox: &Sandbox, texts: &[&[u8]]) -> Result<Table, Failed> {
-    let table = sandbox.lua.create_table()?;
+    let table = sandbox.run.list(&sandbox.lua, texts.len())?;
     for (at, text) in texts.iter().enumerate() {
+        sandbox.run.note_string(text.len())?;
         table.raw_set(at + 1, sandbox.lua.create_string(text)?)?;
     }
     Ok(table)
@@ -348,7 +409,7 @@ fn call(
     sandbox: &Sandbox,
     chunk: &Chunk,
     tables: Option<(Table, Table)>,
-    name: &str,
+    called: &Called<'_>,
 ) -> Result<Reply, Failed> {
     let chunk = match tables {
         None => chunk.clone(),
@@ -367,7 +428,7 @@ fn call(
     }
     // What is left of an error that the handler could not take is memory that ran out, or text.
     let value = sandbox.run.caught(&sandbox.lua, value)?;
-    Err(Failed::Reply(raised_reply(&value, name)))
+    Err(Failed::Reply(raised_reply(&value, &String::from_utf8_lossy(called.name()))))
 }
 
 /// Runs a library's code and takes what it registers.

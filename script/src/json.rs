@@ -281,8 +281,10 @@ impl Encoder<'_> {
                 }
             }
         }
-        let text = number::general(n, self.config.precision as usize, false);
-        self.text.extend_from_slice(text.as_bytes());
+        match self.config.precision {
+            14 => self.text.extend_from_slice(&number::lua_text(n)),
+            digits => self.text.extend_from_slice(number::general(n, digits as usize, false).as_bytes()),
+        }
         Ok(())
     }
 

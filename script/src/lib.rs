@@ -7,7 +7,8 @@
 //! Start with [`Interpreter`]: it runs a [`Script`] or a function of a [`Library`] against a [`Host`], which runs
 //! the commands that the script calls. `sandbox` builds what a script sees; `prelude.lua` is the part of it that
 //! calls back into scripts; `run` holds what is counted; `text`, `json`, `msgpack`, `pack` and `bits` are the
-//! libraries, written anew so that their work is counted.
+//! libraries, written anew so that their work is counted. `bytecode` inserts calls to `meters` around the
+//! instructions whose time depends on their operands.
 //!
 //! A script runs in a warm state first, which is kept from script to script. There memory may grow by a small
 //! constant only; past it the answer is [`Failed::NeedsRoom`], and the caller, who has undone the effects, runs
@@ -16,6 +17,7 @@
 mod api;
 mod args;
 mod bits;
+mod bytecode;
 mod convert;
 mod format;
 mod host;
@@ -23,6 +25,7 @@ mod interpreter;
 mod json;
 mod library;
 mod limits;
+mod meters;
 mod msgpack;
 mod number;
 mod pack;
@@ -39,6 +42,6 @@ mod text;
 pub use host::{Aborted, Host, LogLevel};
 pub use interpreter::{Failed, Interpreter, Room};
 pub use library::{Function, Library};
-pub use limits::{Limit, Limits};
+pub use limits::{Limit, Limits, Prices};
 pub use reply::Reply;
 pub use script::{Flags, Script};

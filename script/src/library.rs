@@ -1,5 +1,7 @@
 //! A library of functions: its source, and what it has registered.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::script::{check_source, sha1_hex, split_words};
@@ -23,7 +25,7 @@ pub struct Library {
     pub(crate) source: Bytes,
     pub(crate) code_at: usize,
     pub(crate) sha: [u8; 40],
-    pub(crate) functions: Vec<Function>,
+    pub(crate) functions: Arc<[Function]>,
 }
 
 impl Library {
@@ -46,7 +48,7 @@ impl Library {
             return Err(Reply::Error(text.into()));
         }
         let sha = sha1_hex(&source);
-        Ok(Self { name: name.into(), source, code_at, sha, functions: Vec::new() })
+        Ok(Self { name: name.into(), source, code_at, sha, functions: Arc::default() })
     }
 
     /// The SHA-1 of a source, in lowercase hex.

@@ -12,12 +12,37 @@ pub struct Limits {
     /// Bytes of the source of a script that may be compiled in the warm state. Constants of cached scripts are
     /// memory that another script's equal strings do not take again, so they are kept small beside `memory`.
     pub source: usize,
+    /// How work is counted.
+    pub prices: Prices,
+}
+
+/// How work is counted. A log entry must be replayed with the prices under which it was proposed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Prices {
+    /// Every instruction costs more in proportion to the longest string or list seen so far.
+    ///
+    /// The count includes the size of Lua's heap, so this sandbox must keep allocating exactly what it does now.
+    Legacy,
+    /// Long strings and lists are paid for where they are used.
+    #[default]
+    Current,
+}
+
+impl Limits {
+    /// For loading a library or a script. The log does not record these limits, so they never change.
+    pub const LOAD: Self = Self {
+        instructions: 50_000_000,
+        memory: 64 << 20,
+        room: 2 << 20,
+        source: 64 << 10,
+        prices: Prices::Legacy,
+    };
 }
 
 impl Default for Limits {
-    /// A runaway script ends within about a second on a slow core.
+    /// Enough for about a second of Redis's time.
     fn default() -> Self {
-        Self { instructions: 50_000_000, memory: 64 << 20, room: 2 << 20, source: 64 << 10 }
+        Self { instructions: 400_000_000, prices: Prices::Current, ..Self::LOAD }
     }
 }
 

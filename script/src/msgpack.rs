@@ -196,6 +196,7 @@ impl<'a> Cursor<'a> {
 
     fn value(&mut self, count: usize, depth: usize) -> mlua::Result<Value> {
         self.args.run.charge(25)?;
+        self.args.run.check_memory(self.args.lua)?;
         if count > MAX_RESULTS || depth > MAX_DEPTH {
             let text =
                 "stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)";

@@ -1,5 +1,8 @@
 //! Numbers as text, the way C and Redis write and read them.
 
+/// The text of a number.
+pub(crate) type Digits = smallvec::SmallVec<[u8; 24]>;
+
 /// Lua's truncation to an integer; what does not fit becomes the smallest integer, as on x86.
 pub(crate) fn truncate(n: f64) -> i64 {
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
@@ -19,20 +22,20 @@ pub(crate) fn to_unsigned(n: f64) -> u64 {
 }
 
 /// `%.14g`, which is how Lua writes a number.
-pub(crate) fn lua_text(n: f64) -> Vec<u8> {
+pub(crate) fn lua_text(n: f64) -> Digits {
     if n == n.trunc() && n.abs() < 1e14 && !(n == 0.0 && n.is_sign_negative()) {
-        return itoa::Buffer::new().format(n as i64).as_bytes().to_vec();
+        return itoa::Buffer::new().format(n as i64).as_bytes().into();
     }
-    general(n, 14, false).into_bytes()
+    general(n, 14, false).into_bytes().into()
 }
 
 /// How Redis passes a number to a command: whole if it can be, else the shortest text that reads back.
-pub(crate) fn command_text(n: f64) -> Vec<u8> {
+pub(crate) fn command_text(n: f64) -> Digits {
     const HALF: f64 = 4_611_686_018_427_387_904.0;
     if (-HALF..=HALF).contains(&n) && n == n.trunc() {
-        return itoa::Buffer::new().format(n as i64).as_bytes().to_vec();
+        return itoa::Buffer::new().format(n as i64).as_bytes().into();
     }
-    shortest(n).into_bytes()
+    shortest(n).into_bytes().into()
 }
 
 /// The shortest text that reads back, laid out as Redis 7.2 does.

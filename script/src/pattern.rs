@@ -48,7 +48,8 @@ impl<'a> Matcher<'a> {
     /// A pattern ends at a zero byte, as in C.
     pub(crate) fn new(run: &'a Run, subject: &'a [u8], pattern: &'a [u8]) -> Self {
         let pattern = &pattern[..memchr::memchr(0, pattern).unwrap_or(pattern.len())];
-        Self { subject, pattern, captures: Vec::new(), run, steps: 0, depth: 0 }
+        let steps = if run.is_legacy() { 0 } else { (pattern.len() / 16) as u32 };
+        Self { subject, pattern, captures: Vec::new(), run, steps, depth: 0 }
     }
 
     /// Matches at this place only; the end of the match.

@@ -1,34 +1,44 @@
 //! What one run of a script counts and remembers. All of it starts anew with each run.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashSet;
 
 use mlua::{Function, Lua, Table, Value};
 
 use crate::json::Config;
-use crate::{Limit, Limits};
+use crate::meters::Meters;
+use crate::{Limit, Limits, Prices};
 
 /// Instructions between two looks at the limits.
 pub(crate) const TICK: u64 = 1000;
 /// What a call of a library function costs, in instructions.
-const CALL: u64 = 60;
+const CALL: u64 = 30;
+const LEGACY_CALL: u64 = 60;
 /// What raising an error from a library function costs: mlua makes a traceback.
 const RAISE: u64 = 4000;
 /// Bytes of a string that cost one instruction when they are copied or compared.
 const BYTES_PER_INSTRUCTION: u64 = 16;
+const BYTES_CONCATENATED: u64 = 32;
 
-/// One instruction of the virtual machine can copy or compare the longest string that there is, which nothing counts.
-/// So each costs one more for each of these bytes: what it does with them takes no longer than others do.
+/// Comparisons are metered once a run has a string of this length.
+const LONG_STRING: usize = 1024;
+
+/// Under legacy prices nothing counts the bytes that an instruction copies or compares. Instead, each instruction
+/// costs one more for each of these bytes of the longest string.
 const BYTES_BESIDE_INSTRUCTION: usize = 2048;
 /// What copying a value of a list takes, in bytes of a string.
 const BYTES_PER_VALUE: usize = 12;
 
 /// Bytes of Lua's memory that cost one instruction when they are allocated and freed again, and when they are still
 /// in use after garbage was collected.
-const BYTES_ALLOCATED: u64 = 8;
+const BYTES_ALLOCATED: u64 = 3;
+const LEGACY_BYTES_ALLOCATED: u64 = 8;
 const BYTES_COLLECTED: u64 = 4;
 /// What looking at a metatable costs before garbage is collected.
 const METATABLE: u64 = 100;
+
+/// Elements for which a new list has room at most.
+const MAX_RESERVED: usize = 1 << 14;
 
 /// How many times its memory a script may give to commands and the log.
 const MOST_SENT: usize = 4;
@@ -61,6 +71,14 @@ pub(crate) struct Registered {
 /// The state of one run, shared by the callbacks of one Lua state.
 #[derive(Default)]
 pub(crate) struct Run {
+    prices: Prices,
+    /// Not set under legacy prices.
+    pub(crate) meters: OnceCell<Meters>,
+    has_long_string: Cell<bool>,
+    /// Bytes of strings charged since memory was last looked at. Their allocation is not charged again.
+    paid: Cell<usize>,
+    /// All other bytes that were allocated. Collecting takes time for these, and next to none for the text of strings.
+    structure: Cell<usize>,
     used: Cell<u64>,
     limit: Cell<u64>,
     dead: Cell<Option<Death>>,
@@ -92,9 +110,19 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    pub(crate) fn new(prices: Prices) -> Self {
+        Self { prices, ..Self::default() }
+    }
+
+    pub(crate) fn is_legacy(&self) -> bool {
+        self.prices == Prices::Legacy
+    }
+
     /// Starts a run. `base`: bytes that Lua uses now.
-    pub(crate) fn start(&self, limits: &Limits, fresh: bool, base: usize) {
+    pub(crate) fn start(&self, limits: &Limits, fresh: bool, base: usize) -> mlua::Result<()> {
         self.clear();
+        self.paid.set(0);
+        self.structure.set(base);
         self.used.set(0);
         self.limit.set(limits.instructions);
         self.dead.set(None);
@@ -104,7 +132,9 @@ impl Run {
         self.fresh.set(fresh);
         self.base.set(base);
         self.memory.set(if fresh { limits.memory } else { limits.room });
-        self.collect_at.set(base + limits.memory / 4);
+        // A run that fits the warm state must not pay for a collection in a fresh one.
+        let least = if self.is_legacy() { 0 } else { 2 * limits.room };
+        self.collect_at.set(base + (limits.memory / 4).max(least));
         self.seen.set(base);
         self.allocated.set(0);
         self.free_bytes.set(2 * limits.room);
@@ -112,6 +142,19 @@ impl Run {
         self.nesting.set(0);
         self.sent.set(0);
         self.most_sent.set(MOST_SENT * limits.memory);
+        self.set_has_long_string(false)
+    }
+
+    fn set_has_long_string(&self, has: bool) -> mlua::Result<()> {
+        match self.meters.get() {
+            Some(meters) if self.has_long_string.replace(has) != has => meters.meter_comparisons(has),
+            _ => Ok(()),
+        }
+    }
+
+    /// Notes a string that the script can get hold of.
+    pub(crate) fn note_string(&self, bytes: usize) -> mlua::Result<()> {
+        if bytes < LONG_STRING { Ok(()) } else { self.set_has_long_string(true) }
     }
 
     /// Lets go of every Lua value.
@@ -164,7 +207,47 @@ impl Run {
     }
 
     pub(crate) fn charge_call(&self) -> mlua::Result<()> {
-        self.charge(CALL)
+        self.charge(if self.is_legacy() { LEGACY_CALL } else { CALL })
+    }
+
+    /// Charges and runs a library function that does not call back into the script.
+    ///
+    /// While Lua has a memory limit, mlua makes each of its operations a protected call that allocates two closures.
+    /// So the limit is checked afterwards instead. A function whose allocations are not bounded by
+    /// [`check_fits`](Self::check_fits) calls [`check_memory`](Self::check_memory) as it goes.
+    pub(crate) fn native<T>(&self, lua: &Lua, function: impl FnOnce() -> mlua::Result<T>) -> mlua::Result<T> {
+        self.charge_call()?;
+        if self.is_legacy() {
+            return function();
+        }
+        self.collect_if_due(lua)?;
+        let limit = lua.set_memory_limit(0)?;
+        let result = function();
+        lua.set_memory_limit(limit)?;
+        self.check_memory(lua)?;
+        result
+    }
+
+    /// Ends the run if Lua uses more memory than it may. Under legacy prices the allocator does that.
+    pub(crate) fn check_memory(&self, lua: &Lua) -> mlua::Result<()> {
+        if self.is_legacy() || lua.used_memory() <= self.ceiling() {
+            Ok(())
+        } else {
+            Err(self.out_of_memory())
+        }
+    }
+
+    /// Counts bytes that are read and not kept. Legacy prices cover them by the longest string.
+    pub(crate) fn charge_scan(&self, bytes: usize) -> mlua::Result<()> {
+        if self.is_legacy() { Ok(()) } else { self.charge(bytes as u64 / BYTES_PER_INSTRUCTION) }
+    }
+
+    /// An empty table for a list of this length, in the layout that appending the elements would give it.
+    pub(crate) fn list(&self, lua: &Lua, length: usize) -> mlua::Result<Table> {
+        if self.is_legacy() || length == 0 {
+            return lua.create_table();
+        }
+        lua.create_table_with_capacity(length.min(MAX_RESERVED).next_power_of_two(), 0)
     }
 
     /// Counts work on the bytes of a string. A very long one sends the run to a fresh state.
@@ -172,13 +255,27 @@ impl Run {
         if bytes > self.free_bytes.get() / 8 && !self.fresh.get() {
             return Err(self.out_of_memory());
         }
-        self.longest.set(self.longest.get().max(bytes));
+        if self.is_legacy() {
+            self.longest.set(self.longest.get().max(bytes));
+        } else {
+            self.paid.set(self.paid.get().saturating_add(bytes));
+            self.note_string(bytes)?;
+        }
         self.charge(bytes as u64 / BYTES_PER_INSTRUCTION)
+    }
+
+    /// Counts the result of `..`, which Lua has built in a buffer and then copied.
+    pub(crate) fn charge_concat(&self, bytes: usize) -> mlua::Result<()> {
+        self.paid.set(self.paid.get().saturating_add(2 * bytes));
+        self.note_string(bytes)?;
+        self.charge(bytes as u64 / BYTES_CONCATENATED)
     }
 
     /// Counts a list of values that a script gets at once, and can pass on in one instruction.
     pub(crate) fn widen(&self, values: usize) -> mlua::Result<()> {
-        self.longest.set(self.longest.get().max(values.saturating_mul(BYTES_PER_VALUE)));
+        if self.is_legacy() {
+            self.longest.set(self.longest.get().max(values.saturating_mul(BYTES_PER_VALUE)));
+        }
         self.charge(values as u64)
     }
 
@@ -219,12 +316,23 @@ impl Run {
     /// Called each [`TICK`] instructions of the virtual machine.
     pub(crate) fn tick(&self, lua: &Lua) -> mlua::Result<()> {
         self.charge(TICK + TICK * (self.longest.get() / BYTES_BESIDE_INSTRUCTION) as u64)?;
-        let now = lua.used_memory();
+        self.account_for_memory(lua)
+    }
+
+    /// Collects garbage between two ticks: a thousand instructions can leave more of it than there is memory.
+    pub(crate) fn collect_if_due(&self, lua: &Lua) -> mlua::Result<()> {
+        let is_due = self.fresh.get() && !self.is_legacy() && lua.used_memory() > self.collect_at.get();
+        if is_due { self.account_for_memory(lua) } else { Ok(()) }
+    }
+
+    /// Charges for what was allocated since the last call, and collects garbage if that is due.
+    fn account_for_memory(&self, lua: &Lua) -> mlua::Result<()> {
+        let (now, paid) = (lua.used_memory(), self.paid.take());
         let grown = now.saturating_sub(self.seen.replace(now));
         let allocated = self.allocated.get() + grown;
         self.allocated.set(allocated);
         // A long string that the virtual machine has made itself.
-        let string = if looks_like_table(grown) { 0 } else { grown };
+        let string = if !self.is_legacy() || looks_like_table(grown) { 0 } else { grown };
         let free = self.free_bytes.get();
         if !self.fresh.get() {
             // What costs more in a fresh state is not run here, well before it does: else nodes would count otherwise.
@@ -234,8 +342,12 @@ impl Run {
         if string > free / 8 {
             self.longest.set(self.longest.get().max(string));
         }
+        let unpaid = grown.saturating_sub(paid);
+        self.structure.set(self.structure.get().saturating_add(unpaid));
         if allocated > free {
-            self.charge(grown as u64 / BYTES_ALLOCATED)?;
+            self.charge(
+                unpaid as u64 / if self.is_legacy() { LEGACY_BYTES_ALLOCATED } else { BYTES_ALLOCATED },
+            )?;
         }
         if now > self.collect_at.get() { self.collect(lua) } else { Ok(()) }
     }
@@ -247,7 +359,8 @@ impl Run {
         // A full collection starts the automatic one again.
         lua.gc_stop();
         let live = lua.used_memory();
-        self.charge(live as u64 / BYTES_COLLECTED)?;
+        let walked = if self.is_legacy() { live } else { live.min(self.structure.get()) };
+        self.charge(walked as u64 / BYTES_COLLECTED)?;
         self.seen.set(live);
         self.collect_at.set((live + self.ceiling()) / 2);
         Ok(())
@@ -315,6 +428,11 @@ impl Run {
     pub(crate) fn caught(&self, lua: &Lua, value: Value) -> mlua::Result<Value> {
         if self.dead.get().is_some() {
             return Err(mlua::Error::external(Thrown));
+        }
+        if let Value::String(text) = &value {
+            // `error` and `assert` have copied it.
+            let bytes = text.as_bytes().len();
+            self.charge_scan(bytes).and_then(|()| self.note_string(bytes))?;
         }
         match value {
             Value::Error(error) => self.caught_error(lua, &error),

@@ -3,11 +3,16 @@
 use std::rc::Rc;
 
 use mlua::chunk::ChunkMode;
-use mlua::{Function, HookTriggers, Lua, LuaOptions, LuaString, MultiValue, StdLib, Table, Value, VmState};
+use mlua::{
+    Function, HookTriggers, IntoLuaMulti, Lua, LuaOptions, LuaString, MultiValue, StdLib, Table, Value,
+    VmState,
+};
 
 use crate::args::{Args, one, type_name};
+use crate::bytecode::Chunk;
+use crate::meters::{self, Meters};
 use crate::run::{PRELUDE, Run, TICK, without_prelude};
-use crate::{api, bits, convert, json, msgpack, pack, random, tables, text};
+use crate::{Prices, api, bits, convert, json, msgpack, pack, random, tables, text};
 
 /// A library function.
 pub(crate) type Native = fn(&Args<'_>) -> mlua::Result<MultiValue>;
@@ -38,11 +43,11 @@ const STOCK_STRING: &[&str] = &["char", "len"];
 const STOCK_COROUTINE: &[&str] = &["running", "status", "yield"];
 
 impl Sandbox {
-    pub(crate) fn new() -> mlua::Result<Self> {
+    pub(crate) fn new(prices: Prices) -> mlua::Result<Self> {
         let libraries = StdLib::STRING | StdLib::TABLE | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new().catch_rust_panics(true))?;
         lua.gc_stop();
-        let run = Rc::new(Run::default());
+        let run = Rc::new(Run::new(prices));
         lua.set_app_data(run.clone());
         let builder = Builder { run, stock: lua.globals(), lua };
         builder.build()
@@ -100,9 +105,14 @@ impl Builder {
         globals.raw_set("ARGV", false)?;
         let function_globals = self.globals(&shared, &prelude, false)?;
         let load_globals = self.load_globals(&prelude)?;
-        let eval_env = self.environment(&globals, &prelude, &protect)?;
+        let mut eval_env = self.environment(&globals, &prelude, &protect)?;
         self.missing(&load_globals, &prelude)?;
-        let library_env = self.environment(&function_globals, &prelude, &protect)?;
+        let mut library_env = self.environment(&function_globals, &prelude, &protect)?;
+        if !self.run.is_legacy() {
+            let (proxies, next_match) = ([&eval_env, &library_env], self.native(text::next_match)?);
+            let meters = Meters::new(&self.lua, &self.run, proxies, &self.stock, next_match)?;
+            [eval_env, library_env] = self.run.meters.get_or_init(|| meters).environments.clone();
+        }
         let entry = prelude.get("entry")?;
         let xpcall = self.stock.get("xpcall")?;
         let handler = self.handler()?;
@@ -123,12 +133,15 @@ impl Builder {
         })
     }
 
-    fn native(&self, function: Native) -> mlua::Result<Function> {
+    fn native<R>(&self, function: fn(&Args<'_>) -> mlua::Result<R>) -> mlua::Result<Function>
+    where
+        R: IntoLuaMulti + 'static,
+    {
         let run = self.run.clone();
         self.lua.create_function(move |lua, values: MultiValue| {
-            run.charge_call()?;
-            let values: Vec<Value> = values.into_iter().collect();
-            function(&Args::new(lua, &run, &values)).map_err(|error| reraise(lua, &run, error))
+            let values = values.into_vec();
+            let args = Args::new(lua, &run, &values);
+            run.native(lua, || function(&args)).map_err(|error| reraise(lua, &run, error))
         })
     }
 
@@ -275,10 +288,9 @@ impl Builder {
     fn guarded(&self, function: Native, inner: Function) -> mlua::Result<Function> {
         let run = self.run.clone();
         self.lua.create_function(move |lua, values: MultiValue| {
-            run.charge_call()?;
-            let values: Vec<Value> = values.into_iter().collect();
+            let values = values.into_vec();
             let args = Args::new(lua, &run, &values);
-            let results = function(&args).map_err(|error| reraise(lua, &run, error))?;
+            let results = run.native(lua, || function(&args)).map_err(|error| reraise(lua, &run, error))?;
             if results.front() != Some(&text::CALL_BACK) {
                 return Ok(results);
             }
@@ -319,6 +331,8 @@ impl Builder {
     fn globals(&self, shared: &Table, prelude: &Table, eval: bool) -> mlua::Result<Table> {
         let globals = copy(&self.lua, shared)?;
         let redis = self.lua.create_table()?;
+        redis.raw_set("call", self.native(api::call)?)?;
+        redis.raw_set("pcall", self.native(api::protected_call)?)?;
         self.define(&redis, api::FUNCTIONS)?;
         if eval {
             self.define(&redis, api::EVAL_FUNCTIONS)?;
@@ -460,7 +474,14 @@ fn load_string(args: &Args<'_>) -> mlua::Result<MultiValue> {
     let name = if args.is_none_or_nil(2) { code.to_vec() } else { args.text(2)?.to_vec() };
     // A long chain of conditions is walked again for each of them.
     args.run.charge(10 * code.len() as u64 + (code.len() as u64 / 9).pow(2))?;
-    match compile(args.lua, &code, &name) {
+    args.run.charge_scan(name.len())?;
+    let compiled = compile(args.lua, &code, &name).and_then(|function| {
+        if args.run.is_legacy() {
+            return Ok(function);
+        }
+        meters::instrumented(args.lua, Chunk::read(&function.dump(false))?)
+    });
+    match compiled {
         Ok(function) => Ok(one(Value::Function(function))),
         Err(mlua::Error::SyntaxError { message, .. }) => {
             Ok(MultiValue::from_iter([Value::Nil, args.string(message)?]))

@@ -9,6 +9,9 @@ type Results = mlua::Result<MultiValue>;
 /// Redis's words; its Lua has a flag for such tables, ours has empty tables before them.
 pub(crate) const READ_ONLY: &str = "Attempt to modify a readonly table";
 
+/// What it costs to move an element of a list by one place.
+const SHIFT: u64 = 3;
+
 /// The functions of `table`; `sort`, `foreach` and `foreachi` call scripts and are in the prelude.
 pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
     ("concat", concat),
@@ -30,6 +33,7 @@ fn writable<'a>(args: &'a Args<'_>, at: usize) -> mlua::Result<&'a Table> {
 fn concat(args: &Args<'_>) -> Results {
     let table = args.table(1)?;
     let separator = if args.is_none_or_nil(2) { Vec::new() } else { args.text(2)?.to_vec() };
+    args.run.charge_scan(separator.len())?;
     let first = args.integer_or(3, 1)? as i32;
     let last = args.integer_or(4, table.raw_len() as i64)? as i32;
     let mut joined = Vec::new();
@@ -57,6 +61,10 @@ fn insert(args: &Args<'_>) -> Results {
         2 => table.raw_set(end, args.get(2))?,
         3 => {
             let at = i64::from(args.integer(2)? as i32);
+            if !args.run.is_legacy() && (1..=end).contains(&at) {
+                args.run.charge(SHIFT * at.abs_diff(end))?;
+                return table.raw_insert(at, args.get(3)).map(|()| MultiValue::new());
+            }
             for to in ((at + 1)..=end.max(at)).rev() {
                 args.run.charge(20)?;
                 table.raw_set(to, table.raw_get::<Value>(to - 1)?)?;
@@ -77,6 +85,10 @@ fn remove(args: &Args<'_>) -> Results {
     }
     let table = writable(args, 1)?;
     let removed: Value = table.raw_get(at)?;
+    if !args.run.is_legacy() && at < end {
+        args.run.charge(SHIFT * at.abs_diff(end))?;
+        return table.raw_remove(at).map(|()| one(removed));
+    }
     for to in at..end {
         args.run.charge(20)?;
         table.raw_set(to, table.raw_get::<Value>(to + 1)?)?;

@@ -65,7 +65,10 @@ fn captures(
 ) -> mlua::Result<()> {
     for at in 0..matcher.capture_count(whole) {
         let value = match matcher.capture(at, range.0, range.1).map_err(|p| problem(args, p))? {
-            Captured::Text(text) => args.string(text)?,
+            Captured::Text(text) => {
+                args.run.check_memory(args.lua)?;
+                args.string(text)?
+            }
             Captured::Position(at) => Value::Integer(at as i64),
         };
         into.push_back(value);
@@ -110,8 +113,9 @@ fn search_for(args: &Args<'_>, find: bool) -> Results {
         (from_start(args.integer_or(3, 1)?, subject.len()) - 1).clamp(0, subject.len() as i64) as usize;
     let plain = !matches!(args.get(4), Value::Nil | Value::Boolean(false));
     if find && (plain || !has_specials(&pattern)) {
-        args.run.charge((subject.len() - init + pattern.len()) as u64 / 8)?;
         let found = memchr::memmem::find(&subject[init..], &pattern).map(|at| init + at);
+        let end = found.filter(|_| !args.run.is_legacy()).unwrap_or(subject.len());
+        args.run.charge((end - init + pattern.len()) as u64 / 8)?;
         return Ok(found.map_or_else(nothing, |at| range(at, at + pattern.len())));
     }
     let anchored = pattern.first() == Some(&b'^');
@@ -137,6 +141,26 @@ fn has_specials(pattern: &[u8]) -> bool {
 }
 
 fn gmatch(args: &Args<'_>) -> Results {
+    let Some(meters) = args.run.meters.get() else { return legacy_gmatch(args) };
+    // For the errors about their types.
+    args.text(1).and_then(|_| args.text(2))?;
+    meters.matches.call((args.get(1), args.get(2)))
+}
+
+/// For the iterator of `gmatch`: the offset at which to continue, then the captures of the next match.
+pub(crate) fn next_match(args: &Args<'_>) -> Results {
+    let args = &args.wrapped();
+    let (subject, pattern, at) = (args.text(1)?, args.text(2)?, args.integer(3)? as usize);
+    let mut matcher = Matcher::new(args.run, &subject, &pattern);
+    let Some((start, end)) = search_from(args, &mut matcher, at, subject.len(), false)? else {
+        return Ok(one(Value::Integer(subject.len() as i64 + 1)));
+    };
+    let mut results = one(Value::Integer(end.max(start + 1) as i64));
+    captures(args, &matcher, (start, end), true, &mut results)?;
+    Ok(results)
+}
+
+fn legacy_gmatch(args: &Args<'_>) -> Results {
     let (subject, pattern) = (args.text(1)?.to_vec(), args.text(2)?.to_vec());
     args.run.charge_bytes(subject.len())?;
     let strings = (args.lua.create_string(&subject)?, args.lua.create_string(&pattern)?);
@@ -327,7 +351,11 @@ pub(crate) fn check_sort(args: &Args<'_>) -> Results {
     if args.run.is_proxy(args.table(1)?) {
         return Ok(MultiValue::new());
     }
-    Ok(MultiValue::from_iter([CALL_BACK, args.get(1).clone(), args.get(2).clone()]))
+    let less = match (args.get(2), args.run.meters.get()) {
+        (Value::Nil, Some(meters)) => Value::Function(meters.less.clone()),
+        (given, _) => given.clone(),
+    };
+    Ok(MultiValue::from_iter([CALL_BACK, args.get(1).clone(), less]))
 }
 
 /// `table.foreach` and `table.foreachi`, before the prelude walks.

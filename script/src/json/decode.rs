@@ -209,6 +209,7 @@ impl Parser<'_> {
         let mut open: Vec<Open> = Vec::new();
         loop {
             self.args.run.charge(10)?;
+            self.args.run.check_memory(self.args.lua)?;
             let mut done = match token.kind {
                 Kind::String(text) => self.args.string(text)?,
                 Kind::Number(n) => Value::Number(n),

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
 use bytes::Bytes;
-use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Reply, Room, Script};
+use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Prices, Reply, Room, Script};
 
 use crate::support::{Nowhere, eval};
 
@@ -252,6 +252,76 @@ fn functions_see_keys_and_arguments_and_keep_no_state() {
         let again = format!("{:?}", call(b"again"));
         assert!(again.contains("attempt to call field 'register_function' (a nil value)"), "{again}");
         assert!(format!("{:?}", call(b"nope")).contains("ERR Function not found"));
+    }
+}
+
+#[test]
+fn a_library_without_state_is_not_run_again_for_each_call() {
+    let others: String = (0..300)
+        .map(|n| format!("redis.register_function('f{n}', function() return helper(LIMIT) end)\n"))
+        .collect();
+    let library = load(&format!(
+        "#!lua name=lib\nlocal LIMIT = 5 * 60\n\
+         local function helper(n) local sum = 0 table.foreach({{n, 1}}, function(_, v) sum = sum + v end) return sum end\n\
+         redis.register_function{{function_name='g', callback=function() return 1 end, flags={{'no-writes'}}}}\n{others}"
+    ))
+    .unwrap();
+    // Registering the functions alone takes ten times as many.
+    let mut ours = Interpreter::new(Limits { instructions: 1000, ..Limits::default() }).unwrap();
+    for room in [Room::Warm, Room::Warm, Room::Fresh] {
+        let reply = ours.call_function(&library, b"f299", &[], &[], room, &mut Nowhere::default());
+        assert_eq!(reply.unwrap(), Reply::Integer(301));
+    }
+}
+
+#[test]
+fn no_kind_of_state_lasts_from_call_to_call() {
+    for code in [
+        "local n = 0 redis.register_function('f', function() n = n + 1 return n end)",
+        "local n = 0 redis.register_function('f', function() (function() n = n + 1 end)() return n end)",
+        "local t = {n = 0} redis.register_function('f', function() t.n = t.n + 1 return t.n end)",
+        "local t redis.register_function('f', function() t.n = t.n + 1 return t.n end) t = {n = 0}",
+        "local t = {} local u = t local function add() u[#u + 1] = 1 return #u end \
+         redis.register_function('f', function() return add() end)",
+        "local function make() local n = 0 return function() n = n + 1 return n end end \
+         redis.register_function('f', make())",
+        "do local t = {} redis.register_function('f', function() t[#t + 1] = 1 return #t end) end local x = 1",
+    ] {
+        let (library, mut ours) = (load(&format!("#!lua name=lib\n{code}")).unwrap(), new());
+        for _ in 0..3 {
+            let reply = ours.call_function(&library, b"f", &[], &[], Room::Warm, &mut Nowhere::default());
+            assert_eq!(reply.unwrap(), Reply::Integer(1), "{code}");
+        }
+    }
+}
+
+#[test]
+fn metering_changes_no_result_and_no_error_message() {
+    let wide = |count| format!("return select('#', 'a' .. ARGV[1]{})", ", 1".repeat(count));
+    let mut scripts = vec![
+        // More registers, elements and distance between jumps than an instruction has bits for.
+        wide(243),
+        wide(246),
+        format!("local a = ARGV[1] local t = {{{} a .. a}} return {{#t, t[#t]}}", "21,".repeat(26_000)),
+        format!("local a, b = 'a' for i = 1, 2 do {} end return b", "b = a .. a ".repeat(30_000)),
+    ];
+    scripts.extend(
+        [
+            "local a = 'x' .. ARGV[1]\nlocal b\nreturn a .. b",
+            "local a = ARGV[1] .. 'x' local t = {} if a < ARGV[2] or a >= a then return t.x.y end",
+            "local function f(...) local a = 1 < #{...} return a, ... end return {f(1, 2, 3)}, nothing",
+            "local t = setmetatable({}, {__concat = function() return 7 end, __lt = function() return true end}) \
+             return {t .. 'x', t < t, t <= t}",
+            "local long, n = ('x'):rep(2000), 0 for i = 1, 9 do if i <= n + 1 and long > 'a' .. i then n = i end end return n",
+            "for word in ('a'):gmatch('(') do end",
+            "return {pcall(function() return _G['(concat)'] end)}",
+            "_G['(compare)'] = false",
+        ]
+        .map(str::to_owned),
+    );
+    let mut legacy = Interpreter::new(Limits { prices: Prices::Legacy, ..Limits::default() }).unwrap();
+    for script in scripts {
+        assert_eq!(run(&mut new(), &script), run(&mut legacy, &script), "{script:.200}");
     }
 }
 

@@ -3,5 +3,7 @@
 mod behaviour;
 mod determinism;
 mod differential;
+mod heavy;
+mod old_prices;
 mod runaways;
 mod support;

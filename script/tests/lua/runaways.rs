@@ -5,15 +5,21 @@
 
 use std::time::Duration;
 
-use script::{Interpreter, Limits, Reply, Room};
+use script::{Interpreter, Limits, Prices, Reply, Room};
 
 use crate::support::{Nowhere, cpu_time, eval};
 
-/// What a tenth of the default limit may take. It is a fifth of that, and less in a release build.
+/// What five million instructions may take. It is a fifth of that, and less in a release build.
 const MOST: Duration = Duration::from_millis(1500);
 
 fn ends(name: &str, script: &str, expected: &str) {
-    let mut ours = Interpreter::new(Limits { instructions: 5_000_000, ..Limits::default() }).unwrap();
+    for prices in [Prices::Legacy, Prices::Current] {
+        ends_under(prices, &format!("{name} {prices:?}"), script, expected);
+    }
+}
+
+fn ends_under(prices: Prices, name: &str, script: &str, expected: &str) {
+    let mut ours = Interpreter::new(Limits { instructions: 5_000_000, prices, ..Limits::default() }).unwrap();
     for room in [Room::Warm, Room::Fresh] {
         let start = cpu_time();
         let reply = format!("{:?}", eval(&mut ours, script, room, &mut Nowhere::default()));
@@ -142,6 +148,41 @@ fn instructions_cost_more_beside_a_long_string() {
         "local s = (' '):rep(1e6) .. 'x' while true do tonumber(s, 16) end",
         "OverLimit",
     );
+}
+
+#[test]
+fn a_long_string_is_paid_for_wherever_it_is_used() {
+    let long = "local a, b = ('x'):rep(1e6) .. 'a', ('x'):rep(1e6) .. 'b' ";
+    for each in [
+        "local c = a >= b",
+        "table.sort({b, a})",
+        "pcall(error, a)",
+        "pcall(assert, false, a)",
+        "redis.error_reply(a)",
+        "redis.acl_check_cmd('get', a)",
+        "table.concat({}, a)",
+        "string.match('y', a)",
+        "loadstring('', a)",
+    ] {
+        ends(each, &format!("{long} while true do {each} end"), "Instructions");
+    }
+    let loaded = "loadstring('local a, b = ... while true do local c = a < b end')(a, b)";
+    ends("loaded", &format!("{long} {loaded}"), "Instructions");
+    let threaded = "coroutine.wrap(function() while true do local c = a .. b end end)()";
+    ends("in a coroutine", &format!("{long} {threaded}"), "Instructions");
+}
+
+#[test]
+fn decoders_stop_at_the_memory_limit() {
+    let mut ours = Interpreter::new(Limits { memory: 8 << 20, ..Limits::default() }).unwrap();
+    // Each is malformed at its end, which must not be reached.
+    for script in [
+        "return pcall(cjson.decode, '[' .. ('[],'):rep(4e5))",
+        "return pcall(cmsgpack.unpack, '\\221\\1\\0\\0\\0' .. ('\\144'):rep(4e5))",
+    ] {
+        let reply = format!("{:?}", eval(&mut ours, script, Room::Warm, &mut Nowhere::default()));
+        assert!(reply.contains("Memory"), "{script}: {reply}");
+    }
 }
 
 #[test]

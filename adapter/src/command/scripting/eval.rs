@@ -116,17 +116,17 @@ fn run(
     let split = if named == Named::Function { split } else { Ok(split?) };
     let database = data.view().selected();
     let result = with_worker(|worker| {
-        // Whatever ran in this thread before had limits of its own; a library that is loaded now has others again.
+        // Whatever ran in this thread before had limits of its own.
         worker.interpreter.limit(terms.limits());
         let runs = find(&mut data, named, call.arg(1), terms.version, worker)?;
         if let (Data::Write(keyspace), Runs::Script(script), WITH_SHARED_STATE..) =
             (&mut data, &runs, terms.version)
         {
-            evaluated::used(&mut **keyspace, script)?;
+            let record_use = if named == Named::Hash { evaluated::touch } else { evaluated::used };
+            record_use(&mut **keyspace, script)?;
         }
         let (keys, args) = split?;
-        worker.interpreter.limit(terms.limits());
-        runs.run(&mut data, worker, &keys, args, call.seed, terms, room)
+        runs.run(&mut data, worker, keys, args, call.seed, terms, room)
     });
     // Whatever the script has selected: what runs behind it is where it was.
     data.view().select(database);
@@ -134,7 +134,7 @@ fn run(
 }
 
 /// What a script sees as `KEYS` and `ARGV`.
-type KeysAndArgs<'a> = (Vec<&'a [u8]>, &'a [&'a [u8]]);
+type KeysAndArgs<'a> = (&'a [&'a [u8]], &'a [&'a [u8]]);
 
 fn keys_and_args<'a>(call: &Call<'a>, named: Named) -> Outcome<KeysAndArgs<'a>> {
     let count = match (call.int(2), named) {
@@ -146,8 +146,7 @@ fn keys_and_args<'a>(call: &Call<'a>, named: Named) -> Outcome<KeysAndArgs<'a>> 
         return Err(TOO_MANY_KEYS);
     }
     let count = usize::try_from(count).map_err(|_| NEGATIVE_KEYS)?;
-    let (keys, args) = rest.split_at(count);
-    Ok((keys.to_vec(), args))
+    Ok(rest.split_at(count))
 }
 
 /// Finds what a call names.

@@ -57,13 +57,18 @@ pub(super) fn count(keyspace: &dyn Keyspace) -> Outcome<u64> {
 
 /// Records a use of a script, and caches it if it is new.
 pub(super) fn used(keyspace: &mut dyn KeyspaceMut, script: &Script) -> Outcome<()> {
-    in_database_mut(keyspace, SHARED_STATE, |keyspace| match keyspace.zset_score(USES, script.sha())? {
-        Some(last_use) => {
-            let now = Totals::read(keyspace)?.insertions as f64;
-            if last_use < now { keyspace.zset_put(USES, script.sha(), now).map(drop) } else { Ok(()) }
-        }
-        None if size(keyspace, script.sha())?.is_some() => Ok(()),
-        None => insert(keyspace, script),
+    if size(keyspace, script.sha())?.is_some() {
+        return touch(keyspace, script);
+    }
+    in_database_mut(keyspace, SHARED_STATE, |keyspace| insert(keyspace, script))
+}
+
+/// Records a use of a script that is cached or loaded.
+pub(super) fn touch(keyspace: &mut dyn KeyspaceMut, script: &Script) -> Outcome<()> {
+    in_database_mut(keyspace, SHARED_STATE, |keyspace| {
+        let Some(last_use) = keyspace.zset_score(USES, script.sha())? else { return Ok(()) };
+        let now = Totals::read(keyspace)?.insertions as f64;
+        if last_use < now { keyspace.zset_put(USES, script.sha(), now).map(drop) } else { Ok(()) }
     })
 }
 

@@ -1,7 +1,7 @@
 //! SCRIPT, and the replicated scripts: each under the SHA-1 of its source.
 
 use bytes::Bytes;
-use script::{Failed, Script};
+use script::{Failed, Limits, Script};
 
 use super::worker::{Worker, with_worker};
 use super::{evaluated, in_database, in_database_mut, is_flush};
@@ -45,7 +45,8 @@ const HELP: &[&str] = &[
 
 /// The script of a name.
 pub(super) fn find(keyspace: &dyn Keyspace, name: &[u8], worker: &mut Worker) -> Outcome<Script> {
-    let name: [u8; 40] = name.to_ascii_lowercase().try_into().map_err(|_| NO_SCRIPT)?;
+    let mut name: [u8; 40] = name.try_into().map_err(|_| NO_SCRIPT)?;
+    name.make_ascii_lowercase();
     in_database(keyspace, SCRIPTS, || {
         // It may have been removed since it was compiled here.
         keyspace.meta(&name)?.ok_or(NO_SCRIPT)?;
@@ -83,6 +84,7 @@ pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     let script = with_worker(|worker| {
         let parsed = Script::parse(Bytes::copy_from_slice(call.arg(2))).map_err(Failed::Reply);
         let script = worker.settle(parsed)?;
+        worker.interpreter.limit(Limits::LOAD);
         let compiled = worker.interpreter.compile(&script);
         worker.settle(compiled)?;
         worker.keep(&script);

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use script::Limits;
+use script::{Limits, Prices};
+use smallvec::SmallVec;
 
 use super::calls::origin_of;
 use crate::acl::User;
@@ -19,6 +20,9 @@ const NUMBERS: usize = 6;
 
 /// The cluster version of which terms say nothing.
 const UNSAID: u16 = 3;
+
+/// The cluster version from which on long strings and lists are paid for where they are used.
+const WITH_CURRENT_PRICES: u16 = 5;
 
 /// What one run may use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +61,14 @@ impl Default for Terms {
 impl Terms {
     /// As the log has them.
     pub fn encode(&self) -> Vec<u8> {
-        let mut text = format!("{} {} {}", self.databases, self.instructions, self.memory);
-        if self.version > UNSAID {
-            text += &format!(" {} {} {}", self.version, self.origin, u8::from(self.is_full));
+        let Self { databases, instructions, memory, version, origin, is_full, .. } = *self;
+        let numbers = [databases.into(), instructions, memory, version.into(), origin, is_full.into()];
+        let mut bytes = Vec::with_capacity(64);
+        for number in &numbers[..if version > UNSAID { NUMBERS } else { 3 }] {
+            bytes.extend_from_slice(itoa::Buffer::new().format::<u64>(*number).as_bytes());
+            bytes.push(b' ');
         }
-        let mut bytes = text.into_bytes();
+        bytes.pop();
         if let Some(user) = &self.user {
             bytes = [&bytes, &b" "[..], &user.name, b" ", &user.description()].concat();
         }
@@ -71,7 +78,7 @@ impl Terms {
     pub(super) fn decode(text: &[u8]) -> Outcome<Self> {
         let mut words = text.splitn(NUMBERS + 2, |byte| *byte == b' ');
         let numbers = words.by_ref().take(NUMBERS).map(parse_i64);
-        let numbers: Option<Vec<u64>> =
+        let numbers: Option<SmallVec<[u64; NUMBERS]>> =
             numbers.map(|word| word.and_then(|word| u64::try_from(word).ok())).collect();
         let user = match (words.next(), words.next()) {
             (None, _) => None,
@@ -98,7 +105,8 @@ impl Terms {
 
     pub(super) fn limits(&self) -> Limits {
         let memory = usize::try_from(self.memory).unwrap_or(usize::MAX);
-        Limits { instructions: self.instructions, memory, ..Limits::default() }
+        let prices = if self.version < WITH_CURRENT_PRICES { Prices::Legacy } else { Prices::Current };
+        Limits { instructions: self.instructions, memory, prices, ..Limits::default() }
     }
 }
 

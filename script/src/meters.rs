@@ -1,0 +1,85 @@
+//! Charges for long strings and long lists where they are used, under [`Prices::Current`](crate::Prices::Current).
+//!
+//! Scripts are [instrumented](crate::bytecode) to call these functions. They find them in their environment: a table
+//! that behaves like `_G`, but that no script can refer to.
+
+use std::rc::Rc;
+
+use mlua::chunk::ChunkMode;
+use mlua::{Function, Lua, Table, Value};
+
+use crate::bytecode::{COMPARE, CONCAT, Chunk, VARARG};
+use crate::run::{PRELUDE, Run};
+
+/// What a concatenation costs besides its bytes: it often has to format a number.
+const PER_CONCAT: u64 = 100;
+/// The same for a metered comparison.
+const PER_COMPARE: u64 = 10;
+
+/// What a run needs of the meters.
+pub(crate) struct Meters {
+    /// The environment of scripts and that of libraries.
+    pub(crate) environments: [Table; 2],
+    compare: Function,
+    /// The default order of `table.sort`.
+    pub(crate) less: Function,
+    /// Makes the iterator of `string.gmatch` from a subject and a pattern.
+    pub(crate) matches: Function,
+}
+
+impl Meters {
+    /// `proxies` are the `_G` of scripts and of libraries. `stock` is Lua's own.
+    pub(crate) fn new(
+        lua: &Lua,
+        run: &Rc<Run>,
+        proxies: [&Table; 2],
+        stock: &Table,
+        next_match: Function,
+    ) -> mlua::Result<Self> {
+        let [for_concat, for_compare, for_charge] = [(); 3].map(|()| run.clone());
+        let concat = lua.create_function(move |lua, result: Value| concat(lua, &for_concat, &result))?;
+        let compare = lua.create_function(move |_, operands| compare(&for_compare, &operands))?;
+        let charge = lua.create_function(move |_, count: u64| for_charge.charge(count))?;
+        let given = (stock.get::<Function>("select")?, charge, next_match);
+        let (vararg, matches): (Function, Function) =
+            lua.load(include_str!("meters.lua")).set_name(PRELUDE).call(given)?;
+        let environment = |proxy: &Table| {
+            let environment = lua.create_table_from([(CONCAT, &concat), (VARARG, &vararg)])?;
+            environment.raw_set(COMPARE, false)?;
+            environment.set_metatable(proxy.metatable()).map(|()| environment)
+        };
+        let environments = [environment(proxies[0])?, environment(proxies[1])?];
+        let less = lua.load("return function(a, b) return a < b end").set_name(PRELUDE).into_function()?;
+        let less = instrumented(lua, Chunk::read(&less.dump(false))?)?;
+        less.set_environment(environments[0].clone())?;
+        Ok(Self { environments, compare, less: less.call(())?, matches })
+    }
+
+    /// Comparisons are metered only once a run has a long string. Until then they are as fast as without a meter.
+    pub(crate) fn meter_comparisons(&self, on: bool) -> mlua::Result<()> {
+        let meter = if on { Value::Function(self.compare.clone()) } else { Value::Boolean(false) };
+        self.environments.iter().try_for_each(|environment| environment.raw_set(COMPARE, &meter))
+    }
+}
+
+/// Loads a chunk with calls to the meters in it.
+pub(crate) fn instrumented(lua: &Lua, mut chunk: Chunk<'_>) -> mlua::Result<Function> {
+    chunk.instrument();
+    lua.load(chunk.write()).set_mode(ChunkMode::Binary).into_function()
+}
+
+fn concat(lua: &Lua, run: &Run, result: &Value) -> mlua::Result<()> {
+    run.charge(PER_CONCAT)?;
+    if let Value::String(text) = result {
+        run.charge_concat(text.as_bytes().len())?;
+    }
+    run.collect_if_due(lua)
+}
+
+fn compare(run: &Run, operands: &(Value, Value)) -> mlua::Result<()> {
+    run.charge(PER_COMPARE)?;
+    match operands {
+        (Value::String(a), Value::String(b)) => run.charge_scan(a.as_bytes().len().min(b.as_bytes().len())),
+        _ => Ok(()),
+    }
+}

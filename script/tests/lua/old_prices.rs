@@ -1,0 +1,74 @@
+//! Log entries from before cluster version 5 stop exactly where release 962ff66 stops them.
+//!
+//! The counts were taken from that release. They include the size of Lua's heap at each collection, so any change
+//! to what the old sandbox allocates shows here.
+
+#![allow(clippy::unwrap_used, clippy::panic)]
+
+use script::{Failed, Interpreter, Limit, Limits, Prices, Room, Script};
+
+use crate::support::Nowhere;
+
+/// A script, and the smallest instruction limit within which it finishes.
+const COUNTS: &[(&str, u64)] = &[
+    ("for i = 1, 300 do redis.call('SET', KEYS[1] .. i, i / 4) end return {1, {ok = 'x'}, ARGV}", 201_740),
+    ("local s = ('x'):rep(1e5) local n = 0 for i = 1, 5000 do n = n + i end return n", 502_580),
+    ("local t = {} for i = 1, 3000 do t[i] = i end for i = 1, 9 do select('#', unpack(t)) end", 33_020),
+    (
+        "local t = {} for i = 1, 4e4 do t[i % 500 + 1] = {i, 'v' .. i, redis.call('GET', i)} end return t",
+        29_868_028,
+    ),
+    ("local s = '' for i = 1, 3000 do s = s .. i end return s:find('2999', 1, true)", 1_539_098),
+    (
+        "local t = {} for i = 1, 2000 do table.insert(t, {id = i * 7919 % 2003, name = 'n' .. i}) end \
+         table.sort(t, function(a, b) return a.id < b.id end) table.remove(t, 1) table.insert(t, 5, {}) \
+         for i = 1, 8 do for _ = 1, 999 do end t = cmsgpack.unpack(cmsgpack.pack(cjson.decode(cjson.encode(t)))) end return #t",
+        15_094_546,
+    ),
+    (
+        "local t = {} for word in ('some words '):rep(1500):gmatch('%a+') do t[#t + 1] = word:upper() end \
+         table.sort(t) for i = 1, 200 do pcall(error, 'e' .. i) pcall(string.rep) end \
+         return table.concat(t, ','):gsub('%u+', string.lower)",
+        7_424_801,
+    ),
+];
+
+/// A function, and the same count.
+const LIBRARY: (&str, u64) = (
+    "#!lua name=old\nlocal function fill(n) local t = {} for i = 1, n do t[i % 99] = {'v' .. i} end end\n\
+     redis.register_function('f', function(keys) fill(1e5) return keys end)",
+    2_387_977,
+);
+
+fn finishes(instructions: u64, run: impl Fn(&mut Interpreter, Room) -> Result<(), Failed>) -> bool {
+    let limits = Limits { instructions, memory: 32 << 20, prices: Prices::Legacy, ..Limits::default() };
+    let mut interpreter = Interpreter::new(limits).unwrap();
+    let result = match run(&mut interpreter, Room::Warm) {
+        Err(Failed::NeedsRoom) => run(&mut interpreter, Room::Fresh),
+        result => result,
+    };
+    match result {
+        Ok(()) => true,
+        Err(Failed::OverLimit(Limit::Instructions)) => false,
+        Err(other) => panic!("{other:?}"),
+    }
+}
+
+fn costs(count: u64, name: &str, run: impl Fn(&mut Interpreter, Room) -> Result<(), Failed>) {
+    assert_eq!([count - 1, count].map(|limit| finishes(limit, &run)), [false, true], "{name}");
+}
+
+#[test]
+fn old_entries_stop_at_the_same_instruction() {
+    for (source, count) in COUNTS {
+        let script = Script::parse(source.as_bytes().into()).unwrap();
+        costs(*count, source, |interpreter, room| {
+            interpreter.eval(&script, &[b"k"], &[b"a", b"b", b"c"], room, &mut Nowhere::default()).map(drop)
+        });
+    }
+    let (source, count) = LIBRARY;
+    let library = Interpreter::new(Limits::default()).unwrap().load(source.into()).unwrap();
+    costs(count, source, |interpreter, room| {
+        interpreter.call_function(&library, b"f", &[b"k"], &[], room, &mut Nowhere::default()).map(drop)
+    });
+}
