@@ -1,19 +1,19 @@
 //! FUNCTION, and the replicated libraries: the source of each under its name, and the name and the hash of its library
 //! under that of each function.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use script::{Flags, Function, Library};
 
 use super::worker::{Worker, with_worker};
-use super::{in_database, is_flush, scripts};
+use super::{in_database, in_database_mut, is_flush, scripts};
 use crate::Reply;
 use crate::command::arg::is;
 use crate::command::generic::function_payload;
 use crate::command::{Call, glob, text};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::{FUNCTIONS, Flow, Keyspace, KeyspaceMut, Point};
+use crate::keyspace::{FUNCTIONS, Flow, Keyspace, KeyspaceMut, Point, gather};
 
 const NO_LIBRARY: Stop = Stop::text("ERR Library not found");
 const NO_CODE: Stop = Stop::text("ERR Function code is missing");
@@ -29,6 +29,8 @@ const MOST: u64 = 16 * 1024;
 /// Bytes of the name of a library's source, and of its functions, before the name.
 const LIBRARY: &[u8] = b"l";
 const FUNCTION: &[u8] = b"f";
+/// Bytes of the hash in a function's record, before the name of its library.
+const HASH: usize = 40;
 
 const HELP: &[&str] = &[
     "FUNCTION <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -108,28 +110,53 @@ pub(super) fn find(
     })
 }
 
-/// The names of all libraries.
-fn names(keyspace: &dyn Keyspace) -> Outcome<Vec<Vec<u8>>> {
+/// The names of all libraries, or of all functions, in order.
+fn names(keyspace: &dyn Keyspace, kind: &[u8]) -> Outcome<Vec<Vec<u8>>> {
     let mut names = Vec::new();
-    keyspace.visit_keys(Point(0), &mut |_, key, _| {
-        names.extend(key.strip_prefix(LIBRARY).map(<[u8]>::to_vec));
-        Flow::Continue(())
+    in_database(keyspace, FUNCTIONS, || {
+        keyspace.visit_keys(Point(0), &mut |_, key, _| {
+            names.extend(key.strip_prefix(kind).map(<[u8]>::to_vec));
+            Flow::Continue(())
+        })
     })?;
     names.sort_unstable();
     Ok(names)
 }
 
-/// All libraries, by name.
-fn all(keyspace: &dyn Keyspace) -> Outcome<Vec<Library>> {
+/// The sources of those of the named libraries that exist.
+fn sources(keyspace: &dyn Keyspace, names: &[impl AsRef<[u8]>]) -> Outcome<Vec<Bytes>> {
     in_database(keyspace, FUNCTIONS, || {
-        let sources = crate::keyspace::gather(names(keyspace)?.iter().map(|name| {
-            let source = keyspace.string(&name_of(LIBRARY, name))?;
-            source.ok_or(DAMAGED)
-        }))?;
-        with_worker(|worker| {
-            sources.into_iter().map(|source| worker.library(Library::hash(&source), || Ok(source))).collect()
-        })
+        let sources = gather(names.iter().map(|name| keyspace.string(&name_of(LIBRARY, name.as_ref()))))?;
+        Ok(sources.into_iter().flatten().collect())
     })
+}
+
+/// Those of the named libraries that exist. Each may have to be compiled.
+fn libraries(keyspace: &dyn Keyspace, names: &[impl AsRef<[u8]>]) -> Outcome<Vec<Library>> {
+    let sources = sources(keyspace, names)?;
+    with_worker(|worker| {
+        sources.into_iter().map(|source| worker.library(Library::hash(&source), || Ok(source))).collect()
+    })
+}
+
+/// The name of the library that is recorded for a function.
+fn owner(keyspace: &dyn Keyspace, function: &[u8]) -> Outcome<Option<Bytes>> {
+    let place = in_database(keyspace, FUNCTIONS, || keyspace.string(&name_of(FUNCTION, function)))?;
+    place.map(|place| place.get(HASH..).map(Bytes::copy_from_slice).ok_or(DAMAGED)).transpose()
+}
+
+/// The names of the libraries that decide whether `new` can be added: those with the name of a new library or
+/// function, or all of them if there may be too many functions afterwards.
+fn affected(keyspace: &dyn Keyspace, new: &[Library]) -> Outcome<Vec<Vec<u8>>> {
+    let functions: Vec<&Function> = new.iter().flat_map(Library::functions).collect();
+    let room = MOST.saturating_sub(functions.len() as u64);
+    let records = in_database(keyspace, FUNCTIONS, || keyspace.key_count())?;
+    if records > room && names(keyspace, FUNCTION)?.len() as u64 > room {
+        return names(keyspace, LIBRARY);
+    }
+    let owners = gather(functions.iter().map(|function| owner(keyspace, &function.name)))?;
+    let names = owners.iter().flatten().chain(new.iter().map(Library::name));
+    Ok(names.map(|name| name.to_vec()).collect::<BTreeSet<_>>().into_iter().collect())
 }
 
 /// `FUNCTION LOAD [REPLACE] code`
@@ -160,7 +187,8 @@ enum Policy {
 
 /// Adds libraries, all or none.
 fn put(keyspace: &mut dyn KeyspaceMut, new: Vec<Library>, policy: Policy) -> Outcome<()> {
-    let old = if policy == Policy::Flush { Vec::new() } else { all(keyspace)? };
+    let old =
+        if policy == Policy::Flush { Vec::new() } else { libraries(keyspace, &affected(keyspace, &new)?)? };
     let (mut replaced, mut owners) = (Vec::new(), BTreeMap::new());
     for library in old {
         if new.iter().any(|new| new.name() == library.name()) {
@@ -213,13 +241,8 @@ fn remove(keyspace: &mut dyn KeyspaceMut, library: &Library) -> Outcome<()> {
 
 /// `FUNCTION DELETE library`
 pub(super) fn delete(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let selected = keyspace.selected();
-    let library = all(keyspace)?.into_iter().find(|library| *library.name() == *call.arg(2));
-    let library = library.ok_or(NO_LIBRARY)?;
-    keyspace.select(FUNCTIONS);
-    let result = remove(keyspace, &library);
-    keyspace.select(selected);
-    result.map(|()| Reply::OK)
+    let library = libraries(keyspace, &[call.arg(2)])?.pop().ok_or(NO_LIBRARY)?;
+    in_database_mut(keyspace, FUNCTIONS, |keyspace| remove(keyspace, &library)).map(|()| Reply::OK)
 }
 
 /// `FUNCTION FLUSH [ASYNC | SYNC]`
@@ -234,8 +257,8 @@ pub(super) fn flush(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
 
 /// `FUNCTION DUMP`
 pub(super) fn dump(keyspace: &dyn Keyspace, _: &Call<'_>) -> Outcome<Reply> {
-    let libraries = all(keyspace)?;
-    Ok(Reply::Bulk(function_payload::encode(libraries.iter().map(Library::source))))
+    let sources = sources(keyspace, &names(keyspace, LIBRARY)?)?;
+    Ok(Reply::Bulk(function_payload::encode(sources.iter())))
 }
 
 /// `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`
@@ -267,8 +290,9 @@ pub(super) fn list(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
             return Err(Stop::say(format!("ERR Unknown argument {}", String::from_utf8_lossy(option))));
         }
     }
-    let mut libraries = all(keyspace)?;
-    libraries.retain(|library| pattern.is_none_or(|pattern| glob::matches(pattern, library.name())));
+    let mut names = names(keyspace, LIBRARY)?;
+    names.retain(|name| pattern.is_none_or(|pattern| glob::matches(pattern, name)));
+    let libraries = libraries(keyspace, &names)?;
     Ok(Reply::Array(libraries.iter().map(|library| described(library, with_code)).collect()))
 }
 
@@ -304,11 +328,10 @@ fn described_function(function: &Function) -> Reply {
 
 /// `FUNCTION STATS`: nobody can ask while a function runs.
 pub(super) fn stats(keyspace: &dyn Keyspace, _: &Call<'_>) -> Outcome<Reply> {
-    let libraries = all(keyspace)?;
-    let functions = libraries.iter().map(|library| library.functions().len() as u64).sum();
+    let count = |kind| names(keyspace, kind).map(|names| Reply::count(names.len() as u64));
     let lua = vec![
-        (Reply::bulk(b"libraries_count"), Reply::count(libraries.len() as u64)),
-        (Reply::bulk(b"functions_count"), Reply::count(functions)),
+        (Reply::bulk(b"libraries_count"), count(LIBRARY)?),
+        (Reply::bulk(b"functions_count"), count(FUNCTION)?),
     ];
     Ok(Reply::Map(vec![
         (Reply::bulk(b"running_script"), Reply::Null),

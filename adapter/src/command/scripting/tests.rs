@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use super::Terms;
+use super::worker::with_worker;
 use crate::Reply;
 use crate::acl::User;
 use crate::command::{ReadRoom, read, run_in_entry};
@@ -200,6 +201,61 @@ fn functions_are_loaded_called_listed_dumped_and_restored() {
     for cut in 0..payload.len() {
         let restore: [&[u8]; 4] = [b"FUNCTION", b"RESTORE", &payload[..cut], b"REPLACE"];
         assert!(run_in_entry(&mut keyspace, Some(0), &restore, 5, &mut ReadRoom::default()).is_err());
+    }
+}
+
+#[test]
+fn a_change_of_one_library_compiles_no_other() {
+    let library = |name: &str, function: &str| {
+        format!("#!lua name={name}\nredis.register_function('{function}', function() return '{name}' end)")
+    };
+    let loads = || with_worker(|worker| Ok(worker.loads)).unwrap();
+    let (mut keyspace, before) = (keyspace(), loads());
+    for n in 0..600 {
+        call(&mut keyspace, &["FUNCTION", "LOAD", &library(&format!("l{n}"), &format!("f{n}"))]).unwrap();
+    }
+    assert_eq!(loads() - before, 600);
+    let taken = says(call(&mut keyspace, &["FUNCTION", "LOAD", "REPLACE", &library("l1", "f2")]));
+    assert_eq!(taken, "ERR Function f2 already exists");
+    call(&mut keyspace, &["FUNCTION", "LOAD", "REPLACE", &library("l2", "renamed")]).unwrap();
+    call(&mut keyspace, &["FUNCTION", "LOAD", "REPLACE", &library("l1", "f2")]).unwrap();
+    call(&mut keyspace, &["FUNCTION", "DELETE", "l3"]).unwrap();
+    call(&mut keyspace, &["FUNCTION", "DUMP"]).unwrap();
+    let stats = format!("{:?}", call(&mut keyspace, &["FUNCTION", "STATS"]).unwrap());
+    assert_eq!(stats.matches("Integer(599)").count(), 2, "{stats}");
+    assert_eq!(loads() - before, 600 + 3 + 3, "three new sources, and l1, l2 and l3 once each");
+    assert_eq!(call(&mut keyspace, &["FCALL", "f2", "0"]).unwrap(), Reply::bulk(b"l1"));
+    assert_eq!(says(call(&mut keyspace, &["FCALL", "f1", "0"])), "ERR Function not found");
+}
+
+#[test]
+fn the_number_of_functions_is_limited_over_all_libraries() {
+    let library = |name: &str, count: u32| {
+        format!(
+            "#!lua name={name}\nfor i = 1, {count} do redis.register_function('{name}_' .. i, function() end) end"
+        )
+    };
+    let mut keyspace = keyspace();
+    for n in 0..32 {
+        call(&mut keyspace, &["FUNCTION", "LOAD", &library(&format!("l{n}"), 512)]).unwrap();
+    }
+    assert!(
+        says(call(&mut keyspace, &["FUNCTION", "LOAD", &library("more", 1)])).starts_with("ERR too many")
+    );
+    call(&mut keyspace, &["FUNCTION", "LOAD", "REPLACE", &library("l0", 511)]).unwrap();
+    call(&mut keyspace, &["FUNCTION", "LOAD", &library("more", 1)]).unwrap();
+}
+
+#[test]
+fn the_cluster_version_of_an_entry_decides_its_prices() {
+    let mut keyspace = keyspace();
+    let source = "local s, n = ('x'):rep(1e5), 0 for i = 1, 1e5 do n = n + 1 end return n";
+    let mut run = |terms: &str| call(&mut keyspace, &["raft.script", terms, "EVAL", source, "0"]);
+    for _ in 0..2 {
+        assert_eq!(run("16 1000000 10000000 5 0 0").unwrap(), Reply::Integer(100_000));
+        for old in ["16 1000000 10000000", "16 1000000 10000000 4 0 0"] {
+            assert!(says(run(old)).starts_with("ERR script ran for too long"), "{old}");
+        }
     }
 }
 

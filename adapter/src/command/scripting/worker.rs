@@ -4,13 +4,18 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use quick_cache::Weighter;
+use quick_cache::unsync::Cache;
 use script::{Failed, Interpreter, Library, Limit, Limits, Script};
 
 use crate::Reply;
 use crate::error::{Outcome, Stop, StorageError};
 
-/// Scripts, and libraries, that a worker keeps ready.
+/// Scripts that a worker keeps ready.
 const MOST_KEPT: usize = 512;
+/// Bytes of the libraries that a worker keeps ready, and what each library and function takes besides its source.
+const LIBRARY_BYTES: u64 = 8 << 20;
+const OVERHEAD: usize = 128;
 
 const LOAD_TIMEOUT: Stop = Stop::text("ERR Error registering functions: ERR FUNCTION LOAD timeout");
 
@@ -18,9 +23,21 @@ const LOAD_TIMEOUT: Stop = Stop::text("ERR Error registering functions: ERR FUNC
 pub(super) struct Worker {
     pub(super) interpreter: Interpreter,
     scripts: HashMap<[u8; 40], Script>,
-    libraries: HashMap<[u8; 40], Library>,
+    libraries: Cache<[u8; 40], Library, LibraryBytes>,
+    /// How often a library was compiled to learn its functions.
+    #[cfg(test)]
+    pub(super) loads: usize,
     /// Lua itself has failed in it.
     is_broken: bool,
+}
+
+#[derive(Clone)]
+struct LibraryBytes;
+
+impl Weighter<[u8; 40], Library> for LibraryBytes {
+    fn weight(&self, _: &[u8; 40], library: &Library) -> u64 {
+        (library.source().len() + OVERHEAD * (1 + library.functions().len())) as u64
+    }
 }
 
 thread_local! {
@@ -43,7 +60,14 @@ impl Worker {
     fn start() -> Outcome<Self> {
         let failed = |failed: Failed| StorageError::Engine { what: "start Lua", reason: failed.to_string() };
         let interpreter = Interpreter::new(Limits::default()).map_err(failed)?;
-        Ok(Self { interpreter, scripts: HashMap::new(), libraries: HashMap::new(), is_broken: false })
+        Ok(Self {
+            interpreter,
+            scripts: HashMap::new(),
+            libraries: Cache::with_weighter(MOST_KEPT, LIBRARY_BYTES, LibraryBytes),
+            #[cfg(test)]
+            loads: 0,
+            is_broken: false,
+        })
     }
 
     /// The result, or what a run says that has none.
@@ -90,12 +114,16 @@ impl Worker {
             return Ok(library.clone());
         }
         let library = self.load(source()?)?;
-        kept(&mut self.libraries, hash, || Ok(library))
+        self.libraries.insert(hash, library.clone());
+        Ok(library)
     }
 
     /// Loads a library. What that may use is the same everywhere, and always: it is in no option.
     pub(super) fn load(&mut self, source: Bytes) -> Outcome<Library> {
-        self.interpreter.limit(Limits::default());
+        #[cfg(test)]
+        {
+            self.loads += 1;
+        }
         match self.interpreter.load(source) {
             Err(Failed::OverLimit(Limit::Instructions)) => Err(LOAD_TIMEOUT),
             loaded => self.settle(loaded),
