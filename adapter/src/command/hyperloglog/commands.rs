@@ -1,8 +1,8 @@
 //! PFADD, PFCOUNT, PFMERGE.
 
-use super::REGISTERS;
 use super::sketch::{LONGEST_SPARSE, Registers, Sketch, count};
 use super::stored::{self, Stored};
+use super::{REGISTERS, counts};
 use crate::Reply;
 use crate::command::Call;
 use crate::error::Outcome;
@@ -31,13 +31,13 @@ pub(super) fn pfadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
 /// `PFCOUNT key [key …]`
 pub(super) fn pfcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let sketches = read_all(keyspace, call.from(1))?;
-    Ok(Reply::count(match &sketches[..] {
-        [Some(only)] => match only.sketch.noted_count() {
-            Some(count) => count,
-            None => only.sketch.count()?,
-        },
-        _ => count(&merged(&sketches)?),
-    }))
+    if let [Some(only)] = &sketches[..]
+        && let Some(count) = only.sketch.noted_count()
+    {
+        return Ok(Reply::count(count));
+    }
+    let values = sketches.iter().flatten().map(|stored| &stored.value[..]);
+    counts::cached(values, || Ok(count(&merged(&sketches)?))).map(Reply::count)
 }
 
 /// `PFMERGE destination [source …]`

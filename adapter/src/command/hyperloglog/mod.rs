@@ -9,10 +9,12 @@
 //! | [`sketch`] | the value: a header, and the registers in one of two forms |
 //! | [`sparse`], [`dense`] | these forms |
 //! | [`estimate`] | the number of elements from the registers |
+//! | [`counts`] | recent results of PFCOUNT |
 //! | [`stored`] | sketches in a keyspace |
 //! | [`commands`], [`debug`] | the commands |
 
 mod commands;
+mod counts;
 mod debug;
 mod dense;
 mod estimate;

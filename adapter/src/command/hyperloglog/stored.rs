@@ -11,7 +11,8 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
 pub(super) struct Stored {
     /// The sketch.
     pub(super) sketch: Sketch,
-    value: Bytes,
+    /// As it is stored.
+    pub(super) value: Bytes,
     deadline: Option<u64>,
 }
 

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::sketch::{LONGEST_SPARSE, Sketch};
-use super::{REGISTERS, dense};
+use super::{REGISTERS, counts, dense};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
 use crate::memory::transcript::{replay, run};
@@ -27,6 +27,22 @@ fn a_sketch_becomes_dense_when_it_would_be_longer_than_redis_allows() {
     }
     assert!((LONGEST_SPARSE - 3..=LONGEST_SPARSE).contains(&longest), "{longest}");
     assert_eq!(sketch.to_bytes().len(), 16 + dense::SIZE);
+}
+
+#[test]
+fn an_unchanged_value_is_counted_once_and_a_changed_one_again() {
+    let mut keyspace = MemoryKeyspace::new(0);
+    run(&mut keyspace, "PFADD other counted elsewhere");
+    for (number, element) in (1..).zip(["counted", "only", "once"]) {
+        run(&mut keyspace, &format!("PFADD k {element}"));
+        for (keys, expected) in [(&["k"][..], number), (&["k", "other"], number + 1)] {
+            assert_eq!(run(&mut keyspace, &format!("PFCOUNT {}", keys.join(" "))), format!(":{expected}"));
+            let values: Vec<_> =
+                keys.iter().map(|key| keyspace.string(key.as_bytes()).unwrap().unwrap()).collect();
+            let again = counts::cached(values.iter().map(|value| &value[..]), || panic!("counted again"));
+            assert_eq!(again.unwrap(), expected);
+        }
+    }
 }
 
 #[test]
