@@ -27,6 +27,7 @@ const JOINING: &str = "NOCLUSTER No Raft Cluster (joining now)";
 const NOT_COMMITTED: &str = "TIMEOUT not committed yet";
 const BUSY: &str = "BUSY too many writes are waiting to be committed";
 const NO_QUORUM: &str = "TIMEOUT no quorum for read";
+const APPLYING: &str = "TIMEOUT this node is busy applying a long command";
 const NOT_APPLIED: &str = "TIMEOUT this node has not applied index";
 
 /// Why the cluster has not served a command.
@@ -45,7 +46,7 @@ impl<'a> Unserved<'a> {
         let rejected = || text.split_once(' ').map(|(_, reason)| Self::Rejected(reason));
         match &**text {
             NOT_COMMITTED => Some(Self::Unknown),
-            NO_LEADER | SHUTTING_DOWN | NO_CLUSTER | JOINING | BUSY | NO_QUORUM => rejected(),
+            NO_LEADER | SHUTTING_DOWN | NO_CLUSTER | JOINING | BUSY | NO_QUORUM | APPLYING => rejected(),
             text if text.starts_with(NOT_APPLIED) => rejected(),
             _ => None,
         }
@@ -92,6 +93,7 @@ impl RespError for ReadError {
             Self::NoLeader => NO_LEADER.into(),
             Self::NoCluster => NO_CLUSTER.into(),
             Self::NoQuorum => NO_QUORUM.into(),
+            Self::Busy => APPLYING.into(),
             Self::NotApplied(index) => format!("{NOT_APPLIED} {index} yet").into(),
             Self::Stale(bound_ms) => {
                 format!("STALE this node may be behind the leader by more than {bound_ms} ms").into()
@@ -169,6 +171,7 @@ mod tests {
             (&ProposeError::ShuttingDown, "CLUSTERDOWN this node is shutting down"),
             (&ProposeError::Unknown, "TIMEOUT not committed yet"),
             (&ReadError::NoQuorum, "TIMEOUT no quorum for read"),
+            (&ReadError::Busy, "TIMEOUT this node is busy applying a long command"),
             (&ReadError::Stale(5), "STALE this node may be behind the leader by more than 5 ms"),
             (&ReadError::Joining, "NOCLUSTER No Raft Cluster (joining now)"),
             (&ChangeError::Refused(text("no")), "ERR no"),

@@ -6,6 +6,10 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use adapter::Health;
+
+use crate::status::Busy;
+
 /// A run that takes longer is one to wait for, and for so long behind it those that it held up are waited for.
 const LONG: Duration = Duration::from_millis(500);
 /// A run that takes longer is waited for no more: nobody knows whether it ends.
@@ -41,6 +45,18 @@ impl Applying {
         began.is_some_and(is_long) || ended.is_some_and(|ended| ended.elapsed() < LONG)
     }
 
+    /// How long the current run has taken, if that is long. A storage that has failed is waited for, not busy.
+    pub(crate) fn busy(&self, storage: &Health) -> Busy {
+        let elapsed = self.lock().began.map(|began| began.elapsed());
+        let long = elapsed.filter(|elapsed| *elapsed >= LONG && storage.ok).unwrap_or_default();
+        Busy::from_millis(u64::try_from(long.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    /// Whether a long command is the reason why later entries are not applied yet.
+    pub(crate) fn is_cause_of_lag(&self, storage: &Health) -> bool {
+        storage.ok && (self.is_long() || self.busy(storage).duration().is_some())
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -58,6 +74,17 @@ impl Drop for Running {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_is_busy_during_a_long_run_unless_its_storage_has_failed() {
+        let storage = |ok| Health { ok, detail: String::new(), bytes: 0 };
+        let applying = Arc::<Applying>::default();
+        assert_eq!(applying.busy(&storage(true)).duration(), None);
+        applying.lock().began = Instant::now().checked_sub(LONG);
+        assert!(applying.busy(&storage(true)).duration() >= Some(LONG));
+        assert_eq!(applying.busy(&storage(false)).duration(), None);
+        assert_eq!([true, false].map(|ok| applying.is_cause_of_lag(&storage(ok))), [true, false]);
+    }
 
     #[test]
     fn only_a_run_that_takes_long_is_waited_for() {

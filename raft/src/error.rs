@@ -34,10 +34,10 @@ pub enum ReadError {
     /// This node belongs to no cluster yet.
     #[error("no Raft cluster")]
     NoCluster,
-    /// The leader could not confirm in time that it leads, or this node is too far behind it.
+    /// The leader could not confirm in time that it leads.
     #[error("no quorum for read")]
     NoQuorum,
-    /// This node has not applied in time what the session has seen.
+    /// This node has not applied in time what the read must see.
     #[error("this node has not applied index {0} yet")]
     NotApplied(u64),
     /// What this node has may be older than the bound of the read, and nobody could tell it better in time.
@@ -46,4 +46,7 @@ pub enum ReadError {
     /// This node is about to belong to a cluster.
     #[error("no Raft cluster (joining now)")]
     Joining,
+    /// This node has not applied in time what the read must see, because a command takes long.
+    #[error("this node is busy applying a long command")]
+    Busy,
 }

@@ -14,7 +14,7 @@ use tokio::time::{Duration, Instant, timeout_at};
 
 use crate::elections::Elections;
 use crate::network::body::Outgoing;
-use crate::network::message::{Proposed, StatusReport};
+use crate::network::message::Proposed;
 use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
@@ -276,7 +276,7 @@ impl Leadership {
             asking.spawn(async move {
                 let answer =
                     pool?.call(path::STATUS, Vec::new(), Instant::now() + STATUS_TIMEOUT).await.ok()?;
-                let report = wire::decode::<StatusReport>(&answer);
+                let report = wire::decode_status(&answer);
                 Some((id, report.map_or(0, |report| report.status.newest_version)))
             });
         }

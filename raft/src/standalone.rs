@@ -50,11 +50,12 @@ impl Standalone {
         let config: Live = config.into();
         let clock = LogClock::new(adapter.applied().now_ms);
         let checkpointer = Arc::new(Checkpointer::new(Arc::clone(&adapter), Arc::default()));
+        let busy = Arc::<Applying>::default();
         let direct = Direct {
             adapter: Arc::clone(&adapter),
             checkpointer: Arc::clone(&checkpointer),
             clock: Arc::clone(&clock),
-            busy: Arc::default(),
+            busy: Arc::clone(&busy),
         };
         let proposer = Proposer::new(direct, limits(&config, 1));
         let (storage, writes, time) = (Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock));
@@ -74,6 +75,7 @@ impl Standalone {
             adapter,
             clock,
             proposer,
+            busy,
             checkpointer,
             backups,
             proxies: Proxies::alone(),
@@ -152,6 +154,7 @@ struct Alone {
     adapter: Arc<dyn Adapter>,
     clock: Arc<LogClock>,
     proposer: Arc<Proposer<Direct>>,
+    busy: Arc<Applying>,
     checkpointer: Arc<Checkpointer>,
     backups: Backups,
     proxies: Proxies,
@@ -231,7 +234,8 @@ impl Service for Alone {
         let applied = self.adapter.applied().position.index;
         let config = self.config.load();
         let of_process = NodeStatus::of_process(&config, self.adapter.health(), self.started);
-        NodeStatus { id: self.id, raft: String::new(), last_log: applied, applied, ..of_process }
+        let busy = self.busy.busy(&of_process.storage);
+        NodeStatus { id: self.id, raft: String::new(), last_log: applied, applied, busy, ..of_process }
     }
 
     fn members(&self) -> Boxed<'_, Vec<MemberStatus>> {

@@ -1,10 +1,11 @@
 //! How a node is, as it tells its peers and its operators.
 
-use std::time::Instant;
+use std::fmt;
+use std::time::{Duration, Instant};
 
 use adapter::Health;
 use conf::ClusterConfig;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::types::NodeId;
 use crate::version;
@@ -40,6 +41,55 @@ impl Role {
             Self::Standalone => "standalone",
             Self::Starting => "starting",
             Self::Removed => "removed",
+        }
+    }
+}
+
+/// For how long a node has been applying one long command, if it is.
+///
+/// In JSON this is milliseconds, 0 if the node is not busy. In the binary format between nodes it takes no bytes, so
+/// that earlier versions can read a [`NodeStatus`]; the answer to a status request carries it at its end instead.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Busy(u64);
+
+impl Busy {
+    pub(crate) fn from_millis(millis: u64) -> Self {
+        Self(millis)
+    }
+
+    /// Milliseconds; 0 if the node is not busy.
+    pub fn as_millis(self) -> u64 {
+        self.0
+    }
+
+    /// `None` if the node is not busy.
+    pub fn duration(self) -> Option<Duration> {
+        (self.0 > 0).then(|| Duration::from_millis(self.0))
+    }
+}
+
+impl fmt::Display for Busy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "busy applying a long command for {:.1} s", Duration::from_millis(self.0).as_secs_f64())
+    }
+}
+
+impl Serialize for Busy {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            serializer.serialize_u64(self.0)
+        } else {
+            serializer.serialize_unit()
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Busy {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        if deserializer.is_human_readable() {
+            u64::deserialize(deserializer).map(Self)
+        } else {
+            <()>::deserialize(deserializer).map(|()| Self::default())
         }
     }
 }
@@ -83,6 +133,9 @@ pub struct NodeStatus {
     pub uptime_seconds: u64,
     /// Its process id.
     pub process_id: u32,
+    /// Whether a long command holds up the entries after it.
+    #[serde(default, rename = "busy_ms")]
+    pub busy: Busy,
 }
 
 impl NodeStatus {
@@ -107,6 +160,7 @@ impl NodeStatus {
             program: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_seconds: started.elapsed().as_secs(),
             process_id: std::process::id(),
+            busy: Busy::default(),
         }
     }
 }

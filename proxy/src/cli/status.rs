@@ -94,6 +94,10 @@ fn row(member: &MemberStatus, last: u64) -> Row {
 
 fn storage(node: &NodeStatus) -> String {
     let size = format!("{:.1} MiB", node.storage.bytes as f64 / f64::from(1 << 20));
-    let health = if node.storage.ok { "ok" } else { &node.storage.detail };
+    let health = match node.busy.duration() {
+        Some(_) => &node.busy.to_string(),
+        None if node.storage.ok => "ok",
+        None => &node.storage.detail,
+    };
     format!("{}, {size}, {health}", node.storage_kind)
 }

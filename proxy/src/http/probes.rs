@@ -102,7 +102,14 @@ async fn checks(shared: &Shared, excluded: &[&str]) -> Vec<Check> {
 
 async fn read(shared: &Shared) -> Result<(), ReadError> {
     let barrier = shared.handle.read_barrier(Consistency::Linearizable, 0);
-    timeout(READ_TIMEOUT, barrier).await.unwrap_or(Err(ReadError::NoQuorum))
+    timeout(READ_TIMEOUT, barrier).await.unwrap_or_else(|_| Err(why_late(shared)))
+}
+
+/// Why a read has taken longer than the probe waits.
+fn why_late(shared: &Shared) -> ReadError {
+    let status = shared.handle.status();
+    let has_quorum = status.leader.is_some() && shared.handle.health_view().quorum;
+    if has_quorum && status.busy.duration().is_some() { ReadError::Busy } else { ReadError::NoQuorum }
 }
 
 fn report(probe: &str, checks: &[Check], verbose: bool) -> Answer {

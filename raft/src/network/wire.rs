@@ -9,6 +9,7 @@
 //! propose := process u64 | deadline u64 | count u32 | group * count | label?  (see crate::remote_clock, crate::dedup)
 //! group   := milliseconds before the deadline u32 | commands u32 | length u32 | bytes
 //! appended := the answer, in postcard | promise, milliseconds, in postcard
+//! status  := the report, in postcard | busy, milliseconds, in postcard
 //! ```
 //! In version 1 an append has no `matched` ([`matched`](super::matched)). All numbers are little-endian.
 
@@ -21,12 +22,13 @@ use openraft::{CommittedLeaderId, LeaderId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::message::Forwarded;
+use super::message::{Forwarded, StatusReport};
 use super::version::{Bodies, Version};
 use crate::TypeConfig;
 use crate::codec::decode_entry;
 use crate::dedup::decode_label;
 use crate::remote_clock::Reading;
+use crate::status::Busy;
 use crate::types::{LogId, NodeId, Vote};
 
 /// Bytes of an append body before its entries, in version 1; and of what stands there besides from version 2 on.
@@ -117,6 +119,21 @@ pub(crate) fn decode_appended(body: &[u8]) -> Result<(AppendEntriesResponse<Node
     let (answer, rest) = postcard::take_from_bytes(body).map_err(malformed)?;
     let promise_ms: u32 = if rest.is_empty() { 0 } else { postcard::from_bytes(rest).map_err(malformed)? };
     Ok((answer, Duration::from_millis(promise_ms.into())))
+}
+
+/// Encodes the answer to a status request. Earlier versions ignore what follows the report.
+pub(crate) fn encode_status(report: &StatusReport) -> Vec<u8> {
+    encode(&(report, report.status.busy.as_millis()))
+}
+
+/// Decodes the answer to a status request. Earlier versions do not say whether they are busy.
+pub(crate) fn decode_status(body: &[u8]) -> Result<StatusReport, Malformed> {
+    let (mut report, rest): (StatusReport, _) =
+        postcard::take_from_bytes(body).map_err(|error| Malformed(error.to_string()))?;
+    if !rest.is_empty() {
+        report.status.busy = Busy::from_millis(decode(rest)?);
+    }
+    Ok(report)
 }
 
 /// Encodes a vote.
@@ -230,6 +247,20 @@ mod tests {
 
     const V1: Version = Version::of(1);
     const V2: Version = Version::of(2);
+
+    #[test]
+    fn a_status_has_its_earlier_format_and_then_says_how_busy_the_node_is() {
+        let storage = adapter::Health { ok: true, detail: String::new(), bytes: 0 };
+        let config = conf::ClusterConfig::default();
+        let mut status = crate::status::NodeStatus::of_process(&config, storage, std::time::Instant::now());
+        (status.process_id, status.busy) = (77, Busy::from_millis(99));
+        let body = encode_status(&StatusReport { status, matched: None, leads: true, removed: false });
+        assert_eq!(body[body.len() - 5..], [77, 0, 1, 0, 99]);
+        let busy = |body| decode_status(body).unwrap().status.busy.as_millis();
+        assert_eq!([busy(&body), busy(&body[..body.len() - 1])], [99, 0]);
+        // As an earlier version reads it.
+        assert!(decode::<StatusReport>(&body).unwrap().leads);
+    }
 
     fn request() -> AppendEntriesRequest<TypeConfig> {
         let id = |index| LogId::new(CommittedLeaderId::new(3, 2), index);

@@ -9,15 +9,17 @@
 //! | eventual | nothing |
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use adapter::Adapter;
 use conf::{Consistency, Live};
 use openraft::CommittedLeaderId;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::measures::RoundMeasures;
+use crate::applying::Applying;
 use crate::boot_clock;
 use crate::error::ReadError;
 use crate::freshness::Freshness;
@@ -58,6 +60,8 @@ pub(crate) struct Reads {
     log: LogStore,
     progress: watch::Receiver<Progress>,
     watermark: Arc<Watermark>,
+    adapter: Arc<dyn Adapter>,
+    applying: Arc<Applying>,
     index: ReadIndex,
     survey: Mutex<Survey>,
     lease: Arc<Lease>,
@@ -74,6 +78,7 @@ impl Reads {
         leadership: Leadership,
         log: LogStore,
         (progress, watermark): (watch::Receiver<Progress>, Arc<Watermark>),
+        (adapter, applying): (Arc<dyn Adapter>, Arc<Applying>),
         lease: Arc<Lease>,
         config: Live,
     ) -> Arc<Self> {
@@ -83,6 +88,8 @@ impl Reads {
             log,
             progress,
             watermark,
+            adapter,
+            applying,
             index: ReadIndex::default(),
             survey: Mutex::new(Survey::new(PATIENCE)),
             lease,
@@ -109,7 +116,7 @@ impl Reads {
             Consistency::Linearizable => self.ordered_in_time(Proof::Quorum).await,
             Consistency::Lease => self.ordered_in_time(Proof::Lease).await,
             Consistency::Session if self.wait_applied(seen, self.timeout()).await => Ok(()),
-            Consistency::Session => Err(ReadError::NotApplied(seen)),
+            Consistency::Session => Err(self.not_applied(seen)),
             Consistency::Bounded(bound) => self.fresh(bound).await,
             Consistency::Eventual => Ok(()),
         }
@@ -138,7 +145,7 @@ impl Reads {
             return Ok(());
         }
         let patience = bound.max(LEAST_PATIENCE).min(self.timeout());
-        match timeout(patience, self.ordered(Proof::Quorum)).await {
+        match timeout(patience, self.ordered(Proof::Quorum, &OnceLock::new())).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) | Err(_) => {
                 Err(ReadError::Stale(u64::try_from(bound.as_millis()).unwrap_or(u64::MAX)))
@@ -151,21 +158,43 @@ impl Reads {
         loop {
             self.refresh.notified().await;
             // Whoever needs it and does not find it asks again, and is told why there is none.
-            let _ = timeout(self.timeout(), self.ordered(Proof::Quorum)).await;
+            let _ = timeout(self.timeout(), self.ordered(Proof::Quorum, &OnceLock::new())).await;
         }
     }
 
     async fn ordered_in_time(self: &Arc<Self>, proof: Proof) -> Result<(), ReadError> {
         let deadline = Instant::now() + self.timeout();
-        let mut ordered = pin!(self.ordered(proof));
+        let read_index = OnceLock::new();
+        let mut ordered = pin!(self.ordered(proof, &read_index));
         loop {
             match timeout_at(majority::next_check(deadline), &mut ordered).await {
-                Ok(ordered) => return ordered.map_err(|_| ReadError::NoQuorum),
+                Ok(ordered) => return ordered.map_err(|_| self.not_ordered(None)),
                 Err(_) if Instant::now() < deadline && !self.leadership.fails_fast() => {}
                 Err(_) if self.leadership.route() == Route::Nowhere => return Err(ReadError::NoLeader),
-                Err(_) => return Err(ReadError::NoQuorum),
+                Err(_) => return Err(self.not_ordered(read_index.get().copied())),
             }
         }
+    }
+
+    /// Why a read has timed out, with or without having got its read index.
+    fn not_ordered(&self, read_index: Option<u64>) -> ReadError {
+        // A new leader has no read index until it has applied the entries before its term.
+        let leads =
+            || self.leadership.route() == Route::Here && majority::is_heard(&self.leadership, &self.lease);
+        match read_index {
+            _ if self.leadership.fails_fast() => ReadError::NoQuorum,
+            Some(index) => self.not_applied(index),
+            None if self.is_busy() && leads() => ReadError::Busy,
+            None => ReadError::NoQuorum,
+        }
+    }
+
+    fn not_applied(&self, index: u64) -> ReadError {
+        if self.is_busy() { ReadError::Busy } else { ReadError::NotApplied(index) }
+    }
+
+    fn is_busy(&self) -> bool {
+        self.applying.is_cause_of_lag(&self.adapter.health())
     }
 
     /// Whether this node knows a leader that a quorum has answered recently. The leader is asked only if the two are
@@ -224,7 +253,8 @@ impl Reads {
         (holds && self.log.current_vote() == Some(vote)).then_some(index)
     }
 
-    async fn ordered(self: &Arc<Self>, proof: Proof) -> Result<(), Refused> {
+    /// Waits for a read index, notes it in `read_index`, and waits until it is applied.
+    async fn ordered(self: &Arc<Self>, proof: Proof, read_index: &OnceLock<u64>) -> Result<(), Refused> {
         let began = boot_clock::now();
         loop {
             let index = match (self.leadership.route(), proof) {
@@ -234,7 +264,7 @@ impl Reads {
             };
             match index {
                 Ok(index) => {
-                    self.applied(index).await;
+                    self.applied(*read_index.get_or_init(|| index)).await;
                     if proof == Proof::Quorum {
                         self.freshness.shown(began);
                     }

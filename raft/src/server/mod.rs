@@ -247,7 +247,7 @@ impl Server {
             path::FINALIZE => Ok(wire::encode(&node.finalize_version().await).into()),
             path::MEMBERSHIP => Ok(wire::encode(&node.view()).into()),
             path::INTRODUCTION => Ok(wire::encode(&node.introduction(sender)).into()),
-            path::STATUS => Ok(wire::encode(&node.report(sender)).into()),
+            path::STATUS => Ok(wire::encode_status(&node.report(sender)).into()),
             other => Err(Failure(StatusCode::NOT_FOUND, format!("there is nothing at {other}"))),
         }
     }

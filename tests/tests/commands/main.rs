@@ -1,6 +1,7 @@
 //! Command semantics, most of them compared with a real Redis.
 
 mod blocking;
+mod busy;
 mod command_table;
 mod data_limit;
 mod databases;

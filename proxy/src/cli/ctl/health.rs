@@ -1,5 +1,7 @@
 //! `raft-proxy ctl health`: whether every node is well, and the cluster can serve.
 
+use std::time::Duration;
+
 use raft::status::{MemberStatus, NodeStatus, Role};
 use serde_json::json;
 use tabled::Tabled;
@@ -8,6 +10,9 @@ use tabled::settings::Style;
 use super::super::failure::Failure;
 use super::super::status;
 use super::call::{Call, print_json};
+
+/// A node that has been busy with one command for this long is unhealthy, as it is for `/readyz`.
+const TOO_BUSY: Duration = Duration::from_secs(1);
 
 #[derive(Tabled)]
 struct Row {
@@ -52,6 +57,7 @@ fn node_error(node: Option<&NodeStatus>) -> Option<String> {
         None => Some("unreachable".to_owned()),
         Some(node) if !node.storage.ok => Some(format!("storage: {}", node.storage.detail)),
         Some(node) if node.role != Role::Standalone && node.leader.is_none() => Some("no leader".to_owned()),
+        Some(node) if node.busy.duration() >= Some(TOO_BUSY) => Some(node.busy.to_string()),
         Some(_) => None,
     }
 }

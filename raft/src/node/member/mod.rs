@@ -44,6 +44,7 @@ use conf::Live;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::applying::Applying;
 use crate::backup::Backups;
 use crate::checkpoint::Checkpointer;
 use crate::consensus::RaftConsensus;
@@ -88,6 +89,7 @@ pub(super) struct Member {
     progress: watch::Receiver<Progress>,
     proposer: Arc<Proposer<RaftConsensus>>,
     reads: Arc<Reads>,
+    busy: Arc<Applying>,
     commits: Arc<Commits>,
     matched: Arc<Matched>,
     transfer: Arc<Transfer<RaftConsensus>>,

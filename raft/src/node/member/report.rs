@@ -24,6 +24,7 @@ impl Member {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
         let config = self.config.load();
+        let storage = self.adapter.health();
         NodeStatus {
             id: self.id,
             cluster_id: self.cluster_id.clone(),
@@ -35,7 +36,8 @@ impl Member {
             snapshot: progress.snapshot.map_or(0, |snapshot| snapshot.index),
             purged: metrics.purged.map_or(0, |purged| purged.index),
             cluster_version: self.cluster_version(),
-            ..NodeStatus::of_process(&config, self.adapter.health(), self.started)
+            busy: self.busy.busy(&storage),
+            ..NodeStatus::of_process(&config, storage, self.started)
         }
     }
 
@@ -83,7 +85,7 @@ impl Member {
             let patience = if self.health.is_down(id) { DOWN_TIMEOUT } else { patience };
             asking.spawn(async move {
                 let answer = pool.call(path::STATUS, Vec::new(), Instant::now() + patience).await;
-                let report = answer.ok().and_then(|answer| wire::decode::<StatusReport>(&answer).ok());
+                let report = answer.ok().and_then(|answer| wire::decode_status(&answer).ok());
                 member.node = report.map(|report| report.status);
                 member.connected_ms = pool.opened_ms();
                 member

@@ -92,7 +92,7 @@ impl Components {
         let means = Means {
             raft: raft.clone(),
             adapter: Arc::clone(&adapter),
-            busy,
+            busy: Arc::clone(&busy),
             awaited,
             log: log.clone(),
             lease: Arc::clone(&lease),
@@ -131,8 +131,8 @@ impl Components {
                 Mark::of(&storage.applied().position).is_ok_and(|mark| mark.has_lost(id))
             }),
         };
-        let seen = (progress.clone(), watermark);
-        let reads = Reads::new(id, leadership.clone(), log.clone(), seen, lease, live.clone());
+        let (seen, storage) = ((progress.clone(), watermark), (Arc::clone(&adapter), Arc::clone(&busy)));
+        let reads = Reads::new(id, leadership.clone(), log.clone(), seen, storage, lease, live.clone());
         let backups = Backups::new(&live.load().node.data_dir);
         Arc::new(Member {
             id,
@@ -151,6 +151,7 @@ impl Components {
             progress,
             proposer,
             reads,
+            busy,
             commits,
             matched,
             transfer,

@@ -1,0 +1,42 @@
+//! A node that is busy with a long command says so.
+
+use std::process::Command;
+use std::time::Duration;
+
+use tests::ask::wait_for;
+use tests::cluster::{Cluster, binary};
+use tests::engine::Engine;
+use tests::http;
+use tests::raw::Client;
+
+const BUSY: &str = "busy applying a long command";
+
+#[test]
+fn reads_probes_status_and_health_name_a_long_command() {
+    let settings = [("limits.script_instructions", "1000000000"), ("raft.request_timeout", "1s")];
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_http();
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    let mut readers = [leader, follower].map(|node| Client::connect(cluster.nodes[node].port));
+    let mut caller = Client::connect(cluster.nodes[leader].port);
+    // It runs for tens of seconds, and the test does not wait for its end.
+    caller.send(&[b"EVAL", b"while true do local text = tostring(0.1) end", b"0"]);
+    wait_for("one node to report that all are busy", || {
+        let members = cluster.members(follower).unwrap_or_default();
+        let busy = members.iter().filter_map(|member| member.node.as_ref()?.busy.duration());
+        busy.filter(|busy| *busy >= Duration::from_secs(1)).count() == 3
+    });
+    for reader in &mut readers {
+        assert_eq!(reader.ask("GET k"), format!("-TIMEOUT this node is {BUSY}"));
+    }
+    let ready = http::get(cluster.http(leader), "/readyz").body;
+    assert!(ready.contains(&format!("[-]linearizable_read failed: TIMEOUT this node is {BUSY}")), "{ready}");
+    let address = format!("127.0.0.1:{}", cluster.nodes[follower].port);
+    for (command, is_success) in [("status", true), ("health", false)] {
+        let output = Command::new(binary()).args(["ctl", "--addr", &address, command]).output().unwrap();
+        let table = String::from_utf8_lossy(&output.stdout);
+        assert_eq!((table.matches(BUSY).count(), output.status.success()), (3, is_success), "{table}");
+    }
+}
