@@ -6,6 +6,8 @@ use crate::run::Run;
 const MAX_CAPTURES: usize = 32;
 /// Items of a pattern that can wait for the rest of it to match; each takes native stack.
 const MAX_DEPTH: usize = 400;
+/// What a step costs, in instructions.
+const STEP: u64 = 3;
 /// Steps between two charges.
 const BATCH: u32 = 1024;
 
@@ -63,7 +65,7 @@ impl<'a> Matcher<'a> {
     /// Charges what is left of the last batch.
     pub(crate) fn finish(&mut self) -> mlua::Result<()> {
         let steps = std::mem::take(&mut self.steps);
-        self.run.charge(u64::from(steps))
+        self.run.charge(u64::from(steps) * if self.run.is_legacy() { 1 } else { STEP })
     }
 
     pub(crate) fn capture_count(&self, whole: bool) -> usize {

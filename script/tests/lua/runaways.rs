@@ -152,6 +152,7 @@ fn instructions_cost_more_beside_a_long_string() {
 
 #[test]
 fn a_long_string_is_paid_for_wherever_it_is_used() {
+    let ends = |name: &str, script: &str, expected: &str| ends_under(Prices::Current, name, script, expected);
     let long = "local a, b = ('x'):rep(1e6) .. 'a', ('x'):rep(1e6) .. 'b' ";
     for each in [
         "local c = a >= b",
