@@ -14,6 +14,8 @@ use crate::status::Busy;
 const LONG: Duration = Duration::from_millis(500);
 /// A run that takes longer is waited for no more: nobody knows whether it ends.
 pub(crate) const HOPELESS: Duration = Duration::from_secs(600);
+/// How much later than this node another is expected to finish a long run at most.
+const MOST_BEHIND: Duration = Duration::from_secs(30);
 /// How long is waited each time before it is asked again.
 pub(crate) const PAUSE: Duration = Duration::from_millis(250);
 
@@ -26,6 +28,8 @@ struct State {
     began: Option<Instant>,
     /// When a run ended last that took long.
     ended: Option<Instant>,
+    /// How long that run took.
+    took: Duration,
 }
 
 /// A run is under way until this is dropped.
@@ -38,11 +42,11 @@ impl Applying {
         Running(Arc::clone(self))
     }
 
-    /// Whether a run takes long, or has until a moment ago.
+    /// Whether a run takes long here, or may still on the leader, which is given as much time again.
     pub(crate) fn is_long(&self) -> bool {
-        let State { began, ended } = *self.lock();
+        let State { began, ended, took } = *self.lock();
         let is_long = |began: Instant| (LONG..HOPELESS).contains(&began.elapsed());
-        began.is_some_and(is_long) || ended.is_some_and(|ended| ended.elapsed() < LONG)
+        began.is_some_and(is_long) || ended.is_some_and(|ended| ended.elapsed() < took.min(MOST_BEHIND))
     }
 
     /// How long the current run has taken, if that is long. A storage that has failed is waited for, not busy.
@@ -54,7 +58,8 @@ impl Applying {
 
     /// Whether a long command is the reason why later entries are not applied yet.
     pub(crate) fn is_cause_of_lag(&self, storage: &Health) -> bool {
-        storage.ok && (self.is_long() || self.busy(storage).duration().is_some())
+        let has_just_ended = self.lock().ended.is_some_and(|ended| ended.elapsed() < LONG);
+        self.busy(storage).duration().is_some() || storage.ok && has_just_ended
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -65,8 +70,8 @@ impl Applying {
 impl Drop for Running {
     fn drop(&mut self) {
         let mut state = self.0.lock();
-        if state.began.take().is_some_and(|began| began.elapsed() >= LONG) {
-            state.ended = Some(Instant::now());
+        if let Some(took) = state.began.take().map(|began| began.elapsed()).filter(|took| *took >= LONG) {
+            (state.ended, state.took) = (Some(Instant::now()), took);
         }
     }
 }
@@ -96,10 +101,12 @@ mod tests {
         assert!(applying.is_long());
         applying.lock().began = Instant::now().checked_sub(HOPELESS);
         assert!(!applying.is_long());
-        applying.lock().began = Instant::now().checked_sub(LONG);
+        applying.lock().began = Instant::now().checked_sub(20 * LONG);
         drop(running);
         assert!(applying.is_long(), "those behind it are waited for");
         applying.lock().ended = Instant::now().checked_sub(LONG);
+        assert!(applying.is_long(), "a slower leader is waited for");
+        applying.lock().ended = Instant::now().checked_sub(MOST_BEHIND);
         assert!(!applying.is_long());
     }
 }
