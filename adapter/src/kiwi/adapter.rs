@@ -481,6 +481,10 @@ impl Adapter for KiwiAdapter {
             Fact::level("cache_bytes", cached),
             Fact::level("cache_bytes_limit", self.config.cache_size as u64),
             Fact::level("index_bytes", bytes),
+            // The first release's names for three of the above.
+            Fact::level("waiting_changes", self.pending_changes() as u64),
+            Fact::level("waiting_changes_limit", MAX_PENDING_CHANGES as u64),
+            Fact::count("waves", state.sequence),
         ]
     }
 }
