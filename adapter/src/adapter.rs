@@ -11,7 +11,7 @@ use crate::batch::{Batch, LongArgument};
 use crate::error::StorageError;
 use crate::events::Listeners;
 use crate::import_source::ImportSource;
-use crate::keyspace::DatabaseKey;
+use crate::keyspace::{DatabaseKey, Lookups};
 use crate::position::{Applied, Digest, Position};
 use crate::snapshot::Origin;
 
@@ -58,15 +58,6 @@ impl From<Reply> for ReadOutcome {
     fn from(reply: Reply) -> Self {
         Self { reply, expired: Vec::new(), lookups: Lookups::default() }
     }
-}
-
-/// Keys that were looked for, as far as the storage counts them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lookups {
-    /// Those that were there.
-    pub hits: u32,
-    /// Those that were not.
-    pub misses: u32,
 }
 
 /// Whether a storage can serve.

@@ -11,7 +11,6 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 
 use crate::activity::{Activity, Sum};
-use crate::command::scripting::calls::{self, Calls};
 use crate::keyspace::{DatabaseKey, MOST_DATABASES};
 use crate::reserved::RESERVED;
 
@@ -136,7 +135,7 @@ impl Listeners {
     /// have read what was there before it, and is told that anything may have changed.
     pub(crate) fn tell(&self, gathered: &Gathered) {
         self.activity.add(gathered.sum);
-        gathered.calls.iter().for_each(calls::tell);
+        gathered.calls.iter().for_each(|calls| calls.deliver());
         if gathered.has_missed {
             // Either it is seen here, or it reads what is there now.
             fence(Ordering::SeqCst);
@@ -197,7 +196,13 @@ pub struct Gathered {
     sum: Sum,
     marked_sum: Sum,
     /// What scripts of this node's clients have called.
-    calls: Vec<Calls>,
+    calls: Vec<Arc<dyn Report>>,
+}
+
+/// What a command has to report once its run is committed.
+pub(crate) trait Report: std::fmt::Debug + Send + Sync + 'static {
+    /// Makes the report.
+    fn deliver(&self);
 }
 
 /// A connection that wants to hear of changes to what its command reads.
@@ -223,8 +228,8 @@ impl Gathered {
     }
 
     /// A script of this node's clients has called these, and stays done.
-    pub(crate) fn called(&mut self, calls: Calls) {
-        self.calls.push(calls);
+    pub(crate) fn called(&mut self, calls: impl Report) {
+        self.calls.push(Arc::new(calls));
     }
 
     /// A storage writes a key, or removes it. Those of clients are counted whether somebody listens or not.

@@ -45,17 +45,19 @@ mod activity;
 mod adapter;
 mod bytes_hash;
 mod import_source;
+#[cfg(test)]
+mod layering;
 mod position;
 mod reserved;
 mod storage;
 
 pub use activity::Activity;
-pub use adapter::{Adapter, Fact, FactValue, Health, Lookups, ReadCall, ReadOutcome, Run, Snapshot};
+pub use adapter::{Adapter, Fact, FactValue, Health, ReadCall, ReadOutcome, Run, Snapshot};
 pub use batch::{Batch, CommandBuffer};
 pub use command::{Call, Spec};
 pub use error::{Stop, StorageError};
 pub use import_source::{ImportError, ImportSource};
-pub use keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
+pub use keyspace::{DatabaseKey, Keyspace, KeyspaceMut, Lookups};
 pub use position::{Applied, Position};
 pub use reserved::RESERVED;
 pub use script::Reply;

@@ -117,7 +117,7 @@ impl Consensus for Direct {
         let batch = Batch::new(self.clock.next_ms(), rand::random(), groups);
         let _turn = self.checkpointer.turn().await;
         let index = self.adapter.applied().position.index + 1;
-        let batch = batch.at_revision(index);
+        let batch = batch.at_revision(index).at_version(crate::version::newest());
         let position = Position { index, ..Position::default() };
         let _running = self.busy.begin();
         match self.adapter.apply(Run { batches: vec![batch], position }).await {

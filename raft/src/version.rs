@@ -14,7 +14,7 @@
 //! | 2 | the cluster version in the position, and the log entry that raises it; large commands in pieces |
 //! | 3 | revisions of keys, in records and in snapshots; databases: commands that say theirs, keys of others than 0 |
 //! | 4 | streams, HyperLogLog, geo, deadlines of hash fields, a limit of the memory for data; which process has proposed a script |
-//! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files |
+//! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files; the order of small collections |
 //!
 //! A cluster that is formed anew, with no data to go back to, begins at the newest version of its members.
 
@@ -41,6 +41,9 @@ pub(crate) const WITH_CHECKPOINTS: u16 = 5;
 
 /// From this version on, the log is written to segment files.
 pub(crate) const WITH_SEGMENTS: u16 = 5;
+
+/// From this version on, small hashes and sets keep their order, and the engine writes its extended format.
+pub(crate) const WITH_ORDER: u16 = adapter::keyspace::ORDERED_FROM_VERSION;
 
 /// The newest version whose forms this program knows.
 #[cfg(not(debug_assertions))]

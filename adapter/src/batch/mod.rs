@@ -136,6 +136,9 @@ pub struct Batch {
     /// The revision that its commands give to what they change.
     #[serde(skip)]
     revision: u64,
+    /// The cluster version at which it is applied.
+    #[serde(skip)]
+    version: u16,
     /// Nobody on this node waits for the replies to its commands.
     #[serde(skip)]
     is_silent: bool,
@@ -143,7 +146,7 @@ pub struct Batch {
 
 impl Batch {
     fn of(raw: Bytes) -> Self {
-        Self { raw, upload: None, revision: 0, is_silent: false }
+        Self { raw, upload: None, revision: 0, version: 0, is_silent: false }
     }
 
     /// Joins commands into a batch. `now_ms` is Unix time in milliseconds; `seed` decides everything random.
@@ -256,6 +259,16 @@ impl Batch {
     /// The revision that its commands give to what they change; 0 where none are kept.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// The same, applied at a cluster version.
+    pub fn at_version(self, version: u16) -> Self {
+        Self { version, ..self }
+    }
+
+    /// The cluster version at which it is applied; 0 unless [`Self::at_version`] has set it.
+    pub fn version(&self) -> u16 {
+        self.version
     }
 
     /// The same, where nobody waits for replies: none are made, and commands that only read are not run.

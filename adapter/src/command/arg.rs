@@ -5,22 +5,8 @@ use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, Kind, Meta};
 
-/// The longest string value, bytes (Redis's `proto-max-bulk-len`).
-pub const MAX_STRING: u64 = 512 * 1024 * 1024;
-
-/// Reads a 64-bit integer in Redis's strict form: no sign but `-`, no leading zero, no blank.
-pub fn parse_i64(bytes: &[u8]) -> Option<i64> {
-    let digits = bytes.strip_prefix(b"-").unwrap_or(bytes);
-    let well_formed = match digits {
-        [b'0'] => bytes.len() == 1,
-        [b'1'..=b'9', rest @ ..] => rest.len() < 20 && rest.iter().all(u8::is_ascii_digit),
-        _ => false,
-    };
-    if !well_formed {
-        return None;
-    }
-    std::str::from_utf8(bytes).ok()?.parse().ok()
-}
+pub use crate::keyspace::MAX_STRING;
+pub use crate::keyspace::order::parse_i64;
 
 impl<'a> Call<'a> {
     /// The key of a command with one key: the first argument.

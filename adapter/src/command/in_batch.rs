@@ -9,7 +9,7 @@ use super::{Handler, ReadRoom, Spec, resolve, run_resolved};
 use crate::Reply;
 use crate::batch::Batch;
 use crate::error::{Stop, StorageError};
-use crate::keyspace::KeyspaceMut;
+use crate::keyspace::{KeyspaceMut, Order};
 
 /// Rooms for what the commands of a batch read.
 #[derive(Default)]
@@ -35,6 +35,7 @@ pub fn run_batch(
     let most = if batch.is_silent() { 0 } else { (batch.count() as usize).min(batch.raw().len()) };
     let mut replies = Vec::with_capacity(most);
     let (mut commands, mut args, mut rooms) = (batch.commands(), Vec::new(), Rooms::default());
+    keyspace.set_order(Order::at_version(batch.version()));
     let mut number = 0;
     while commands.next_into(&mut args)? {
         let seed = Chance::call_seed(batch.seed(), number);

@@ -8,7 +8,7 @@ use crate::Reply;
 use crate::command::arg::{self, is, meta_of};
 use crate::command::{Call, glob, text};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::{Flow, Keyspace, Kind, Point};
+use crate::keyspace::{Flow, Keyspace, Kind, Order, Point};
 
 /// How many elements a page looks at if the call does not say.
 const DEFAULT_COUNT: usize = 10;
@@ -96,6 +96,12 @@ pub fn empty() -> Reply {
 fn page(cursor: u64, items: Vec<Reply>) -> Reply {
     let cursor = Reply::Bulk(super::number::format_u64(cursor));
     Reply::Array(vec![cursor, Reply::Array(items)])
+}
+
+/// Whether a scan from a point returns a hash or a set whole and in its own order, whatever `COUNT` says, as Redis does
+/// with small ones. A page never ends within a point, so its elements are all offered at that one.
+pub(super) fn is_whole(keyspace: &dyn Keyspace, key: &[u8], from: Point) -> Outcome<bool> {
+    Ok(from == Point(0) && keyspace.order(key)? != Order::Hash)
 }
 
 /// Collects one page.

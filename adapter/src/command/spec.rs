@@ -98,7 +98,7 @@ impl Flags {
     pub const NOSCRIPT: Self = Self(1 << 10);
     /// Exists for replication only; clients are told that it is unknown.
     pub const INTERNAL: Self = Self(1 << 11);
-    /// May take long: run off the connection's thread.
+    /// May take long: it never rides in a log entry with the writes around it.
     pub const SLOW: Self = Self(1 << 12);
     /// ACL category `@dangerous`.
     pub const DANGEROUS: Self = Self(1 << 13);

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
@@ -34,16 +35,19 @@ use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
 use crate::embedded::staging::Staging;
 use crate::embedded::sweep::{Sweeper, Turn, sweep_some};
+use crate::embedded::upkeep::{Host, Upkeep};
 use crate::error::{Stop, StorageError};
 use crate::events::Listeners;
 use crate::failpoint;
 use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
 use crate::position::{Applied, Position};
-use crate::snapshot::{Digest, DigestBuilder, SnapshotReader, load_into};
+use crate::snapshot::{Digest, DigestBuilder, SnapshotReader, Version, load_into};
 
 /// Larger runs, by commands or by bytes, move off the async worker thread.
 const SMALL_RUN_COMMANDS: u64 = 2048;
 const SMALL_RUN_BYTES: usize = 512 * 1024;
+/// The storage is flushed after applying for this long, which bounds the replay after a crash.
+const MOST_REPLAY: Duration = Duration::from_secs(2);
 
 /// Keys and values in RocksDB.
 pub struct EmbeddedAdapter {
@@ -51,6 +55,8 @@ pub struct EmbeddedAdapter {
     sweeper: Sweeper,
     /// Likewise.
     reclaimer: Reclaimer,
+    /// Likewise.
+    upkeep: Upkeep,
     store: Arc<ArcSwap<Store>>,
     writer: Arc<Mutex<Writer>>,
     listeners: Listeners,
@@ -63,6 +69,22 @@ struct Writer {
     /// Writes the sealed records while further runs are applied.
     background_write: Option<JoinHandle<Result<(), StorageError>>>,
     staging: Staging,
+    /// Time spent on runs since a flush was last requested.
+    applying: Duration,
+}
+
+/// The store and its writer, for the upkeep thread.
+struct Shared(Arc<ArcSwap<Store>>, Arc<Mutex<Writer>>);
+
+impl Host for Shared {
+    fn store(&self) -> Arc<Store> {
+        self.0.load_full()
+    }
+
+    fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _writer = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        work()
+    }
 }
 
 impl Writer {
@@ -119,10 +141,14 @@ impl EmbeddedAdapter {
             generation: number,
             background_write: None,
             staging: Staging::default(),
+            applying: Duration::ZERO,
         });
         let (store, writer) = (Arc::new(ArcSwap::from_pointee(store)), Arc::new(writer));
         let (sweeper, reclaimer) = (Sweeper::default(), Reclaimer::default());
-        let adapter = Self { sweeper, reclaimer, store, writer, listeners: Listeners::default() };
+        let upkeep =
+            Upkeep::start(Shared(Arc::clone(&store), Arc::clone(&writer))).map_err(OpenError::io(dir))?;
+        upkeep.serve(&store.load());
+        let adapter = Self { sweeper, reclaimer, upkeep, store, writer, listeners: Listeners::default() };
         if !adapter.store.load().state().databases.dropped().is_empty() {
             adapter.start_sweeping();
         }
@@ -138,6 +164,7 @@ impl EmbeddedAdapter {
     ) -> Result<Option<Vec<Vec<Reply>>>, StorageError> {
         let mut writer = self.lock_writer();
         let store = self.store.load_full();
+        let began = Instant::now();
         let mut txn = Txn::begin(&store, remote);
         txn.source.gathered = self.listeners.begin();
         let mut replies = Vec::with_capacity(run.batches.len());
@@ -174,6 +201,11 @@ impl EmbeddedAdapter {
             writer.staging.keep(&store, &left)?;
         } else if is_cleared {
             writer.staging.drop_all(&store)?;
+        }
+        writer.applying += began.elapsed();
+        if writer.applying >= MOST_REPLAY {
+            writer.applying = Duration::ZERO;
+            store.request_flush();
         }
         if store.should_seal() {
             writer.start_background_write(&store)?;
@@ -286,6 +318,7 @@ impl EmbeddedAdapter {
         failpoint::reached("install-switched");
         writer.generation = next.number;
         writer.staging = Staging::default();
+        self.upkeep.serve(&next.store);
         let old = self.store.swap(Arc::new(next.store));
         old.remove_when_closed();
         let mut gathered = self.listeners.begin();
@@ -310,6 +343,9 @@ fn fill(store: &Store, stream: impl Read) -> Result<Applied, StorageError> {
     let mut reader = SnapshotReader::new(stream)?;
     let applied = reader.header().applied.clone();
     let mut txn = Txn::load(store);
+    if reader.header().version >= Version::WithOrder {
+        txn.source.extend_format();
+    }
     load_into(&mut txn, &mut reader)?;
     failpoint::reached("install-loaded");
     txn.advance(applied.now_ms);
@@ -367,7 +403,7 @@ impl Adapter for EmbeddedAdapter {
 
     fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
         let store = self.store.load();
-        View::light(&store, 0, Pace::FastCommand).of(database).string_len(key).ok()
+        View::light(&store, 0).of(database).string_len(key).ok()
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
@@ -423,7 +459,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     fn data_bytes(&self) -> u64 {
-        self.store.load().content_bytes()
+        self.store.load().live_bytes()
     }
 
     fn reclaim(&self) {

@@ -11,6 +11,7 @@
 //! | [`sweep`] | removing what was in databases that were flushed |
 //! | [`reclaim`] | giving back the room of removed data while a limit refuses writes |
 //! | [`background`] | a thread for either of these |
+//! | [`upkeep`] | compacting ranges of tombstones, converting older sorted sets |
 //! | [`error`] | why opening fails, and errors of stored data |
 //! | [`db`] | one RocksDB instance: schema, store, record cache |
 //! | [`keyspace`] | the typed keyspace on top: views for reads, transactions for runs |
@@ -40,6 +41,7 @@ pub(crate) mod slow_reads;
 mod snapshot;
 pub(crate) mod staging;
 mod sweep;
+mod upkeep;
 
 #[cfg(test)]
 mod tests;

@@ -5,8 +5,9 @@ use smallvec::SmallVec;
 
 use crate::Reply;
 use crate::adapter::{ReadCall, ReadOutcome};
+use crate::command::effort::computes_long;
 use crate::command::random::fresh_seed;
-use crate::command::{self, Flags, ReadRoom};
+use crate::command::{self, Flags, Group, ReadRoom};
 use crate::embedded::adapter::blocking;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::view::{Pace, View};
@@ -39,10 +40,9 @@ pub(crate) fn run_read(
         Ok(spec) => spec,
         Err(stop) => return Some(Reply::from(stop).into()),
     };
-    if !spec.flags.has(Flags::SLOW) {
-        let pace = if spec.flags.has(Flags::FAST) { Pace::FastCommand } else { Pace::ShortOnly };
+    if !(spec.flags.has(Flags::SLOW) && computes_long(spec, args)) {
         let single = {
-            let view = View::light(store, now_ms, pace).with(remote).of(database);
+            let view = View::light(store, now_ms).with(remote).of(database);
             match command::read_resolved(&view, spec, args, seed) {
                 Err(Stop::Pending) if has_missing() => return None,
                 // It reads more than expected: run it again on a slower view.
@@ -52,7 +52,7 @@ pub(crate) fn run_read(
         };
         if single {
             let read = || {
-                let view = View::short(store, now_ms, pace).with(remote).of(database);
+                let view = View::short(store, now_ms, Pace::Brief).with(remote).of(database);
                 match command::read_resolved(&view, spec, args, seed) {
                     Err(Stop::Pending) => None,
                     result => Some(outcome(&view, result)),
@@ -65,6 +65,20 @@ pub(crate) fn run_read(
         }
     }
     attempt.run_slowly(|| {
+        let keys: Vec<&[u8]> =
+            spec.key_indices(args).iter().filter_map(|at| args.get(*at).copied()).collect();
+        // Scripts read their own source under a key that they do not name.
+        if !keys.is_empty()
+            && spec.group != Group::Scripting
+            && let Ok(Some(view)) = View::detached(store, now_ms, database, &keys)
+        {
+            let view = view.with(remote);
+            match command::read_resolved(&view, spec, args, seed) {
+                Err(Stop::Pending) if has_missing() => return None,
+                Err(Stop::Pending) => {}
+                result => return Some(outcome(&view, result)),
+            }
+        }
         let view = View::fixed(store, now_ms).with(remote).of(database);
         match command::read_resolved(&view, spec, args, seed) {
             Err(Stop::Pending) if has_missing() => None,
@@ -84,10 +98,10 @@ pub(crate) fn run_reads(
     let now_ms = now_ms.max(store.now_ms());
     // A few short ones need no snapshot, and so nothing of what is buffered written: not even a disk that takes it.
     if remote.is_none() && calls.len() <= FEW {
-        let view = View::light(store, now_ms, Pace::ShortOnly);
+        let view = View::light(store, now_ms);
         let outcomes = if view.is_single() {
             drop(view);
-            blocking(|| run_all(&View::short(store, now_ms, Pace::ShortOnly), calls, || false))
+            blocking(|| run_all(&View::short(store, now_ms, Pace::Brief), calls, || false))
         } else {
             run_all(&view, calls, || false)
         };

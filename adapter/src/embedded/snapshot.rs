@@ -17,6 +17,7 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::offload::remote::RemoteValues;
 use crate::error::StorageError;
+use crate::keyspace::Order;
 use crate::position::Applied;
 use crate::snapshot::{ContentSink, Digest, Header, KeyHead, Origin, SnapshotWriter, walk};
 
@@ -61,6 +62,10 @@ impl ContentSink for ReportingSink<'_> {
     fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError> {
         self.remote.scan_reached(&name_of(self.databases.id(self.database), key));
         self.sink.begin_key(head, key)
+    }
+
+    fn keep_order(&mut self, order: Order) -> Result<(), StorageError> {
+        self.sink.keep_order(order)
     }
 
     fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError> {

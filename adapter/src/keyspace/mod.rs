@@ -22,7 +22,7 @@
 //!   that is the same. A key that is moved has changed.
 //! * **Order.** Keys, fields, members are visited in *hash order*: by ([`Point`], then bytes), the same on every
 //!   storage. Cursors and random picks are points in this order, so they need no state and mean the same on
-//!   every replica.
+//!   every replica. A small hash or set also keeps an [`Order`] of its own, in which it is visited as a whole.
 //! * **Reads before writes.** A command does all its reads and all its checks before its first write, and gathers
 //!   independent reads before it looks at any of their results ([`gather`]). So a remote storage can note all
 //!   missing values of a run ([`Stop::Pending`](crate::Stop::Pending)), fetch them in one round, and run the
@@ -31,12 +31,16 @@
 //! Traits are used as trait objects: one copy of every command serves all storages, and a virtual call costs a
 //! nanosecond or two beside a look-up's hundreds.
 
+pub(crate) mod order;
+pub(crate) mod ranks;
+
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
 use crate::error::Outcome;
 use crate::events::{Class, Gathered};
+pub use order::{ORDERED_FROM_VERSION, Order};
 
 /// A type of value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -185,6 +189,18 @@ pub(crate) const DIGEST: u8 = 254;
 /// scripts. It shares the digest's database.
 pub const SHARED_STATE: u8 = DIGEST;
 
+/// The longest string, key, field, member or element, bytes.
+pub const MAX_STRING: u64 = 512 * 1024 * 1024;
+/// The first byte of the names of a stream's entries.
+pub(crate) const STREAM_ENTRY: u8 = 1;
+/// Greater than all names of a stream's records.
+pub(crate) const STREAM_END: &[u8] = &[4];
+
+/// Whether the record of a stream under a name is an entry, and so counts in [`Meta::len`].
+pub(crate) fn is_stream_entry(name: &[u8]) -> bool {
+    name.first() == Some(&STREAM_ENTRY)
+}
+
 /// A key of a database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DatabaseKey {
@@ -212,6 +228,15 @@ pub struct DatabaseSize {
     pub deadlines: u64,
 }
 
+/// Keys that were looked for, as far as the storage counts them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lookups {
+    /// Those that were there.
+    pub hits: u32,
+    /// Those that were not.
+    pub misses: u32,
+}
+
 /// Whether a visit goes on.
 pub type Flow = ControlFlow<()>;
 
@@ -225,6 +250,10 @@ pub type FieldVisitor<'v> = dyn FnMut(Point, &[u8], &[u8]) -> Flow + 'v;
 pub type FieldMetaVisitor<'v> = dyn FnMut(Point, &[u8], &[u8], FieldMeta) -> Flow + 'v;
 /// What a visit of a set is given: the point of the member, the member.
 pub type MemberVisitor<'v> = dyn FnMut(Point, &[u8]) -> Flow + 'v;
+/// What a visit of a whole hash is given: the field, its value, what is known of it.
+pub type PairVisitor<'v> = dyn FnMut(&[u8], &[u8], FieldMeta) -> Flow + 'v;
+/// What a visit of a whole set is given: the member.
+pub type NameVisitor<'v> = dyn FnMut(&[u8]) -> Flow + 'v;
 /// What a visit of a sorted set is given: the member and its score.
 pub type ScoreVisitor<'v> = dyn FnMut(&[u8], f64) -> Flow + 'v;
 /// What a visit of a list is given: the index and the element.
@@ -251,6 +280,11 @@ pub trait Keyspace {
     /// Says that a command goes through so many bytes beside those that it reads and writes here. Counted where that
     /// is limited: in scripts.
     fn count_work(&self, _bytes: u64) {}
+    /// The cluster version whose prices the primitives are counted at; none where they are not counted. A command must
+    /// ask for what it asked for at that version, or old scripts would stop at another point.
+    fn metered_version(&self) -> Option<u16> {
+        None
+    }
     /// Asks for all content of a key at once, before a command that reads all of it and writes meanwhile. A storage
     /// that holds its content needs no asking.
     fn fetch_all(&self, _key: &[u8]) -> Outcome<()> {
@@ -278,6 +312,11 @@ pub trait Keyspace {
     /// Up to `len` bytes of the string from `start`; fewer, or none, at its end.
     fn string_range(&self, key: &[u8], start: u64, len: u64) -> Outcome<Bytes>;
 
+    /// The order of a hash or a set.
+    fn order(&self, _key: &[u8]) -> Outcome<Order> {
+        Ok(Order::Hash)
+    }
+
     /// The value of a field.
     fn hash_get(&self, key: &[u8], field: &[u8]) -> Outcome<Option<Bytes>>;
     /// What is known of a field; none if it is missing or expired.
@@ -294,11 +333,19 @@ pub trait Keyspace {
     }
     /// The same, and says what is known of each.
     fn hash_visit_metas(&self, key: &[u8], from: Point, visit: &mut FieldMetaVisitor<'_>) -> Outcome<()>;
+    /// Visits all fields in the hash's [`Order`].
+    fn hash_visit_all(&self, key: &[u8], visit: &mut PairVisitor<'_>) -> Outcome<()> {
+        self.hash_visit_metas(key, Point(0), &mut |_, field, value, meta| visit(field, value, meta))
+    }
 
     /// Whether the set has the member.
     fn set_has(&self, key: &[u8], member: &[u8]) -> Outcome<bool>;
     /// Visits the members from `from` on in hash order.
     fn set_visit(&self, key: &[u8], from: Point, visit: &mut MemberVisitor<'_>) -> Outcome<()>;
+    /// Visits all members in the set's [`Order`].
+    fn set_visit_all(&self, key: &[u8], visit: &mut NameVisitor<'_>) -> Outcome<()> {
+        self.set_visit(key, Point(0), &mut |_, member| visit(member))
+    }
 
     /// The score of a member. Never NaN, never -0.0.
     fn zset_score(&self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>>;
@@ -317,6 +364,18 @@ pub trait Keyspace {
         direction: Direction,
         visit: &mut ScoreVisitor<'_>,
     ) -> Outcome<()>;
+    /// Whether the next two primitives are cheaper than a walk of this sorted set. No reply may depend on it.
+    fn zset_is_ranked(&self, _key: &[u8]) -> Outcome<bool> {
+        Ok(false)
+    }
+    /// The number of members before (score, member), which need not be in the set.
+    fn zset_rank(&self, key: &[u8], score: f64, member: &[u8]) -> Outcome<u64> {
+        ranks::rank_by_walk(self, key, score, member)
+    }
+    /// The member at a rank, and its score.
+    fn zset_select(&self, key: &[u8], rank: u64) -> Outcome<Option<(Bytes, f64)>> {
+        ranks::select_by_walk(self, key, rank)
+    }
 
     /// The element at an index.
     fn list_get(&self, key: &[u8], index: u64) -> Outcome<Option<Bytes>>;
@@ -346,6 +405,8 @@ pub trait Keyspace {
 pub trait KeyspaceMut: Keyspace {
     /// Says which revision changes give from here on; 0 for none.
     fn set_revision(&mut self, revision: u64);
+    /// Says in which order the hashes and sets start that are created from here on; [`Order::Hash`] at first.
+    fn set_order(&mut self, _order: Order) {}
     /// Whether changes give a revision.
     fn keeps_revisions(&self) -> bool;
 
@@ -387,6 +448,11 @@ pub trait KeyspaceMut: Keyspace {
     /// Gives the value and the deadline of an existing key to the same key of another database, whose own are lost.
     /// O(1).
     fn move_to(&mut self, key: &[u8], database: u8) -> Outcome<()>;
+    /// Copies the value and the deadline of an existing key to another key of a database, whose own are lost, if the
+    /// storage has a faster way than element by element. Returns whether it has.
+    fn copy_in_bulk(&mut self, _from: &[u8], _database: u8, _to: &[u8]) -> Outcome<bool> {
+        Ok(false)
+    }
     /// Exchanges the content of two databases. O(1).
     fn swap(&mut self, one: u8, other: u8) -> Outcome<()>;
     /// Removes all keys of the selected database. O(1) for the caller.

@@ -109,7 +109,7 @@ impl Fetcher {
                 .zip(found)
                 .filter_map(|(remote, (_, value))| Some((remote.at, remote.need.1, value?)))
                 .collect();
-            store.restore(family, &values)?;
+            store.restore(&content.key, family, &values)?;
         }
     }
 }

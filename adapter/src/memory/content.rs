@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use crate::keyspace::{Kind, Meta, Point};
+use crate::keyspace::{Kind, Meta, Order, Point};
 
 /// A key, field or member at its place in hash order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,7 +64,7 @@ pub(super) struct SortedSet {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Hash {
     fields: BTreeMap<Slot, Field>,
-    deadlines: BTreeSet<(u64, Slot)>,
+    deadlines: BTreeSet<(u64, Bytes)>,
 }
 
 /// The value of a field, and when it expires.
@@ -97,15 +97,15 @@ impl Hash {
     }
 
     /// The fields that are due, the first first.
-    pub(super) fn due(&self, now_ms: u64) -> impl Iterator<Item = &Slot> {
-        self.deadlines.iter().take_while(move |(deadline, _)| *deadline <= now_ms).map(|(_, slot)| slot)
+    pub(super) fn due(&self, now_ms: u64) -> impl Iterator<Item = &Bytes> {
+        self.deadlines.iter().take_while(move |(deadline, _)| *deadline <= now_ms).map(|(_, field)| field)
     }
 
     pub(super) fn put(&mut self, field: &[u8], new: Field) {
         self.take(field);
         let slot = Slot::of(field);
         if let Some(deadline) = new.deadline {
-            self.deadlines.insert((deadline, slot.clone()));
+            self.deadlines.insert((deadline, slot.bytes.clone()));
         }
         self.fields.insert(slot, new);
     }
@@ -114,7 +114,7 @@ impl Hash {
         let slot = Slot::of(field);
         let taken = self.fields.remove(&slot)?;
         if let Some(deadline) = taken.deadline {
-            self.deadlines.remove(&(deadline, slot));
+            self.deadlines.remove(&(deadline, slot.bytes));
         }
         Some(taken)
     }
@@ -184,6 +184,31 @@ impl Value {
     }
 }
 
+/// The order of a hash or a set, and its names in that order unless it is [`Order::Hash`].
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sequence {
+    pub(super) order: Order,
+    pub(super) names: Vec<Bytes>,
+}
+
+impl Sequence {
+    /// An element was written.
+    pub(super) fn put(&mut self, kind: Kind, name: &[u8], value: &[u8]) {
+        let is_new = !self.names.iter().any(|known| known == name);
+        self.order = self.order.after(kind, self.names.len() as u64 + u64::from(is_new), name, value);
+        if self.order == Order::Hash {
+            self.names.clear();
+        } else if is_new {
+            let at = self.names.partition_point(|known| !self.order.goes_before(name, known));
+            self.names.insert(at, Bytes::copy_from_slice(name));
+        }
+    }
+
+    pub(super) fn remove(&mut self, name: &[u8]) {
+        self.names.retain(|known| known != name);
+    }
+}
+
 /// A key's value and deadline.
 #[derive(Clone, Debug)]
 pub(super) struct StoredValue {
@@ -192,11 +217,12 @@ pub(super) struct StoredValue {
     pub(super) revision: u64,
     /// The first deadline of a field, as the index has it.
     pub(super) indexed: Option<u64>,
+    pub(super) sequence: Sequence,
 }
 
 impl StoredValue {
     pub(super) fn new(value: Value, deadline: Option<u64>, revision: u64) -> Self {
-        Self { value, deadline, revision, indexed: None }
+        Self { value, deadline, revision, indexed: None, sequence: Sequence::default() }
     }
 
     fn first_of_fields(&self) -> Option<u64> {
@@ -238,6 +264,13 @@ impl Content {
     /// of a hash: [`Content::index_fields`].
     pub(super) fn value_mut(&mut self, key: &[u8]) -> Option<&mut Value> {
         self.keys.get_mut(&Slot::of(key)).map(|entry| &mut entry.value)
+    }
+
+    /// Changes the sequence of a key, if it exists.
+    pub(super) fn resequence(&mut self, key: &[u8], change: impl FnOnce(&mut Sequence)) {
+        if let Some(entry) = self.keys.get_mut(&Slot::of(key)) {
+            change(&mut entry.sequence);
+        }
     }
 
     pub(super) fn put(&mut self, key: &[u8], entry: StoredValue) {

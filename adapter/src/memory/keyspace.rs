@@ -12,7 +12,8 @@ use crate::error::Outcome;
 use crate::events::Gathered;
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
-    KeyVisitor, Keyspace, MemberVisitor, Meta, Point, RecordVisitor, ScoreStart, ScoreVisitor,
+    KeyVisitor, Keyspace, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
+    ScoreStart, ScoreVisitor,
 };
 use crate::reserved::ADOPTION;
 
@@ -22,6 +23,8 @@ pub struct MemoryKeyspace {
     pub(super) now_ms: u64,
     /// What changes give their keys.
     pub(super) revision: u64,
+    /// The order in which new hashes and sets start.
+    pub(super) order: Order,
     /// The databases that something was ever written to.
     pub(super) databases: BTreeMap<u8, Arc<Content>>,
     /// The same at the mark, if there is one.
@@ -54,7 +57,13 @@ impl MemoryKeyspace {
 
     /// The same content under another clock, with database 0 selected.
     pub fn at(&self, now_ms: u64) -> Self {
-        Self { now_ms, revision: self.revision, databases: self.databases.clone(), ..Self::default() }
+        Self {
+            now_ms,
+            revision: self.revision,
+            order: self.order,
+            databases: self.databases.clone(),
+            ..Self::default()
+        }
     }
 
     /// The keys that reads have met since the last call and hidden because they were due.
@@ -122,6 +131,30 @@ impl Keyspace for MemoryKeyspace {
 
     fn meta(&self, key: &[u8]) -> Outcome<Option<Meta>> {
         Ok(self.entry(key).map(StoredValue::meta))
+    }
+
+    fn order(&self, key: &[u8]) -> Outcome<Order> {
+        Ok(self.entry(key).map_or(Order::Hash, |entry| entry.sequence.order))
+    }
+
+    fn hash_visit_all(&self, key: &[u8], visit: &mut PairVisitor<'_>) -> Outcome<()> {
+        let ordered = self.entry(key).filter(|entry| entry.sequence.order != Order::Hash);
+        let Some(StoredValue { value: Value::Hash(hash), sequence, .. }) = ordered else {
+            return self
+                .hash_visit_metas(key, Point(0), &mut |_, field, value, meta| visit(field, value, meta));
+        };
+        let mut fields = sequence.names.iter().filter_map(|name| Some((name, hash.get(name, self.now_ms)?)));
+        let _ = fields
+            .try_for_each(|(name, field)| visit(name, &field.value, FieldMeta { deadline: field.deadline }));
+        Ok(())
+    }
+
+    fn set_visit_all(&self, key: &[u8], visit: &mut NameVisitor<'_>) -> Outcome<()> {
+        let Some(entry) = self.entry(key).filter(|entry| entry.sequence.order != Order::Hash) else {
+            return self.set_visit(key, Point(0), &mut |_, member| visit(member));
+        };
+        let _ = entry.sequence.names.iter().try_for_each(|name| visit(name));
+        Ok(())
     }
 
     fn is_loading(&self) -> Outcome<bool> {

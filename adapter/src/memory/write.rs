@@ -8,7 +8,7 @@ use super::content::{Content, Field, Hash, Ranked, Slot, StoredValue, Value};
 use super::keyspace::MemoryKeyspace;
 use crate::error::Outcome;
 use crate::events::{Before, Class, Gathered};
-use crate::keyspace::{End, Keyspace, KeyspaceMut, Kind};
+use crate::keyspace::{End, Keyspace, KeyspaceMut, Kind, Order};
 
 impl MemoryKeyspace {
     fn content_mut(&mut self) -> &mut Content {
@@ -37,7 +37,11 @@ impl MemoryKeyspace {
         if self.existing(key).is_none() {
             self.tell_of(key, true);
             let revision = self.revision;
-            self.content_mut().put(key, StoredValue::new(Value::empty(kind), None, revision));
+            let mut entry = StoredValue::new(Value::empty(kind), None, revision);
+            if matches!(kind, Kind::Hash | Kind::Set) {
+                entry.sequence.order = self.order;
+            }
+            self.content_mut().put(key, entry);
         }
         self.existing(key)
     }
@@ -96,6 +100,7 @@ impl MemoryKeyspace {
         if is_new && hash.stored(field).is_some() {
             self.notify(Class::Hash, "hexpired", key);
         }
+        self.content_mut().resequence(key, |sequence| sequence.put(Kind::Hash, field, value));
         let value = Bytes::copy_from_slice(value);
         self.change_hash(key, true, |hash| hash.put(field, Field { value, deadline }));
         Ok(is_new)
@@ -115,6 +120,10 @@ impl MemoryKeyspace {
 impl KeyspaceMut for MemoryKeyspace {
     fn set_revision(&mut self, revision: u64) {
         self.revision = revision;
+    }
+
+    fn set_order(&mut self, order: Order) {
+        self.order = order;
     }
 
     fn keeps_revisions(&self) -> bool {
@@ -255,7 +264,9 @@ impl KeyspaceMut for MemoryKeyspace {
         let Some(Value::Hash(hash)) = self.existing(key) else { return Ok(0) };
         let due: Vec<_> = hash.due(now_ms).take(limit as usize).cloned().collect();
         if !due.is_empty() {
-            self.change_hash(key, true, |hash| due.iter().for_each(|slot| drop(hash.take(&slot.bytes))));
+            self.content_mut()
+                .resequence(key, |sequence| due.iter().for_each(|field| sequence.remove(field)));
+            self.change_hash(key, true, |hash| due.iter().for_each(|field| drop(hash.take(field))));
         }
         Ok(due.len() as u64)
     }
@@ -267,6 +278,7 @@ impl KeyspaceMut for MemoryKeyspace {
             return Ok(false);
         }
         let has_others = self.stored(key).is_some_and(|entry| entry.value.len() > 1);
+        self.content_mut().resequence(key, |sequence| sequence.remove(field));
         self.change_hash(key, has_others, |hash| drop(hash.take(field)));
         Ok(true)
     }
@@ -275,6 +287,7 @@ impl KeyspaceMut for MemoryKeyspace {
         let Some(Value::Set(members)) = self.created(key, Kind::Set) else { return Ok(false) };
         let is_new = members.insert(Slot::of(member));
         if is_new {
+            self.content_mut().resequence(key, |sequence| sequence.put(Kind::Set, member, b""));
             self.touch(key);
         }
         Ok(is_new)
@@ -284,6 +297,7 @@ impl KeyspaceMut for MemoryKeyspace {
         let Some(Value::Set(members)) = self.existing(key) else { return Ok(false) };
         let removed = members.remove(&Slot::of(member));
         if removed {
+            self.content_mut().resequence(key, |sequence| sequence.remove(member));
             self.touch_or_drop(key);
         }
         Ok(removed)

@@ -2,12 +2,14 @@
 //!
 //! The digest is the wrapping sum over all keys of XXH3-128 of the key's canonical form, so it does not depend on
 //! the order of keys. That of a key of another database than 0 begins with a byte that no type has, and the database.
-//! Likewise fields, members and the records of streams enter by the sum of their hashes; elements and string bytes in order.
+//! Likewise fields, members and the records of streams enter by the sum of their hashes; elements and string bytes in order,
+//! and so do the fields and members of a collection that has an order of its own.
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::{ContentSink, DATABASE, Digest, KeyHead};
 use crate::error::StorageError;
+use crate::keyspace::Order;
 
 /// Makes a [`Digest`] of what it is given. Its calls never fail.
 #[derive(Default)]
@@ -16,6 +18,7 @@ pub struct DigestBuilder {
     total: u128,
     key: Xxh3,
     unordered: u128,
+    is_ordered: bool,
     items: u64,
 }
 
@@ -26,7 +29,11 @@ impl DigestBuilder {
     }
 
     fn unordered_item(&mut self, hash: u128) {
-        self.unordered = self.unordered.wrapping_add(hash);
+        if self.is_ordered {
+            self.key.update(&hash.to_le_bytes());
+        } else {
+            self.unordered = self.unordered.wrapping_add(hash);
+        }
         self.items += 1;
     }
 }
@@ -51,7 +58,13 @@ impl ContentSink for DigestBuilder {
         if revision > 0 {
             self.key.update(&revision.to_le_bytes());
         }
-        (self.unordered, self.items) = (0, 0);
+        (self.unordered, self.is_ordered, self.items) = (0, false, 0);
+        Ok(())
+    }
+
+    fn keep_order(&mut self, order: Order) -> Result<(), StorageError> {
+        self.key.update(&[order.code()]);
+        self.is_ordered = true;
         Ok(())
     }
 

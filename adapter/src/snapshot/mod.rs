@@ -8,6 +8,7 @@
 //! key     := type u8 | 0 or 1 u8 | deadline u64 | revision u64 | length u32 | key | items   (1: without the revision)
 //! items   := string: (length u32 | bytes)*, then the length 0
 //!            others: (1 u8 | item)*, then 0 u8; hash: also 2 u8 | field, value, deadline u64
+//!            a hash or a set with an order of its own begins with 3 u8 | order u8   (from version 3 on)
 //! item    := list: element   set: member   sorted set: member, score u64 (IEEE 754 bits)   hash: field, value
 //!            stream: name, record   (each byte string with its length u32 in front)
 //! ```
@@ -42,7 +43,7 @@ pub use writer::{SnapshotWriter, with_header};
 pub use crate::position::Digest;
 
 use crate::error::StorageError;
-use crate::keyspace::Kind;
+use crate::keyspace::{Kind, MAX_STRING, Order};
 use crate::position::Applied;
 
 /// What a stream says of itself before its data.
@@ -64,14 +65,18 @@ pub enum Version {
     First = 1,
     /// Every key has its revision.
     WithRevisions = 2,
+    /// Small hashes and sets have their order.
+    WithOrder = 3,
 }
 
 impl Version {
     /// The newest, which can hold whatever there is.
-    pub const NEWEST: Self = Self::WithRevisions;
+    pub const NEWEST: Self = Self::WithOrder;
 
     fn of(number: u16) -> Option<Self> {
-        [Self::First, Self::WithRevisions].into_iter().find(|version| *version as u16 == number)
+        [Self::First, Self::WithRevisions, Self::WithOrder]
+            .into_iter()
+            .find(|version| *version as u16 == number)
     }
 }
 
@@ -123,12 +128,16 @@ pub struct KeyHead {
 /// Keys are of database 0 until `begin_database` names another; databases come in any order, and again.
 ///
 /// Per key: `begin_key`, then the calls that fit its type, then `end_key`. Elements of a list and pieces of a
-/// string come in order; fields and members in any order, each once.
+/// string come in order; fields and members in any order, each once, unless `keep_order` was called.
 pub trait ContentSink {
     /// The keys that follow are of this database.
     fn begin_database(&mut self, database: u8) -> Result<(), StorageError>;
     /// Starts a key.
     fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError>;
+    /// The hash or set that has just begun has an order other than [`Order::Hash`], and its elements come in it.
+    fn keep_order(&mut self, _order: Order) -> Result<(), StorageError> {
+        Ok(())
+    }
     /// The next piece of a string.
     fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError>;
     /// The next element of a list.
@@ -155,11 +164,13 @@ const MAX_HEADER: usize = 1 << 20;
 /// The longest piece of a string in one item, bytes.
 const PIECE: usize = 256 << 10;
 /// The longest key, field, member or element, bytes.
-const MAX_ITEM: usize = crate::command::arg::MAX_STRING as usize;
+const MAX_ITEM: usize = MAX_STRING as usize;
 /// In front of an item of a collection.
 const ITEM: u8 = 1;
 /// In front of a field that has a deadline.
 const TIMED_ITEM: u8 = 2;
+/// In front of the order of a collection.
+const ORDER: u8 = 3;
 /// Stands where a key's type would: the number of the database follows that the next keys are of.
 const DATABASE: u8 = 0xfe;
 /// Stands where a key's type would: the trailer follows.

@@ -7,10 +7,10 @@ use bytes::{Buf, Bytes};
 use super::block::{BlockReader, read_exact};
 use super::{
     ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER, MAX_ITEM,
-    PIECE, PREFIX, TIMED_ITEM, Trailer, Version, malformed,
+    ORDER, PIECE, PREFIX, TIMED_ITEM, Trailer, Version, malformed,
 };
 use crate::error::StorageError;
-use crate::keyspace::Kind;
+use crate::keyspace::{Kind, Order};
 use crate::position::{Applied, Position};
 
 /// What a stream holds, one after the other. The same calls as those of [`ContentSink`], as values.
@@ -25,6 +25,8 @@ pub enum Item<'a> {
         /// The key.
         key: &'a [u8],
     },
+    /// The order of the hash or the set that has just started.
+    Order(Order),
     /// The next piece of a string.
     Chunk(&'a [u8]),
     /// The next element of a list.
@@ -118,7 +120,7 @@ impl<R: Read> SnapshotReader<R> {
         };
         let revision = match self.header.version {
             Version::First => 0,
-            Version::WithRevisions => u64::from_le_bytes(self.blocks.array()?),
+            Version::WithRevisions | Version::WithOrder => u64::from_le_bytes(self.blocks.array()?),
         };
         let head = KeyHead { kind, deadline, revision };
         take_bytes(&mut self.blocks, MAX_ITEM, &mut self.first)?;
@@ -141,6 +143,9 @@ impl<R: Read> SnapshotReader<R> {
         let is_timed = match self.blocks.array()? {
             [ITEM] => false,
             [TIMED_ITEM] if open.kind == Kind::Hash => true,
+            [ORDER] if open.items == 0 && matches!(open.kind, Kind::Hash | Kind::Set) => {
+                return self.read_order();
+            }
             [0] if open.items > 0 => return self.end_key(),
             [0] => return Err(malformed("an empty collection")),
             [mark] => return Err(malformed(format!("unknown item {mark}"))),
@@ -186,6 +191,15 @@ impl<R: Read> SnapshotReader<R> {
             }
             Kind::String => Err(malformed("an item of a string")),
         }
+    }
+
+    fn read_order(&mut self) -> Result<Item<'_>, StorageError> {
+        let [code] = self.blocks.array()?;
+        let is_known = |order: &Order| *order != Order::Hash && self.header.version >= Version::WithOrder;
+        let order = Order::from_code(code).filter(is_known);
+        let order = order.ok_or_else(|| malformed(format!("unknown order {code}")))?;
+        self.digest.keep_order(order)?;
+        Ok(Item::Order(order))
     }
 
     fn end_key(&mut self) -> Result<Item<'_>, StorageError> {

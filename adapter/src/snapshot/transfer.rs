@@ -8,9 +8,10 @@ use std::io::Read;
 use std::ops::ControlFlow;
 
 use super::{ContentSink, Digest, DigestBuilder, Item, KeyHead, SnapshotReader, Trailer, malformed};
-use crate::command::stream;
 use crate::error::{Outcome, Stop, StorageError};
-use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, Point};
+use crate::keyspace::{
+    Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, Order, STREAM_END, ScoreStart, is_stream_entry,
+};
 
 /// The longest piece in which a string is read, bytes.
 const PIECE: u64 = 1 << 20;
@@ -88,22 +89,31 @@ fn walk_collection(
     kind: Kind,
     sink: &mut dyn ContentSink,
 ) -> Result<u64, StorageError> {
+    let order = if matches!(kind, Kind::Hash | Kind::Set) {
+        keyspace.order(key).map_err(storage)?
+    } else {
+        Order::Hash
+    };
+    if order != Order::Hash {
+        sink.keep_order(order)?;
+    }
     let (mut count, mut failed) = (0, Ok(()));
     let mut note = |result| {
         count += 1;
         step(&mut failed, result)
     };
-    let start = Point::default();
     match kind {
-        Kind::Hash => keyspace.hash_visit_metas(key, start, &mut |_, field, value, meta| {
+        Kind::Hash => keyspace.hash_visit_all(key, &mut |field, value, meta| {
             note(match meta.deadline {
                 None => sink.field(field, value),
                 Some(deadline) => sink.timed_field(field, value, deadline),
             })
         }),
-        Kind::Set => keyspace.set_visit(key, start, &mut |_, member| note(sink.member(member))),
+        Kind::Set => keyspace.set_visit_all(key, &mut |member| note(sink.member(member))),
         Kind::SortedSet => {
-            keyspace.zset_visit(key, start, &mut |_, member, score| note(sink.scored(member, score)))
+            // By score, so that loading fills one page after the other.
+            let mut visit = |member: &[u8], score| note(sink.scored(member, score));
+            keyspace.zset_visit_by_score(key, ScoreStart::Edge, Direction::Forward, &mut visit)
         }
         Kind::List => {
             keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| note(sink.element(element)))
@@ -111,10 +121,10 @@ fn walk_collection(
         Kind::Stream => {
             let mut entries = 0;
             let mut visit = |name: &[u8], record: &[u8]| {
-                entries += u64::from(stream::is_entry(name));
+                entries += u64::from(is_stream_entry(name));
                 note(sink.record(name, record))
             };
-            let visited = keyspace.stream_visit(key, &[], stream::END, Direction::Forward, &mut visit);
+            let visited = keyspace.stream_visit(key, &[], STREAM_END, Direction::Forward, &mut visit);
             count = entries;
             visited
         }
@@ -183,11 +193,16 @@ impl Load<'_> {
             Item::Key { head: KeyHead { kind, deadline, revision }, key } => {
                 let new = self.keyspace.meta(key)?.is_none();
                 self.keyspace.set_revision(revision);
+                self.keyspace.set_order(Order::Hash);
                 self.key.clear();
                 self.key.extend_from_slice(key);
                 (self.kind, self.deadline, self.written) = (kind, deadline, 0);
                 self.last_name.clear();
                 new
+            }
+            Item::Order(order) => {
+                self.keyspace.set_order(order);
+                true
             }
             Item::Chunk(piece) => self.put_piece(piece)?,
             Item::Element(element) => {
@@ -227,7 +242,7 @@ impl Load<'_> {
         let is_new = name > &self.last_name[..];
         self.last_name.clear();
         self.last_name.extend_from_slice(name);
-        self.written += u64::from(stream::is_entry(name));
+        self.written += u64::from(is_stream_entry(name));
         self.keyspace.stream_put(&self.key, name, record)?;
         Ok(is_new)
     }

@@ -6,10 +6,10 @@ use super::block::BlockWriter;
 use super::reader::read_header;
 use super::{
     ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER, MAX_ITEM,
-    PIECE, TIMED_ITEM, Version,
+    ORDER, PIECE, TIMED_ITEM, Version,
 };
 use crate::error::StorageError;
-use crate::keyspace::Kind;
+use crate::keyspace::{Kind, Order};
 
 /// Writes a snapshot stream: the header at once, then the keys given to it as a [`ContentSink`], then, with
 /// [`SnapshotWriter::finish`], the trailer. A stream that is not finished is refused by every reader.
@@ -89,6 +89,14 @@ impl<W: Write> ContentSink for SnapshotWriter<W> {
         }
         self.bytes(key)?;
         self.digest.begin_key(head, key)
+    }
+
+    fn keep_order(&mut self, order: Order) -> Result<(), StorageError> {
+        if !matches!(self.open, Some(Kind::Hash | Kind::Set)) || self.version < Version::WithOrder {
+            return Err(misuse());
+        }
+        self.blocks.put(&[ORDER, order.code()])?;
+        self.digest.keep_order(order)
     }
 
     fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError> {

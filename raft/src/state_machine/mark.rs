@@ -100,7 +100,8 @@ impl Mark {
     pub(crate) fn origin(&self, cluster_id: Bytes) -> Origin {
         let version = match self.version {
             ..version::WITH_REVISIONS => snapshot::Version::First,
-            version::WITH_REVISIONS.. => snapshot::Version::WithRevisions,
+            version::WITH_REVISIONS..version::WITH_ORDER => snapshot::Version::WithRevisions,
+            version::WITH_ORDER.. => snapshot::Version::WithOrder,
         };
         Origin { version, cluster_id }
     }

@@ -37,7 +37,9 @@ impl Prepared {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(batch) => {
                     if let Some((batch, admission)) = commands(batch, entry.log_id, mark, pieces)? {
-                        batches.push(batch.at_revision(mark.revision(entry.log_id.index)));
+                        batches.push(
+                            batch.at_revision(mark.revision(entry.log_id.index)).at_version(mark.version),
+                        );
                         admissions.push(admission);
                     }
                 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use adapter::embedded::EmbeddedAdapter;
+use adapter::keyspace::ORDERED_FROM_VERSION;
 use adapter::kiwi::KiwiAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::snapshot::Digest;
@@ -104,7 +105,8 @@ impl<A: Adapter> Storage for Called<A> {
         commands.push(&call.iter().map(Vec::as_slice).collect::<Vec<_>>());
         self.index += 1;
         let position = Position { index: self.index, mark: Bytes::new() };
-        let run = Run { batches: vec![Batch::new(now_ms, seed, [&commands])], position };
+        let batch = Batch::new(now_ms, seed, [&commands]).at_version(ORDERED_FROM_VERSION);
+        let run = Run { batches: vec![batch], position };
         let mut replies = self.runtime.block_on(self.adapter.apply(run)).unwrap();
         replies.pop().and_then(|mut batch| batch.pop()).expect("a reply per command")
     }

@@ -78,6 +78,21 @@ fn at_the_limit_the_same_is_refused_as_by_redis() {
 }
 
 #[test]
+fn overwrites_of_little_live_data_are_never_refused() {
+    let solo = Solo::start(&[("limits.max_data_bytes", "30MiB")]);
+    let mut client = solo.client();
+    let value: Vec<u8> = (0..100_000).map(|_| rand::random()).collect();
+    for round in 0..2000 {
+        let key = format!("key:{}", round % 25);
+        let call: &[&[u8]] = match round % 25 {
+            0..13 => &[b"SET", key.as_bytes(), &value],
+            _ => &[b"HMSET", b"hash", key.as_bytes(), &value],
+        };
+        assert_eq!(format!("{:?}", client.call(call)), "+OK", "overwrite {round}");
+    }
+}
+
+#[test]
 fn a_node_that_is_full_takes_writes_again_when_enough_is_removed() {
     let solo = Solo::start(&[("limits.max_data_bytes", "24MiB"), ("storage.write_buffer_bytes", "8MiB")]);
     let mut client = solo.client();

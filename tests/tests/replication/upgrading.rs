@@ -179,6 +179,21 @@ fn a_new_cluster_begins_at_the_newest_version_and_lets_no_older_program_in() {
     assert_eq!(cluster.members(0).unwrap().len(), 3);
 }
 
+/// Changes small and large collections, and stores what a script sees of their order. All nodes must store the same.
+fn write_collections(cluster: &Cluster, index: usize) {
+    let script = "
+        local n = redis.call('INCR', 'round')
+        for i = 1, 300 do redis.call('ZADD', 'ranks', (i * n) % 97, n .. ':' .. i) end
+        redis.call('ZPOPMIN', 'ranks', 50)
+        redis.call('HSET', 'hash:' .. n, 'tokens', 5, 'last_refill', 1, 'a', 2)
+        redis.call('HSET', 'hash', 'field:' .. n, n)
+        redis.call('RPUSH', 'seen', unpack(redis.call('HKEYS', 'hash:' .. n)))
+        redis.call('RPUSH', 'seen', unpack(redis.call('HKEYS', 'hash')))
+        redis.call('RPUSH', 'seen', unpack(redis.call('ZRANGE', 'ranks', 100, 102)))
+        return redis.call('ZCOUNT', 'ranks', 0, 96) - 250 * n";
+    assert_eq!(redis::cmd("EVAL").arg(script).arg(0).query(&mut cluster.connect(index)), Ok(0));
+}
+
 /// `PREVIOUS_BIN` names the binary of the previous release. Without it, this program plays that part.
 #[test]
 fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization() {
@@ -205,6 +220,7 @@ fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization()
         replace_program(&mut cluster, index, speaks.filter(|_| !is_upgrade));
         writers.wait_for(200);
         assert_eq!([0, 1, 2].map(|index| run_script(&cluster, index)), [0; 3]);
+        write_collections(&cluster, index);
         assert!(ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +sentinel|masters").is_err());
         if cluster.leader() != index {
             ask::<()>(&mut cluster.connect(index), "RAFT.TIMEOUT_NOW").unwrap();
@@ -214,6 +230,9 @@ fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization()
     finalize(&cluster, 0).unwrap();
     cluster.wait_for_newest_version();
     assert_eq!(run_script(&cluster, 0), 1);
+    for index in 0..3 {
+        write_collections(&cluster, index);
+    }
     writers.wait_for(200);
     writers.finish().check(&mut cluster.connect(0));
     cluster.assert_equal_digests();

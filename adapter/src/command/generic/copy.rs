@@ -11,7 +11,9 @@ use crate::command::arg::is;
 use crate::command::{Call, stream, text};
 use crate::error::Outcome;
 use crate::events::Class;
-use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, Point, gather};
+use crate::keyspace::{
+    Direction, End, FieldMeta, Flow, Keyspace, KeyspaceMut, Kind, Meta, Order, Point, gather,
+};
 
 /// A page is full at so many elements …
 const PAGE_ITEMS: usize = 1024;
@@ -77,6 +79,10 @@ struct Copying<'a> {
 
 impl Copying<'_> {
     fn run(&self, keyspace: &mut dyn KeyspaceMut, meta: &Meta, exists: bool) -> Outcome<()> {
+        if keyspace.copy_in_bulk(self.from, self.target, self.to)? {
+            keyspace.select(self.target);
+            return Ok(());
+        }
         if meta.kind == Kind::String {
             let value = keyspace.string(self.from)?.unwrap_or_default();
             keyspace.select(self.target);
@@ -150,6 +156,16 @@ impl Contents {
                     page.offer_element(index, element)
                 })?
             }
+            // A collection with an order of its own fits one page.
+            Kind::Set if keyspace.order(key)? != Order::Hash => {
+                keyspace.set_visit_all(key, &mut |member| {
+                    page.offer(place.point, member.len(), || Item::Member(Bytes::copy_from_slice(member)))
+                })?
+            }
+            Kind::Hash if keyspace.order(key)? != Order::Hash => keyspace
+                .hash_visit_all(key, &mut |field, value, meta| {
+                    page.offer_field(place.point, field, value, meta)
+                })?,
             Kind::Set => keyspace.set_visit(key, place.point, &mut |point, member| {
                 page.offer(point, member.len(), || Item::Member(Bytes::copy_from_slice(member)))
             })?,
@@ -157,10 +173,7 @@ impl Contents {
                 page.offer(point, member.len(), || Item::Scored(Bytes::copy_from_slice(member), score))
             })?,
             Kind::Hash => keyspace.hash_visit_metas(key, place.point, &mut |point, field, value, meta| {
-                page.offer(point, field.len() + value.len(), || {
-                    let [field, value] = [field, value].map(Bytes::copy_from_slice);
-                    Item::Field(field, value, meta.deadline)
-                })
+                page.offer_field(point, field, value, meta)
             })?,
         }
         Ok(page)
@@ -180,6 +193,13 @@ impl Contents {
         self.bytes += size;
         self.items.push(item());
         Flow::Continue(())
+    }
+
+    fn offer_field(&mut self, point: Point, field: &[u8], value: &[u8], meta: FieldMeta) -> Flow {
+        self.offer(point, field.len() + value.len(), || {
+            let [field, value] = [field, value].map(Bytes::copy_from_slice);
+            Item::Field(field, value, meta.deadline)
+        })
     }
 
     fn offer_element(&mut self, index: u64, element: &[u8]) -> Flow {

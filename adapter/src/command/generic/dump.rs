@@ -9,7 +9,7 @@ use crate::command::stream::entries;
 use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
-use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, Point, ScoreStart};
+use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, ScoreStart};
 
 const BUSY_KEY: Stop = Stop::text("BUSYKEY Target key name already exists.");
 const BAD_TTL: &str = "ERR Invalid TTL value, must be >= 0";
@@ -41,7 +41,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
         }
         Kind::Set => {
             start(&mut body, types::SET, meta);
-            keyspace.set_visit(key, Point(0), &mut |_, member| {
+            keyspace.set_visit_all(key, &mut |member| {
                 put_string(&mut body, member);
                 Flow::Continue(())
             })?;
@@ -70,7 +70,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
 fn encode_hash(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     let (mut body, mut deadlines) = (vec![types::HASH], Vec::new());
     put_length(&mut body, keyspace.hash_len(key)?);
-    keyspace.hash_visit_metas(key, Point(0), &mut |_, field, value, meta| {
+    keyspace.hash_visit_all(key, &mut |field, value, meta| {
         deadlines.extend(meta.deadline);
         put_string(&mut body, field);
         put_string(&mut body, value);
@@ -81,7 +81,7 @@ fn encode_hash(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     body.push(types::HASH_TIMED);
     put_time(&mut body, first);
     put_length(&mut body, keyspace.hash_len(key)?);
-    keyspace.hash_visit_metas(key, Point(0), &mut |_, field, value, meta| {
+    keyspace.hash_visit_all(key, &mut |field, value, meta| {
         // 0 is none, 1 the first.
         put_length(&mut body, meta.deadline.map_or(0, |deadline| deadline.saturating_sub(first) + 1));
         put_string(&mut body, field);

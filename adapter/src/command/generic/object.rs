@@ -5,6 +5,7 @@ use super::rdb::listpack;
 use crate::Reply;
 use crate::command::{Call, arg};
 use crate::error::{Outcome, Stop};
+use crate::keyspace::order::{HASH_LISTPACK_ENTRIES, INTSET_ENTRIES, LISTPACK_VALUE, SET_LISTPACK_ENTRIES};
 use crate::keyspace::{Direction, Flow, Keyspace, Kind, Meta, Point};
 
 const NO_LFU: Stop = Stop::text(
@@ -18,14 +19,6 @@ const LONGEST_INTEGER: u64 = 20;
 const LONGEST_EMBEDDED: u64 = 44;
 /// The most bytes of a list in one listpack (`list-max-listpack-size -2`).
 const LIST_LISTPACK_BYTES: usize = 8 * 1024;
-/// `set-max-intset-entries`
-const INTSET_ENTRIES: u64 = 512;
-/// `set-max-listpack-entries`, `zset-max-listpack-entries`
-pub(in crate::command) const SET_LISTPACK_ENTRIES: u64 = 128;
-/// `hash-max-listpack-entries`
-const HASH_LISTPACK_ENTRIES: u64 = 512;
-/// `set-max-listpack-value`, `zset-max-listpack-value`, `hash-max-listpack-value`
-pub(in crate::command) const LISTPACK_VALUE: usize = 64;
 
 const HELP: &[&str] = &[
     "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

@@ -6,7 +6,7 @@ use crate::command::random::{self, Chance};
 use crate::command::scan::{self, Pager};
 use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::{Flow, Keyspace, Kind, Point, gather};
+use crate::keyspace::{Flow, Keyspace, Kind, gather};
 
 /// `HLEN key`
 pub(super) fn hlen(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
@@ -35,7 +35,7 @@ pub(super) fn hvals(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 fn all<T>(keyspace: &dyn Keyspace, call: &Call<'_>, make: fn(&[u8], &[u8]) -> T) -> Outcome<Vec<T>> {
     let mut found = Vec::new();
     if meta_of(keyspace, call.key(), Kind::Hash)?.is_some() {
-        keyspace.hash_visit(call.key(), Point::default(), &mut |_, field, value| {
+        keyspace.hash_visit_all(call.key(), &mut |field, value, _| {
             found.push(make(field, value));
             Flow::Continue(())
         })?;
@@ -48,14 +48,19 @@ pub(super) fn hscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     let Some(args) = scan::parse_for_key(keyspace, call, Kind::Hash)? else { return Ok(scan::empty()) };
     let Some(from) = args.from else { return Ok(scan::empty()) };
     let mut pager = Pager::new(&args);
-    keyspace.hash_visit(call.key(), from, &mut |point, field, value| {
+    let mut offer = |point, field: &[u8], value: &[u8]| {
         pager.offer(point, field, |items| {
             items.push(Reply::bulk(field));
             if !args.names_only {
                 items.push(Reply::bulk(value));
             }
         })
-    })?;
+    };
+    if scan::is_whole(keyspace, call.key(), from)? {
+        keyspace.hash_visit_all(call.key(), &mut |field, value, _| offer(from, field, value))?;
+    } else {
+        keyspace.hash_visit(call.key(), from, &mut offer)?;
+    }
     Ok(pager.reply())
 }
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::acl::{Called, Denied, User};
 use crate::command::Spec;
+use crate::events::Report;
 
 /// The most bytes of arguments that are kept of one run to be shown. What is called beyond them is only counted.
 const MOST_SHOWN: usize = 8 << 20;
@@ -91,6 +92,12 @@ pub fn observe(observer: Arc<dyn Observer>) {
 pub(crate) fn tell(calls: &Calls) {
     if let Some(observer) = &*OBSERVER.read().unwrap_or_else(PoisonError::into_inner) {
         observer.hear(calls);
+    }
+}
+
+impl Report for Calls {
+    fn deliver(&self) {
+        tell(self);
     }
 }
 

@@ -13,8 +13,8 @@ use crate::error::Outcome;
 use crate::events::{Class, Gathered};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FieldMeta, FieldMetaVisitor,
-    Flow, KeyVisitor, Keyspace, KeyspaceMut, MemberVisitor, Meta, Point, RecordVisitor, ScoreStart,
-    ScoreVisitor,
+    Flow, KeyVisitor, Keyspace, KeyspaceMut, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point,
+    RecordVisitor, ScoreStart, ScoreVisitor,
 };
 
 /// What a look at a key costs, or a change of it, in instructions of Lua.
@@ -25,6 +25,9 @@ const ITEM: u64 = 10;
 const BYTES: u64 = 32;
 /// A string that is written so far behind its end is filled up to there.
 const FAR: u64 = 64 * 1024;
+
+/// From this cluster version on, ranks in sorted sets have a price of their own, whatever a node's storage does for them.
+const WITH_RANKS: u16 = 5;
 
 /// See the module. `K` borrows a keyspace.
 pub(super) struct Metered<K> {
@@ -94,6 +97,36 @@ where
         fn hash_meta(key: &[u8], field: &[u8]) -> Outcome<Option<FieldMeta>>;
         fn set_has(key: &[u8], member: &[u8]) -> Outcome<bool>;
         fn zset_score(key: &[u8], member: &[u8]) -> Outcome<Option<f64>>;
+        fn zset_rank(key: &[u8], score: f64, member: &[u8]) -> Outcome<u64>;
+        fn zset_select(key: &[u8], rank: u64) -> Outcome<Option<(Bytes, f64)>>;
+    }
+
+    fn metered_version(&self) -> Option<u16> {
+        Some(self.version)
+    }
+
+    fn order(&self, key: &[u8]) -> Outcome<Order> {
+        self.inner.order(key)
+    }
+
+    fn zset_is_ranked(&self, _key: &[u8]) -> Outcome<bool> {
+        Ok(self.version >= WITH_RANKS)
+    }
+
+    fn hash_visit_all(&self, key: &[u8], visit: &mut PairVisitor<'_>) -> Outcome<()> {
+        self.count(STEP);
+        self.inner.hash_visit_all(key, &mut |field, value, meta| {
+            self.item(field.len() + value.len());
+            visit(field, value, meta)
+        })
+    }
+
+    fn set_visit_all(&self, key: &[u8], visit: &mut NameVisitor<'_>) -> Outcome<()> {
+        self.count(STEP);
+        self.inner.set_visit_all(key, &mut |member| {
+            self.item(member.len());
+            visit(member)
+        })
     }
 
     fn count_work(&self, bytes: u64) {
@@ -235,6 +268,7 @@ where
 {
     steps! { mut self,
         fn set_revision(revision: u64) -> ();
+        fn set_order(order: Order) -> ();
         fn mark() -> ();
         fn keep() -> ();
         fn undo() -> ();

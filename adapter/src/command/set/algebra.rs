@@ -5,11 +5,12 @@ use std::collections::HashSet;
 use bytes::Bytes;
 
 use crate::Reply;
-use crate::command::arg::{int_at_least, is, meta_of};
+use crate::command::arg::{int_at_least, is, meta_of, parse_i64};
 use crate::command::{Call, store, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
-use crate::keyspace::{Flow, Keyspace, KeyspaceMut, Kind, gather};
+use crate::keyspace::order::INTSET_ENTRIES;
+use crate::keyspace::{Flow, Keyspace, KeyspaceMut, Kind, Order, gather};
 
 use super::pages;
 
@@ -156,6 +157,11 @@ fn union(keyspace: &dyn Keyspace, keys: &[&[u8]]) -> Outcome<Vec<Bytes>> {
             Ok(Flow::Continue(()))
         })
     }))?;
+    // Redis collects a union of integer sets in another one.
+    let orders = gather(present.iter().map(|key| keyspace.order(key)))?;
+    if result.len() as u64 <= INTSET_ENTRIES && orders.iter().all(|order| *order == Order::Natural) {
+        result.sort_by_key(|member| parse_i64(member));
+    }
     Ok(result)
 }
 

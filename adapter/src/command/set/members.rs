@@ -5,7 +5,7 @@ use crate::command::arg::meta_of;
 use crate::command::{Call, text};
 use crate::error::Outcome;
 use crate::events::Class;
-use crate::keyspace::{Flow, Keyspace, KeyspaceMut, Kind, Point, gather};
+use crate::keyspace::{Flow, Keyspace, KeyspaceMut, Kind, gather};
 
 /// `SADD key member [member …]`
 pub(super) fn sadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
@@ -63,7 +63,7 @@ pub(super) fn smismember(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
 pub(super) fn smembers(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let mut members = Vec::new();
     if meta_of(keyspace, call.key(), Kind::Set)?.is_some() {
-        keyspace.set_visit(call.key(), Point::default(), &mut |_, member| {
+        keyspace.set_visit_all(call.key(), &mut |member| {
             members.push(Reply::bulk(member));
             Flow::Continue(())
         })?;

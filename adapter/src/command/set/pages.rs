@@ -4,17 +4,25 @@
 use bytes::Bytes;
 
 use crate::error::Outcome;
-use crate::keyspace::{Flow, Keyspace, Point};
+use crate::keyspace::{Flow, Keyspace, Order, Point};
 
 /// How many members a page holds. A page ends between points, so it may hold a few more.
 pub(in crate::command) const PAGE: usize = 1024;
 
-/// Gives all members of a set to `page`, a page at a time, until it breaks.
+/// Gives all members of a set to `page`, a page at a time and in the set's order, until it breaks.
 pub(in crate::command) fn visit(
     keyspace: &dyn Keyspace,
     key: &[u8],
     mut page: impl FnMut(Vec<Bytes>) -> Outcome<Flow>,
 ) -> Outcome<()> {
+    if keyspace.order(key)? != Order::Hash {
+        let mut members = Vec::new();
+        keyspace.set_visit_all(key, &mut |member| {
+            members.push(Bytes::copy_from_slice(member));
+            Flow::Continue(())
+        })?;
+        return page(members).map(drop);
+    }
     let mut next = Some(Point::default());
     while let Some(from) = next.take() {
         let (mut members, mut last) = (Vec::new(), from);

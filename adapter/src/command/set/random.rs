@@ -72,8 +72,12 @@ pub(super) fn sscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
         return Ok(scan::empty());
     };
     let mut pager = Pager::new(&args);
-    keyspace.set_visit(call.key(), from, &mut |point, member| {
-        pager.offer(point, member, |items| items.push(Reply::bulk(member)))
-    })?;
+    let mut offer =
+        |point, member: &[u8]| pager.offer(point, member, |items| items.push(Reply::bulk(member)));
+    if scan::is_whole(keyspace, call.key(), from)? {
+        keyspace.set_visit_all(call.key(), &mut |member| offer(from, member))?;
+    } else {
+        keyspace.set_visit(call.key(), from, &mut offer)?;
+    }
     Ok(pager.reply())
 }

@@ -4,7 +4,7 @@ use super::Id;
 use super::entries;
 use super::group::{self, OpenGroup};
 use super::id::{parse, parse_start};
-use super::pending::{PAGE, group_of};
+use super::pending::{group_of, page_sizes};
 use super::records::Pending;
 use crate::Reply;
 use crate::command::arg::{self, is};
@@ -201,9 +201,10 @@ impl Search {
         start: Id,
     ) -> Outcome<Id> {
         let mut next = Some(start);
-        while let Some(from) = next.take() {
-            let page = group::page(keyspace, key, &open.group, from, PAGE)?;
-            if page.len() as u64 == PAGE {
+        let mut sizes = page_sizes(keyspace, self.left);
+        while let Some((from, size)) = next.take().zip(sizes.next()) {
+            let page = group::page(keyspace, key, &open.group, from, size)?;
+            if page.len() as u64 == size {
                 next = page.last().and_then(|(id, _)| id.next());
             }
             for (id, pending) in page {

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::records::{END, behind};
+use super::records::behind;
 use crate::error::Outcome;
-use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
+use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, STREAM_END};
 
 /// A page is full at so many records …
 const PAGE_RECORDS: usize = 1024;
@@ -35,7 +35,7 @@ pub(in crate::command) fn copy(
 
 fn page(keyspace: &dyn Keyspace, key: &[u8], from: &[u8]) -> Outcome<Vec<(Bytes, Bytes)>> {
     let (mut records, mut bytes) = (Vec::new(), 0);
-    keyspace.stream_visit(key, from, END, Direction::Forward, &mut |name, record| {
+    keyspace.stream_visit(key, from, STREAM_END, Direction::Forward, &mut |name, record| {
         bytes += name.len() + record.len();
         records.push((Bytes::copy_from_slice(name), Bytes::copy_from_slice(record)));
         let is_full = records.len() >= PAGE_RECORDS || bytes >= PAGE_BYTES;

@@ -38,5 +38,4 @@ pub(super) use copy::copy;
 pub use id::Id;
 pub(super) use read::{ReadArgs, waits};
 pub(super) use records::Head;
-pub(crate) use records::{END, is_entry};
 pub use table::COMMANDS;

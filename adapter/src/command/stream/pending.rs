@@ -15,7 +15,16 @@ use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
 /// Entries that are looked at together.
-pub(super) const PAGE: u64 = 256;
+const PAGE: u64 = 256;
+/// From this cluster version on, scripts read no more pending entries than they need.
+const WITH_SHORT_PAGES: u16 = 5;
+
+/// The sizes of the pages in which to look for `wanted` pending entries: as many as that at first, then full ones.
+pub(super) fn page_sizes(keyspace: &dyn Keyspace, wanted: u64) -> impl Iterator<Item = u64> + use<> {
+    let is_short = keyspace.metered_version().is_none_or(|version| version >= WITH_SHORT_PAGES);
+    let first = is_short.then(|| wanted.saturating_add(1).min(PAGE));
+    first.into_iter().chain(std::iter::repeat(PAGE))
+}
 
 /// `XACK key group id [id …]`
 pub(super) fn xack(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
@@ -114,12 +123,13 @@ fn list(keyspace: &dyn Keyspace, key: &[u8], group: &Group, asked: &Asked<'_>) -
     };
     let (now_ms, mut found, mut names) = (keyspace.now_ms(), Vec::new(), BTreeMap::new());
     let mut next = Some(asked.from);
-    while let Some(from) = next.take() {
+    let mut sizes = page_sizes(keyspace, asked.count);
+    while let Some((from, size)) = next.take().zip(sizes.next()) {
         let page = match consumer {
-            Some(number) => group::page_of(keyspace, key, group, number, from, PAGE)?,
-            None => group::page(keyspace, key, group, from, PAGE)?,
+            Some(number) => group::page_of(keyspace, key, group, number, from, size)?,
+            None => group::page(keyspace, key, group, from, size)?,
         };
-        if page.len() as u64 == PAGE {
+        if page.len() as u64 == size {
             next = page.last().and_then(|(id, _)| id.next());
         }
         for (id, pending) in page {

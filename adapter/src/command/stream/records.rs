@@ -17,20 +17,13 @@ use bytes::Bytes;
 use super::Id;
 use crate::command::arg::meta_of;
 use crate::error::{Outcome, Stop, StorageError};
-use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
+use crate::keyspace::{Keyspace, KeyspaceMut, Kind, STREAM_ENTRY};
 
 /// The name of the head.
 const HEAD: &[u8] = &[0];
-const ENTRY: u8 = 1;
+const ENTRY: u8 = STREAM_ENTRY;
 const GROUP: u8 = 2;
 const OF_GROUP: u8 = 3;
-/// Behind all names.
-pub(crate) const END: &[u8] = &[4];
-
-/// Whether the record under a name is an entry.
-pub(crate) fn is_entry(name: &[u8]) -> bool {
-    name.first() == Some(&ENTRY)
-}
 
 /// What is known of a whole stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

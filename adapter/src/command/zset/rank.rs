@@ -35,7 +35,10 @@ fn rank(keyspace: &dyn Keyspace, call: &Call<'_>, name: &str, direction: Directi
     let Some(score) = keyspace.zset_score(key, member)? else {
         return Ok(missing(with_score));
     };
-    let before = members_before(keyspace, key, meta.len, member, score)?;
+    let before = match keyspace.zset_is_ranked(key)? {
+        true => keyspace.zset_rank(key, score, member)?,
+        false => members_before(keyspace, key, meta.len, member, score)?,
+    };
     let rank = Reply::count(match direction {
         Direction::Forward => before,
         Direction::Backward => meta.len - 1 - before,

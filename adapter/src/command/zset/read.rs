@@ -4,13 +4,13 @@ use bytes::Bytes;
 
 use crate::Reply;
 use crate::command::arg::{is, meta_of};
-use crate::command::generic::{LISTPACK_VALUE, SET_LISTPACK_ENTRIES};
 use crate::command::number::format_f64;
 use crate::command::random::{self, Chance};
 use crate::command::scan::{self, Pager, ScanArgs};
 use crate::command::set::picks;
 use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
+use crate::keyspace::order::{LISTPACK_VALUE, SET_LISTPACK_ENTRIES};
 use crate::keyspace::{Direction, Flow, Keyspace, Kind, Meta, Point, ScoreStart, gather};
 
 use super::bounds::{LexRange, ScoreRange};
@@ -44,7 +44,7 @@ pub(super) fn zcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     let range = ScoreRange::parse(call.arg(2), call.arg(3))?;
     match meta_of(keyspace, call.key(), Kind::SortedSet)? {
         Some(meta) if range.is_everything() => Ok(Reply::count(meta.len)),
-        Some(_) => Ok(Reply::count(walk::count(keyspace, call.key(), &Range::Score(range))?)),
+        Some(meta) => Ok(Reply::count(walk::count(keyspace, call.key(), meta.len, &Range::Score(range))?)),
         None => Ok(Reply::Integer(0)),
     }
 }
@@ -53,7 +53,7 @@ pub(super) fn zcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
 pub(super) fn zlexcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let range = LexRange::parse(call.arg(2), call.arg(3))?;
     match meta_of(keyspace, call.key(), Kind::SortedSet)? {
-        Some(_) => Ok(Reply::count(walk::count(keyspace, call.key(), &Range::Lex(range))?)),
+        Some(meta) => Ok(Reply::count(walk::count(keyspace, call.key(), meta.len, &Range::Lex(range))?)),
         None => Ok(Reply::Integer(0)),
     }
 }

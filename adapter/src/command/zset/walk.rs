@@ -1,5 +1,7 @@
 //! Walking a range of a sorted set: by rank, by score or by member, in either direction.
 
+use std::ops;
+
 use bytes::Bytes;
 
 use crate::command::arg::index_range;
@@ -8,6 +10,9 @@ use crate::keyspace::{Direction, Flow, Keyspace, ScoreStart, gather};
 
 use super::Scored;
 use super::bounds::{LexBound, LexRange, ScoreRange};
+
+/// Up to this many members are passed over by walking; more by rank.
+const NEAR: u64 = 16;
 
 /// Which members of a sorted set.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +68,19 @@ pub(super) fn collect(
     limit: Limit,
 ) -> Outcome<Vec<Scored>> {
     let mut members = Vec::new();
+    if limit.skip > NEAR
+        && let Some(ranks) = ranks_of(keyspace, key, len, range)?
+    {
+        let first = if direction == Direction::Forward { ranks.start } else { len - ranks.end };
+        let past_end = first + (ranks.end - ranks.start);
+        let start = first.saturating_add(limit.skip).min(past_end);
+        let end = start.saturating_add(limit.take).min(past_end);
+        return if start < end {
+            collect_ranks(keyspace, key, len, start, end, direction)
+        } else {
+            Ok(members)
+        };
+    }
     let take = &mut |member: &[u8], score: f64| members.push((Bytes::copy_from_slice(member), score));
     match range {
         Range::Rank(start, stop) => {
@@ -76,7 +94,10 @@ pub(super) fn collect(
 }
 
 /// How many members are in a range of scores or members.
-pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], range: &Range<'_>) -> Outcome<u64> {
+pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], len: u64, range: &Range<'_>) -> Outcome<u64> {
+    if let Some(ranks) = ranks_of(keyspace, key, len, range)? {
+        return Ok(ranks.end - ranks.start);
+    }
     let mut count = 0;
     let take = &mut |_: &[u8], _: f64| count += 1;
     match range {
@@ -87,7 +108,49 @@ pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], range: &Range<'_>) -> O
     Ok(count)
 }
 
-/// The members at the ranks `start..end`, counted from where `direction` starts. Reached from the nearer end.
+/// The ascending ranks of a range of scores or members; none where it has to be walked instead.
+fn ranks_of(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    len: u64,
+    range: &Range<'_>,
+) -> Outcome<Option<ops::Range<u64>>> {
+    if !keyspace.zset_is_ranked(key)? {
+        return Ok(None);
+    }
+    let (start, end) = match range {
+        Range::Rank(..) => return Ok(None),
+        Range::Score(range) if range.is_empty() => (0, 0),
+        Range::Score(range) => {
+            // Adding zero turns -0.0 into 0.0.
+            let above = (range.max < f64::INFINITY).then(|| (range.max + 0.0).next_up());
+            let end = above.map_or(Ok(len), |above| keyspace.zset_rank(key, above, b""))?;
+            (keyspace.zset_rank(key, range.min, b"")?, end)
+        }
+        Range::Lex(range) => {
+            let ends =
+                edge(keyspace, key, Direction::Forward)?.zip(edge(keyspace, key, Direction::Backward)?);
+            // Members sort by their bytes only among equal scores.
+            let Some(((_, score), _)) = ends.filter(|(first, last)| first.1 == last.1) else {
+                return Ok(None);
+            };
+            let rank = |bound: LexBound<'_>, is_max: bool| match (bound, is_max) {
+                (LexBound::Lowest, _) => Ok(0),
+                (LexBound::Highest, _) => Ok(len),
+                (LexBound::Closed(member), false) | (LexBound::Open(member), true) => {
+                    keyspace.zset_rank(key, score, member)
+                }
+                (LexBound::Closed(member) | LexBound::Open(member), _) => {
+                    keyspace.zset_rank(key, score, &[member, b"\0"].concat())
+                }
+            };
+            (rank(range.min, false)?, rank(range.max, true)?)
+        }
+    };
+    Ok(Some(start..end.max(start)))
+}
+
+/// The members at the ranks `start..end`, counted from where `direction` starts. Reached from the nearer end, or by rank.
 pub(super) fn collect_ranks(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -100,8 +163,15 @@ pub(super) fn collect_ranks(
     let turned = far < start;
     let walked = if turned { opposite(direction) } else { direction };
     let mut skip = start.min(far);
+    let mut first = None;
+    if skip > NEAR && keyspace.zset_is_ranked(key)? {
+        first =
+            keyspace.zset_select(key, if walked == Direction::Forward { skip } else { len - 1 - skip })?;
+        skip = 0;
+    }
+    let from = first.as_ref().map_or(ScoreStart::Edge, |(member, score)| ScoreStart::Element(*score, member));
     let mut members = Vec::new();
-    keyspace.zset_visit_by_score(key, ScoreStart::Edge, walked, &mut |member, score| {
+    keyspace.zset_visit_by_score(key, from, walked, &mut |member, score| {
         match skip.checked_sub(1) {
             Some(fewer) => skip = fewer,
             None => members.push((Bytes::copy_from_slice(member), score)),

@@ -1,19 +1,32 @@
-//! Committing: batches of effects, records that are buffered first, and when both become visible.
+//! Committing: effects that are buffered first, batches that bypass the buffer, and when both become visible.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use rocksdb::{Snapshot, WriteBatch};
 
 use crate::embedded::db::commit_lock::{CommitGuard, CommitPin};
-use crate::embedded::db::schema::{Family, is_change, split_meta_key};
+use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, RowKey, pairs};
+use crate::embedded::db::schema::{Family, is_change, split_deadline, split_meta_key};
 use crate::embedded::db::state::{STATE_KEY, State};
 use crate::embedded::db::store::{Log, Store};
-use crate::embedded::keyspace::txn::Pending;
-use crate::embedded::offload::dirty_log::{DirtyLog, DirtyParts, DirtySet};
+use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 use crate::error::StorageError;
 
 /// With more buffered records than this, readers do not wait until they are written, bytes.
 const MUCH: usize = 64 * 1024;
+
+/// Everything that a run changes.
+pub(crate) struct Commit {
+    /// Whether all content is removed first.
+    pub(crate) is_cleared: bool,
+    /// They precede `effects`.
+    pub(crate) ranges: Vec<RangeDeletion>,
+    pub(crate) effects: AllEffects,
+    /// The dirty parts of content, and the keys whose content came from another key.
+    pub(crate) dirty: DirtySet,
+    /// The state after the run.
+    pub(crate) state: State,
+}
 
 impl Store {
     /// Writes a batch together with a dirty log entry for what it changes.
@@ -29,70 +42,161 @@ impl Store {
         Ok(())
     }
 
-    /// The dirty set of records.
-    fn dirty_records(&self, records: &[(&[u8], Option<&[u8]>)]) -> DirtySet {
-        let mut dirty = DirtySet::default();
+    /// Adds the keys of changed records to a dirty set.
+    fn with_dirty_records<'p>(
+        &self,
+        mut dirty: DirtySet,
+        records: impl Iterator<Item = (&'p [u8], Option<&'p [u8]>)>,
+    ) -> DirtySet {
         if self.dirty_log.is_some() {
-            let changed = records.iter().filter(|(_, record)| is_change(*record));
-            let keys = changed.filter_map(|(place, _)| Some(split_meta_key(place).ok()?.1.to_vec()));
-            dirty.keys.extend(keys.map(|key| (key, DirtyParts::new())));
+            for (place, _) in records.filter(|(_, record)| is_change(*record)) {
+                if let Ok((_, key)) = split_meta_key(place) {
+                    dirty.keys.entry(key.to_vec()).or_default();
+                }
+            }
         }
         dirty
     }
 
-    /// Commits a batch of effects together with the resulting state. `records` are those that it changes, and whether it
-    /// removes all others.
-    pub(crate) fn commit(
+    /// Adds range deletions to a batch, and then the effects that followed them.
+    pub(crate) fn put_effects(
         &self,
-        mut batch: WriteBatch,
-        state: State,
-        dirty: DirtySet,
-        (records, is_cleared): (&Pending, bool),
+        batch: &mut WriteBatch,
+        ranges: &[RangeDeletion],
+        effects: &AllEffects,
     ) -> Result<(), StorageError> {
+        for (family, from, to) in ranges {
+            self.delete_range(batch, *family, from, to)?;
+        }
+        let changed = Family::ALL.into_iter().zip(effects).filter(|(_, effects)| !effects.is_empty());
+        changed.into_iter().try_for_each(|(family, effects)| self.put_all(batch, family, pairs(effects)))
+    }
+
+    /// Drops the cached copies of rows that were written to RocksDB.
+    fn invalidate(&self, effects: &AllEffects) {
+        for (family, effects) in Family::ALL.into_iter().zip(effects) {
+            for (key, _) in effects.iter().filter(|(_, effect)| !effect.is_new) {
+                self.row_cache.invalidate(family, key.clone());
+            }
+        }
+    }
+
+    /// Replaces records and rows in RocksDB by others that mean the same. None of them may be buffered.
+    pub(crate) fn rewrite(
+        &self,
+        _commits: &CommitGuard<'_>,
+        rows: &[(Family, Vec<u8>, Vec<u8>)],
+    ) -> Result<(), StorageError> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let mut batch = WriteBatch::default();
+        for (family, place, value) in rows {
+            self.put(&mut batch, *family, place, value)?;
+            self.row_cache.invalidate(*family, RowKey::of(place));
+        }
+        let records = rows.iter().filter(|(family, ..)| *family == Family::Meta);
+        let records = records.map(|(_, place, record)| (place.as_slice(), Some(record.as_slice())));
+        self.replace_records(false, records, || self.write(batch))
+    }
+
+    /// Notes the earliest deadline that a run adds.
+    fn note_deadlines(&self, _commits: &CommitGuard<'_>, effects: &AllEffects) -> Result<(), StorageError> {
+        if let Some((first, _)) = pairs(&effects[Family::Deadlines as usize]).find(|(_, put)| put.is_some()) {
+            self.tombstones.add_deadline(split_deadline(first)?);
+        }
+        Ok(())
+    }
+
+    /// Commits a run to RocksDB, after everything that is buffered. `is_tracked`: its changes enter the dirty log.
+    pub(crate) fn commit(&self, commit: Commit, is_tracked: bool) -> Result<(), StorageError> {
+        let Commit { is_cleared, ranges, effects, dirty, state } = commit;
+        let mut batch = WriteBatch::default();
+        if is_cleared {
+            // First, so that every family is known to be occupied or not.
+            self.lock_and_drain()?;
+            for family in Family::ALL.into_iter().filter(|family| *family != Family::State) {
+                self.delete_all(&mut batch, family)?;
+            }
+        }
+        self.put_effects(&mut batch, &ranges, &effects)?;
         self.put(&mut batch, Family::State, STATE_KEY, &state.encode())?;
+        let records = pairs(&effects[Family::Meta as usize]);
+        let dirty = match is_tracked {
+            true => self.with_dirty_records(DirtySet { cleared: is_cleared, ..dirty }, records.clone()),
+            false => DirtySet::default(),
+        };
         self.write_ahead()?;
         {
             let commits = self.lock_commits();
             self.drain_buffer(&commits)?;
             self.announce(&state);
-            let changed = records.iter().map(|(place, record)| (place.as_slice(), record.as_deref()));
-            self.replace_records(is_cleared, changed, || self.write_tracked(batch, dirty))?;
-            self.tombstones.commit_deadlines();
+            self.note_deadlines(&commits, &effects)?;
+            self.invalidate(&effects);
+            self.replace_records(is_cleared, records, || self.write_tracked(batch, dirty))?;
             self.set_state(state);
         }
         // Not while readers are kept waiting.
         if self.tombstones.is_due() { self.flush_buffers(false) } else { Ok(()) }
     }
 
-    /// Whether record-only runs may be buffered: not if they must be durable at once.
-    pub(crate) fn may_buffer(&self) -> bool {
-        self.log != Log::EveryRun
+    /// Whether a run of this size may be buffered: not if it must be durable at once.
+    pub(crate) fn may_buffer(&self, bytes: usize) -> bool {
+        self.log != Log::EveryRun && bytes <= self.seal_rows_at
     }
 
-    /// Commits records to memory only, together with the resulting state.
-    pub(crate) fn buffer_records<'p>(
-        &self,
-        records: impl Iterator<Item = (&'p [u8], Option<&'p [u8]>)>,
-        state: State,
-    ) -> Result<(), StorageError> {
+    /// Commits a run to memory only.
+    pub(crate) fn buffer(&self, commit: Commit) -> Result<(), StorageError> {
+        let Commit { is_cleared, ranges, mut effects, dirty, state } = commit;
+        debug_assert!(!is_cleared, "a removal of everything bypasses the buffer");
+        let records = std::mem::take(&mut effects[Family::Meta as usize]);
         let commits = self.lock_commits();
         self.announce(&state);
-        // They are written before whatever comes next, and so before a removal of everything.
-        self.tombstones.occupy(Family::Meta);
-        let fill = {
+        self.note_deadlines(&commits, &effects)?;
+        let record_fill = {
             let mut buffer = self.records_mut();
-            records.for_each(|(place, record)| buffer.buffer(place, record));
+            for (place, effect) in &records {
+                buffer.buffer(place.bytes(), effect.value.as_deref(), effect.is_new);
+            }
             buffer.end_run();
             buffer.fill()
         };
+        let row_fill = {
+            let mut layers = self.lock_layers();
+            Arc::make_mut(&mut layers.active).add(ranges, effects, dirty);
+            layers.active.bytes / self.seal_rows_at
+        };
         self.set_state(state);
         // Far over the limit: nobody has sealed them.
-        if fill > 4 { self.drain_buffer(&commits) } else { Ok(()) }
+        if record_fill.max(row_fill) > 4 { self.drain_buffer(&commits) } else { Ok(()) }
     }
 
-    /// Whether there are enough buffered records to be sealed and written.
+    /// The buffered rows as of the last commit.
+    pub(crate) fn layers(&self) -> Layers {
+        self.lock_layers().clone()
+    }
+
+    fn lock_layers(&self) -> MutexGuard<'_, Layers> {
+        self.layers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// About how many bytes the buffered records and rows take.
+    pub(crate) fn buffered_bytes(&self) -> usize {
+        let records = self.records().buffered_bytes();
+        records + self.lock_layers().bytes()
+    }
+
+    /// Whether enough is buffered to be sealed and written.
     pub(crate) fn should_seal(&self) -> bool {
-        self.records().should_seal()
+        let has_enough_records = self.records().should_seal();
+        has_enough_records || self.lock_layers().active.bytes >= self.seal_rows_at
+    }
+
+    /// Has what is buffered sealed and then flushed, where a crash would otherwise lose it.
+    pub(crate) fn request_flush(&self) {
+        if self.log != Log::EveryRun {
+            self.records_mut().request_flush();
+        }
     }
 
     /// Sets the size at which there are.
@@ -101,31 +205,49 @@ impl Store {
         self.records_mut().set_seal_at(bytes);
     }
 
-    /// Seals the buffered records, for [`Store::write_sealed`].
+    /// Seals what is buffered, for [`Store::write_sealed`].
     pub(crate) fn seal_records(&self) -> Result<(), StorageError> {
-        let _commits = self.lock_commits();
+        // Readers do not wait while an earlier generation is written.
         self.write_sealed()?;
-        self.records_mut().seal(self.state());
+        self.seal(&self.lock_commits())
+    }
+
+    fn seal(&self, _commits: &CommitGuard<'_>) -> Result<(), StorageError> {
+        self.write_sealed()?;
+        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_sealed = {
+            let mut records = self.records_mut();
+            records.seal(self.state());
+            records.sealed().is_some()
+        };
+        if is_sealed {
+            let mut layers = self.lock_layers();
+            layers.sealed = Some(std::mem::take(&mut layers.active));
+        }
         Ok(())
     }
 
-    /// Writes the sealed records to the database. Readers see the same content before, during and after.
+    /// Writes what is sealed to the database. Readers see the same content before, during and after.
     pub(crate) fn write_sealed(&self) -> Result<(), StorageError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(sealed) = self.records().sealed() else { return Ok(()) };
+        let rows = self.lock_layers().sealed.clone().unwrap_or_default();
         let (batch, dirty) = {
-            let mut batch = WriteBatch::with_capacity_bytes(sealed.bytes());
+            let mut batch = WriteBatch::with_capacity_bytes(sealed.bytes() + rows.bytes);
             let records = sealed.in_order();
             self.put_all(&mut batch, Family::Meta, records.iter().copied())?;
+            self.put_effects(&mut batch, &rows.ranges, &rows.effects)?;
             self.put(&mut batch, Family::State, STATE_KEY, &sealed.state.encode())?;
-            (batch, self.dirty_records(&records))
+            (batch, self.with_dirty_records(rows.dirty.clone(), records.into_iter()))
         };
         let is_flush_due = sealed.is_flush_due;
         // Its pages take what is read next, once they are nobody's but theirs.
         drop(sealed);
         self.write_tracked(batch, dirty)?;
+        self.invalidate(&rows.effects);
+        self.lock_layers().sealed = None;
         self.records_mut().set_written();
-        if is_flush_due {
+        if self.tombstones.is_due() || is_flush_due {
             self.flush_buffers(false)?;
         }
         // A page at a time: readers wait for it.
@@ -134,24 +256,22 @@ impl Store {
     }
 
     /// Writes everything buffered.
-    pub(crate) fn drain_buffer(&self, _commits: &CommitGuard<'_>) -> Result<(), StorageError> {
-        self.write_sealed()?;
-        self.records_mut().seal(self.state());
+    pub(crate) fn drain_buffer(&self, commits: &CommitGuard<'_>) -> Result<(), StorageError> {
+        self.seal(commits)?;
         self.write_sealed()
     }
 
     /// Writes what is buffered now while readers go on, if it is much: who then writes everything has little left to do.
-    pub(super) fn write_ahead(&self) -> Result<(), StorageError> {
-        if self.records().buffered_bytes() < MUCH {
+    pub(crate) fn write_ahead(&self) -> Result<(), StorageError> {
+        if self.buffered_bytes() < MUCH {
             return Ok(());
         }
-        self.write_sealed()?;
         self.seal_records()?;
         self.write_sealed()
     }
 
     /// Writes everything buffered, taking the commit lock.
-    pub(super) fn lock_and_drain(&self) -> Result<(), StorageError> {
+    pub(crate) fn lock_and_drain(&self) -> Result<(), StorageError> {
         self.write_ahead()?;
         let commits = self.lock_commits();
         self.drain_buffer(&commits)
@@ -162,14 +282,18 @@ impl Store {
         self.commits.lock()
     }
 
-    /// Whether the record of a key is buffered.
-    pub(crate) fn is_buffered(&self, place: &[u8]) -> bool {
-        self.records().is_buffered(place)
+    /// Whether a record or a row is buffered.
+    pub(crate) fn is_buffered(&self, family: Family, place: &[u8]) -> bool {
+        match family {
+            Family::Meta => self.records().is_buffered(place),
+            _ => self.lock_layers().get(family, &RowKey::of(place)).is_some(),
+        }
     }
 
     /// Whether anything is buffered.
     pub(crate) fn has_buffered(&self) -> bool {
-        self.records().has_buffered()
+        let has_records = self.records().has_buffered();
+        has_records || self.lock_layers().bytes() > 0
     }
 
     /// A RocksDB snapshot that does not include buffered records.

@@ -1,8 +1,9 @@
 //! How much the content takes, and merging files on demand: RocksDB keeps what was removed until it merges the files
 //! that it is in with newer ones, which by itself it does when there are enough of them.
 
-use rocksdb::CompactOptions;
+use rocksdb::{BottommostLevelCompaction, CompactOptions};
 
+use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Store;
 use crate::error::StorageError;
@@ -13,9 +14,27 @@ const PARTS: u64 = 32;
 impl Store {
     /// About how many bytes the content takes: files, and what is in memory and in no file yet.
     pub(crate) fn content_bytes(&self) -> u64 {
-        self.records().buffered_bytes() as u64
+        self.buffered_bytes() as u64
             + self.property("rocksdb.live-sst-files-size")
             + self.property("rocksdb.cur-size-all-mem-tables")
+    }
+
+    /// About how many bytes the live data takes. Overwritten and removed data does not count once the store is extended.
+    pub(crate) fn live_bytes(&self) -> u64 {
+        let (state, stored) = (self.state(), self.content_bytes());
+        // Files are compressed, and values may be on another storage.
+        if state.is_extended { state.live_bytes.min(stored) } else { stored }
+    }
+
+    /// Removes the tombstones in a range, and the rows under them.
+    pub(crate) fn compact(&self, family: Family, range: &KeyRange) -> Result<(), StorageError> {
+        self.lock_and_drain()?;
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        // Otherwise a file that overlaps no other is moved to the last level with its tombstones.
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        self.db.compact_range_cf_opt(self.cf(family)?, Some(&range.lower), range.upper.as_ref(), &options);
+        Ok(())
     }
 
     /// Merges all files, unless it `is_over` before.

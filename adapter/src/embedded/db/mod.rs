@@ -3,6 +3,7 @@
 //! | module | what it says |
 //! |---|---|
 //! | [`schema`] | the column families, and the encoding of keys and records |
+//! | [`record`], [`entries`] | the record of a key; the encoding of packed collections and pages |
 //! | [`store`] | one RocksDB instance: opening, reading, writing, flushing |
 //! | [`commit`] | committing: batches, buffered records, and when both become visible |
 //! | [`databases`], [`names`] | which id a database has its keys under, and what they are called there |
@@ -12,20 +13,29 @@
 //! | [`options`] | RocksDB's options |
 //! | [`record_cache`] | the records in memory: what is not yet written to RocksDB, and what was written or read last |
 //! | [`records`] | finding records: there first, then in RocksDB |
+//! | [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
+//! | [`scan`] | finding and scanning rows through memory and RocksDB |
+//! | [`chores`] | compactions and conversions that commands request |
 //! | [`merging`] | how much the content takes, and merging files on demand |
 //! | [`tombstones`] | what removals leave, kept from making everything after it dearer |
 
-mod commit;
+pub(crate) mod chores;
+pub(crate) mod commit;
 pub(crate) mod commit_lock;
 pub(crate) mod cursor;
 pub(crate) mod databases;
+pub(crate) mod entries;
 pub(crate) mod key_range;
 mod merging;
 pub(crate) mod names;
 mod options;
+pub(crate) mod record;
 mod record_cache;
 mod records;
 mod removal;
+mod row_cache;
+pub(crate) mod rows;
+pub(crate) mod scan;
 pub(crate) mod schema;
 pub(crate) mod state;
 pub(crate) mod store;

@@ -16,7 +16,7 @@ const ARENA_BLOCKS: usize = 512;
 /// A file with a window of this many entries of which this many are deletions is compacted early, so that scans do
 /// not wade through tombstones.
 const TOMBSTONES: (usize, usize) = (4096, 2048);
-/// Records come sorted, thousands at a time ([`record_cache`](super::record_cache)): each begins to look for its place in
+/// Records and rows come sorted, thousands at a time ([`record_cache`](super::record_cache)): each begins to look for its place in
 /// the memtable where the last one was put. The option wants a prefix of keys that are near each other; the empty one is
 /// that of all. RocksDB's C interface has no call for it.
 const NEAR_THE_LAST: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.0";
@@ -61,10 +61,7 @@ pub(crate) fn family(config: &Storage, family: Family, cache: &Cache) -> Result<
     table.set_pin_top_level_index_and_filter(true);
     table.set_format_version(5);
 
-    let mut options = Options::default();
-    if family == Family::Meta {
-        options = options.get_options_from_string(NEAR_THE_LAST)?;
-    }
+    let mut options = Options::default().get_options_from_string(NEAR_THE_LAST)?;
     options.set_block_based_table_factory(&table);
     // The effective limit is that of all families together, set on the database.
     options.set_write_buffer_size(config.write_buffer_bytes);
@@ -75,7 +72,7 @@ pub(crate) fn family(config: &Storage, family: Family, cache: &Cache) -> Result<
     options.set_compression_per_level(&compression());
     let (window, deletions) = TOMBSTONES;
     options.add_compact_on_deletion_collector_factory(window, deletions, 0.0);
-    if matches!(family, Family::Meta | Family::Fields | Family::Members) {
+    if matches!(family, Family::Meta | Family::Fields | Family::Members | Family::Elements) {
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER);
     }

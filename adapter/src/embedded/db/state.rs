@@ -10,6 +10,9 @@ use crate::position::{Applied, Position};
 pub(crate) const FORMAT: u32 = 2;
 /// The same once several databases are in use. It is written only as long as they are.
 pub(crate) const FORMAT_OF_DATABASES: u32 = 3;
+/// The same with [extended records](crate::embedded::db::record), packed collections and trees. Written from cluster
+/// version 5 on.
+pub(crate) const FORMAT_EXTENDED: u32 = 4;
 pub(crate) const STATE_KEY: &[u8] = b"state";
 /// The versions of content that is written ahead of its command ([`staging`](crate::embedded::staging)).
 pub(crate) const STAGED_KEY: &[u8] = b"staged";
@@ -23,12 +26,21 @@ pub(crate) struct State {
     pub(crate) next_version: u64,
     /// Where the databases are, and how many keys they have.
     pub(crate) databases: Databases,
+    /// Whether the store is in [`FORMAT_EXTENDED`].
+    pub(crate) is_extended: bool,
+    /// The sum of the [weights](crate::embedded::db::record::Record::weight) of all keys; meaningful once the store is
+    /// extended. Older content counts with the size that it had on disk then.
+    pub(crate) live_bytes: u64,
 }
 
 impl State {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let only = self.databases.only();
-        let format = if only.is_some() { FORMAT } else { FORMAT_OF_DATABASES };
+        let only = self.databases.only().filter(|_| !self.is_extended);
+        let format = match only {
+            Some(_) => FORMAT,
+            None if self.is_extended => FORMAT_EXTENDED,
+            None => FORMAT_OF_DATABASES,
+        };
         let mut out = format.to_be_bytes().to_vec();
         let Applied { position, now_ms } = &self.applied;
         for number in [position.index, *now_ms, self.next_version] {
@@ -40,6 +52,9 @@ impl State {
                 out.extend_from_slice(&deadlines.to_be_bytes());
             }
             None => self.databases.encode(&mut out),
+        }
+        if self.is_extended {
+            out.extend_from_slice(&self.live_bytes.to_be_bytes());
         }
         out.extend_from_slice(&position.mark);
         out
@@ -55,8 +70,10 @@ impl State {
             FORMAT => Databases::of_one(take_u64(&mut rest)?, take_u64(&mut rest)?),
             _ => Databases::decode(&mut rest)?,
         };
+        let is_extended = Self::format(bytes)? == FORMAT_EXTENDED;
+        let live_bytes = if is_extended { take_u64(&mut rest)? } else { 0 };
         let position = Position { index, mark: Bytes::copy_from_slice(rest) };
-        Some(Self { applied: Applied { position, now_ms }, next_version, databases })
+        Some(Self { applied: Applied { position, now_ms }, next_version, databases, is_extended, live_bytes })
     }
 
     pub(crate) fn format(bytes: &[u8]) -> Option<u32> {

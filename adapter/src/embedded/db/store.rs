@@ -10,23 +10,29 @@ use rocksdb::{
     WriteOptions,
 };
 
-use crate::command::adoption;
+use crate::embedded::db::chores::Chores;
 use crate::embedded::db::commit_lock::CommitLock;
 use crate::embedded::db::cursor::Cursor;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::options;
 use crate::embedded::db::record_cache::RecordCache;
 use crate::embedded::db::removal::Removal;
-use crate::embedded::db::schema::{Family, KeyBuf, meta_key, split_deadline, take_u64, version_start};
-use crate::embedded::db::state::{FORMAT, FORMAT_OF_DATABASES, STATE_KEY, State};
+use crate::embedded::db::row_cache::RowCache;
+use crate::embedded::db::rows::Layers;
+use crate::embedded::db::schema::{Family, KeyBuf, meta_key, take_u64, version_start};
+use crate::embedded::db::state::{FORMAT, FORMAT_EXTENDED, FORMAT_OF_DATABASES, STATE_KEY, State};
 use crate::embedded::db::tombstones::Tombstones;
 use crate::embedded::error::OpenError;
 use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 use crate::error::{Outcome, StorageError};
 use crate::keyspace::Direction;
+use crate::reserved::ADOPTION;
 
 /// Behind all keys of every family, but for those of clients that begin with so many of these bytes.
 const END: [u8; 9] = [0xff; 9];
+
+/// The largest generation of rows, bytes. A commit that bypasses the buffer waits until it is written.
+const MOST_BUFFERED_ROWS: usize = 32 * 1024 * 1024;
 
 /// One generation of the data.
 pub(crate) struct Store {
@@ -49,7 +55,13 @@ pub(crate) struct Store {
     pub(super) commits: CommitLock,
     /// They take precedence over the database.
     pub(super) records: RwLock<RecordCache>,
-    /// Held while sealed records are written.
+    /// The buffered rows, which also take precedence.
+    pub(super) layers: Mutex<Layers>,
+    /// The size at which the active generation should be sealed, bytes.
+    pub(super) seal_rows_at: usize,
+    pub(super) row_cache: RowCache,
+    pub(super) chores: Chores,
+    /// Held while the buffer is sealed, and while what is sealed is written.
     pub(super) writing: Mutex<()>,
     pub(super) tombstones: Tombstones,
     /// Declared after `db`, so that the directory is removed once the database is closed.
@@ -113,9 +125,9 @@ impl Store {
         let damaged = |reason: &str| OpenError::Damaged { dir: dir.to_owned(), reason: reason.to_owned() };
         let stored = stored.ok_or_else(|| damaged("it has no state record"))?;
         match State::format(&stored) {
-            Some(FORMAT | FORMAT_OF_DATABASES) => {}
+            Some(FORMAT | FORMAT_OF_DATABASES | FORMAT_EXTENDED) => {}
             Some(found) => {
-                return Err(OpenError::Format { dir: dir.to_owned(), found, known: FORMAT_OF_DATABASES });
+                return Err(OpenError::Format { dir: dir.to_owned(), found, known: FORMAT_EXTENDED });
             }
             None => return Err(damaged("its state record is cut short")),
         }
@@ -155,6 +167,8 @@ impl Store {
         let mut writes = WriteOptions::default();
         writes.disable_wal(setup.log == Log::Off);
         writes.set_sync(setup.log == Log::EveryRun);
+        // Half for records, an eighth for each of two generations of rows, a quarter for rows that were read.
+        let memory = setup.storage.record_cache_bytes;
         Ok(Self {
             db,
             reads: ReadOptions::default(),
@@ -167,7 +181,11 @@ impl Store {
             own_ids: AtomicBool::new(true),
             id_changes: AtomicU64::new(0),
             commits: CommitLock::default(),
-            records: RwLock::new(RecordCache::new(setup.storage.record_cache_bytes)),
+            records: RwLock::new(RecordCache::new(memory / 2)),
+            layers: Mutex::default(),
+            seal_rows_at: (memory / 8).min(MOST_BUFFERED_ROWS),
+            row_cache: RowCache::new(memory / 4),
+            chores: Chores::default(),
             writing: Mutex::default(),
             tombstones: Tombstones::default(),
             removal: Removal::of(dir),
@@ -195,6 +213,11 @@ impl Store {
         self.now_ms.store(state.applied.now_ms, Ordering::Release);
         self.own_ids.store(state.databases.has_own_ids(), Ordering::Release);
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
+    }
+
+    /// Whether the last commit is in [`FORMAT_EXTENDED`].
+    pub(crate) fn is_extended(&self) -> bool {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).is_extended
     }
 
     /// The clock: the time of the last batch.
@@ -237,7 +260,7 @@ impl Store {
     }
 
     fn find_adoption(&self) -> Outcome<bool> {
-        Ok(self.get(None, Family::Meta, &meta_key(adoption::KEY), |_| ())?.is_some())
+        Ok(self.get(None, Family::Meta, &meta_key(ADOPTION), |_| ())?.is_some())
     }
 
     /// The dirty log, if changes are tracked.
@@ -350,7 +373,7 @@ impl Store {
             .ok_or_else(|| StorageError::Corrupt(format!("the column family {} is missing", family.name())))
     }
 
-    /// Looks up a value, at the snapshot if there is one.
+    /// Looks up a value, at the snapshot if there is one. Buffered rows are not seen: see [`Store::row`].
     pub(crate) fn get<T>(
         &self,
         snapshot: Option<&Snapshot<'_>>,
@@ -371,7 +394,8 @@ impl Store {
     }
 
     /// A cursor at the first key of a range, or at the last if backward; at the snapshot if there is one. Without a
-    /// snapshot, a scan of records drains the buffer first, which takes the commit lock: do not hold it.
+    /// snapshot, a scan of records drains the buffer first, which takes the commit lock: do not hold it. Buffered rows are
+    /// not seen: see [`Store::scan`].
     pub(crate) fn cursor<'a>(
         &'a self,
         snapshot: Option<&'a Snapshot<'a>>,
@@ -427,9 +451,6 @@ impl Store {
             match value {
                 Some(value) => {
                     self.tombstones.occupy(family);
-                    if family == Family::Deadlines {
-                        self.tombstones.add_deadline(split_deadline(key)?);
-                    }
                     batch.put_cf(&cf, key, value);
                 }
                 None => batch.delete_cf(&cf, key),
@@ -469,6 +490,11 @@ impl Store {
         let last = self.cursor(None, family, &beyond, Direction::Backward)?;
         let Some((last, _)) = last.item() else { return Ok(()) };
         self.delete_range(batch, family, &END, &[last, b"\0"].concat())
+    }
+
+    /// The work that commands have requested.
+    pub(crate) fn chores(&self) -> &Chores {
+        &self.chores
     }
 
     /// What removals have left.

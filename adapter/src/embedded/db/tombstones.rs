@@ -30,8 +30,6 @@ pub(crate) struct Tombstones {
     ranges: [AtomicU64; Family::ALL.len()],
     /// There is no deadline before this one. Changed only by who keeps commits from becoming visible.
     first_deadline: AtomicU64,
-    /// The first of the deadlines that were written since the last commit.
-    new_deadline: AtomicU64,
 }
 
 impl Default for Tombstones {
@@ -41,7 +39,6 @@ impl Default for Tombstones {
             occupied: std::array::from_fn(|_| AtomicBool::new(true)),
             ranges: std::array::from_fn(|_| AtomicU64::new(0)),
             first_deadline: AtomicU64::new(0),
-            new_deadline: AtomicU64::new(u64::MAX),
         }
     }
 }
@@ -89,15 +86,9 @@ impl Tombstones {
         self.ranges.iter().map(|count| count.load(Ordering::Acquire)).max().unwrap_or(0)
     }
 
-    /// A deadline is written; it counts from the commit on.
+    /// A deadline becomes visible. Only for who holds `commits` as a writer.
     pub(crate) fn add_deadline(&self, deadline: u64) {
-        self.new_deadline.fetch_min(deadline, Ordering::AcqRel);
-    }
-
-    /// What was added becomes visible. Only for who holds `commits` as a writer.
-    pub(crate) fn commit_deadlines(&self) {
-        let first = self.new_deadline.swap(u64::MAX, Ordering::AcqRel);
-        self.first_deadline.fetch_min(first, Ordering::AcqRel);
+        self.first_deadline.fetch_min(deadline, Ordering::AcqRel);
     }
 
     /// The first deadline that there may be.
@@ -120,11 +111,9 @@ mod tests {
     fn a_deadline_that_is_written_after_a_look_is_found_by_the_next_one() {
         let tombstones = Tombstones::default();
         tombstones.none_before(100);
-        tombstones.add_deadline(50);
-        // A reader that looks before the commit does not see it.
         tombstones.none_before(200);
         assert_eq!(tombstones.first_deadline(), 200);
-        tombstones.commit_deadlines();
+        tombstones.add_deadline(50);
         assert_eq!(tombstones.first_deadline(), 50);
     }
 

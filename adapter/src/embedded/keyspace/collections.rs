@@ -1,35 +1,46 @@
 //! Writing sets and sorted sets.
 
-use crate::embedded::db::schema::{Family, Record, decode_score, member_key, score_key};
+use crate::embedded::db::schema::{
+    Family, Record, decode_score, meta_key, record_key, score_entry, split_record_key,
+};
+use crate::embedded::error::damaged;
+use crate::embedded::keyspace::members::Collection;
+use crate::embedded::keyspace::packing::Put;
 use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::tree::TreeMut;
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::offload::value_ref::NO_VALUE;
+use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 use crate::error::Outcome;
-use crate::keyspace::Kind;
+use crate::keyspace::{Direction, Flow, Kind};
 
-impl Txn<'_> {
+/// The length of a stored score.
+const SCORE: u64 = size_of::<f64>() as u64;
+/// A slice of a conversion ends at this many bytes.
+const SLICE_BYTES: usize = 1 << 20;
+
+impl<'s> Txn<'s> {
     /// Puts a member of a set. Returns whether it is new.
     pub(crate) fn put_member(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool> {
-        let (old, record) = self.collection(key, Kind::Set)?;
-        let Some(version) = record.version else { return Ok(false) };
-        let place = member_key(version, member);
-        let new = self.source.get(Family::Members, &place, |_| ())?.is_none();
-        if new {
-            self.source.put(Family::Members, place, Vec::new())?;
-            self.save(key, old, Some(Record { len: record.len + 1, ..record }), NO_VALUE)?;
+        let (old, mut set) = self.open(key, Kind::Set)?;
+        if self.member(&set, member, |_| ())?.is_some() {
+            return Ok(false);
         }
-        Ok(new)
+        let put = Put { name: member, given: Some(b""), stored: Vec::new(), replaces: None };
+        self.admit(&mut set, &put)?;
+        self.put_element(&mut set, put)?;
+        self.close(key, old, set)?;
+        Ok(true)
     }
 
     /// Removes a member of a set. Returns whether it existed.
     pub(crate) fn remove_member(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool> {
-        let Some((record, version)) = self.existing(key)? else { return Ok(false) };
-        let place = member_key(version, member);
-        if self.source.get(Family::Members, &place, |_| ())?.is_none() {
+        let Some(mut set) = self.open_existing(key)? else { return Ok(false) };
+        if self.member(&set, member, |_| ())?.is_none() {
             return Ok(false);
         }
-        self.source.delete(Family::Members, place)?;
-        self.save_or_drop(key, record, Record { len: record.len - 1, ..record })?;
+        let old = set.record;
+        self.remove_element(&mut set, member, 0)?;
+        self.close(key, Some(old), set)?;
         Ok(true)
     }
 
@@ -38,33 +49,104 @@ impl Txn<'_> {
         debug_assert!(!score.is_nan(), "a score must be a number");
         // Adding zero turns -0.0 into 0.0.
         let score = score + 0.0;
-        let (old, record) = self.collection(key, Kind::SortedSet)?;
-        let Some(version) = record.version else { return Ok(None) };
-        let place = member_key(version, member);
-        let before = self.source.get(Family::Members, &place, decode_score)?.transpose()?;
+        let (old, mut set) = self.open(key, Kind::SortedSet)?;
+        let before = self.member(&set, member, decode_score)?.transpose()?;
         if before == Some(score) {
             return Ok(before);
         }
-        if let Some(before) = before {
-            self.source.delete(Family::Scores, score_key(version, before, member))?;
+        // Decided first: the counts of the record do not add up while the member is moved.
+        let has_rows = set.record.has_score_rows() || !self.source.state.is_extended;
+        let bytes = score.to_be_bytes();
+        let put = Put {
+            name: member,
+            given: Some(&bytes),
+            stored: bytes.to_vec(),
+            replaces: before.map(|_| SCORE),
+        };
+        self.admit(&mut set, &put)?;
+        self.put_element(&mut set, put)?;
+        if set.packed.is_none() {
+            if let Some(before) = before {
+                self.unindex_score(&mut set, &score_entry(before, member), has_rows)?;
+            }
+            self.index_score(&mut set, &score_entry(score, member), has_rows)?;
         }
-        self.source.put(Family::Members, place, score.to_be_bytes().to_vec())?;
-        self.source.put(Family::Scores, score_key(version, score, member), Vec::new())?;
-        let len = record.len + u64::from(before.is_none());
-        self.save(key, old, Some(Record { len, ..record }), NO_VALUE)?;
+        self.close(key, old, set)?;
         Ok(before)
     }
 
     /// Removes a member of a sorted set. Returns its score.
     pub(crate) fn remove_score(&mut self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>> {
-        let Some((record, version)) = self.existing(key)? else { return Ok(None) };
-        let place = member_key(version, member);
-        let Some(score) = self.source.get(Family::Members, &place, decode_score)?.transpose()? else {
-            return Ok(None);
-        };
-        self.source.delete(Family::Members, place)?;
-        self.source.delete(Family::Scores, score_key(version, score, member))?;
-        self.save_or_drop(key, record, Record { len: record.len - 1, ..record })?;
+        let Some(mut set) = self.open_existing(key)? else { return Ok(None) };
+        let Some(score) = self.member(&set, member, decode_score)?.transpose()? else { return Ok(None) };
+        let old = set.record;
+        self.remove_element(&mut set, member, SCORE)?;
+        if set.packed.is_none() {
+            self.unindex_score(&mut set, &score_entry(score, member), old.has_score_rows())?;
+        }
+        self.close(key, Some(old), set)?;
         Ok(Some(score))
+    }
+
+    /// Whether an entry belongs among the rows, which all sort after the tree.
+    fn is_score_row(&self, set: &Collection, entry: &[u8], has_rows: bool) -> Outcome<bool> {
+        Ok(has_rows && self.last_ranked(set)?.is_none_or(|last| last.as_slice() < entry))
+    }
+
+    fn index_score(&mut self, set: &mut Collection, entry: &[u8], has_rows: bool) -> Outcome<()> {
+        if self.is_score_row(set, entry, has_rows)? {
+            return self.source.insert(Family::Scores, record_key(set.version, entry), Vec::new());
+        }
+        self.tree(set).insert(entry)
+    }
+
+    fn unindex_score(&mut self, set: &mut Collection, entry: &[u8], has_rows: bool) -> Outcome<()> {
+        if self.is_score_row(set, entry, has_rows)? {
+            return self.source.delete(Family::Scores, record_key(set.version, entry));
+        }
+        self.tree(set).remove(entry)
+    }
+
+    pub(super) fn tree<'t>(&'t mut self, set: &'t mut Collection) -> TreeMut<'t, 's> {
+        TreeMut { overlay: &mut self.source, version: set.version, record: &mut set.record }
+    }
+
+    /// Moves the lowest score rows of a sorted set, at most `most`, into its tree, or packs a small set. No command can
+    /// tell: the revision stays and no event is raised. Returns whether rows are left.
+    pub(crate) fn convert_scores(&mut self, key: &[u8], most: usize) -> Outcome<bool> {
+        let set = self.open_existing(key)?.filter(|set| set.record.has_score_rows());
+        let Some(mut set) = set.filter(|_| self.source.state.is_extended) else { return Ok(false) };
+        let old = set.record;
+        self.pack_if_small(&mut set)?;
+        if set.packed.is_none() {
+            let (mut slice, mut bytes) = (Vec::new(), 0);
+            let _ = self.source.scan(
+                Family::Scores,
+                &self.score_rows(&set)?,
+                Direction::Forward,
+                &mut |place, _| {
+                    slice.push(split_record_key(place)?.to_vec());
+                    bytes += place.len();
+                    Ok(if slice.len() < most && bytes < SLICE_BYTES {
+                        Flow::Continue(())
+                    } else {
+                        Flow::Break(())
+                    })
+                },
+            )?;
+            if slice.is_empty() {
+                return Err(damaged("the scores of a sorted set"));
+            }
+            for entry in slice {
+                self.source.delete(Family::Scores, record_key(set.version, &entry))?;
+                self.tree(&mut set).insert(&entry)?;
+            }
+        }
+        let new = Record { is_extended: true, ..set.record };
+        self.forget_last();
+        self.count_weight(key, Some(&old), Some(&new));
+        let body = set.packed.as_ref().map_or(NO_VALUE, |body| Value::Inline(body));
+        self.source.put(Family::Meta, meta_key(key), new.encode(body))?;
+        Ok(new.has_score_rows())
     }
 }

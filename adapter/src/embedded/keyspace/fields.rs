@@ -1,18 +1,19 @@
 //! Writing hashes: fields, their deadlines, and the index of these.
 //!
-//! A field's deadline stands with its value, so that a read needs no second look. The fields that have one stand a
-//! second time, in the order of deadlines, for whoever removes those that have expired; and the record of the hash says
-//! how many they are, and the first and the last deadline. A hash without deadlines has none of that.
+//! A field's deadline stands with its value, so that a read needs no second look. In an unpacked hash, the fields that
+//! have one stand a second time, in the order of deadlines, for whoever removes those that have expired; and the record
+//! of the hash says how many they are, and the first and the last deadline. A hash without deadlines has none of that.
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{
-    Family, Record, TimedFields, behind_field_deadline, field_deadline_key, member_key,
-    split_field_deadline_key,
+    Family, TimedFields, behind_field_deadline, field_deadline_key, split_field_deadline_key,
 };
 use crate::embedded::error::damaged;
+use crate::embedded::keyspace::members::{Collection, timed_fields};
+use crate::embedded::keyspace::packing::Put;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::offload::value_ref::{NO_VALUE, Value};
+use crate::embedded::offload::value_ref::Value;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Direction, Flow, Kind};
 
@@ -32,42 +33,38 @@ impl Txn<'_> {
         value: &[u8],
         old_deadline: OldDeadline,
     ) -> Outcome<bool> {
-        let (old, mut record) = self.collection(key, Kind::Hash)?;
-        let Some(version) = record.version else { return Ok(false) };
-        let place = member_key(version, field);
-        let before = self.stored_deadline(&place)?;
-        let mut kept = None;
-        if let Some(Some(deadline)) = before {
-            if old_deadline == OldDeadline::Keep && deadline > self.now_ms {
-                kept = Some(deadline);
-            } else {
-                self.unindex_field(&mut record, version, deadline, field)?;
-            }
-        }
-        let has_expired = before.flatten().is_some_and(|deadline| deadline <= self.now_ms);
+        let (old, mut hash) = self.open(key, Kind::Hash)?;
+        let before = self.stored_field(&hash, field)?;
+        let deadline = before.and_then(|(deadline, _)| deadline);
+        let has_expired = deadline.is_some_and(|deadline| deadline <= self.now_ms);
         if has_expired {
             self.tell_of_expired_field(key);
         }
-        self.source.put(Family::Fields, place, Value::Inline(value).encode_until(kept))?;
-        record.len += u64::from(before.is_none());
-        self.save(key, old, Some(record), NO_VALUE)?;
+        let kept = deadline.filter(|_| old_deadline == OldDeadline::Keep && !has_expired);
+        let stored = Value::Inline(value).encode_until(kept);
+        let put = Put { name: field, given: Some(value), stored, replaces: before.map(|(_, length)| length) };
+        self.admit(&mut hash, &put)?;
+        self.put_element(&mut hash, put)?;
+        if let Some(deadline) = deadline.filter(|_| kept.is_none()) {
+            self.unindex_field(&mut hash, deadline, field)?;
+        }
+        self.close(key, old, hash)?;
         Ok(before.is_none() || has_expired)
     }
 
     /// Removes a field. Returns whether it existed.
     pub(crate) fn remove_field(&mut self, key: &[u8], field: &[u8]) -> Outcome<bool> {
-        let Some((old, version)) = self.existing(key)? else { return Ok(false) };
-        let place = member_key(version, field);
-        let Some(deadline) = self.stored_deadline(&place)? else { return Ok(false) };
+        let Some(mut hash) = self.open_existing(key)? else { return Ok(false) };
+        let Some((deadline, length)) = self.stored_field(&hash, field)? else { return Ok(false) };
         if deadline.is_some_and(|deadline| deadline <= self.now_ms) {
             return Ok(false);
         }
-        let mut record = Record { len: old.len - 1, ..old };
-        self.source.delete(Family::Fields, place)?;
+        let old = hash.record;
+        self.remove_element(&mut hash, field, length)?;
         if let Some(deadline) = deadline {
-            self.unindex_field(&mut record, version, deadline, field)?;
+            self.unindex_field(&mut hash, deadline, field)?;
         }
-        self.save_or_drop(key, old, record)?;
+        self.close(key, Some(old), hash)?;
         Ok(true)
     }
 
@@ -78,93 +75,112 @@ impl Txn<'_> {
         field: &[u8],
         deadline: Option<u64>,
     ) -> Outcome<()> {
-        let Some((old, version)) = self.existing(key)? else { return Ok(()) };
-        let (place, mut record) = (member_key(version, field), old);
+        let Some(mut hash) = self.open_existing(key)? else { return Ok(()) };
         let decode = |bytes: &[u8]| {
             let (before, value) = Value::decode_timed(bytes)?;
-            Ok::<_, Stop>((before, value.encode_until(deadline)))
+            Ok::<_, Stop>((before, value.len(), value.encode_until(deadline)))
         };
-        let found = self.source.get(Family::Fields, &place, decode)?.transpose()?;
-        let Some((before, stored)) = found else { return Ok(()) };
+        let Some((before, length, stored)) = self.member(&hash, field, decode)?.transpose()? else {
+            return Ok(());
+        };
         if before.is_some_and(|before| before <= self.now_ms) {
             return Ok(());
         }
+        let old = hash.record;
+        self.put_element(&mut hash, Put { name: field, given: None, stored, replaces: Some(length) })?;
         if let Some(before) = before {
-            self.unindex_field(&mut record, version, before, field)?;
+            self.unindex_field(&mut hash, before, field)?;
         }
         if let Some(deadline) = deadline {
-            self.index_field(&mut record, version, deadline, field)?;
+            self.index_field(&mut hash, deadline, field)?;
         }
-        self.source.put(Family::Fields, place, stored)?;
-        self.save(key, Some(old), Some(record), NO_VALUE)
+        self.close(key, Some(old), hash)
     }
 
     /// Removes fields that have expired, of a hash that has others. Returns how many.
     pub(crate) fn reap_fields(&mut self, key: &[u8], limit: u64) -> Outcome<u64> {
-        let Some((old, version)) = self.existing(key)? else { return Ok(0) };
+        let Some(mut hash) = self.open_existing(key)? else { return Ok(0) };
+        let old = hash.record;
         if !old.has_due_fields(self.now_ms) || limit == 0 {
             return Ok(0);
         }
         let mut due = Vec::new();
-        self.scan_due_fields(version, &mut |deadline, field| {
+        self.scan_due_fields(&hash, &mut |deadline, field| {
             due.push((deadline, field.to_vec()));
             Ok(if (due.len() as u64) < limit { Flow::Continue(()) } else { Flow::Break(()) })
         })?;
         for (deadline, field) in &due {
-            self.source.delete(Family::Fields, member_key(version, field))?;
-            self.source.delete(Family::Scores, field_deadline_key(version, *deadline, field))?;
+            let length = self.stored_field(&hash, field)?.map_or(0, |(_, length)| length);
+            self.remove_element(&mut hash, field, length)?;
+            self.forget_deadline(&mut hash, *deadline, field)?;
         }
-        let removed = due.len() as u64;
-        let mut record = Record { len: old.len.saturating_sub(removed), ..old };
-        record.timed.count = record.timed.count.saturating_sub(removed);
-        self.find_ends(&mut record, version)?;
-        self.save_or_drop(key, old, record)?;
-        Ok(removed)
+        self.find_ends(&mut hash)?;
+        self.close(key, Some(old), hash)?;
+        Ok(due.len() as u64)
     }
 
     /// Notes that a field has a deadline.
-    fn index_field(&mut self, record: &mut Record, version: u64, deadline: u64, field: &[u8]) -> Outcome<()> {
-        self.source.put(Family::Scores, field_deadline_key(version, deadline, field), Vec::new())?;
-        let TimedFields { count, first, last } = record.timed;
-        record.timed = match count {
+    fn index_field(&mut self, hash: &mut Collection, deadline: u64, field: &[u8]) -> Outcome<()> {
+        if hash.packed.is_none() {
+            self.source.insert(
+                Family::Scores,
+                field_deadline_key(hash.version, deadline, field),
+                Vec::new(),
+            )?;
+        }
+        let TimedFields { count, first, last } = hash.record.timed;
+        hash.record.timed = match count {
             0 => TimedFields { count: 1, first: deadline, last: deadline },
             _ => TimedFields { count: count + 1, first: first.min(deadline), last: last.max(deadline) },
         };
         Ok(())
     }
 
-    /// Notes that a field has a deadline no more.
-    fn unindex_field(
-        &mut self,
-        record: &mut Record,
-        version: u64,
-        deadline: u64,
-        field: &[u8],
-    ) -> Outcome<()> {
-        self.source.delete(Family::Scores, field_deadline_key(version, deadline, field))?;
-        record.timed.count = record.timed.count.saturating_sub(1);
-        let TimedFields { first, last, .. } = record.timed;
-        if deadline == first || deadline == last { self.find_ends(record, version) } else { Ok(()) }
+    /// Notes that a field has a deadline no more, after the field itself has changed.
+    fn unindex_field(&mut self, hash: &mut Collection, deadline: u64, field: &[u8]) -> Outcome<()> {
+        self.forget_deadline(hash, deadline, field)?;
+        let TimedFields { first, last, .. } = hash.record.timed;
+        if deadline == first || deadline == last { self.find_ends(hash) } else { Ok(()) }
+    }
+
+    fn forget_deadline(&mut self, hash: &mut Collection, deadline: u64, field: &[u8]) -> Outcome<()> {
+        hash.record.timed.count = hash.record.timed.count.saturating_sub(1);
+        if hash.packed.is_some() {
+            return Ok(());
+        }
+        self.source.delete(Family::Scores, field_deadline_key(hash.version, deadline, field))
     }
 
     /// Finds the first and the last deadline, which are not outside of what they were.
-    fn find_ends(&self, record: &mut Record, version: u64) -> Outcome<()> {
-        if record.timed.count == 0 {
-            record.timed = TimedFields::default();
+    fn find_ends(&self, hash: &mut Collection) -> Outcome<()> {
+        let (version, timed) = (hash.version, &mut hash.record.timed);
+        if timed.count == 0 {
+            *timed = TimedFields::default();
             return Ok(());
         }
-        // Not from the ends of the version on: what was removed there has left tombstones.
-        let start = field_deadline_key(version, record.timed.first, b"");
-        let range = KeyRange::new(start, behind_field_deadline(version, record.timed.last));
-        let end = |direction| {
-            let mut found = None;
-            self.source.scan(Family::Scores, &range, direction, &mut |place, _| {
-                found = Some(split_field_deadline_key(place)?.0);
-                Ok(Flow::Break(()))
-            })?;
-            found.ok_or_else(|| damaged("the index of a hash's deadlines"))
+        let ends = match &hash.packed {
+            Some(body) => {
+                let deadlines = timed_fields(body)?.into_iter().map(|(deadline, _)| deadline);
+                deadlines.clone().min().zip(deadlines.max())
+            }
+            None => {
+                // Not from the ends of the version on: what was removed there has left tombstones.
+                let start = field_deadline_key(version, timed.first, b"");
+                let range = KeyRange::new(start, behind_field_deadline(version, timed.last));
+                self.end_of(&range, Direction::Forward)?.zip(self.end_of(&range, Direction::Backward)?)
+            }
         };
-        (record.timed.first, record.timed.last) = (end(Direction::Forward)?, end(Direction::Backward)?);
+        (timed.first, timed.last) = ends.ok_or_else(|| damaged("the index of a hash's deadlines"))?;
         Ok(())
+    }
+
+    /// The deadline that a scan of the index meets first.
+    fn end_of(&self, range: &KeyRange, direction: Direction) -> Outcome<Option<u64>> {
+        let mut found = None;
+        let _ = self.source.scan(Family::Scores, range, direction, &mut |place, _| {
+            found = Some(split_field_deadline_key(place)?.0);
+            Ok(Flow::Break(()))
+        })?;
+        Ok(found)
     }
 }

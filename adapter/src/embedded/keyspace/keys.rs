@@ -9,13 +9,18 @@ use crate::embedded::db::schema::{Family, KeyBuf, Record, deadline_key, meta_key
 use crate::embedded::keyspace::fields::OldDeadline;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::{Overlay, Txn};
+use crate::embedded::keyspace::typed::RecordValue;
 use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 use crate::error::Outcome;
 use crate::events::{Before, Class, Gathered};
-use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Point};
+use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Order, Point};
 
 /// Up to so many keys are removed at once when a database is flushed.
 const FEW: u64 = 512;
+/// From this many elements on, a collection is copied as its rows are stored.
+const BULK_ELEMENTS: u64 = 2048;
+/// The same for the bytes of a string.
+const BULK_BYTES: u64 = 16 * 1024 * 1024;
 
 impl Txn<'_> {
     /// The record of a key, even if expired.
@@ -35,8 +40,47 @@ impl Txn<'_> {
         new: Option<Record>,
         value: Value<'_>,
     ) -> Outcome<()> {
+        let Some(new) = new else {
+            self.note_change(key, old, None)?;
+            return self.source.delete(Family::Meta, meta_key(key));
+        };
+        let saved = self.save_record(key, old, new, value)?;
+        if saved.version.is_some() && !saved.is_packed {
+            self.remember_saved(key, saved, None);
+        }
+        Ok(())
+    }
+
+    /// Writes a record as [`Self::save`] does, and returns it as it is stored.
+    pub(super) fn save_record(
+        &mut self,
+        key: &[u8],
+        old: Option<Record>,
+        new: Record,
+        value: Value<'_>,
+    ) -> Outcome<Record> {
+        let is_extended = self.source.state.is_extended && new.kind != Kind::String;
+        let bytes = if is_extended { new.bytes } else { 0 };
+        let new = Record { revision: self.source.revision, is_extended, bytes, ..new };
+        self.note_change(key, old, Some(new))?;
+        self.source.write(Family::Meta, &meta_key(key), new.encode(value), old.is_none())?;
+        Ok(new)
+    }
+
+    /// Counts the change of a record in the size of the live data.
+    pub(super) fn count_weight(&mut self, key: &[u8], old: Option<&Record>, new: Option<&Record>) {
+        let weight = |record: Option<&Record>| record.map_or(0, |record| record.weight(key));
+        let state = &mut self.source.state;
+        if state.is_extended {
+            state.live_bytes = (state.live_bytes + weight(new)).saturating_sub(weight(old));
+        }
+    }
+
+    /// Everything that follows from the change of a record: events, counts, and the deadline index.
+    fn note_change(&mut self, key: &[u8], old: Option<Record>, new: Option<Record>) -> Outcome<()> {
         self.forget_last();
         self.tell_of(key, old, new.is_some());
+        self.count_weight(key, old.as_ref(), new.as_ref());
         let (before, after) = (old.and_then(|old| old.deadline), new.and_then(|new| new.deadline));
         let (id, _) = split_name(key);
         self.source.state.databases.count(
@@ -50,16 +94,10 @@ impl Txn<'_> {
                 self.source.delete(Family::Deadlines, deadline_key(before, key))?;
             }
             if let Some(after) = after {
-                self.source.put(Family::Deadlines, deadline_key(after, key), Vec::new())?;
+                self.source.insert(Family::Deadlines, deadline_key(after, key), Vec::new())?;
             }
         }
-        match new {
-            Some(new) => {
-                let new = Record { revision: self.source.revision, ..new };
-                self.source.put(Family::Meta, meta_key(key), new.encode(value))
-            }
-            None => self.source.delete(Family::Meta, meta_key(key)),
-        }
+        Ok(())
     }
 
     /// Counts that a key changes, and says so where somebody wants to know.
@@ -95,7 +133,7 @@ impl Txn<'_> {
     /// The stored record of a collection, if any, and the record to update: a new one if the key is missing or
     /// expired.
     pub(crate) fn collection(&mut self, key: &[u8], kind: Kind) -> Outcome<(Option<Record>, Record)> {
-        let old = self.stored_record(key)?;
+        let old = self.remember(key)?;
         match old {
             Some(record) if !record.is_due(self.now_ms) => {
                 self.note_owner(key, &record);
@@ -109,7 +147,7 @@ impl Txn<'_> {
 
     /// The record of an existing collection.
     pub(crate) fn existing(&mut self, key: &[u8]) -> Outcome<Option<(Record, u64)>> {
-        let record = self.stored_record(key)?.filter(|record| !record.is_due(self.now_ms));
+        let record = self.remember(key)?.filter(|record| !record.is_due(self.now_ms));
         if let Some(record) = &record {
             self.note_owner(key, record);
         }
@@ -135,7 +173,10 @@ impl Txn<'_> {
             return Ok(());
         }
         self.require_all(from, &record)?;
-        let value = self.inline_value(from)?;
+        let value = match record.version {
+            None => RecordValue::Inline(self.inline_value(from)?),
+            Some(_) => self.value_of_record(from)?,
+        };
         let replaced = self.stored_record(to)?;
         if let Some(replaced) = replaced {
             self.source.drop_content(&replaced)?;
@@ -144,7 +185,7 @@ impl Txn<'_> {
         if record.version.is_some() {
             self.source.note_moved(to);
         }
-        self.save(to, replaced, Some(record), Value::Inline(&value))
+        self.save(to, replaced, Some(record), value.as_value())
     }
 
     /// Removes the keys of the selected database: few here, many by giving the database another id, or with
@@ -180,7 +221,7 @@ impl Txn<'_> {
                 break;
             }
             range.lower = range.lower.max(from.clone());
-            self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
+            let _ = self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
                 if found.len() == most {
                     next = Some(KeyBuf::from_slice(place));
                     return Ok(Flow::Break(()));
@@ -199,6 +240,14 @@ impl Txn<'_> {
 impl KeyspaceMut for Txn<'_> {
     fn set_revision(&mut self, revision: u64) {
         self.source.revision = revision;
+    }
+
+    fn set_order(&mut self, order: Order) {
+        self.source.order = order;
+        // Only a packed collection can keep an order.
+        if order != Order::Hash {
+            self.source.extend_format();
+        }
     }
 
     fn keeps_revisions(&self) -> bool {
@@ -252,6 +301,23 @@ impl KeyspaceMut for Txn<'_> {
     fn move_to(&mut self, key: &[u8], database: u8) -> Outcome<()> {
         let (from, to) = (self.name(key)?, name_of(self.source.state.databases.id(database), key));
         self.take_over(&from, &to)
+    }
+
+    fn copy_in_bulk(&mut self, from: &[u8], database: u8, to: &[u8]) -> Outcome<bool> {
+        let (from, to) = (self.name(from)?, name_of(self.source.state.databases.id(database), to));
+        let Some((record, version)) = self.content(&from)? else { return Ok(false) };
+        // A copy of anything smaller may get an order of its own, and a copy has no expired fields.
+        let is_large = record.len >= if record.kind == Kind::String { BULK_BYTES } else { BULK_ELEMENTS };
+        if !is_large || record.has_due_fields(self.now_ms) || self.source.is_cleared() {
+            return Ok(false);
+        }
+        self.require_all(&from, &record)?;
+        if let Some(replaced) = self.stored_record(&to)? {
+            self.take(&to, replaced)?;
+        }
+        let version = Some(self.source.copy_rows(&record, version)?);
+        self.save(&to, None, Some(Record { version, ..record }), NO_VALUE)?;
+        Ok(true)
     }
 
     fn swap(&mut self, one: u8, other: u8) -> Outcome<()> {
@@ -367,12 +433,12 @@ impl KeyspaceMut for Txn<'_> {
 
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
         let key = &*self.name(key)?;
-        self.put_record(key, name, record)
+        self.put_record(key, name, Some(record))
     }
 
     fn stream_remove(&mut self, key: &[u8], name: &[u8]) -> Outcome<()> {
         let key = &*self.name(key)?;
-        self.remove_record(key, name)
+        self.put_record(key, name, None)
     }
 
     fn stream_remove_range(&mut self, key: &[u8], from: &[u8], to: &[u8], count: u64) -> Outcome<()> {

@@ -26,7 +26,8 @@ impl Txn<'_> {
             }
             End::Tail => record.head + record.len,
         };
-        self.source.put_value(Family::Elements, place_key(version, place), element)?;
+        new.count_bytes(None, Some(element.len() as u64));
+        self.source.put_value(Family::Elements, place_key(version, place), element, true)?;
         self.save(key, old, Some(new), NO_VALUE)
     }
 
@@ -43,6 +44,7 @@ impl Txn<'_> {
         };
         let part = || Part::Element(version, place);
         let element = self.value(key, Family::Elements, &place_key(version, place), part)?;
+        new.count_bytes(element.as_ref().map(|element| element.len() as u64), None);
         self.source.delete(Family::Elements, place_key(version, place))?;
         self.save_or_drop(key, record, new)?;
         Ok(element)
@@ -53,8 +55,15 @@ impl Txn<'_> {
         let Some((record, version)) = self.existing(key)? else { return Ok(()) };
         debug_assert!(index < record.len, "the index must exist");
         if index < record.len {
-            self.source.put_value(Family::Elements, place_key(version, record.head + index), element)?;
-            self.save(key, Some(record), Some(record), NO_VALUE)?;
+            let mut new = Record { bytes: record.bytes - record.average_bytes(1), ..record };
+            new.count_bytes(None, Some(element.len() as u64));
+            self.source.put_value(
+                Family::Elements,
+                place_key(version, record.head + index),
+                element,
+                false,
+            )?;
+            self.save(key, Some(record), Some(new), NO_VALUE)?;
         }
         Ok(())
     }
@@ -73,7 +82,8 @@ impl Txn<'_> {
         } else {
             self.move_elements(key, version, first + index, past_end, Shift::Up(1))?;
         }
-        self.source.put_value(Family::Elements, place_key(version, new.head + index), element)?;
+        new.count_bytes(None, Some(element.len() as u64));
+        self.source.put_value(Family::Elements, place_key(version, new.head + index), element, false)?;
         self.save(key, old, Some(new), NO_VALUE)
     }
 
@@ -87,7 +97,8 @@ impl Txn<'_> {
         };
         let removed: Vec<u64> = indices[..inside].iter().map(|index| record.head + index).collect();
         let (first, past_end, count) = (record.head, record.head + record.len, removed.len() as u64);
-        let mut new = Record { len: record.len - count, ..record };
+        let mut new =
+            Record { len: record.len - count, bytes: record.bytes - record.average_bytes(count), ..record };
         if record.len - lowest <= highest + 1 {
             // Elements between the n-th removed one and the next shift down by n.
             for (n, place) in (1..).zip(&removed) {
@@ -114,7 +125,12 @@ impl Txn<'_> {
         let (first, past_end) = (record.head, record.head + record.len);
         self.source.drop_places(Family::Elements, version, first, first + start)?;
         self.source.drop_places(Family::Elements, version, first + end, past_end)?;
-        let new = Record { head: first + start, len: end - start, ..record };
+        let new = Record {
+            head: first + start,
+            len: end - start,
+            bytes: record.average_bytes(end - start),
+            ..record
+        };
         self.save_or_drop(key, record, new)
     }
 
@@ -131,7 +147,7 @@ impl Txn<'_> {
                     Shift::Down(by) => place - by,
                     Shift::Up(by) => place + by,
                 };
-                self.source.put_value(Family::Elements, place_key(version, place), &element)?;
+                self.source.put_value(Family::Elements, place_key(version, place), &element, false)?;
             }
             match shift {
                 Shift::Down(_) => from = window.1,
@@ -145,17 +161,10 @@ impl Txn<'_> {
         let mut found = Vec::new();
         let range = KeyRange::new(place_key(version, from), place_key(version, to));
         let part = |place: &[u8]| Ok(Part::Element(version, split_place_key(place)?));
-        self.scan_values(
-            key,
-            Family::Elements,
-            &range,
-            Direction::Forward,
-            part,
-            &mut |place, element, _| {
-                found.push((split_place_key(place)?, element.to_vec()));
-                Ok(Flow::Continue(()))
-            },
-        )?;
+        self.scan_values(key, Family::Elements, &range, Direction::Forward, part, &mut |place, element| {
+            found.push((split_place_key(place)?, element.to_vec()));
+            Ok(Flow::Continue(()))
+        })?;
         Ok(found)
     }
 }

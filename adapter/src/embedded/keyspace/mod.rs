@@ -5,6 +5,8 @@
 //! | [`reader`] | what reading needs: look-ups and ordered scans |
 //! | [`typed`] | records and values of any reader, with the record read last |
 //! | [`read`] | [`Keyspace`](crate::Keyspace) over them |
+//! | [`members`], [`packing`] | reading and writing elements, packed or in rows |
+//! | [`scores`], [`tree`] | sorted sets in the order of scores, and their counted tree |
 //! | [`view`] | a consistent view for one reading command |
 //! | [`txn`] | a run in progress: its effects, overlaid on the store |
 //! | [`keys`], [`strings`], [`collections`], [`fields`], [`lists`], [`streams`] | [`KeyspaceMut`](crate::KeyspaceMut) over a run |
@@ -13,10 +15,14 @@ mod collections;
 mod fields;
 mod keys;
 mod lists;
+pub(crate) mod members;
+mod packing;
 mod read;
 pub(crate) mod reader;
+mod scores;
 mod streams;
 mod strings;
+pub(crate) mod tree;
 pub(crate) mod txn;
 mod typed;
 pub(crate) mod view;

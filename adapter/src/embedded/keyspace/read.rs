@@ -5,17 +5,18 @@ use bytes::Bytes;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::{ranges_from, split_name};
 use crate::embedded::db::schema::{
-    Family, Record, deadline_key, decode_score, member_key, member_start, meta_start, place_key, record_key,
-    score_key, score_order, split_deadline_key, split_member_key, split_meta_key, split_place_key,
-    split_record_key, split_score_key, version_start,
+    Family, Record, deadline_key, decode_score, meta_start, place_key, record_key, split_deadline_key,
+    split_meta_key, split_place_key, split_record_key,
 };
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::typed::TypedKeyspace;
 use crate::embedded::offload::remote::Part;
 use crate::error::Outcome;
+use crate::keyspace::ranks::{rank_by_walk, select_by_walk};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
-    KeyVisitor, Keyspace, MemberVisitor, Meta, Point, RecordVisitor, ScoreStart, ScoreVisitor,
+    KeyVisitor, Keyspace, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
+    ScoreStart, ScoreVisitor,
 };
 
 impl<S: Reader> Keyspace for TypedKeyspace<S> {
@@ -38,16 +39,18 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
     fn visit_content(&self, visit: &mut ContentVisitor<'_>) -> Outcome<()> {
         let databases = self.source.state()?.databases;
         let range = KeyRange::from(meta_start(Point(0)));
-        self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
-            let name = split_meta_key(place)?.1;
-            let (id, key) = split_name(name);
-            // Whoever visits it reads its value next.
-            let record = self.remember_stored(name, bytes)?;
-            match databases.number(id).filter(|_| !record.is_due(self.now_ms)) {
-                Some(database) => Ok(visit(database, key, &record.meta())),
-                None => Ok(Flow::Continue(())),
-            }
-        })
+        self.source
+            .scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
+                let name = split_meta_key(place)?.1;
+                let (id, key) = split_name(name);
+                // Whoever visits it reads its value next.
+                let record = self.remember_stored(name, bytes)?;
+                match databases.number(id).filter(|_| !record.is_due(self.now_ms)) {
+                    Some(database) => Ok(visit(database, key, &record.meta())),
+                    None => Ok(Flow::Continue(())),
+                }
+            })
+            .map(drop)
     }
 
     fn meta(&self, key: &[u8]) -> Outcome<Option<Meta>> {
@@ -70,9 +73,8 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
 
     fn visit_keys(&self, from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()> {
         let id = self.source.database_id(self.database.get())?;
-        let mut flow = Flow::Continue(());
         for range in ranges_from(id, from) {
-            self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
+            let flow = self.source.scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
                 let (_, name) = split_meta_key(place)?;
                 let (record, _) = Record::decode(bytes)?;
                 if record.is_due(self.now_ms) {
@@ -80,8 +82,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
                     return Ok(Flow::Continue(()));
                 }
                 let (_, key) = split_name(name);
-                flow = visit(Point::of(key), key, &record.meta());
-                Ok(flow)
+                Ok(visit(Point::of(key), key, &record.meta()))
             })?;
             if flow.is_break() {
                 break;
@@ -97,7 +98,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         }
         let databases = self.source.state()?.databases;
         let range = KeyRange::new(deadline_key(0, b""), deadline_key(now_ms.saturating_add(1), b""));
-        self.source.scan(Family::Deadlines, &range, Direction::Forward, &mut |place, _| {
+        let _ = self.source.scan(Family::Deadlines, &range, Direction::Forward, &mut |place, _| {
             let (id, key) = split_name(split_deadline_key(place)?);
             if let Some(database) = databases.number(id) {
                 keys.push(DatabaseKey { database, key: Bytes::copy_from_slice(key) });
@@ -134,68 +135,77 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         }
     }
 
+    fn order(&self, key: &[u8]) -> Outcome<Order> {
+        Ok(self.record(&self.name(key)?)?.map_or(Order::Hash, |record| record.order))
+    }
+
     fn hash_get(&self, key: &[u8], field: &[u8]) -> Outcome<Option<Bytes>> {
         let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(None) };
-        let part = || Part::Field(version, Bytes::copy_from_slice(field));
-        self.value(key, Family::Fields, &member_key(version, field), part)
+        let Some(hash) = self.members(key)? else { return Ok(None) };
+        let part = || Part::Field(hash.version, Bytes::copy_from_slice(field));
+        self.member(&hash, field, |stored| self.resolve(key, stored, part))?.unwrap_or(Ok(None))
     }
 
     fn hash_meta(&self, key: &[u8], field: &[u8]) -> Outcome<Option<FieldMeta>> {
-        let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(None) };
-        let found = self.stored_deadline(&member_key(version, field))?;
+        let Some(hash) = self.members(&self.name(key)?)? else { return Ok(None) };
+        let found = self.stored_field(&hash, field)?.map(|(deadline, _)| deadline);
         let is_there = |deadline: &Option<u64>| deadline.is_none_or(|deadline| deadline > self.now_ms);
         Ok(found.filter(is_there).map(|deadline| FieldMeta { deadline }))
     }
 
     fn hash_len(&self, key: &[u8]) -> Outcome<u64> {
-        let key = &*self.name(key)?;
-        let Some((record, version)) = self.content(key)? else { return Ok(0) };
+        let Some(hash) = self.members(&self.name(key)?)? else { return Ok(0) };
         let mut due = 0;
-        if record.has_due_fields(self.now_ms) {
-            self.scan_due_fields(version, &mut |_, _| {
+        if hash.record.has_due_fields(self.now_ms) {
+            self.scan_due_fields(&hash, &mut |_, _| {
                 due += 1;
-                self.source.check_effort(due)?;
                 Ok(Flow::Continue(()))
             })?;
         }
-        Ok(record.len.saturating_sub(due))
+        Ok(hash.record.len.saturating_sub(due))
     }
 
     fn hash_visit_metas(&self, key: &[u8], from: Point, visit: &mut FieldMetaVisitor<'_>) -> Outcome<()> {
         let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(()) };
-        let range = KeyRange::new(member_start(version, from), version_start(version + 1));
-        let part =
-            |place: &[u8]| Ok(Part::Field(version, Bytes::copy_from_slice(split_member_key(place)?.1)));
-        let visit = &mut |place: &[u8], value: &[u8], deadline| {
-            let (point, field) = split_member_key(place)?;
-            Ok(visit(point, field, value, FieldMeta { deadline }))
-        };
-        self.scan_values(key, Family::Fields, &range, Direction::Forward, part, visit)
+        let Some(hash) = self.members(key)? else { return Ok(()) };
+        let mut values = self.values(key);
+        let _ = self.scan_members(&hash, from, &mut |point, field, stored| {
+            let part = || Ok(Part::Field(hash.version, Bytes::copy_from_slice(field)));
+            values
+                .offer(stored, part, |value, deadline| Ok(visit(point, field, value, FieldMeta { deadline })))
+        })?;
+        values.finish()
+    }
+
+    fn hash_visit_all(&self, key: &[u8], visit: &mut PairVisitor<'_>) -> Outcome<()> {
+        let key = &*self.name(key)?;
+        let Some(hash) = self.members(key)? else { return Ok(()) };
+        let mut values = self.values(key);
+        let _ = self.scan_in_order(&hash, &mut |field, stored| {
+            let part = || Ok(Part::Field(hash.version, Bytes::copy_from_slice(field)));
+            values.offer(stored, part, |value, deadline| Ok(visit(field, value, FieldMeta { deadline })))
+        })?;
+        values.finish()
     }
 
     fn set_has(&self, key: &[u8], member: &[u8]) -> Outcome<bool> {
-        let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(false) };
-        Ok(self.source.get(Family::Members, &member_key(version, member), |_| ())?.is_some())
+        let Some(set) = self.members(&self.name(key)?)? else { return Ok(false) };
+        Ok(self.member(&set, member, |_| ())?.is_some())
     }
 
     fn set_visit(&self, key: &[u8], from: Point, visit: &mut MemberVisitor<'_>) -> Outcome<()> {
-        let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(()) };
-        let range = KeyRange::new(member_start(version, from), version_start(version + 1));
-        self.source.scan(Family::Members, &range, Direction::Forward, &mut |place, _| {
-            let (point, member) = split_member_key(place)?;
-            Ok(visit(point, member))
-        })
+        let Some(set) = self.members(&self.name(key)?)? else { return Ok(()) };
+        self.scan_members(&set, from, &mut |point, member, _| Ok(visit(point, member))).map(drop)
+    }
+
+    fn set_visit_all(&self, key: &[u8], visit: &mut NameVisitor<'_>) -> Outcome<()> {
+        let Some(set) = self.members(&self.name(key)?)? else { return Ok(()) };
+        self.scan_in_order(&set, &mut |member, _| Ok(visit(member))).map(drop)
     }
 
     fn zset_score(&self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>> {
-        let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(None) };
-        self.source.get(Family::Members, &member_key(version, member), decode_score)?.transpose()
+        let Some(set) = self.members(&self.name(key)?)? else { return Ok(None) };
+        self.member(&set, member, decode_score)?.transpose()
     }
 
     fn zset_visit(
@@ -204,13 +214,9 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         from: Point,
         visit: &mut dyn FnMut(Point, &[u8], f64) -> Flow,
     ) -> Outcome<()> {
-        let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(()) };
-        let range = KeyRange::new(member_start(version, from), version_start(version + 1));
-        self.source.scan(Family::Members, &range, Direction::Forward, &mut |place, score| {
-            let (point, member) = split_member_key(place)?;
-            Ok(visit(point, member, decode_score(score)?))
-        })
+        let Some(set) = self.members(&self.name(key)?)? else { return Ok(()) };
+        let visit = &mut |point, member: &[u8], score: &[u8]| Ok(visit(point, member, decode_score(score)?));
+        self.scan_members(&set, from, visit).map(drop)
     }
 
     fn zset_visit_by_score(
@@ -220,13 +226,23 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         direction: Direction,
         visit: &mut ScoreVisitor<'_>,
     ) -> Outcome<()> {
-        let key = &*self.name(key)?;
-        let Some((_, version)) = self.content(key)? else { return Ok(()) };
-        let range = score_range(version, start, direction);
-        self.source.scan(Family::Scores, &range, direction, &mut |place, _| {
-            let (score, member) = split_score_key(place)?;
-            Ok(visit(member, score))
-        })
+        let Some(set) = self.sorted_set(&self.name(key)?)? else { return Ok(()) };
+        self.scan_scores(&set, start, direction, visit).map(drop)
+    }
+
+    fn zset_is_ranked(&self, key: &[u8]) -> Outcome<bool> {
+        Ok(self.record(&self.name(key)?)?.is_some_and(|set| !set.is_packed && !set.has_score_rows()))
+    }
+
+    fn zset_rank(&self, key: &[u8], score: f64, member: &[u8]) -> Outcome<u64> {
+        let Some(set) = self.sorted_set(&self.name(key)?)? else { return Ok(0) };
+        self.tree_rank(&set, score, member)?.map_or_else(|| rank_by_walk(self, key, score, member), Ok)
+    }
+
+    fn zset_select(&self, key: &[u8], rank: u64) -> Outcome<Option<(Bytes, f64)>> {
+        let set = self.sorted_set(&self.name(key)?)?;
+        let Some(set) = set.filter(|set| rank < set.record.len) else { return Ok(None) };
+        self.tree_select(&set, rank)?.map_or_else(|| select_by_walk(self, key, rank), |found| Ok(Some(found)))
     }
 
     fn list_get(&self, key: &[u8], index: u64) -> Outcome<Option<Bytes>> {
@@ -260,7 +276,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
             place_key(version, record.head + past_end),
         );
         let part = |place: &[u8]| Ok(Part::Element(version, split_place_key(place)?));
-        self.scan_values(key, Family::Elements, &range, direction, part, &mut |place, element, _| {
+        self.scan_values(key, Family::Elements, &range, direction, part, &mut |place, element| {
             Ok(visit(split_place_key(place)?.wrapping_sub(record.head), element))
         })
     }
@@ -282,32 +298,10 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         let key = &*self.name(key)?;
         let Some((_, version)) = self.content(key)? else { return Ok(()) };
         let range = KeyRange::new(record_key(version, from), record_key(version, to));
-        self.source.scan(Family::Elements, &range, direction, &mut |place, record| {
-            Ok(visit(split_record_key(place)?, record))
-        })
-    }
-}
-
-/// The range of a sorted set that an iteration from `start` covers.
-fn score_range(version: u64, start: ScoreStart<'_>, direction: Direction) -> KeyRange {
-    let (first, past_end) = (version_start(version), version_start(version + 1));
-    match (direction, start) {
-        (_, ScoreStart::Edge) => KeyRange::new(first, past_end),
-        (Direction::Forward, ScoreStart::Score(score)) => {
-            KeyRange::new(score_key(version, score, b""), past_end)
-        }
-        (Direction::Forward, ScoreStart::Element(score, member)) => {
-            KeyRange::new(score_key(version, score, member), past_end)
-        }
-        // The first key after all of this score is the smallest of the next one. Infinity has the largest order, so
-        // adding 1 cannot overflow.
-        (Direction::Backward, ScoreStart::Score(score)) => {
-            KeyRange::new(first, place_key(version, score_order(score) + 1))
-        }
-        (Direction::Backward, ScoreStart::Element(score, member)) => {
-            let mut end = score_key(version, score, member);
-            end.push(0);
-            KeyRange::new(first, end)
-        }
+        self.source
+            .scan(Family::Elements, &range, direction, &mut |place, record| {
+                Ok(visit(split_record_key(place)?, record))
+            })
+            .map(drop)
     }
 }

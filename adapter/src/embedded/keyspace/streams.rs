@@ -1,10 +1,12 @@
 //! Writing streams: records in the order of their names.
 
-use crate::embedded::db::schema::{Family, Record, record_key};
+use crate::embedded::db::record::ELEMENT_OVERHEAD;
+use crate::embedded::db::schema::{Family, Record, meta_key, record_key};
+use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::offload::value_ref::NO_VALUE;
 use crate::error::Outcome;
-use crate::keyspace::Kind;
+use crate::keyspace::{Kind, is_stream_entry};
 
 impl Txn<'_> {
     /// Saves the record of a stream's key, made anew if it is missing.
@@ -14,16 +16,19 @@ impl Txn<'_> {
         self.save(key, old, Some(new), NO_VALUE)
     }
 
-    /// Sets a record of a stream.
-    pub(crate) fn put_record(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
-        let Some((_, version)) = self.existing(key)? else { return Ok(()) };
-        self.source.put(Family::Elements, record_key(version, name), record.to_vec())
-    }
-
-    /// Removes a record of a stream.
-    pub(crate) fn remove_record(&mut self, key: &[u8], name: &[u8]) -> Outcome<()> {
-        let Some((_, version)) = self.existing(key)? else { return Ok(()) };
-        self.source.delete(Family::Elements, record_key(version, name))
+    /// Sets a record of a stream, or removes it.
+    pub(crate) fn put_record(&mut self, key: &[u8], name: &[u8], value: Option<&[u8]>) -> Outcome<()> {
+        let Some((old, version)) = self.existing(key)? else { return Ok(()) };
+        let (place, size) = (record_key(version, name), |value: &[u8]| (name.len() + value.len()) as u64);
+        let before = self.source.get(Family::Elements, &place, size)?;
+        match value {
+            Some(value) => self.source.write(Family::Elements, &place, value.to_vec(), before.is_none())?,
+            None if before.is_some() => self.source.delete(Family::Elements, place)?,
+            None => {}
+        }
+        let mut new = old;
+        new.count_bytes(before, value.map(size));
+        self.resize(key, old, new.bytes)
     }
 
     /// Removes the records of a stream between two names, the second not included.
@@ -33,10 +38,27 @@ impl Txn<'_> {
         (from, to): (&[u8], &[u8]),
         count: u64,
     ) -> Outcome<()> {
-        let Some((_, version)) = self.existing(key)? else { return Ok(()) };
+        let Some((old, version)) = self.existing(key)? else { return Ok(()) };
         if from >= to {
             return Ok(());
         }
-        self.source.dig_hole(Family::Elements, record_key(version, from), record_key(version, to), count)
+        let (lower, upper) = (record_key(version, from), record_key(version, to));
+        let removed = match self.source.dig_hole(Family::Elements, lower, upper, count)? {
+            Some(bytes) => bytes,
+            None if is_stream_entry(from) => old.average_bytes(count),
+            None => count.saturating_mul(from.len() as u64 + ELEMENT_OVERHEAD),
+        };
+        self.resize(key, old, old.bytes.saturating_sub(removed))
+    }
+
+    /// Stores the size of a stream. That is no change of the key: commands save the stream themselves.
+    fn resize(&mut self, key: &[u8], old: Record, bytes: u64) -> Outcome<()> {
+        if !old.is_extended || bytes == old.bytes {
+            return Ok(());
+        }
+        let new = Record { bytes, ..old };
+        self.count_weight(key, Some(&old), Some(&new));
+        self.remember_saved(key, new, None);
+        self.source.put(Family::Meta, meta_key(key), new.encode(NO_VALUE))
     }
 }

@@ -36,7 +36,7 @@ impl Txn<'_> {
     fn put_chunks(&mut self, value: &[u8]) -> Outcome<u64> {
         let version = self.source.new_version();
         for (number, chunk) in (0..).zip(value.chunks(CHUNK as usize)) {
-            self.source.put_value(Family::Chunks, place_key(version, number), chunk)?;
+            self.source.put_value(Family::Chunks, place_key(version, number), chunk, true)?;
         }
         Ok(version)
     }
@@ -94,7 +94,7 @@ impl Txn<'_> {
                 chunk[inside..inside + piece.len()].copy_from_slice(piece);
                 chunk
             };
-            self.source.put_value(Family::Chunks, place, &chunk)?;
+            self.source.put_value(Family::Chunks, place, &chunk, false)?;
             (at, rest) = (at + piece.len() as u64, tail);
         }
         Ok(())

@@ -1,21 +1,21 @@
 //! Records and values of any [`Reader`], a run's overlay or a reader's view, as they are at a moment.
 
 use std::cell::{Cell, RefCell};
+use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::adapter::Lookups;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::{Name, name_of, split_name};
 use crate::embedded::db::schema::{
-    self, Family, Record, behind_field_deadline, meta_key, place_key, split_field_deadline_key,
-    split_place_key, version_start,
+    self, Family, Record, meta_key, place_key, split_place_key, version_range,
 };
+use crate::embedded::keyspace::members::Collection;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::{DatabaseKey, Direction, Flow, MOST_DATABASES};
+use crate::keyspace::{DatabaseKey, Direction, Flow, Lookups, MOST_DATABASES, Point};
 
 /// Expired keys that one command reports at most; a scan of a large keyspace meets many.
 const MOST_EXPIRED: usize = 1024;
@@ -31,8 +31,8 @@ pub(crate) struct TypedKeyspace<S> {
     lookups: Cell<Lookups>,
 }
 
-/// The callback of a scan of values, given the place, the value, and the deadline of a field that has one.
-pub(crate) type ValueVisitor<'v> = dyn FnMut(&[u8], &[u8], Option<u64>) -> Outcome<Flow> + 'v;
+/// The callback of a scan of values, given the place and the value.
+pub(crate) type ValueVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
 
 /// The record read last, with the value of a short string.
 #[derive(Default)]
@@ -43,6 +43,8 @@ struct LastRecord {
     value: Vec<u8>,
     /// The pointer, if the value is remote.
     pointer: Option<ValuePointer>,
+    /// The body, if the record is packed. It is shared with scans, whose visitors may read other keys.
+    body: Option<Rc<Vec<u8>>>,
 }
 
 impl LastRecord {
@@ -50,6 +52,10 @@ impl LastRecord {
     fn read(&mut self, bytes: &[u8]) -> Outcome<Record> {
         let (record, inline) = Record::decode(bytes)?;
         match inline {
+            Value::Inline(body) if record.is_packed => match self.body.as_mut().and_then(Rc::get_mut) {
+                Some(reused) => body.clone_into(reused),
+                None => self.body = Some(Rc::new(body.to_vec())),
+            },
             Value::Inline(inline) => self.value.extend_from_slice(inline),
             Value::Remote(found) => self.pointer = Some(found),
         }
@@ -114,6 +120,28 @@ impl<S> TypedKeyspace<S> {
         self.last.get_mut().known = false;
     }
 
+    /// Takes a collection that was just written for the one that was read last.
+    pub(super) fn remember_saved(&mut self, name: &[u8], record: Record, body: Option<Rc<Vec<u8>>>) {
+        let last = self.last.get_mut();
+        last.forget();
+        last.is_of(name, Some(record));
+        if body.is_some() {
+            last.body = body;
+        }
+    }
+
+    /// The body of the record that was read last, if it is packed.
+    pub(super) fn body(&self, record: &Record) -> Option<Rc<Vec<u8>>> {
+        if record.is_packed { self.last.borrow().body.clone() } else { None }
+    }
+
+    /// A body for changing it. The last record gives up its share, so that no copy is needed.
+    pub(super) fn body_mut<'b>(&mut self, body: &'b mut Rc<Vec<u8>>) -> &'b mut Vec<u8> {
+        let last = self.last.get_mut();
+        (last.known, last.body) = (false, None);
+        Rc::make_mut(body)
+    }
+
     /// The record of a key if it is the one that was read last.
     pub(crate) fn last_record(&self, key: &[u8]) -> Option<Option<Record>> {
         let last = self.last.borrow();
@@ -159,7 +187,8 @@ impl<S: Reader> TypedKeyspace<S> {
         Ok(Some(record))
     }
 
-    fn remember(&self, key: &[u8]) -> Outcome<Option<Record>> {
+    /// The record of a key, even if expired. It is cached.
+    pub(super) fn remember(&self, key: &[u8]) -> Outcome<Option<Record>> {
         let mut last = self.last.borrow_mut();
         let last = &mut *last;
         if last.known && last.key == key {
@@ -189,13 +218,28 @@ impl<S: Reader> TypedKeyspace<S> {
 
     /// The value that follows the record of a key.
     pub(crate) fn value_of_record(&self, key: &[u8]) -> Outcome<RecordValue> {
-        self.remember(key)?;
+        let body = self.remember(key)?.and_then(|record| self.body(&record));
         let last = self.last.borrow();
-        Ok(last.pointer.map_or_else(|| RecordValue::Inline(last.value.clone()), RecordValue::Remote))
+        let inline = || RecordValue::Inline(body.as_deref().unwrap_or(&last.value).clone());
+        Ok(last.pointer.map_or_else(inline, RecordValue::Remote))
     }
 
     fn remote_value(&self, key: &[u8], part: Part, pointer: ValuePointer) -> Outcome<Bytes> {
         self.source.remote_value(ValueId { key: Bytes::copy_from_slice(key), part }, pointer)
+    }
+
+    /// A stored value, fetched if it is remote; none if it has expired.
+    pub(super) fn resolve(
+        &self,
+        key: &[u8],
+        stored: &[u8],
+        part: impl FnOnce() -> Part,
+    ) -> Outcome<Option<Bytes>> {
+        match Value::decode_timed(stored)? {
+            (Some(deadline), _) if deadline <= self.now_ms => Ok(None),
+            (_, Value::Inline(bytes)) => Ok(Some(Bytes::copy_from_slice(bytes))),
+            (_, Value::Remote(pointer)) => self.remote_value(key, part(), pointer).map(Some),
+        }
     }
 
     /// Looks up a value in a key's content.
@@ -206,23 +250,15 @@ impl<S: Reader> TypedKeyspace<S> {
         place: &[u8],
         part: impl FnOnce() -> Part,
     ) -> Outcome<Option<Bytes>> {
-        let decode = |bytes: &[u8]| {
-            Ok::<_, Stop>(match Value::decode_timed(bytes)? {
-                (Some(deadline), _) if deadline <= self.now_ms => None,
-                (_, Value::Inline(bytes)) => Some((Bytes::copy_from_slice(bytes), None)),
-                (_, Value::Remote(pointer)) => Some((Bytes::new(), Some(pointer))),
-            })
-        };
-        match self.source.get(family, place, decode)?.transpose()?.flatten() {
-            None => Ok(None),
-            Some((value, None)) => Ok(Some(value)),
-            Some((_, Some(pointer))) => self.remote_value(key, part(), pointer).map(Some),
-        }
+        self.source.get(family, place, |stored| self.resolve(key, stored, part))?.unwrap_or(Ok(None))
     }
 
-    /// Visits the values of a range, and the deadlines of fields that have one; those that have expired are not there.
-    /// Once a value is missing, the scan only goes on to collect further missing values,
-    /// and returns [`Stop::Pending`].
+    /// Begins a scan of a key's values.
+    pub(super) fn values<'k>(&'k self, key: &'k [u8]) -> ValueScan<'k, S> {
+        ValueScan { keyspace: self, key, is_missing: false }
+    }
+
+    /// Visits the values of a range of a list or a string.
     pub(crate) fn scan_values(
         &self,
         key: &[u8],
@@ -232,34 +268,11 @@ impl<S: Reader> TypedKeyspace<S> {
         part: impl Fn(&[u8]) -> Outcome<Part>,
         visit: &mut ValueVisitor<'_>,
     ) -> Outcome<()> {
-        let missing = Cell::new(false);
-        self.source.scan(family, range, direction, &mut |place, bytes| {
-            let (deadline, value) = Value::decode_timed(bytes)?;
-            if deadline.is_some_and(|deadline| deadline <= self.now_ms) {
-                return Ok(Flow::Continue(()));
-            }
-            let fetched;
-            let value = match value {
-                Value::Inline(value) => value,
-                Value::Remote(pointer) => match self.remote_value(key, part(place)?, pointer) {
-                    Ok(value) => {
-                        fetched = value;
-                        &fetched[..]
-                    }
-                    Err(Stop::Pending) => {
-                        missing.set(true);
-                        &[]
-                    }
-                    Err(stop) => return Err(stop),
-                },
-            };
-            if !missing.get() {
-                return visit(place, value, deadline);
-            }
-            let keep_looking = self.source.remote().is_some_and(RemoteValues::keep_looking);
-            Ok(if keep_looking { Flow::Continue(()) } else { Flow::Break(()) })
+        let mut values = self.values(key);
+        let _ = self.source.scan(family, range, direction, &mut |place, stored| {
+            values.offer(stored, || part(place), |value, _| visit(place, value))
         })?;
-        if missing.get() { Err(Stop::Pending) } else { Ok(()) }
+        values.finish()
     }
 
     /// Returns [`Stop::Pending`] unless all values of a key's content are inline. Required before content is moved
@@ -269,14 +282,19 @@ impl<S: Reader> TypedKeyspace<S> {
             return Ok(());
         };
         let Some(family) = Record::values(record.kind) else { return Ok(()) };
-        let range = KeyRange::new(version_start(version), version_start(version + 1));
-        let mut has_remote = false;
-        self.source.scan(family, &range, Direction::Forward, &mut |_, bytes| {
-            has_remote = matches!(Value::decode(bytes)?, Value::Remote(_));
-            Ok(if has_remote { Flow::Break(()) } else { Flow::Continue(()) })
-        })?;
+        let find_remote = |stored: &[u8]| match Value::decode(stored)? {
+            Value::Remote(_) => Ok(Flow::Break(())),
+            Value::Inline(_) => Ok(Flow::Continue(())),
+        };
+        let flow = match self.members(key)?.filter(|_| record.is_packed) {
+            Some(hash) => self.scan_members(&hash, Point(0), &mut |_, _, stored| find_remote(stored))?,
+            None => {
+                let range = version_range(version);
+                self.source.scan(family, &range, Direction::Forward, &mut |_, stored| find_remote(stored))?
+            }
+        };
         let content = || ContentId { key: Bytes::copy_from_slice(key), kind: record.kind, version };
-        if has_remote { Err(remote.fetch_all(content())) } else { Ok(()) }
+        if flow.is_break() { Err(remote.fetch_all(content())) } else { Ok(()) }
     }
 
     /// The record of a key whose content is stored under a version.
@@ -284,23 +302,13 @@ impl<S: Reader> TypedKeyspace<S> {
         Ok(self.record(key)?.and_then(|record| record.version.map(|version| (record, version))))
     }
 
-    /// The deadline of a stored field, if it has one; none if there is no such field.
-    pub(super) fn stored_deadline(&self, place: &[u8]) -> Outcome<Option<Option<u64>>> {
-        let decode = |bytes: &[u8]| Value::decode_timed(bytes).map(|(deadline, _)| deadline);
-        self.source.get(Family::Fields, place, decode)?.transpose()
-    }
-
-    /// Visits the fields of a hash that have expired, with their deadlines, the first that expired first.
-    pub(crate) fn scan_due_fields(
-        &self,
-        version: u64,
-        visit: &mut dyn FnMut(u64, &[u8]) -> Outcome<Flow>,
-    ) -> Outcome<()> {
-        let range = KeyRange::new(version_start(version), behind_field_deadline(version, self.now_ms));
-        self.source.scan(Family::Scores, &range, Direction::Forward, &mut |place, _| {
-            let (deadline, field) = split_field_deadline_key(place)?;
-            visit(deadline, field)
-        })
+    /// The hash, the set or the sorted set at a key.
+    pub(super) fn members(&self, key: &[u8]) -> Outcome<Option<Collection>> {
+        Ok(self.content(key)?.map(|(record, version)| Collection {
+            record,
+            version,
+            packed: self.body(&record),
+        }))
     }
 
     /// Bytes `start..end` of a long string, within its length.
@@ -309,7 +317,7 @@ impl<S: Reader> TypedKeyspace<S> {
         let (first, past_end) = (start / schema::CHUNK, end.div_ceil(schema::CHUNK));
         let range = KeyRange::new(place_key(version, first), place_key(version, past_end));
         let part = |place: &[u8]| Ok(Part::Piece(version, split_place_key(place)?));
-        self.scan_values(key, Family::Chunks, &range, Direction::Forward, part, &mut |place, chunk, _| {
+        self.scan_values(key, Family::Chunks, &range, Direction::Forward, part, &mut |place, chunk| {
             let at = split_place_key(place)? * schema::CHUNK;
             let (from, to) = (start.max(at), end.min(at + chunk.len() as u64));
             if from < to {
@@ -319,5 +327,52 @@ impl<S: Reader> TypedKeyspace<S> {
             Ok(Flow::Continue(()))
         })?;
         Ok(out)
+    }
+}
+
+/// A scan of a key's values. Once a value is missing, the scan only goes on to collect further missing values.
+pub(super) struct ValueScan<'k, S> {
+    keyspace: &'k TypedKeyspace<S>,
+    key: &'k [u8],
+    is_missing: bool,
+}
+
+impl<S: Reader> ValueScan<'_, S> {
+    /// Visits a stored value, with its deadline if it has one, unless it has expired.
+    pub(super) fn offer(
+        &mut self,
+        stored: &[u8],
+        part: impl FnOnce() -> Outcome<Part>,
+        visit: impl FnOnce(&[u8], Option<u64>) -> Outcome<Flow>,
+    ) -> Outcome<Flow> {
+        let (deadline, value) = Value::decode_timed(stored)?;
+        if deadline.is_some_and(|deadline| deadline <= self.keyspace.now_ms) {
+            return Ok(Flow::Continue(()));
+        }
+        let fetched;
+        let value = match value {
+            Value::Inline(value) => value,
+            Value::Remote(pointer) => match self.keyspace.remote_value(self.key, part()?, pointer) {
+                Ok(value) => {
+                    fetched = value;
+                    &fetched[..]
+                }
+                Err(Stop::Pending) => {
+                    self.is_missing = true;
+                    &[]
+                }
+                Err(stop) => return Err(stop),
+            },
+        };
+        if !self.is_missing {
+            return visit(value, deadline);
+        }
+        let keep_looking = self.keyspace.source.remote().is_some_and(RemoteValues::keep_looking);
+        Ok(if keep_looking { Flow::Continue(()) } else { Flow::Break(()) })
+    }
+
+    /// Returns [`Stop::Pending`] if a value was missing.
+    pub(super) fn finish(self) -> Outcome<()> {
+        if self.is_missing { Err(Stop::Pending) } else { Ok(()) }
     }
 }

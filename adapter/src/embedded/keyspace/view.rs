@@ -1,9 +1,12 @@
 //! A consistent view of the store for one reading command.
 //!
 //! Most reads are short: `GET` looks up one record. Such a read takes no RocksDB snapshot, which would cost
-//! RocksDB's global mutex and writing what is buffered first. Instead it pins commits while it runs. If a commit
+//! RocksDB's global mutex. Instead it pins commits while it runs, within a [budget](BUDGET) of work. If a commit
 //! is just becoming visible, it does not wait either: a single look-up sees the state before or after it, and only
 //! a second one would have to see the same.
+//!
+//! A longer read copies what is buffered of its keys and takes a snapshot for the rest. Only a read of keys that are not
+//! known in advance has the buffer written first.
 
 use std::cell::{Cell, OnceCell};
 
@@ -11,29 +14,38 @@ use rocksdb::Snapshot;
 
 use crate::embedded::db::commit_lock::CommitPin;
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline};
+use crate::embedded::db::names::name_of;
+use crate::embedded::db::rows::{AllEffects, Effect, Layers, RowKey, bounds};
+use crate::embedded::db::scan::{Below, Scan, Visitor};
+use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline, version_range};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
-use crate::embedded::keyspace::reader::{Reader, Visitor};
+use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::typed::TypedKeyspace;
 use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::{Direction, Keyspace, Kind};
+use crate::keyspace::{Direction, Flow, Keyspace, Kind};
 
-/// Above these lengths (bytes of a string, elements of a collection), a command that is not constant-time, and any
-/// command on a string, moves off the connection's thread.
+/// A command on a longer string moves off the connection's thread, bytes.
 const LONG_STRING: u64 = 256 * 1024;
-const LARGE_COLLECTION: u64 = 2048;
+/// The work of a brief read, in rows of a scan.
+const BUDGET: u64 = 4096;
+/// What a look-up of a row counts for.
+const LOOKUP: u64 = 2;
+/// Bytes that count for one row.
+const BYTES: u64 = 64;
+/// Packed elements that count for one row.
+const PACKED: u64 = 16;
+/// A [detached](View::detached) view copies no more buffered records and rows than this, bytes: commits wait meanwhile.
+const MOST_COPIED: usize = 2 * 1024 * 1024;
 
 /// What a view may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
-    /// Any key; the calling thread may block.
+    /// Anything; the calling thread may block.
     Unhurried,
-    /// No long strings; the command takes constant time on collections.
-    FastCommand,
-    /// No long strings, no large collections.
-    ShortOnly,
+    /// No long strings, and no more work than the [`BUDGET`].
+    Brief,
 }
 
 /// What keeps the content stable between look-ups.
@@ -44,10 +56,12 @@ enum Isolation<'s> {
         /// [`Store::id_changes`] before the look-up.
         id_changes: u64,
     },
-    /// No commit becomes visible meanwhile.
-    CommitsPinned { _commits: CommitPin<'s> },
-    /// A snapshot, taken by the first look-up.
-    Snapshot(OnceCell<(Snapshot<'s>, State)>),
+    /// No commit becomes visible meanwhile. The layers are taken by the first read of a row, and dropped first.
+    CommitsPinned { layers: OnceCell<Layers>, _commits: CommitPin<'s> },
+    /// A snapshot under a copy of the records of some keys and of their buffered rows.
+    Detached(Box<(Snapshot<'s>, State, AllEffects)>),
+    /// A snapshot with everything, taken by the first look-up.
+    Snapshot(OnceCell<Box<(Snapshot<'s>, State)>>),
 }
 
 /// The store, as one command sees it.
@@ -56,36 +70,77 @@ pub(crate) struct StoreReader<'s> {
     remote: Option<&'s dyn RemoteValues>,
     isolation: Isolation<'s>,
     pace: Pace,
+    spent: Cell<u64>,
 }
 
 /// The keyspace of a reading command.
 pub(crate) type View<'s> = TypedKeyspace<StoreReader<'s>>;
 
 impl<'s> View<'s> {
-    /// A view that never waits, for a command that probably reads one record. Returns [`Stop::Pending`] if the
+    fn isolated(store: &'s Store, now_ms: u64, pace: Pace, isolation: Isolation<'s>) -> Self {
+        Self::over(StoreReader { store, remote: None, isolation, pace, spent: Cell::new(0) }, now_ms)
+    }
+
+    /// A view that never waits, for a command that is probably brief. Returns [`Stop::Pending`] if the
     /// command has to be run again on another view.
-    pub(crate) fn light(store: &'s Store, now_ms: u64, pace: Pace) -> Self {
+    pub(crate) fn light(store: &'s Store, now_ms: u64) -> Self {
         let isolation = match store.try_pin_commits() {
-            Some(commits) => Isolation::CommitsPinned { _commits: commits },
+            Some(commits) => Isolation::CommitsPinned { layers: OnceCell::new(), _commits: commits },
             None => Isolation::SingleLookup {
                 id_changes: store.id_changes(),
                 // Where ids change, two look-ups are needed.
                 used: Cell::new(!store.has_own_ids()),
             },
         };
-        Self::over(StoreReader { store, remote: None, isolation, pace }, now_ms)
+        Self::isolated(store, now_ms, Pace::Brief, isolation)
     }
 
-    /// A view for a short command. Returns [`Stop::Pending`] if it needs [`View::fixed`].
+    /// A view for a short command. Returns [`Stop::Pending`] if it needs a snapshot.
     pub(crate) fn short(store: &'s Store, now_ms: u64, pace: Pace) -> Self {
-        let isolation = Isolation::CommitsPinned { _commits: store.pin_commits() };
-        Self::over(StoreReader { store, remote: None, isolation, pace }, now_ms)
+        let isolation = Isolation::CommitsPinned { layers: OnceCell::new(), _commits: store.pin_commits() };
+        Self::isolated(store, now_ms, pace, isolation)
+    }
+
+    /// A view of some keys of a database, for as long as it lives; none if too much of them is buffered. Returns
+    /// [`Stop::Pending`] for any other key.
+    pub(crate) fn detached(
+        store: &'s Store,
+        now_ms: u64,
+        database: u8,
+        keys: &[&[u8]],
+    ) -> Outcome<Option<Self>> {
+        let _commits = store.pin_commits();
+        let (layers, state) = (store.layers(), store.state());
+        let (mut copy, mut bytes) = (AllEffects::default(), 0);
+        let mut add = |family: Family, key: &RowKey, effect: &Effect| {
+            bytes += effect.size(key);
+            copy[family as usize].entry(key.clone()).or_insert_with(|| effect.clone());
+            bytes <= MOST_COPIED
+        };
+        for key in keys {
+            let place = meta_key(&name_of(state.databases.id(database), key));
+            let value = store.get(None, Family::Meta, &place, <[u8]>::to_vec)?;
+            let record = value.as_deref().map(Record::decode).transpose()?.map(|(record, _)| record);
+            if !add(Family::Meta, &RowKey::of(&place), &Effect { value, is_new: false, mark: 0 }) {
+                return Ok(None);
+            }
+            let Some((record, version)) = record.and_then(|record| Some((record, record.version?))) else {
+                continue;
+            };
+            for &family in record.families() {
+                let mut rows = layers.of(family).flat_map(|rows| rows.range(bounds(&version_range(version))));
+                if !rows.all(|(key, effect)| add(family, key, effect)) {
+                    return Ok(None);
+                }
+            }
+        }
+        let isolation = Isolation::Detached(Box::new((store.raw_snapshot(), state, copy)));
+        Ok(Some(Self::isolated(store, now_ms, Pace::Unhurried, isolation).of(database)))
     }
 
     /// A view pinned at the first look-up, for as long as it lives.
     pub(crate) fn fixed(store: &'s Store, now_ms: u64) -> Self {
-        let isolation = Isolation::Snapshot(OnceCell::new());
-        Self::over(StoreReader { store, remote: None, isolation, pace: Pace::Unhurried }, now_ms)
+        Self::isolated(store, now_ms, Pace::Unhurried, Isolation::Snapshot(OnceCell::new()))
     }
 
     /// Sets where remote values come from.
@@ -116,21 +171,29 @@ impl<'s> View<'s> {
 }
 
 impl<'s> StoreReader<'s> {
-    /// The snapshot to read at, if there is one.
-    fn snapshot(&self) -> Outcome<Option<&Snapshot<'s>>> {
+    /// The snapshot and its state, if the view has one. Uses up the look-up of a view that has only one.
+    fn snapshot(&self) -> Outcome<Option<(&Snapshot<'s>, &State)>> {
         match &self.isolation {
             Isolation::SingleLookup { used, .. } if used.replace(true) => Err(Stop::Pending),
             Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => Ok(None),
-            Isolation::Snapshot(cell) => Ok(Some(&self.pinned(cell)?.0)),
+            Isolation::Detached(detached) => Ok(Some((&detached.0, &detached.1))),
+            Isolation::Snapshot(cell) => {
+                let pinned = match cell.get() {
+                    Some(pinned) => pinned,
+                    None => {
+                        let taken = self.store.snapshot()?;
+                        cell.get_or_init(|| Box::new(taken))
+                    }
+                };
+                Ok(Some((&pinned.0, &pinned.1)))
+            }
         }
     }
 
-    fn pinned<'c>(&self, cell: &'c OnceCell<(Snapshot<'s>, State)>) -> Outcome<&'c (Snapshot<'s>, State)> {
-        if let Some(pinned) = cell.get() {
-            return Ok(pinned);
-        }
-        let pinned = self.store.snapshot()?;
-        Ok(cell.get_or_init(|| pinned))
+    /// Counts work; stops a brief command that has done too much.
+    fn spend(&self, work: u64) -> Outcome<()> {
+        self.spent.set(self.spent.get() + work);
+        if self.pace == Pace::Brief && self.spent.get() > BUDGET { Err(Stop::Pending) } else { Ok(()) }
     }
 
     /// Fails if what was just looked up without any protection may be another database's.
@@ -142,40 +205,60 @@ impl<'s> StoreReader<'s> {
             _ => Ok(()),
         }
     }
-}
 
-impl StoreReader<'_> {
+    fn scan_pinned(&self, layers: &Layers, scan: &Scan<'_>, visit: &mut Visitor<'_>) -> Outcome<Flow> {
+        self.store.scan(scan, layers.of(scan.family), Below::Stored(None), &mut |key, value| {
+            self.spend(1 + (key.len() + value.len()) as u64 / BYTES)?;
+            visit(key, value)
+        })
+    }
+
     /// Visits deadlines in order, beginning at the first that there may be: keys that expired have left tombstones at
     /// those before it, and nobody should step over the same ones each time.
-    fn scan_deadlines(&self, range: &KeyRange, visit: &mut Visitor<'_>) -> Outcome<()> {
+    fn scan_deadlines(&self, layers: &Layers, range: &KeyRange, visit: &mut Visitor<'_>) -> Outcome<Flow> {
         let tombstones = self.store.tombstones();
         let known = deadline_key(tombstones.first_deadline(), b"");
+        let mut is_first = range.lower <= known;
         let range = KeyRange { lower: range.lower.clone().max(known), upper: range.upper.clone() };
-        if range.is_empty() {
-            return Ok(());
-        }
-        let begins_first = range.lower <= deadline_key(tombstones.first_deadline(), b"");
-        let mut cursor = self.store.cursor(None, Family::Deadlines, &range, Direction::Forward)?;
-        if begins_first {
-            match (cursor.item(), &range.upper) {
-                (Some((first, _)), _) => tombstones.none_before(split_deadline(first)?),
-                (None, Some(upper)) => tombstones.none_before(split_deadline(upper)?),
-                (None, None) => {}
+        let scan = Scan { family: Family::Deadlines, range: &range, direction: Direction::Forward };
+        let flow = self.scan_pinned(layers, &scan, &mut |key, value| {
+            if std::mem::take(&mut is_first) {
+                tombstones.none_before(split_deadline(key)?);
             }
+            visit(key, value)
+        })?;
+        if let Some(upper) = range.upper.as_ref().filter(|_| is_first) {
+            tombstones.none_before(split_deadline(upper)?);
         }
-        while let Some((key, value)) = cursor.item() {
-            if visit(key, value)?.is_break() {
-                break;
-            }
-            cursor.advance()?;
-        }
-        Ok(())
+        Ok(flow)
     }
 }
 
 impl Reader for StoreReader<'_> {
+    fn store(&self) -> &Store {
+        self.store
+    }
+
     fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
-        let found = self.store.get(self.snapshot()?, family, key, decode)?;
+        match (&self.isolation, family) {
+            (Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. }, Family::Meta) => {}
+            (Isolation::SingleLookup { .. }, _) => return Err(Stop::Pending),
+            (Isolation::CommitsPinned { layers, .. }, _) => {
+                self.spend(LOOKUP)?;
+                let layers = layers.get_or_init(|| self.store.layers());
+                return self.store.row(layers, family, RowKey::of(key), |value| {
+                    self.spent.set(self.spent.get() + value.len() as u64 / BYTES);
+                    decode(value)
+                });
+            }
+            (Isolation::Detached(detached), _) => match detached.2[family as usize].get(&RowKey::of(key)) {
+                Some(effect) => return Ok(effect.value.as_deref().map(decode)),
+                None if family == Family::Meta => return Err(Stop::Pending),
+                None => {}
+            },
+            (Isolation::Snapshot(_), _) => {}
+        }
+        let found = self.store.get(self.snapshot()?.map(|(snapshot, _)| snapshot), family, key, decode)?;
         self.check_ids()?;
         Ok(found)
     }
@@ -186,41 +269,45 @@ impl Reader for StoreReader<'_> {
         range: &KeyRange,
         direction: Direction,
         visit: &mut Visitor<'_>,
-    ) -> Outcome<()> {
-        if range.is_empty() {
-            return Ok(());
-        }
-        let snapshot = self.snapshot()?;
-        // Buffered records are unordered.
-        if family == Family::Meta && snapshot.is_none() {
-            return Err(Stop::Pending);
-        }
-        if family == Family::Deadlines
-            && let Isolation::CommitsPinned { .. } = self.isolation
-        {
-            return self.scan_deadlines(range, visit);
-        }
-        let mut cursor = self.store.cursor(snapshot, family, range, direction)?;
-        while let Some((key, value)) = cursor.item() {
-            if visit(key, value)?.is_break() {
-                break;
+    ) -> Outcome<Flow> {
+        let scan = Scan { family, range, direction };
+        match (&self.isolation, family) {
+            (Isolation::Snapshot(_), _) => {
+                let snapshot = self.snapshot()?.map(|(snapshot, _)| snapshot);
+                self.store.scan(&scan, std::iter::empty(), Below::Stored(snapshot), visit)
             }
-            cursor.advance()?;
+            // Buffered records are unordered.
+            (Isolation::SingleLookup { .. }, _) | (_, Family::Meta) => Err(Stop::Pending),
+            (Isolation::CommitsPinned { layers, .. }, _) => {
+                let layers = layers.get_or_init(|| self.store.layers());
+                match family {
+                    Family::Deadlines => self.scan_deadlines(layers, range, visit),
+                    _ => self.scan_pinned(layers, &scan, visit),
+                }
+            }
+            (Isolation::Detached(_), Family::Deadlines) => Err(Stop::Pending),
+            (Isolation::Detached(detached), _) => {
+                let (snapshot, _, copy) = &**detached;
+                self.store.scan(
+                    &scan,
+                    [&copy[family as usize]].into_iter(),
+                    Below::Stored(Some(snapshot)),
+                    visit,
+                )
+            }
         }
-        Ok(())
     }
 
     fn state(&self) -> Outcome<State> {
-        match &self.isolation {
-            Isolation::Snapshot(cell) => Ok(self.pinned(cell)?.1.clone()),
-            _ => self.snapshot().map(|_| self.store.state()),
-        }
+        Ok(self.snapshot()?.map_or_else(|| self.store.state(), |(_, state)| state.clone()))
     }
 
     fn database_id(&self, database: u8) -> Outcome<u32> {
         match &self.isolation {
-            Isolation::Snapshot(cell) => Ok(self.pinned(cell)?.1.databases.id(database)),
-            _ => Ok(self.store.database_id(database)),
+            Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => {
+                Ok(self.store.database_id(database))
+            }
+            _ => Ok(self.snapshot()?.map_or(database.into(), |(_, state)| state.databases.id(database))),
         }
     }
 
@@ -233,21 +320,15 @@ impl Reader for StoreReader<'_> {
     }
 
     fn readahead(&self, place: &ValueId) -> Outcome<Vec<RemoteValue>> {
-        Ok(self.store.remote_values_after(self.snapshot()?, place)?)
+        let Some((snapshot, _)) = self.snapshot()? else { return Ok(Vec::new()) };
+        Ok(self.store.remote_values_after(snapshot, place)?)
     }
 
     fn check_record(&self, record: &Record) -> Outcome<()> {
-        let too_much = match (self.pace, record.kind) {
-            (Pace::Unhurried, _) => false,
-            (_, Kind::String) => record.len > LONG_STRING,
-            (Pace::FastCommand, _) => false,
-            (Pace::ShortOnly, _) => record.len > LARGE_COLLECTION,
-        };
-        if too_much { Err(Stop::Pending) } else { Ok(()) }
-    }
-
-    fn check_effort(&self, fields: u64) -> Outcome<()> {
-        let too_much = self.pace != Pace::Unhurried && fields > LARGE_COLLECTION;
-        if too_much { Err(Stop::Pending) } else { Ok(()) }
+        match record.kind {
+            Kind::String if record.len > LONG_STRING => self.spend(BUDGET + 1),
+            _ if record.is_packed => self.spend(record.len / PACKED),
+            _ => Ok(()),
+        }
     }
 }

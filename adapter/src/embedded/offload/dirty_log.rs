@@ -53,7 +53,7 @@ impl DirtySet {
     }
 
     /// Merges a later set that does not start by removing everything. Returns how many names are new.
-    fn merge(&mut self, later: Self) -> usize {
+    pub(crate) fn merge(&mut self, later: Self) -> usize {
         let mut new = 0;
         for (key, parts) in later.keys {
             match self.keys.entry(key) {

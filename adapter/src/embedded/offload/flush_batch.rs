@@ -12,11 +12,12 @@ use crate::embedded::db::key_range::{KeyRange, lower_bound};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, split_meta_key, version_start};
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage_error;
+use crate::embedded::keyspace::members::{Row, rows_of};
 use crate::embedded::offload::dirty_log::{DirtySet, Segment};
 use crate::embedded::offload::placement::Placement;
 use crate::embedded::offload::value_ref::{StoredValue, Value};
 use crate::embedded::offload::worker_state::WorkerState;
-use crate::error::StorageError;
+use crate::error::{Outcome, StorageError};
 use crate::keyspace::{Direction, Flow, Kind};
 
 /// The state of a key in the batch's snapshot.
@@ -36,6 +37,8 @@ pub(crate) enum KeyState {
         head: u64,
         /// Bytes of a string, elements of a collection.
         len: u64,
+        /// The rows that a packed collection stands for, in order.
+        packed: Option<Vec<Row>>,
     },
 }
 
@@ -61,7 +64,7 @@ impl<'s> FlushBatch<'s> {
     pub(crate) fn key_state(&self, key: &[u8]) -> Result<KeyState, StorageError> {
         let decode = |bytes: &[u8]| {
             let (record, value) = Record::decode(bytes)?;
-            Ok(key_state(&record, value))
+            key_state(&record, value)
         };
         let found = self.store.get(Some(&self.snapshot), Family::Meta, &meta_key(key), decode);
         found
@@ -110,11 +113,13 @@ impl<'s> FlushBatch<'s> {
     }
 }
 
-fn key_state(record: &Record, value: Value<'_>) -> KeyState {
-    match record.version {
-        None => KeyState::Short(StoredValue::of(value)),
-        Some(version) => KeyState::Content { kind: record.kind, version, head: record.head, len: record.len },
-    }
+fn key_state(record: &Record, value: Value<'_>) -> Outcome<KeyState> {
+    let Some(version) = record.version else { return Ok(KeyState::Short(StoredValue::of(value))) };
+    let packed = match value {
+        Value::Inline(body) if record.is_packed => Some(rows_of(version, body)?),
+        _ => None,
+    };
+    Ok(KeyState::Content { kind: record.kind, version, head: record.head, len: record.len, packed })
 }
 
 /// The place of a key in the meta family.
@@ -127,6 +132,7 @@ impl Store {
     /// more, so it may be written to the other storage.
     pub(crate) fn take_flush_batch(&self) -> Result<FlushBatch<'_>, StorageError> {
         self.load_head_segment()?;
+        self.write_ahead()?;
         let mut flush_batch = {
             let commits = self.lock_commits();
             self.drain_buffer(&commits)?;

@@ -1,16 +1,18 @@
 //! Missing values: finding remote values, and bringing them back.
 
 use bytes::Bytes;
-use rocksdb::{Snapshot, WriteBatch};
+use rocksdb::Snapshot;
 
 use crate::embedded::db::key_range::{KeyRange, lower_bound};
 use crate::embedded::db::schema::{Family, Record, meta_key, split_meta_key, version_start};
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage_error;
+use crate::embedded::keyspace::members::{Row, rows_of};
+use crate::embedded::offload::edits::ValueEdits;
 use crate::embedded::offload::evict::EVICTIONS_PER_BATCH;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
-use crate::error::StorageError;
+use crate::error::{Outcome, StorageError};
 use crate::keyspace::Direction;
 
 /// A pointer found in the store.
@@ -39,6 +41,14 @@ impl Search {
         self.entries.push(entry);
     }
 
+    /// Adds the value at a place of some content if it is remote.
+    fn offer(&mut self, content: &ContentId, at: &[u8], stored: &[u8]) -> Outcome<()> {
+        if let Value::Remote(pointer) = Value::decode(stored)? {
+            self.add(RemoteEntry { at: at.to_vec(), need: (content.at(at)?, pointer) });
+        }
+        Ok(())
+    }
+
     /// Whether it may look at one more place.
     fn goes_on(&mut self) -> bool {
         self.places = self.places.saturating_sub(1);
@@ -54,7 +64,7 @@ impl Store {
         after: Option<&[u8]>,
     ) -> Result<Vec<RemoteEntry>, StorageError> {
         let mut found = Search::new(EVICTIONS_PER_BATCH, u64::MAX, usize::MAX);
-        self.search(None, content, after, &mut found)?;
+        self.search(&self.snapshot()?.0, content, after, &mut found)?;
         Ok(found.entries)
     }
 
@@ -62,7 +72,7 @@ impl Store {
     /// next tens of thousands of places.
     pub(crate) fn remote_values_after(
         &self,
-        snapshot: Option<&Snapshot<'_>>,
+        snapshot: &Snapshot<'_>,
         place: &ValueId,
     ) -> Result<Vec<RemoteValue>, StorageError> {
         let mut found = Search::new(4096, 4 << 20, 32 * 1024);
@@ -71,7 +81,8 @@ impl Store {
         }
         let mut after = meta_key(&place.key);
         after.push(0);
-        let mut cursor = self.cursor(snapshot, Family::Meta, &KeyRange::from(after), Direction::Forward)?;
+        let mut cursor =
+            self.cursor(Some(snapshot), Family::Meta, &KeyRange::from(after), Direction::Forward)?;
         while let Some((at, record)) = cursor.item()
             && found.goes_on()
         {
@@ -95,46 +106,57 @@ impl Store {
 
     fn search(
         &self,
-        snapshot: Option<&Snapshot<'_>>,
+        snapshot: &Snapshot<'_>,
         content: &ContentId,
         after: Option<&[u8]>,
         found: &mut Search,
     ) -> Result<(), StorageError> {
         let Some(family) = content.family() else { return Ok(()) };
+        if let Some(rows) = self.packed_rows(snapshot, content).map_err(storage_error)? {
+            let mut later = rows.iter().filter(|(at, _)| Some(at.as_slice()) > after);
+            while let Some((at, stored)) = later.next()
+                && found.goes_on()
+            {
+                found.offer(content, at, stored).map_err(storage_error)?;
+            }
+            return Ok(());
+        }
         let range = KeyRange::new(lower_bound(content.version, after), version_start(content.version + 1));
-        let mut cursor = self.cursor(snapshot, family, &range, Direction::Forward)?;
+        let mut cursor = self.cursor(Some(snapshot), family, &range, Direction::Forward)?;
         while let Some((at, stored)) = cursor.item()
             && found.goes_on()
         {
-            if let Value::Remote(pointer) = Value::decode(stored).map_err(storage_error)? {
-                let place = content.at(at).map_err(storage_error)?;
-                found.add(RemoteEntry { at: at.to_vec(), need: (place, pointer) });
-            }
+            found.offer(content, at, stored).map_err(storage_error)?;
             cursor.advance()?;
         }
         Ok(())
     }
 
-    /// Replaces pointers by their values, where they are still stored.
+    /// The rows that a packed hash stands for; none if the content is not one.
+    fn packed_rows(&self, snapshot: &Snapshot<'_>, content: &ContentId) -> Outcome<Option<Vec<Row>>> {
+        let decode = |bytes: &[u8]| match Record::decode(bytes)? {
+            (record, Value::Inline(body)) if record.is_packed && record.version == Some(content.version) => {
+                Ok(Some(rows_of(content.version, body)?))
+            }
+            _ => Ok(None),
+        };
+        self.get(Some(snapshot), Family::Meta, &meta_key(&content.key), decode)?.unwrap_or(Ok(None))
+    }
+
+    /// Replaces pointers of a key by their values, where they are still stored.
     pub(crate) fn restore(
         &self,
+        key: &[u8],
         family: Family,
-        values: &[(Vec<u8>, ValuePointer, bytes::Bytes)],
+        values: &[(Vec<u8>, ValuePointer, Bytes)],
     ) -> Result<(), StorageError> {
-        let _commits = self.lock_commits();
-        let mut batch = WriteBatch::default();
+        let commits = self.lock_commits();
+        self.drain_buffer(&commits)?;
+        let mut edits = ValueEdits::new(self);
         for (place, pointer, value) in values {
-            let replace = |bytes: &[u8]| match Value::decode_timed(bytes) {
-                Ok((deadline, Value::Remote(found))) if found == *pointer => {
-                    Some(Value::Inline(value).encode_until(deadline))
-                }
-                _ => None,
-            };
-            let replaced = self.get(None, family, place, replace).map_err(storage_error)?.flatten();
-            if let Some(inline) = replaced {
-                self.put(&mut batch, family, place, &inline)?;
-            }
+            let is_it = |found: Value<'_>| found == Value::Remote(*pointer);
+            edits.replace(key, family, place, is_it, Value::Inline(value)).map_err(storage_error)?;
         }
-        if batch.is_empty() { Ok(()) } else { self.write(batch) }
+        edits.write(&commits)
     }
 }

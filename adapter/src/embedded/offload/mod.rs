@@ -15,9 +15,11 @@
 //! | [`flush_batch`] | a snapshot of the store, and the oldest dirty names |
 //! | [`placement`] | what the other storage has of each key |
 //! | [`evict`] | replacing flushed values by pointers |
+//! | [`edits`] | exchanging values and pointers, in rows and in records |
 //! | [`worker_state`] | the durable state of the write-behind worker |
 
 pub(crate) mod dirty_log;
+mod edits;
 pub(crate) mod evict;
 pub(crate) mod flush_batch;
 pub(crate) mod missing;

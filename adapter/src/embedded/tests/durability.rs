@@ -65,6 +65,9 @@ fn flushes_that_rocksdb_makes_by_itself_keep_all_families_at_one_position() {
     let mut met = Vec::new();
     for index in 1..=6000 {
         change(&store, index);
+        if index % 10 == 0 {
+            store.lock_and_drain().unwrap();
+        }
         if index % 1500 != 0 {
             continue;
         }
@@ -267,7 +270,7 @@ fn a_later_format_is_refused() {
     generation.store.flush().unwrap();
     drop((data_dir, generation));
     let error = open(dir.path()).err().unwrap();
-    assert!(matches!(error, OpenError::Format { found: 9, known: 3, .. }), "{error}");
+    assert!(matches!(error, OpenError::Format { found: 9, known: 4, .. }), "{error}");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn scan(txn: &Txn<'_>, range: &KeyRange, direction: Direction, limit: usize) -> 
         seen.push((KeyBuf::from_slice(key), value.to_vec()));
         Ok(if seen.len() < limit { Flow::Continue(()) } else { Flow::Break(()) })
     };
-    txn.source.scan(Family::Fields, range, direction, &mut visit).unwrap();
+    let _ = txn.source.scan(Family::Fields, range, direction, &mut visit).unwrap();
     seen
 }
 

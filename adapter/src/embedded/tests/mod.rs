@@ -2,9 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
+mod churn;
 mod databases;
 mod durability;
 mod large;
+mod layouts;
 mod merge;
 mod model;
 mod record_cache;

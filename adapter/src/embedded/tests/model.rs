@@ -8,9 +8,9 @@ use proptest::prelude::*;
 use super::{position, setup};
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::keyspace::view::View;
+use crate::embedded::keyspace::view::{Pace, View};
 use crate::error::Outcome;
-use crate::keyspace::{Direction, End, Keyspace, KeyspaceMut, Kind, Point, ScoreStart};
+use crate::keyspace::{Direction, End, Keyspace, KeyspaceMut, Kind, Order, Point, ScoreStart};
 use crate::memory::MemoryKeyspace;
 
 #[derive(Clone, Debug)]
@@ -43,6 +43,12 @@ enum Op {
     StreamRemoveRange(u8, u8, u64),
     Fill(u8),
     Advance(u64),
+    Finalize,
+    /// Fills or drains the key under a mark, and undoes that.
+    Undone(u8, bool),
+    Drain(u8),
+    /// A commit that stays in the buffer, which is then sealed or not.
+    Buffer(bool),
     Commit,
     Reopen,
 }
@@ -83,6 +89,10 @@ fn op() -> impl Strategy<Value = Op> {
             .prop_map(|(from, to, count)| Op::StreamRemoveRange(from, to, count)),
         4 => any::<u8>().prop_map(Op::Fill),
         2 => (1_u64..8).prop_map(Op::Advance),
+        2 => Just(Op::Finalize),
+        3 => any::<(u8, bool)>().prop_map(|(count, fills)| Op::Undone(count, fills)),
+        3 => any::<u8>().prop_map(Op::Drain),
+        6 => prop::bool::weighted(0.3).prop_map(Op::Buffer),
         3 => Just(Op::Commit),
         1 => Just(Op::Reopen),
         1 => prop_oneof![1 => Just(Op::Clear), 3 => Just(Op::Commit)],
@@ -158,7 +168,18 @@ fn run(keyspace: &mut dyn KeyspaceMut, key: &[u8], op: &Op) -> String {
             said(keyspace.stream_remove_range(key, &[*from], &[*to], *count))
         }
         Op::Fill(count) => fill(keyspace, key, *count),
-        Op::ListSet(_) | Op::Advance(_) | Op::Commit | Op::Reopen => String::new(),
+        Op::Drain(count) => drain(keyspace, key, *count),
+        Op::Finalize => {
+            keyspace.set_order(Order::Natural);
+            String::new()
+        }
+        Op::Undone(count, fills) => {
+            keyspace.mark();
+            let said = if *fills { fill(keyspace, key, *count) } else { drain(keyspace, key, *count) };
+            keyspace.undo();
+            said
+        }
+        Op::ListSet(_) | Op::Advance(_) | Op::Buffer(_) | Op::Commit | Op::Reopen => String::new(),
     }
 }
 
@@ -172,6 +193,21 @@ fn fill(keyspace: &mut dyn KeyspaceMut, key: &[u8], count: u8) -> String {
             Kind::SortedSet => said(keyspace.zset_put(key, &[n], f64::from(n % 7))),
             Kind::List => said(keyspace.list_push(key, end(n % 3 == 0), &[n])),
             Kind::Stream => said(keyspace.stream_put(key, &[n], &[n])),
+            Kind::String => String::new(),
+        })
+        .collect()
+}
+
+/// Removes many elements of a collection, one by one.
+fn drain(keyspace: &mut dyn KeyspaceMut, key: &[u8], count: u8) -> String {
+    let kind = keyspace.meta(key).unwrap().map_or(Kind::String, |meta| meta.kind);
+    (0..count)
+        .map(|n| match kind {
+            Kind::Hash => said(keyspace.hash_remove(key, &[n])),
+            Kind::Set => said(keyspace.set_remove(key, &[n])),
+            Kind::SortedSet => said(keyspace.zset_remove(key, &[n])),
+            Kind::List => said(keyspace.list_pop(key, end(n % 3 == 0))),
+            Kind::Stream => said(keyspace.stream_remove(key, &[n])),
             Kind::String => String::new(),
         })
         .collect()
@@ -219,6 +255,7 @@ fn dump_key(keyspace: &dyn Keyspace, key: &[u8], out: &mut Vec<String>) {
             };
             keyspace.hash_visit_metas(key, Point::default(), &mut visit).unwrap();
             keyspace.hash_visit_metas(key, half, &mut visit).unwrap();
+            keyspace.hash_visit_all(key, &mut |field, _, _| note(format!("{field:?}"))).unwrap();
             let _ = note(said(keyspace.hash_len(key)));
             let _ = note(said(keyspace.hash_meta(key, &[7])));
             let _ = note(said(keyspace.hash_get(key, &[7])));
@@ -227,6 +264,7 @@ fn dump_key(keyspace: &dyn Keyspace, key: &[u8], out: &mut Vec<String>) {
             let mut visit = |point, member: &[u8]| note(format!("{point:?} {member:?}"));
             keyspace.set_visit(key, Point::default(), &mut visit).unwrap();
             keyspace.set_visit(key, half, &mut visit).unwrap();
+            keyspace.set_visit_all(key, &mut |member| note(format!("{member:?}"))).unwrap();
             let _ = note(said(keyspace.set_has(key, &[7])));
         }
         Kind::SortedSet => {
@@ -239,6 +277,8 @@ fn dump_key(keyspace: &dyn Keyspace, key: &[u8], out: &mut Vec<String>) {
                 }
             }
             let _ = note(said(keyspace.zset_score(key, &[7])));
+            let _ = note(said(keyspace.zset_rank(key, 2.0, &[100])));
+            let _ = note(said(keyspace.zset_select(key, 70)));
         }
         Kind::Stream => {
             let mut visit = |name: &[u8], record: &[u8]| note(format!("{name:?} {record:?}"));
@@ -266,9 +306,34 @@ fn commit(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
     assert_eq!(store.state().applied.position, position(now_ms));
 }
 
+/// Commits, and compares what the readers see that leave the buffer alone.
+fn buffer(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
+    let now_ms = txn.now_ms;
+    txn.commit(position(now_ms)).unwrap();
+    let of_key = |keyspace: &dyn Keyspace, key: &[u8]| {
+        let mut out = vec![said(keyspace.meta(key))];
+        if keyspace.meta(key).unwrap().is_some() {
+            dump_key(keyspace, key, &mut out);
+        }
+        out
+    };
+    for key in (0..5).map(|key| [b'k', key]) {
+        let expected = of_key(memory, &key);
+        assert_eq!(of_key(&View::short(store, now_ms, Pace::Unhurried), &key), expected);
+        assert_eq!(of_key(&View::detached(store, now_ms, 0, &[&key]).unwrap().unwrap(), &key), expected);
+    }
+    assert_eq!(
+        said(View::short(store, now_ms, Pace::Unhurried).due_keys(30, 3)),
+        said(memory.due_keys(30, 3))
+    );
+}
+
 fn begin(store: &Store, bound: usize) -> Txn<'_> {
     let mut txn = Txn::begin(store, None);
     txn.source.spill_bytes = bound;
+    if txn.source.state.is_extended {
+        txn.set_order(Order::Natural);
+    }
     txn
 }
 
@@ -300,6 +365,13 @@ fn play_until_reopened(store: &Store, memory: &mut MemoryKeyspace, ops: &[(u8, O
             Op::Advance(by) => {
                 txn.advance(memory.now_ms() + by);
                 memory.set_now(memory.now_ms() + by);
+            }
+            Op::Buffer(is_sealed) => {
+                buffer(txn, store, memory);
+                if *is_sealed {
+                    store.seal_records().unwrap();
+                }
+                txn = begin(store, bound);
             }
             Op::Commit => {
                 commit(txn, store, memory);

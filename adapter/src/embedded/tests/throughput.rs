@@ -7,7 +7,7 @@ use super::position;
 use crate::command::random::Chance;
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::keyspace::view::{Pace, View};
+use crate::embedded::keyspace::view::View;
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
 const RUNS: u64 = 2000;
@@ -46,7 +46,7 @@ fn sets_and_gets_of_100_bytes_on_100_000_random_keys() {
         let start = running();
         for _ in 0..RUNS * RUN {
             let key = format!("key:{:012}", chance.below(100_000));
-            let view = View::light(&store, 0, Pace::FastCommand);
+            let view = View::light(&store, 0);
             view.meta(key.as_bytes()).unwrap();
             view.string(key.as_bytes()).unwrap();
         }

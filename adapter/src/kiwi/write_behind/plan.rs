@@ -12,9 +12,10 @@ use bytes::Bytes;
 use crate::RESERVED;
 use crate::embedded::db::names::is_prefixed;
 use crate::embedded::db::schema::{Family, Record};
+use crate::embedded::keyspace::members::Row;
 use crate::embedded::offload::dirty_log::{DirtyParts, DirtySet, SEGMENT_NAMES, moved_marker};
 use crate::embedded::offload::evict::FlushedValue;
-use crate::embedded::offload::flush_batch::{FlushBatch, KeyState, place_of_key};
+use crate::embedded::offload::flush_batch::{FlushBatch, KeyState, Visit, place_of_key};
 use crate::embedded::offload::placement::Placement;
 use crate::embedded::offload::remote::{Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::{StoredValue, ValuePointer};
@@ -117,9 +118,9 @@ impl<'c, 's> Planner<'c, 's> {
                 self.add_short(key, value, placement.is_some());
                 Ok(())
             }
-            KeyState::Content { kind, version, head, len } => {
+            KeyState::Content { kind, version, head, len, packed } => {
                 let same = placement.filter(|placement| placement.version == version && !has_moved);
-                let content = Content { key, kind, version, head, len };
+                let content = Content { key, kind, version, head, len, packed };
                 match (kind, same) {
                     (Kind::Stream, Some(_)) => Ok(()),
                     (Kind::Stream, None) => {
@@ -175,12 +176,36 @@ struct Content<'a> {
     version: u64,
     head: u64,
     len: u64,
+    /// Its rows in order, if it is packed and the store has none.
+    packed: Option<Vec<Row>>,
 }
 
 impl Content<'_> {
     /// The column family that describes all of it.
     fn family(&self) -> Family {
         Record::values(self.kind).unwrap_or(Family::Members)
+    }
+
+    /// The row at a place.
+    fn row(&self, batch: &FlushBatch<'_>, place: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        let Some(rows) = &self.packed else { return batch.stored(self.family(), place) };
+        Ok(rows.binary_search_by(|(at, _)| at.as_slice().cmp(place)).ok().map(|at| rows[at].1.clone()))
+    }
+
+    /// Visits the rows after a place, in order.
+    fn scan(
+        &self,
+        batch: &FlushBatch<'_>,
+        after: Option<&[u8]>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), StorageError> {
+        let Some(rows) = &self.packed else { return batch.scan(self.family(), self.version, after, visit) };
+        for (place, stored) in rows.iter().filter(|(place, _)| Some(place.as_slice()) > after) {
+            if visit(place, stored)?.is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 

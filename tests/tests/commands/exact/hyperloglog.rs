@@ -2,7 +2,6 @@
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use tests::differential::Call;
 
 use super::{Bench, words};
 
@@ -10,13 +9,6 @@ use super::{Bench, words};
 const KEYS: usize = 4;
 /// Calls that add elements.
 const CALLS: usize = 400;
-
-impl Bench {
-    fn same(&mut self, call: &Call) {
-        let (ours, theirs) = self.ask(call);
-        assert!(ours == theirs, "{}: {ours:?}, and Redis {theirs:?}", tests::differential::show(call));
-    }
-}
 
 #[test]
 fn values_and_counts_are_those_of_redis_in_both_forms() {

@@ -1,7 +1,8 @@
-//! Values and replies that must be those of Redis to the last byte and the last digit: HyperLogLogs and places, in
-//! numbers in which random calls of all commands never meet them.
+//! Values and replies that must be those of Redis to the last byte and the last digit: HyperLogLogs, places and the
+//! order of small collections, in numbers in which random calls of all commands never meet them.
 
 mod hyperloglog;
+mod order;
 mod places;
 
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -33,6 +34,11 @@ impl Bench {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
         let reply: Reply = self.ours.apply(call, now_ms, 1);
         (frame_of(&reply, Protocol::Resp3), self.redis.call(call))
+    }
+
+    fn same(&mut self, call: &Call) {
+        let (ours, theirs) = self.ask(call);
+        assert!(ours == theirs, "{}: {ours:?}, and Redis {theirs:?}", tests::differential::show(call));
     }
 }
 

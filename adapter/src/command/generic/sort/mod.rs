@@ -121,7 +121,7 @@ fn in_stored_order(
         Kind::SortedSet => {
             keyspace.zset_visit_by_score(key, ScoreStart::Edge, direction, &mut |member, _| take(member))?
         }
-        _ => keyspace.set_visit(key, Point(0), &mut |_, member| take(member))?,
+        _ => keyspace.set_visit_all(key, &mut take)?,
     }
     Ok(elements)
 }
@@ -156,7 +156,7 @@ fn all_elements(keyspace: &dyn Keyspace, key: &[u8], kind: Kind) -> Outcome<Vec<
     match kind {
         Kind::List => keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| take(element))?,
         Kind::SortedSet => keyspace.zset_visit(key, Point(0), &mut |_, member, _| take(member))?,
-        _ => keyspace.set_visit(key, Point(0), &mut |_, member| take(member))?,
+        _ => keyspace.set_visit_all(key, &mut take)?,
     }
     Ok(elements)
 }

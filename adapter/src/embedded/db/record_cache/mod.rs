@@ -6,9 +6,9 @@
 //! hash order, so each goes to another spot among some hundred thousand others. So records stand here, in [`Page`]s, and
 //! an index says where:
 //!
-//! * A run that changes nothing but records (strings of usual length, without deadlines) is only *buffered*: written to
-//!   pages that RocksDB does not have yet. Many at once, sorted, cost RocksDB a fraction, and a key that is set again is
-//!   written once. When something comes that must be written after them, or when they are [`SEAL_BYTES`], these pages
+//! * The records of a run are only *buffered*, like its [rows](super::rows): written to pages that RocksDB does not have
+//!   yet. Many at once, sorted, cost RocksDB a fraction. A key that is set again is written once, and one that is created
+//!   and removed is never written. When something comes that must be written after them, or when they are [`SEAL_BYTES`], these pages
 //!   are *sealed*: still visible to every reader, and written while further runs fill the next ones.
 //! * Once written they stay, as what was read does, until there is too much of it. Then the oldest page goes, and what of it
 //!   was read meanwhile comes into the newest one.
@@ -44,8 +44,8 @@ const SEAL_BYTES: usize = 16 * 1024 * 1024;
 const FLUSH_AFTER: usize = 8;
 /// The size of a page, bytes. A longer entry has one of its own.
 const PAGE: usize = 256 * 1024;
-/// Longer entries are not kept because they were read, bytes.
-const LONGEST_KEPT: usize = 16 * 1024;
+/// Longer entries are not kept because they were read, bytes. The largest packed hash is shorter.
+const LONGEST_KEPT: usize = 80 * 1024;
 /// About what the index takes for an entry, bytes.
 const SLOT: usize = 24;
 /// What many records take with their keys, bytes: the index has room for so many from the beginning. To make room later
@@ -82,6 +82,8 @@ struct Slot {
     at: u32,
     /// Whether it was read since it was written to its page.
     seen: AtomicBool,
+    /// Of a buffered entry: neither RocksDB nor a sealed page knows the place, so removing it needs no tombstone.
+    is_new: bool,
 }
 
 /// The pages, by number.
@@ -164,21 +166,34 @@ impl RecordCache {
         std::hint::black_box(touched.sum::<u32>());
     }
 
-    /// Buffers the record of a place, or that it has none any more.
-    pub(crate) fn buffer(&mut self, place: &[u8], record: Option<&[u8]>) {
+    /// Buffers the record of a place, or that it has none any more. `is_new`: the place had none before.
+    pub(crate) fn buffer(&mut self, place: &[u8], record: Option<&[u8]>, is_new: bool) {
         let hash = self.hash(place);
         self.unflushed += Page::room(place, record);
         let Self { index, pages, .. } = self;
-        let found = index.find_mut(spread(hash), |slot| pages.is_at(slot, hash, place));
-        if let Some(slot) = found {
-            if pages.write_over(slot, record) {
-                return;
-            }
-            *slot = pages.add(Standing::Buffered, hash, place, record);
-        } else {
-            let slot = pages.add(Standing::Buffered, hash, place, record);
+        let Ok(mut found) = index.find_entry(spread(hash), |slot| pages.is_at(slot, hash, place)) else {
+            let slot = Slot { is_new, ..pages.add(Standing::Buffered, hash, place, record) };
             index.insert_unique(spread(hash), slot, |slot| spread(slot.hash));
+            return;
+        };
+        if pages.write_over(found.get(), record) {
+            return;
         }
+        let is_new = match pages.standing(found.get().page) {
+            Standing::Buffered => found.get().is_new,
+            Standing::Written => is_new,
+            Standing::Sealed | Standing::Vacant => false,
+        };
+        if is_new && record.is_none() {
+            found.remove();
+        } else {
+            *found.get_mut() = Slot { is_new, ..pages.add(Standing::Buffered, hash, place, record) };
+        }
+    }
+
+    /// Has the next seal followed by a flush.
+    pub(crate) fn request_flush(&mut self) {
+        self.unflushed = self.unflushed.max(self.seal_at * FLUSH_AFTER);
     }
 
     /// A run is buffered as a whole.
@@ -385,7 +400,7 @@ impl Pages {
             self.fill += room;
         }
         let at = Arc::make_mut(&mut self.all[number as usize].1).add(hash, place, record);
-        Slot { hash, page: number, at, seen: AtomicBool::new(false) }
+        Slot { hash, page: number, at, seen: AtomicBool::new(false), is_new: false }
     }
 
     /// Begins a page that has so much room at least.

@@ -35,9 +35,11 @@ fn what_is_here_is_the_newest_whatever_is_written_read_or_replaced() {
         let record = (chance.below(8) > 0).then(|| vec![n as u8; length]);
         match chance.below(20) {
             0..8 => {
-                records.buffer(&place, record.as_deref());
+                let is_new = record.is_some() && !newest.contains_key(&place);
+                records.buffer(&place, record.as_deref(), is_new);
                 records.end_run();
-                assert!(records.is_buffered(&place));
+                // A record that was created and removed since the last seal leaves nothing.
+                assert!(records.is_buffered(&place) || record.is_none() && !database.contains_key(&place));
                 set(&mut newest, &place, record.as_deref());
             }
             8 if records.fill() > 0 => {
@@ -90,7 +92,7 @@ fn the_oldest_go_first_but_for_what_is_read() {
 fn a_few_records_that_were_sealed_take_no_page_of_their_own() {
     let mut records = RecordCache::new(16 * PAGE);
     for n in 0..1000_u32 {
-        records.buffer(&n.to_be_bytes(), Some(b"record"));
+        records.buffer(&n.to_be_bytes(), Some(b"record"), true);
         records.end_run();
         records.seal(State::default());
         write_sealed(&mut records, &mut Database::new());

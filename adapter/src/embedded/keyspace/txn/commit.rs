@@ -1,56 +1,41 @@
-//! How a run ends: its effects as one write batch, or nothing.
+//! How a run ends: its effects are committed together, or not at all.
 
-use rocksdb::WriteBatch;
-
-use super::{Overlay, Spill, effects};
-use crate::embedded::db::schema::{Family, is_change, split_meta_key};
-use crate::embedded::error::storage_error;
+use super::{Overlay, Spill};
+use crate::embedded::db::commit::Commit;
+use crate::embedded::db::schema::Family;
 use crate::embedded::offload::dirty_log::{DirtySet, moved_marker};
 use crate::error::StorageError;
 
-/// Runs with larger effects are not buffered, bytes.
-const MAX_BUFFERED_RUN: usize = 2 * 1024 * 1024;
-
 impl Overlay<'_> {
-    /// Whether the run changes nothing but records, and few enough to be buffered.
+    /// Whether the run may be committed to memory only. Reads of the buffer know nothing of holes, and eviction must
+    /// learn of moved content at once.
     fn may_be_buffered(&self) -> bool {
-        let others = || Family::ALL.into_iter().filter(|family| *family != Family::Meta);
-        self.store.may_buffer()
+        self.store.may_buffer(self.bytes)
             && self.spill == Spill::NewVersions
+            && !self.has_spilled
             && !self.cleared
-            && self.ranges.is_empty()
+            && self.holes.is_empty()
             && self.moved.is_empty()
-            && self.bytes <= MAX_BUFFERED_RUN
-            && others().all(|family| self.pending[family as usize].is_empty())
+            && self.pending[Family::State as usize].is_empty()
     }
 
-    pub(super) fn commit(self) -> Result<(), StorageError> {
-        let (store, loading) = (self.store, self.loading);
+    pub(super) fn commit(mut self) -> Result<(), StorageError> {
+        let (is_buffered, dirty) = (self.may_be_buffered(), self.take_dirty_parts());
+        let Self { store, layers, loading, spill, cleared, ranges, pending, state, .. } = self;
+        drop(layers);
         // Set before the commit, so that no client reads data that is still loading.
         if loading {
             store.set_loading(true);
         }
-        self.commit_effects()?;
+        let commit = Commit { is_cleared: cleared, ranges, effects: pending, dirty, state };
+        if is_buffered {
+            store.buffer(commit)?;
+        } else {
+            // After a load everything is flushed again anyway.
+            store.commit(commit, spill != Spill::Everything)?;
+        }
         store.set_loading(loading);
         Ok(())
-    }
-
-    fn commit_effects(mut self) -> Result<(), StorageError> {
-        if self.may_be_buffered() {
-            return self.store.buffer_records(effects(&self.pending[Family::Meta as usize]), self.state);
-        }
-        let mut batch = WriteBatch::with_capacity_bytes(self.bytes + 1024);
-        if self.cleared {
-            for family in Family::ALL.into_iter().filter(|family| *family != Family::State) {
-                self.store.delete_all(&mut batch, family)?;
-            }
-        }
-        self.take_ranges(&mut batch, |_| true)?;
-        for family in Family::ALL {
-            self.store.put_all(&mut batch, family, effects(&self.pending[family as usize]))?;
-        }
-        let dirty = self.dirty_set()?;
-        self.store.commit(batch, self.state, dirty, (&self.pending[Family::Meta as usize], self.cleared))
     }
 
     /// Abandons the run; nothing has changed.
@@ -61,30 +46,17 @@ impl Overlay<'_> {
         Ok(())
     }
 
-    /// The names of what the run changes.
-    fn dirty_set(&self) -> Result<DirtySet, StorageError> {
-        let mut dirty = DirtySet { cleared: self.cleared, ..DirtySet::default() };
-        // After a load everything is flushed again anyway.
-        if self.store.dirty_log().is_none() || self.spill == Spill::Everything {
-            return Ok(DirtySet::default());
-        }
-        for (place, record) in &self.pending[Family::Meta as usize] {
-            if is_change(record.as_deref()) {
-                let key = split_meta_key(place).map_err(storage_error)?.1;
-                dirty.keys.entry(key.to_vec()).or_default();
-            }
-        }
+    /// The parts of content that the run changes. The store adds the keys of the records.
+    fn take_dirty_parts(&mut self) -> DirtySet {
+        let mut dirty = DirtySet::default();
         for key in &self.moved {
             dirty.keys.entry(key.clone()).or_default().insert(moved_marker());
         }
-        for family in Family::VERSIONED.into_iter().filter(|family| *family != Family::Scores) {
-            for place in self.pending[family as usize].keys() {
-                let name = family.version_of(place).and_then(|version| self.owners.get(&version));
-                if let Some(key) = name {
-                    dirty.keys.entry(key.clone()).or_default().insert((family, place.clone()));
-                }
+        for (family, place) in self.touched.drain(..) {
+            if let Some(key) = family.version_of(&place).and_then(|version| self.owners.get(&version)) {
+                dirty.keys.entry(key.clone()).or_default().insert((family, place));
             }
         }
-        Ok(dirty)
+        dirty
     }
 }

@@ -1,38 +1,39 @@
 //! Undoing what a run has done since a mark, for a script that passed a limit.
 //!
 //! Content under versions that were allocated since the mark is nobody's else: it goes as a whole, also from the store
-//! if it was spilled. Of anything else the mark keeps what was pending before the first change.
+//! if it was spilled. Of anything else the mark logs what was pending before the change.
 
-use std::collections::BTreeMap;
-
-use super::{Overlay, Pending};
+use super::Overlay;
 use crate::embedded::db::databases::Databases;
-use crate::embedded::db::schema::{Family, KeyBuf, version_start};
+use crate::embedded::db::rows::{AllEffects, Effect, RangeDeletion, RowKey};
+use crate::embedded::db::schema::{Family, version_start};
 use crate::embedded::staging::Offered;
-
-/// What was pending under a key: an effect, or none.
-type Before = Option<Option<Vec<u8>>>;
 
 /// How the run was when it was marked, as far as it has changed since.
 pub(super) struct Mark {
+    number: u32,
     next_version: u64,
     databases: Databases,
+    live_bytes: u64,
     offered: Offered,
     cleared: bool,
     loading: bool,
     bytes: usize,
     ranges: usize,
     holes: usize,
+    touched: usize,
     moved: usize,
-    changed: [BTreeMap<Vec<u8>, Before>; Family::ALL.len()],
+    /// What was pending under keys before they changed, oldest first.
+    log: Vec<(Family, RowKey, Option<Effect>)>,
     /// What the first removal of everything has removed.
     removed: Option<Removed>,
 }
 
 /// The effects that a removal of everything supersedes.
 pub(super) struct Removed {
-    pub(super) pending: [Pending; Family::ALL.len()],
-    pub(super) ranges: Vec<(Family, KeyBuf, KeyBuf)>,
+    pub(super) pending: AllEffects,
+    pub(super) ranges: Vec<RangeDeletion>,
+    pub(super) touched: Vec<(Family, Vec<u8>)>,
     pub(super) moved: Vec<Vec<u8>>,
 }
 
@@ -42,12 +43,12 @@ impl Mark {
         self.next_version
     }
 
-    /// An effect is about to change. `before` is what is pending.
-    pub(super) fn note(&mut self, family: Family, key: &[u8], before: impl FnOnce() -> Before) {
-        let is_new = family.version_of(key).is_some_and(|version| version >= self.next_version);
-        let changed = &mut self.changed[family as usize];
-        if self.removed.is_none() && !is_new && !changed.contains_key(key) {
-            changed.insert(key.to_vec(), before());
+    /// The effect under a key changes. `before` is what was pending.
+    pub(super) fn note(&mut self, family: Family, key: RowKey, before: Option<Effect>) {
+        let is_new = family.version_of(key.bytes()).is_some_and(|version| version >= self.next_version);
+        let is_logged = before.as_ref().is_some_and(|before| before.mark == self.number);
+        if self.removed.is_none() && !is_new && !is_logged {
+            self.log.push((family, key, before));
         }
     }
 
@@ -58,26 +59,24 @@ impl Mark {
 }
 
 impl Overlay<'_> {
-    pub(super) fn note_change(&mut self, family: Family, key: &[u8]) {
-        if let Some(mark) = &mut self.mark {
-            mark.note(family, key, || self.pending[family as usize].get(key).cloned());
-        }
-    }
-
     /// Marks the run as it is.
     pub(crate) fn mark(&mut self) {
         self.gathered.mark();
+        self.marks += 1;
         self.mark = Some(Box::new(Mark {
+            number: self.marks,
             next_version: self.state.next_version,
             databases: self.state.databases.clone(),
+            live_bytes: self.state.live_bytes,
             offered: self.offered.clone(),
             cleared: self.cleared,
             loading: self.loading,
             bytes: self.bytes,
             ranges: self.ranges.len(),
             holes: self.holes.len(),
+            touched: self.touched.len(),
             moved: self.moved.len(),
-            changed: Default::default(),
+            log: Vec::new(),
             removed: None,
         }));
     }
@@ -91,42 +90,31 @@ impl Overlay<'_> {
     pub(crate) fn undo(&mut self) {
         let Some(mark) = self.mark.take() else { return };
         self.gathered.undo();
-        let Mark {
-            next_version,
-            databases,
-            offered,
-            cleared,
-            loading,
-            bytes,
-            ranges,
-            holes,
-            moved,
-            changed,
-            removed,
-        } = *mark;
-        if let Some(removed) = removed {
-            (self.pending, self.ranges, self.moved) = (removed.pending, removed.ranges, removed.moved);
+        if let Some(Removed { pending, ranges, touched, moved }) = mark.removed {
+            (self.pending, self.ranges, self.touched, self.moved) = (pending, ranges, touched, moved);
         }
+        let first_new = version_start(mark.next_version);
         for family in Family::VERSIONED {
-            self.pending[family as usize].split_off(version_start(next_version).as_slice());
+            self.pending[family as usize].split_off(&RowKey::of(&first_new));
         }
-        for (pending, changed) in self.pending.iter_mut().zip(changed) {
-            for (key, before) in changed {
-                match before {
-                    Some(before) => pending.insert(key, before),
-                    None => pending.remove(&key),
-                };
-            }
+        for (family, key, before) in mark.log.into_iter().rev() {
+            let pending = &mut self.pending[family as usize];
+            match before {
+                Some(before) => pending.insert(key, before),
+                None => pending.remove(&key),
+            };
         }
-        self.ranges.truncate(ranges);
-        self.holes.truncate(holes);
-        self.moved.truncate(moved);
-        if self.unspilled_from > next_version {
+        self.ranges.truncate(mark.ranges);
+        self.holes.truncate(mark.holes);
+        self.touched.truncate(mark.touched);
+        self.moved.truncate(mark.moved);
+        if self.unspilled_from > mark.next_version {
             // The versions are not given again, so nothing is ever put behind these.
-            let (from, to) = (version_start(next_version), version_start(self.unspilled_from));
-            self.ranges.extend(Family::VERSIONED.iter().map(|family| (*family, from.clone(), to.clone())));
+            let end = version_start(self.unspilled_from);
+            self.ranges.extend(Family::VERSIONED.map(|family| (family, first_new.clone(), end.clone())));
         }
-        self.state.databases = databases;
-        (self.offered, self.cleared, self.loading, self.bytes) = (offered, cleared, loading, bytes);
+        (self.state.databases, self.state.live_bytes) = (mark.databases, mark.live_bytes);
+        (self.offered, self.cleared, self.loading) = (mark.offered, mark.cleared, mark.loading);
+        self.bytes = mark.bytes;
     }
 }

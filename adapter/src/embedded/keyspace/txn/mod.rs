@@ -1,52 +1,45 @@
 //! A run in progress: its uncommitted effects, overlaid on the store.
 //!
-//! Reads see the effects. When the run ends, all of them become one write batch, together with the state and its
-//! position.
+//! Reads see the effects. When the run ends, all of them are committed together with the state and its position.
 //!
 //! A single command can add a lot (a string of 512 MiB, a union of large sets). Nobody can find content under
 //! versions that this run allocated until its records are committed, so such content may be spilled to the store
 //! when the overlay grows too large. A crash then leaves content without a record; the next start removes it,
 //! because its version is not below the stored `next_version`.
 
+mod bulk;
 mod commit;
 mod mark;
+mod read;
+mod removal;
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::btree_map::Entry;
 use std::sync::LazyLock;
 
 use rocksdb::WriteBatch;
 
-use crate::command::adoption;
-use crate::embedded::db::cursor::Cursor;
-use crate::embedded::db::databases::Databases;
-use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::{Family, KeyBuf, MIDDLE, Record, meta_key, place_key, version_start};
+use crate::embedded::db::rows::{AllEffects, Effect, Layers, RangeDeletion, RowKey};
+use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, version_start};
 use crate::embedded::db::state::{STAGED_KEY, State};
 use crate::embedded::db::store::Store;
-use crate::embedded::keyspace::reader::{Reader, Visitor, scan_order};
+use crate::embedded::error::damaged;
+use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::typed::TypedKeyspace;
 use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::value_ref::Value;
 use crate::embedded::staging::Offered;
 use crate::error::{Outcome, StorageError};
 use crate::events::Gathered;
-use crate::keyspace::{Direction, Kind};
+use crate::keyspace::Order;
 use crate::position::Position;
-use mark::{Mark, Removed};
+use crate::reserved::ADOPTION;
+use mark::Mark;
 
 /// Effects kept in memory before they are spilled, bytes.
 const SPILL_BYTES: usize = 16 * 1024 * 1024;
-/// Approximate memory overhead of an effect, bytes.
-const OVERHEAD: usize = 64;
-/// Up to so many entries are deleted one by one. Every range tombstone is looked at by later reads until the write
-/// buffers are flushed, so they are flushed for every hundred or so of these
-/// ([`tombstones`](crate::embedded::db::tombstones)): that must be worth while.
-const FEW: u64 = 512;
-
-/// Effects on a family, by key: what is put there, or none for what is deleted.
-pub(crate) type Pending = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+/// Room for growth in a row that is edited in place, bytes.
+const SLACK: usize = 128;
 
 /// Which effects may be spilled to the store before the run is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,16 +53,20 @@ enum Spill {
 /// The effects of a run.
 pub(crate) struct Overlay<'s> {
     store: &'s Store,
+    /// The buffered rows of earlier runs.
+    layers: Layers,
     remote: Option<&'s dyn RemoteValues>,
     pub(crate) state: State,
     /// What changes give their keys.
     pub(crate) revision: u64,
-    pending: [Pending; Family::ALL.len()],
+    /// The order in which new hashes and sets start.
+    pub(crate) order: Order,
+    pending: AllEffects,
     /// Range deletions, which precede `pending`. Reads need not look here: the versions in them are dropped for
     /// good, and the list places in them are outside the list, or pending.
-    ranges: Vec<(Family, KeyBuf, KeyBuf)>,
+    ranges: Vec<RangeDeletion>,
     /// Those of them in content that stays, where reads must look.
-    holes: Vec<(Family, KeyBuf, KeyBuf)>,
+    holes: Vec<RangeDeletion>,
     /// Whether everything in the store is deleted before `pending` takes effect.
     cleared: bool,
     /// Whether data is being adopted.
@@ -80,6 +77,8 @@ pub(crate) struct Overlay<'s> {
     pub(crate) offered: Offered,
     /// The key that owns each changed version, for the dirty log.
     owners: BTreeMap<u64, Vec<u8>>,
+    /// The changed parts of those versions.
+    touched: Vec<(Family, Vec<u8>)>,
     /// Keys whose content came from another key.
     moved: Vec<Vec<u8>>,
     spill: Spill,
@@ -87,11 +86,15 @@ pub(crate) struct Overlay<'s> {
     new_from: u64,
     /// Nothing of the versions from here on is in the store.
     unspilled_from: u64,
+    has_spilled: bool,
+    /// Approximate size of the effects since the last spill.
     bytes: usize,
     /// Effects are spilled when they take this many bytes.
     pub(crate) spill_bytes: usize,
     /// What undoes the effects since the mark, if there is one.
     mark: Option<Box<Mark>>,
+    /// The number of the last mark.
+    marks: u32,
 }
 
 impl<'s> Overlay<'s> {
@@ -100,9 +103,11 @@ impl<'s> Overlay<'s> {
         let next = state.next_version;
         Self {
             store,
+            layers: store.layers(),
             remote,
             state,
             revision: 0,
+            order: Order::Hash,
             pending: Default::default(),
             ranges: Vec::new(),
             holes: Vec::new(),
@@ -111,13 +116,25 @@ impl<'s> Overlay<'s> {
             gathered: Gathered::default(),
             offered: Offered::default(),
             owners: BTreeMap::new(),
+            touched: Vec::new(),
             moved: Vec::new(),
             spill,
             new_from: next,
             unspilled_from: next,
+            has_spilled: false,
             bytes: 0,
             spill_bytes: SPILL_BYTES,
             mark: None,
+            marks: 0,
+        }
+    }
+
+    /// Raises the store to [`FORMAT_EXTENDED`](crate::embedded::db::state::FORMAT_EXTENDED) with this run.
+    pub(crate) fn extend_format(&mut self) {
+        if !self.state.is_extended {
+            self.state.is_extended = true;
+            let has_keys = self.state.databases.keys() > 0;
+            self.state.live_bytes = if has_keys { self.store.content_bytes() + self.bytes as u64 } else { 0 };
         }
     }
 
@@ -134,18 +151,105 @@ impl<'s> Overlay<'s> {
         version
     }
 
+    /// Puts a row that may exist.
     pub(crate) fn put(&mut self, family: Family, key: KeyBuf, value: Vec<u8>) -> Outcome<()> {
-        self.bytes += key.len() + value.len() + OVERHEAD;
-        self.loading |= family == Family::Meta && is_adoption(&key);
-        self.note_change(family, &key);
-        self.pending[family as usize].insert(key.into_vec(), Some(value));
+        self.write(family, &key, value, false)
+    }
+
+    /// Puts a row that does not exist.
+    pub(crate) fn insert(&mut self, family: Family, key: KeyBuf, value: Vec<u8>) -> Outcome<()> {
+        self.write(family, &key, value, true)
+    }
+
+    /// Puts a row. `is_new`: it is known not to exist.
+    pub(crate) fn write(&mut self, family: Family, key: &[u8], value: Vec<u8>, is_new: bool) -> Outcome<()> {
+        self.loading |= family == Family::Meta && is_adoption(key);
+        self.set(family, key, Some(value), is_new);
         self.spill_effects()
+    }
+
+    /// Puts an element of a list or a piece of a string.
+    pub(crate) fn put_value(
+        &mut self,
+        family: Family,
+        key: KeyBuf,
+        value: &[u8],
+        is_new: bool,
+    ) -> Outcome<()> {
+        self.touch(family, || key.clone());
+        self.write(family, &key, Value::Inline(value).encode(), is_new)
+    }
+
+    pub(crate) fn delete(&mut self, family: Family, key: KeyBuf) -> Outcome<()> {
+        self.loading &= family != Family::Meta || !is_adoption(&key);
+        self.set(family, &key, None, false);
+        self.spill_effects()
+    }
+
+    fn set(&mut self, family: Family, key: &[u8], value: Option<Vec<u8>>, is_new: bool) {
+        let is_new = is_new || self.nothing_below(family, key);
+        let mut effect = Effect { value, is_new, mark: self.marks };
+        let row = RowKey::of(key);
+        let before = match self.pending[family as usize].entry(row.clone()) {
+            Entry::Vacant(_) if is_new && effect.value.is_none() => return,
+            Entry::Vacant(entry) => {
+                self.bytes += entry.insert(effect).size(&row);
+                None
+            }
+            Entry::Occupied(entry) if entry.get().is_new && effect.value.is_none() => Some(entry.remove()),
+            Entry::Occupied(mut entry) => {
+                effect.is_new = entry.get().is_new;
+                self.bytes += effect.size(&row);
+                Some(entry.insert(effect))
+            }
+        };
+        self.bytes = self.bytes.saturating_sub(before.as_ref().map_or(0, |before| before.size(&row)));
+        if let Some(mark) = &mut self.mark {
+            mark.note(family, row, before);
+        }
+    }
+
+    /// Changes a row that exists, in place.
+    pub(crate) fn edit<T>(
+        &mut self,
+        family: Family,
+        key: &[u8],
+        change: impl FnOnce(&mut Vec<u8>) -> Outcome<T>,
+    ) -> Outcome<T> {
+        let row = RowKey::of(key);
+        if let Some(effect) = self.pending[family as usize].get_mut(&row) {
+            if let Some(mark) = self.mark.as_mut().filter(|_| effect.mark != self.marks) {
+                mark.note(family, row, Some(effect.clone()));
+                effect.mark = self.marks;
+            }
+            return change(effect.value.as_mut().ok_or_else(|| damaged("a page"))?);
+        }
+        let copy = |bytes: &[u8]| {
+            let mut copy = Vec::with_capacity(bytes.len() + SLACK);
+            copy.extend_from_slice(bytes);
+            copy
+        };
+        let mut value = self.get(family, key, copy)?.ok_or_else(|| damaged("a page"))?;
+        let result = change(&mut value)?;
+        self.write(family, key, value, false)?;
+        Ok(result)
     }
 
     /// Notes the key of a version whose content is about to change.
     pub(crate) fn note_owner(&mut self, version: u64, key: &[u8]) {
         if self.store.dirty_log().is_some() && version < self.new_from {
             self.owners.entry(version).or_insert_with(|| key.to_vec());
+        }
+    }
+
+    /// Notes that a part of a key's content changes, under the key that its row has, or would have if it is packed.
+    pub(crate) fn touch(&mut self, family: Family, place: impl FnOnce() -> KeyBuf) {
+        if self.owners.is_empty() {
+            return;
+        }
+        let place = place();
+        if family.version_of(&place).is_some_and(|version| self.owners.contains_key(&version)) {
+            self.touched.push((family, place.into_vec()));
         }
     }
 
@@ -159,148 +263,8 @@ impl<'s> Overlay<'s> {
     /// The version of an argument that is staged. From the commit on it is content like any other.
     pub(crate) fn take_offered(&mut self, argument: &[u8]) -> Option<u64> {
         let version = self.offered.take(argument)?;
-        self.note_change(Family::State, STAGED_KEY);
-        self.pending[Family::State as usize].insert(STAGED_KEY.to_vec(), Some(self.offered.encode_left()));
+        self.set(Family::State, STAGED_KEY, Some(self.offered.encode_left()), false);
         Some(version)
-    }
-
-    pub(crate) fn put_value(&mut self, family: Family, key: KeyBuf, value: &[u8]) -> Outcome<()> {
-        self.put(family, key, Value::Inline(value).encode())
-    }
-
-    pub(crate) fn delete(&mut self, family: Family, key: KeyBuf) -> Outcome<()> {
-        self.loading &= family != Family::Meta || !is_adoption(&key);
-        self.note_change(family, &key);
-        if self.nothing_below(family, &key) {
-            self.pending[family as usize].remove(key.as_slice());
-            return Ok(());
-        }
-        self.bytes += key.len() + OVERHEAD;
-        self.pending[family as usize].insert(key.into_vec(), None);
-        self.spill_effects()
-    }
-
-    /// Removes the content of a record: what is small one by one, and what is large later.
-    pub(crate) fn drop_content(&mut self, record: &Record) -> Outcome<()> {
-        let Some(version) = record.version else { return Ok(()) };
-        let ranges = self.ranges.len();
-        self.drop_version(record, version)?;
-        if self.ranges.len() > ranges {
-            self.gathered.frees_later(1);
-        }
-        Ok(())
-    }
-
-    fn drop_version(&mut self, record: &Record, version: u64) -> Outcome<()> {
-        match record.kind {
-            Kind::String => self.drop_places(
-                Family::Chunks,
-                version,
-                0,
-                record.len.div_ceil(crate::embedded::db::schema::CHUNK),
-            ),
-            Kind::List => self.drop_places(
-                Family::Elements,
-                version,
-                record.head,
-                record.head.saturating_add(record.len),
-            ),
-            Kind::Stream => {
-                // How many records it has is not known. Where it has changed often, one range is cheaper than a look.
-                let count = record.len.max(record.head.saturating_sub(MIDDLE));
-                self.drop_range(Family::Elements, version_start(version), version_start(version + 1), count)
-            }
-            _ => {
-                for family in record.families() {
-                    self.drop_range(*family, version_start(version), version_start(version + 1), record.len)?;
-                }
-                Ok(())
-            }
-        }
-    }
-
-    /// Removes the places `from..to` of a version.
-    pub(crate) fn drop_places(&mut self, family: Family, version: u64, from: u64, to: u64) -> Outcome<()> {
-        if to.saturating_sub(from) > FEW {
-            return self.drop_range(family, place_key(version, from), place_key(version, to), to - from);
-        }
-        (from..to).try_for_each(|place| self.delete(family, place_key(version, place)))
-    }
-
-    /// Removes the keys in `lower..upper`, of which there are about `count`, from content that stays.
-    pub(crate) fn dig_hole(
-        &mut self,
-        family: Family,
-        lower: KeyBuf,
-        upper: KeyBuf,
-        count: u64,
-    ) -> Outcome<()> {
-        let before = self.ranges.len();
-        self.drop_range(family, lower, upper, count)?;
-        self.holes.extend_from_slice(&self.ranges[before..]);
-        Ok(())
-    }
-
-    /// The hole that a key is in.
-    fn hole(&self, family: Family, key: &[u8]) -> Option<&(Family, KeyBuf, KeyBuf)> {
-        let is_inside = |hole: &&(Family, KeyBuf, KeyBuf)| {
-            hole.0 == family && hole.1.as_slice() <= key && key < hole.2.as_slice()
-        };
-        self.holes.iter().find(is_inside)
-    }
-
-    /// Removes the keys in `lower..upper`, of which there are about `count`.
-    fn drop_range(&mut self, family: Family, lower: KeyBuf, upper: KeyBuf, count: u64) -> Outcome<()> {
-        let inside = (Bound::Included(lower.to_vec()), Bound::Excluded(upper.to_vec()));
-        for (key, value) in self.pending[family as usize].extract_if(inside, |_, _| true) {
-            if let Some(mark) = &mut self.mark {
-                mark.note(family, &key, || Some(value));
-            }
-        }
-        if self.nothing_below(family, &lower) {
-            return Ok(());
-        }
-        if count > FEW {
-            self.ranges.push((family, lower, upper));
-            return Ok(());
-        }
-        let range = KeyRange::new(lower, upper);
-        let mut found = Vec::new();
-        let mut stored = self.store.cursor(None, family, &range, Direction::Forward)?;
-        while let Some((key, _)) = stored.item() {
-            if found.len() as u64 > FEW {
-                // There are more than was thought.
-                let KeyRange { lower, upper } = range;
-                self.ranges.extend(upper.map(|upper| (family, lower, upper)));
-                return Ok(());
-            }
-            found.push(key.to_vec());
-            stored.advance()?;
-        }
-        for key in found {
-            if let Some(mark) = &mut self.mark {
-                mark.note(family, &key, || None);
-            }
-            self.pending[family as usize].insert(key, None);
-        }
-        Ok(())
-    }
-
-    /// Removes everything; what was spilled goes with the rest, in the commit.
-    pub(crate) fn clear(&mut self) {
-        self.offered.withdraw();
-        let removed = Removed {
-            pending: std::mem::take(&mut self.pending),
-            ranges: std::mem::take(&mut self.ranges),
-            moved: std::mem::take(&mut self.moved),
-        };
-        if let Some(mark) = &mut self.mark {
-            mark.note_clear(removed);
-        }
-        self.bytes = 0;
-        self.cleared = true;
-        self.loading = false;
-        self.state.databases = Databases::default();
     }
 
     /// Whether the run has removed everything.
@@ -320,175 +284,44 @@ impl<'s> Overlay<'s> {
     }
 
     /// Spills what may be spilled, once the overlay is too large.
+    #[inline]
     fn spill_effects(&mut self) -> Outcome<()> {
-        if self.bytes < self.spill_bytes || self.cleared {
-            return Ok(());
-        }
+        if self.bytes < self.spill_bytes || self.cleared { Ok(()) } else { self.spill_now() }
+    }
+
+    fn spill_now(&mut self) -> Outcome<()> {
         // What is older than the mark may be put back, and so stays here.
         let new_from = self.mark.as_ref().map_or(self.new_from, |mark| mark.next_version());
-        let new_from = version_start(new_from).into_vec();
+        let new_from = RowKey::of(&version_start(new_from));
         let everything = self.spill == Spill::Everything;
-        let mut batch = WriteBatch::default();
-        self.take_ranges(&mut batch, |from| everything || from >= new_from.as_slice())?;
-        for family in Family::ALL {
+        let is_ripe = |(_, from, _): &RangeDeletion| everything || from.as_slice() >= new_from.bytes();
+        let ranges: Vec<_> = self.ranges.extract_if(.., |range| is_ripe(range)).collect();
+        self.holes.retain(|hole| !is_ripe(hole));
+        let spilled = Family::ALL.map(|family| {
             let pending = &mut self.pending[family as usize];
-            let spilled = match self.spill {
+            match self.spill {
                 Spill::Everything => std::mem::take(pending),
                 Spill::NewVersions if Family::VERSIONED.contains(&family) => pending.split_off(&new_from),
-                Spill::NewVersions => continue,
-            };
-            self.store.put_all(&mut batch, family, effects(&spilled))?;
-        }
+                Spill::NewVersions => BTreeMap::new(),
+            }
+        });
+        let mut batch = WriteBatch::with_capacity_bytes(self.bytes);
+        self.store.put_effects(&mut batch, &ranges, &spilled)?;
         self.store.write(batch)?;
         if everything {
             self.store.forget_records();
         }
         self.unspilled_from = self.state.next_version;
+        self.has_spilled = true;
         self.bytes = 0;
         Ok(())
-    }
-
-    /// Adds range deletions to a batch. They must precede the puts that followed them.
-    fn take_ranges(
-        &mut self,
-        batch: &mut WriteBatch,
-        ripe: impl Fn(&[u8]) -> bool,
-    ) -> Result<(), StorageError> {
-        for (family, from, to) in self.ranges.extract_if(.., |(_, from, _)| ripe(from)) {
-            self.store.delete_range(batch, family, &from, &to)?;
-        }
-        self.holes.retain(|(_, from, _)| !ripe(from));
-        Ok(())
-    }
-}
-
-impl<'s> Overlay<'s> {
-    /// A cursor over what the store has of a range, at the first that is in no hole; none if the range ends before.
-    fn stored_from(
-        &self,
-        family: Family,
-        mut range: KeyRange,
-        direction: Direction,
-    ) -> Outcome<Option<Cursor<'s>>> {
-        while !range.is_empty() {
-            let cursor = self.store.cursor(None, family, &range, direction)?;
-            match self.behind_hole(family, &range, direction, &cursor) {
-                Some(rest) => range = rest,
-                None => return Ok(Some(cursor)),
-            }
-        }
-        Ok(None)
-    }
-
-    /// What is left of a range behind the hole in which a cursor stands; none if it stands in none.
-    fn behind_hole(
-        &self,
-        family: Family,
-        range: &KeyRange,
-        direction: Direction,
-        cursor: &Cursor<'_>,
-    ) -> Option<KeyRange> {
-        if self.holes.is_empty() {
-            return None;
-        }
-        let (_, from, to) = self.hole(family, cursor.item()?.0)?;
-        Some(match direction {
-            Direction::Forward => KeyRange { lower: to.clone(), upper: range.upper.clone() },
-            Direction::Backward => KeyRange { lower: range.lower.clone(), upper: Some(from.clone()) },
-        })
     }
 }
 
 /// Whether a record is that of the adoption in progress.
 fn is_adoption(place: &[u8]) -> bool {
-    static PLACE: LazyLock<KeyBuf> = LazyLock::new(|| meta_key(adoption::KEY));
+    static PLACE: LazyLock<KeyBuf> = LazyLock::new(|| meta_key(ADOPTION));
     place == PLACE.as_slice()
-}
-
-fn effects(pending: &Pending) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
-    pending.iter().map(|(key, value)| (key.as_slice(), value.as_deref()))
-}
-
-impl Reader for Overlay<'_> {
-    fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
-        if let Some(pending) = self.pending[family as usize].get(key) {
-            return Ok(pending.as_deref().map(decode));
-        }
-        if self.nothing_below(family, key) || self.hole(family, key).is_some() {
-            return Ok(None);
-        }
-        self.store.get(None, family, key, decode)
-    }
-
-    fn scan(
-        &self,
-        family: Family,
-        range: &KeyRange,
-        direction: Direction,
-        visit: &mut Visitor<'_>,
-    ) -> Outcome<()> {
-        if range.is_empty() {
-            return Ok(());
-        }
-        let upper = range.upper.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let mut pending =
-            self.pending[family as usize].range::<[u8], _>((Bound::Included(range.lower.as_slice()), upper));
-        let mut next_pending = || match direction {
-            Direction::Forward => pending.next(),
-            Direction::Backward => pending.next_back(),
-        };
-        let mut stored = match self.nothing_below(family, &range.lower) {
-            true => None,
-            false => self.stored_from(family, range.clone(), direction)?,
-        };
-        let mut above = next_pending();
-        loop {
-            let below = stored.as_ref().and_then(|cursor| cursor.item());
-            let order = match (above, below) {
-                (None, None) => return Ok(()),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (Some((key, _)), Some((other, _))) => scan_order(direction, key, other),
-            };
-            let meets = match (order, above, below) {
-                (Ordering::Greater, _, Some((key, value))) => Some((key, value)),
-                (_, Some((key, Some(value))), _) => Some((key.as_slice(), value.as_slice())),
-                _ => None,
-            };
-            if let Some((key, value)) = meets
-                && visit(key, value)?.is_break()
-            {
-                return Ok(());
-            }
-            if order != Ordering::Less
-                && let Some(cursor) = &mut stored
-            {
-                cursor.advance()?;
-                if let Some(rest) = self.behind_hole(family, range, direction, cursor) {
-                    stored = self.stored_from(family, rest, direction)?;
-                }
-            }
-            if order != Ordering::Greater {
-                above = next_pending();
-            }
-        }
-    }
-
-    fn state(&self) -> Outcome<State> {
-        Ok(self.state.clone())
-    }
-
-    fn database_id(&self, database: u8) -> Outcome<u32> {
-        Ok(self.state.databases.id(database))
-    }
-
-    fn is_loading(&self) -> bool {
-        self.loading
-    }
-
-    fn remote(&self) -> Option<&dyn RemoteValues> {
-        self.remote
-    }
 }
 
 /// A run in progress.

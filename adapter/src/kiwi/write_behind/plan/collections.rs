@@ -28,7 +28,6 @@ impl Planner<'_, '_> {
         content: &Content<'_>,
         upto: Option<&[u8]>,
     ) -> Result<(), StorageError> {
-        let family = content.family();
         let mut pipeline = Pipeline::new(content);
         if upto.is_none() {
             pipeline.is_new = true;
@@ -39,7 +38,7 @@ impl Planner<'_, '_> {
         let mut last: Option<Vec<u8>> = None;
         let mut items = Vec::new();
         let mut bytes = 0;
-        self.batch.scan(family, content.version, upto, &mut |place, stored| {
+        content.scan(self.batch, upto, &mut |place, stored| {
             if bytes >= max_bytes {
                 return Ok(ControlFlow::Break(()));
             }
@@ -95,7 +94,7 @@ impl Planner<'_, '_> {
                 && family.version_of(&place) == Some(content.version)
                 && is_there(&place)
             {
-                let stored = self.batch.stored(family, &place)?;
+                let stored = content.row(self.batch, &place)?;
                 self.plan.names += 1;
                 self.plan.bytes += place.len() + stored.as_ref().map_or(0, Vec::len);
                 self.put(&mut pipeline, place, stored.as_deref())?;

@@ -1,0 +1,22 @@
+//! Reads whose time does not follow from how much they read.
+
+use super::arg::parse_i64;
+use super::{Group, Spec};
+
+/// Up to this many random picks take no longer than a brief read.
+const FEW_PICKS: u64 = 1024;
+/// The same for HyperLogLogs that are merged.
+const FEW_SKETCHES: usize = 4;
+
+/// Whether a call may run long on little data, so that a storage cannot bound it by counting what it reads.
+pub(crate) fn computes_long(spec: &Spec, args: &[&[u8]]) -> bool {
+    match spec.name {
+        "lcs" | "sort_ro" => true,
+        "pfcount" => args.len() > 1 + FEW_SKETCHES,
+        "hrandfield" | "srandmember" | "zrandmember" => args
+            .get(2)
+            .and_then(|count| parse_i64(count))
+            .is_some_and(|count| count.unsigned_abs() > FEW_PICKS),
+        _ => spec.group == Group::Scripting,
+    }
+}

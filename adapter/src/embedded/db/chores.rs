@@ -1,0 +1,93 @@
+//! Work that commands leave to the [upkeep](crate::embedded::upkeep) thread.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::Thread;
+use std::time::Duration;
+
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::schema::Family;
+
+/// A scan that steps over no more tombstones than this, beyond the rows it returns, is not counted.
+const TOLERATED: u64 = 8;
+/// Tombstones that scans step over before a range is compacted, at least.
+const LEAST_WASTE: u64 = 50_000;
+/// About what it takes to step over a tombstone.
+const STEP: Duration = Duration::from_nanos(200);
+/// Sorted sets that wait for conversion, at most. Others are requested again by their next command.
+const MOST_CONVERSIONS: usize = 1024;
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Chores {
+    /// Tombstones that scans have stepped over since the last compaction.
+    waste: AtomicU64,
+    /// The cost of the last compaction, in such steps.
+    compaction_cost: AtomicU64,
+    requests: Mutex<Requests>,
+    worker: OnceLock<Thread>,
+}
+
+#[derive(Default)]
+struct Requests {
+    compaction: Option<(Family, KeyRange)>,
+    conversions: BTreeSet<Vec<u8>>,
+}
+
+impl Chores {
+    /// Sets the thread that requests wake.
+    pub(crate) fn set_worker(&self, worker: &Thread) {
+        self.worker.get_or_init(|| worker.clone()).unpark();
+    }
+
+    /// Counts tombstones that a scan stepped over. Once scans have lost as much time as the last compaction took, the
+    /// range of this one is compacted. So compaction never costs much more than it saves.
+    pub(crate) fn note_waste(&self, steps: u64, passed: impl FnOnce() -> (Family, KeyRange)) {
+        if steps <= TOLERATED {
+            return;
+        }
+        let waste = self.waste.fetch_add(steps, Ordering::Relaxed) + steps;
+        if waste >= self.compaction_cost.load(Ordering::Relaxed).max(LEAST_WASTE) {
+            self.requests().compaction.get_or_insert_with(passed);
+            self.wake();
+        }
+    }
+
+    /// The range to compact. It stays requested until [`Self::compacted`].
+    pub(crate) fn compaction(&self) -> Option<(Family, KeyRange)> {
+        self.requests().compaction.clone()
+    }
+
+    pub(crate) fn compacted(&self, took: Duration) {
+        self.compaction_cost.store((took.as_nanos() / STEP.as_nanos()) as u64, Ordering::Relaxed);
+        self.waste.store(0, Ordering::Relaxed);
+        self.requests().compaction = None;
+    }
+
+    /// Requests that the scores of a sorted set move from rows into a tree.
+    pub(crate) fn request_conversion(&self, name: &[u8]) {
+        let conversions = &mut self.requests().conversions;
+        if conversions.len() < MOST_CONVERSIONS && !conversions.contains(name) {
+            conversions.insert(name.to_vec());
+            self.wake();
+        }
+    }
+
+    /// The sorted set to convert next. It stays requested until [`Self::converted`].
+    pub(crate) fn conversion(&self) -> Option<Vec<u8>> {
+        self.requests().conversions.first().cloned()
+    }
+
+    pub(crate) fn converted(&self, name: &[u8]) {
+        self.requests().conversions.remove(name);
+    }
+
+    fn wake(&self) {
+        self.worker.get().into_iter().for_each(Thread::unpark);
+    }
+
+    fn requests(&self) -> MutexGuard<'_, Requests> {
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,57 @@
+//! Rows and tree pages that were read from RocksDB recently.
+//!
+//! An entry always equals RocksDB's row. Readers fill the cache only while no run can be committed, and only for rows that
+//! no [generation](super::rows) has. Every write of such a row to RocksDB invalidates its entry.
+
+use std::sync::Arc;
+
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
+
+use crate::embedded::db::rows::RowKey;
+use crate::embedded::db::schema::Family;
+
+/// Approximate memory overhead of an entry, bytes.
+const OVERHEAD: usize = 144;
+/// Longer rows are not cached, bytes.
+const LONGEST: usize = 16 * 1024;
+
+/// See the module.
+pub(crate) struct RowCache(Cache<(Family, RowKey), Arc<[u8]>, Weight>);
+
+#[derive(Clone)]
+struct Weight;
+
+impl Weighter<(Family, RowKey), Arc<[u8]>> for Weight {
+    fn weight(&self, (_, key): &(Family, RowKey), value: &Arc<[u8]>) -> u64 {
+        (OVERHEAD + key.bytes().len() + value.len()) as u64
+    }
+}
+
+impl RowCache {
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self(Cache::with_weighter(bytes / (4 * OVERHEAD), bytes as u64, Weight))
+    }
+
+    /// Whether rows of a family are cached. Range deletions in these families cover dropped versions only, which are never
+    /// read again.
+    pub(crate) const fn covers(family: Family) -> bool {
+        matches!(family, Family::Chunks | Family::Fields | Family::Members)
+    }
+
+    pub(crate) fn get(&self, family: Family, key: &RowKey) -> Option<Arc<[u8]>> {
+        self.0.get(&(family, key.clone()))
+    }
+
+    pub(crate) fn insert(&self, family: Family, key: RowKey, value: &[u8]) {
+        if value.len() <= LONGEST {
+            self.0.insert((family, key), value.into());
+        }
+    }
+
+    pub(crate) fn invalidate(&self, family: Family, key: RowKey) {
+        if Self::covers(family) {
+            self.0.remove(&(family, key));
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Removing content in a run: few rows one by one, many by a range deletion.
+
+use super::Overlay;
+use super::mark::Removed;
+use crate::embedded::db::databases::Databases;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::record::ELEMENT_OVERHEAD;
+use crate::embedded::db::rows::RowKey;
+use crate::embedded::db::schema::{CHUNK, Family, KeyBuf, MIDDLE, Record, place_key, version_start};
+use crate::embedded::keyspace::reader::Reader;
+use crate::error::Outcome;
+use crate::keyspace::{Direction, Flow, Kind};
+
+/// Up to so many entries are deleted one by one. Every range tombstone is looked at by later reads until the write
+/// buffers are flushed, so they are flushed for every hundred or so of these
+/// ([`tombstones`](crate::embedded::db::tombstones)): that must be worth while.
+const FEW: u64 = 512;
+
+impl Overlay<'_> {
+    /// Removes the content of a record: what is small one by one, and what is large later.
+    pub(crate) fn drop_content(&mut self, record: &Record) -> Outcome<()> {
+        let Some(version) = record.version else { return Ok(()) };
+        let ranges = self.ranges.len();
+        self.drop_version(record, version)?;
+        if self.ranges.len() > ranges {
+            self.gathered.frees_later(1);
+        }
+        Ok(())
+    }
+
+    fn drop_version(&mut self, record: &Record, version: u64) -> Outcome<()> {
+        let count = match record.kind {
+            Kind::String => return self.drop_places(Family::Chunks, version, 0, record.len.div_ceil(CHUNK)),
+            Kind::List => {
+                let end = record.head.saturating_add(record.len);
+                return self.drop_places(Family::Elements, version, record.head, end);
+            }
+            // How many records it has is not known. Where it has changed often, one range is cheaper than a look.
+            Kind::Stream => record.len.max(record.head.saturating_sub(MIDDLE)),
+            Kind::Set | Kind::SortedSet | Kind::Hash => record.len,
+        };
+        for family in record.families() {
+            self.drop_range(*family, version_start(version), version_start(version + 1), count)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the places `from..to` of a version.
+    pub(crate) fn drop_places(&mut self, family: Family, version: u64, from: u64, to: u64) -> Outcome<()> {
+        if to.saturating_sub(from) > FEW {
+            self.delete_range(family, place_key(version, from), place_key(version, to));
+            return Ok(());
+        }
+        (from..to).try_for_each(|place| self.delete(family, place_key(version, place)))
+    }
+
+    /// Removes the keys in `lower..upper`, of which there are about `count`, from content that stays. Returns their size
+    /// if they were few enough to be read.
+    pub(crate) fn dig_hole(
+        &mut self,
+        family: Family,
+        lower: KeyBuf,
+        upper: KeyBuf,
+        count: u64,
+    ) -> Outcome<Option<u64>> {
+        let hole = (family, lower.clone(), upper.clone());
+        let is_stored = !self.nothing_below(family, &lower);
+        let removed = self.drop_range(family, lower, upper, count)?;
+        if removed.is_none() && is_stored {
+            self.holes.push(hole);
+        }
+        Ok(removed)
+    }
+
+    /// Removes the keys in `lower..upper`, of which there are about `count`. Returns their size if they were few.
+    fn drop_range(
+        &mut self,
+        family: Family,
+        lower: KeyBuf,
+        upper: KeyBuf,
+        count: u64,
+    ) -> Outcome<Option<u64>> {
+        if count <= FEW {
+            let (mut found, mut bytes) = (Vec::new(), 0);
+            let range = KeyRange::new(lower.clone(), upper.clone());
+            let flow = self.scan(family, &range, Direction::Forward, &mut |key, value| {
+                found.push(KeyBuf::from_slice(key));
+                bytes += (key.len() - size_of::<u64>() + value.len()) as u64 + ELEMENT_OVERHEAD;
+                // There may be more than was thought.
+                Ok(if found.len() as u64 > FEW { Flow::Break(()) } else { Flow::Continue(()) })
+            })?;
+            if flow.is_continue() {
+                found.into_iter().try_for_each(|key| self.delete(family, key))?;
+                return Ok(Some(bytes));
+            }
+        }
+        self.delete_range(family, lower, upper);
+        Ok(None)
+    }
+
+    fn delete_range(&mut self, family: Family, lower: KeyBuf, upper: KeyBuf) {
+        let inside = RowKey::of(&lower)..RowKey::of(&upper);
+        for (key, effect) in self.pending[family as usize].extract_if(inside, |_, _| true) {
+            self.bytes = self.bytes.saturating_sub(effect.size(&key));
+            if let Some(mark) = &mut self.mark {
+                mark.note(family, key, Some(effect));
+            }
+        }
+        if !self.nothing_below(family, &lower) {
+            self.ranges.push((family, lower, upper));
+        }
+    }
+
+    /// Removes everything; what was spilled goes with the rest, in the commit.
+    pub(crate) fn clear(&mut self) {
+        self.offered.withdraw();
+        let removed = Removed {
+            pending: std::mem::take(&mut self.pending),
+            ranges: std::mem::take(&mut self.ranges),
+            touched: std::mem::take(&mut self.touched),
+            moved: std::mem::take(&mut self.moved),
+        };
+        if let Some(mark) = &mut self.mark {
+            mark.note_clear(removed);
+        }
+        self.bytes = 0;
+        self.cleared = true;
+        self.loading = false;
+        self.state.databases = Databases::default();
+        self.state.live_bytes = 0;
+    }
+}
