@@ -1,5 +1,5 @@
-//! The thread that does a store's [chores](super::db::chores): it compacts ranges in which scans meet many tombstones, and
-//! moves the scores of older sorted sets into trees.
+//! The thread that does a store's [chores](super::db::chores): it compacts ranges in which scans meet many tombstones or
+//! a burst of deletes has ended, and moves the scores of older sorted sets into trees.
 //!
 //! A conversion commits one slice at a time between runs, and every slice leaves a valid set. So a crash loses nothing,
 //! and the next command on the set requests the rest.
@@ -9,16 +9,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::schema::{Family, KeyBuf, join};
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage;
 use crate::embedded::keyspace::txn::Txn;
 use crate::error::StorageError;
-use crate::failpoint;
 
 /// Members that are converted at once, while runs wait.
 const SLICE: usize = 1024;
 /// The pause between two slices.
 const PAUSE: Duration = Duration::from_millis(1);
+
+/// The interval in which a burst of deletes must have stopped.
+const QUIET: Duration = Duration::from_millis(50);
+/// The range of a burst is compacted if its files have no more bytes than this for each delete.
+const BYTES_PER_DELETE: u64 = 1024;
 
 /// What the thread needs of the adapter.
 pub(super) trait Host: Send + 'static {
@@ -39,8 +45,19 @@ impl Upkeep {
         let is_stopping = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&is_stopping);
         let thread = thread::Builder::new().name("upkeep".to_owned()).spawn(move || {
+            let mut looked = Instant::now();
             while !stop.load(Ordering::Acquire) {
-                if do_one(&host) { thread::sleep(PAUSE) } else { thread::park() }
+                if looked.elapsed() >= QUIET {
+                    compact_bursts(&host.store());
+                    looked = Instant::now();
+                }
+                if do_one(&host) {
+                    thread::sleep(PAUSE);
+                } else if host.store().chores().has_burst() {
+                    thread::park_timeout(QUIET);
+                } else {
+                    thread::park();
+                }
             }
         })?;
         Ok(Self { thread: Some(thread), is_stopping })
@@ -83,11 +100,25 @@ fn do_one(host: &impl Host) -> bool {
     }
     let Some((family, range)) = chores.compaction() else { return false };
     let began = Instant::now();
-    if let Err(error) = store.compact(family, &range) {
-        tracing::warn!(%error, "cannot compact a range with many tombstones");
-    }
+    compact(&store, family, &range);
     chores.compacted(began.elapsed());
     true
+}
+
+/// Compacts after bulk removals, so that the next scan need not. Sparse deletes in much data are left to RocksDB.
+fn compact_bursts(store: &Store) {
+    for (family, deletes) in store.chores().take_ended_bursts() {
+        let Some((first, last)) = deletes.ends() else { continue };
+        if store.file_bytes(family, first, last) <= deletes.count.saturating_mul(BYTES_PER_DELETE) {
+            compact(store, family, &KeyRange::new(KeyBuf::from_slice(first), join(&[last, b"\0"])));
+        }
+    }
+}
+
+fn compact(store: &Store, family: Family, range: &KeyRange) {
+    if let Err(error) = store.compact(family, range) {
+        tracing::warn!(%error, "cannot compact a range with many tombstones");
+    }
 }
 
 /// Converts a slice of a sorted set. Returns whether more is left. Not while a run is applied.
@@ -96,6 +127,5 @@ pub(super) fn convert_slice(store: &Store, name: &[u8], members: usize) -> Resul
     let has_more = storage(txn.convert_scores(name, members))?;
     let position = txn.source.state.applied.position.clone();
     txn.commit(position)?;
-    failpoint::reached("scores-converted");
     Ok(has_more)
 }

@@ -7,7 +7,8 @@ use std::thread::Thread;
 use std::time::Duration;
 
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::schema::Family;
+use crate::embedded::db::rows::{AllEffects, pairs};
+use crate::embedded::db::schema::{Family, KeyBuf};
 
 /// A scan that steps over no more tombstones than this, beyond the rows it returns, is not counted.
 const TOLERATED: u64 = 8;
@@ -15,6 +16,10 @@ const TOLERATED: u64 = 8;
 const LEAST_WASTE: u64 = 50_000;
 /// About what it takes to step over a tombstone.
 const STEP: Duration = Duration::from_nanos(200);
+/// This many deletes in a family are a burst.
+const BURST: u64 = 16_384;
+/// A burst has ended when fewer deletes than this come between two looks.
+const TRICKLE: u64 = 64;
 /// Sorted sets that wait for conversion, at most. Others are requested again by their next command.
 const MOST_CONVERSIONS: usize = 1024;
 
@@ -23,7 +28,7 @@ const MOST_CONVERSIONS: usize = 1024;
 pub(crate) struct Chores {
     /// Tombstones that scans have stepped over since the last compaction.
     waste: AtomicU64,
-    /// The cost of the last compaction, in such steps.
+    /// The cost of the last compaction that scans requested, in such steps.
     compaction_cost: AtomicU64,
     requests: Mutex<Requests>,
     worker: OnceLock<Thread>,
@@ -32,7 +37,36 @@ pub(crate) struct Chores {
 #[derive(Default)]
 struct Requests {
     compaction: Option<(Family, KeyRange)>,
+    deletes: [Deletes; Family::ALL.len()],
     conversions: BTreeSet<Vec<u8>>,
+}
+
+/// The deletes in a family since its last burst ended.
+#[derive(Default)]
+pub(crate) struct Deletes {
+    pub(crate) count: u64,
+    /// The count at the last look.
+    seen: u64,
+    /// The least and the greatest key.
+    ends: Option<(KeyBuf, KeyBuf)>,
+}
+
+impl Deletes {
+    fn add(&mut self, count: u64, first: &[u8], last: &[u8]) {
+        self.count += count;
+        let ends = self.ends.get_or_insert_with(|| (KeyBuf::from_slice(first), KeyBuf::from_slice(last)));
+        if first < ends.0.as_slice() {
+            ends.0 = KeyBuf::from_slice(first);
+        }
+        if last > ends.1.as_slice() {
+            ends.1 = KeyBuf::from_slice(last);
+        }
+    }
+
+    /// The least and the greatest deleted key.
+    pub(crate) fn ends(&self) -> Option<(&[u8], &[u8])> {
+        self.ends.as_ref().map(|(first, last)| (first.as_slice(), last.as_slice()))
+    }
 }
 
 impl Chores {
@@ -63,6 +97,38 @@ impl Chores {
         self.compaction_cost.store((took.as_nanos() / STEP.as_nanos()) as u64, Ordering::Relaxed);
         self.waste.store(0, Ordering::Relaxed);
         self.requests().compaction = None;
+    }
+
+    /// Counts the deletes of a run. No scan steps over those of pages and chunks, or of deadlines.
+    pub(crate) fn note_deletes(&self, effects: &AllEffects) {
+        for family in [Family::Meta, Family::Fields, Family::Members, Family::Scores, Family::Elements] {
+            let mut keys = pairs(&effects[family as usize]).filter(|(_, put)| put.is_none());
+            let Some((first, _)) = keys.next() else { continue };
+            let (count, last) = keys.fold((1, first), |(count, _), (key, _)| (count + 1, key));
+            let deletes = &mut self.requests().deletes[family as usize];
+            let was_burst = deletes.count >= BURST;
+            deletes.add(count, first, last);
+            if deletes.count >= BURST && !was_burst {
+                self.wake();
+            }
+        }
+    }
+
+    /// Whether a burst of deletes is in progress.
+    pub(crate) fn has_burst(&self) -> bool {
+        self.requests().deletes.iter().any(|deletes| deletes.count >= BURST)
+    }
+
+    /// Takes the bursts that have ended since the last call.
+    pub(crate) fn take_ended_bursts(&self) -> Vec<(Family, Deletes)> {
+        let mut ended = Vec::new();
+        for (family, deletes) in Family::ALL.into_iter().zip(&mut self.requests().deletes) {
+            let recent = deletes.count - std::mem::replace(&mut deletes.seen, deletes.count);
+            if deletes.count >= BURST && recent < TRICKLE {
+                ended.push((family, std::mem::take(deletes)));
+            }
+        }
+        ended
     }
 
     /// Requests that the scores of a sorted set move from rows into a tree.

@@ -5,6 +5,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use rocksdb::{Snapshot, WriteBatch};
 
 use crate::embedded::db::commit_lock::{CommitGuard, CommitPin};
+use crate::embedded::db::row_cache::RowCache;
 use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, RowKey, pairs};
 use crate::embedded::db::schema::{Family, is_change, split_deadline, split_meta_key};
 use crate::embedded::db::state::{STATE_KEY, State};
@@ -72,11 +73,12 @@ impl Store {
         changed.into_iter().try_for_each(|(family, effects)| self.put_all(batch, family, pairs(effects)))
     }
 
-    /// Drops the cached copies of rows that were written to RocksDB.
-    fn invalidate(&self, effects: &AllEffects) {
-        for (family, effects) in Family::ALL.into_iter().zip(effects) {
-            for (key, _) in effects.iter().filter(|(_, effect)| !effect.is_new) {
-                self.row_cache.invalidate(family, key.clone());
+    /// Updates the row cache with rows that were written to RocksDB. `keeps`: their values are likely to be read soon.
+    fn update_cache(&self, effects: &AllEffects, keeps: bool) {
+        for (family, effects) in Family::ALL.into_iter().zip(effects).filter(|(of, _)| RowCache::covers(*of))
+        {
+            for (key, effect) in effects.iter().filter(|(_, effect)| keeps || !effect.is_new) {
+                self.row_cache.written(family, key.clone(), effect.value.as_deref().filter(|_| keeps));
             }
         }
     }
@@ -93,7 +95,7 @@ impl Store {
         let mut batch = WriteBatch::default();
         for (family, place, value) in rows {
             self.put(&mut batch, *family, place, value)?;
-            self.row_cache.invalidate(*family, RowKey::of(place));
+            self.row_cache.written(*family, RowKey::of(place), None);
         }
         let records = rows.iter().filter(|(family, ..)| *family == Family::Meta);
         let records = records.map(|(_, place, record)| (place.as_slice(), Some(record.as_slice())));
@@ -132,7 +134,7 @@ impl Store {
             self.drain_buffer(&commits)?;
             self.announce(&state);
             self.note_deadlines(&commits, &effects)?;
-            self.invalidate(&effects);
+            self.update_cache(&effects, false);
             self.replace_records(is_cleared, records, || self.write_tracked(batch, dirty))?;
             self.set_state(state);
         }
@@ -244,7 +246,7 @@ impl Store {
         // Its pages take what is read next, once they are nobody's but theirs.
         drop(sealed);
         self.write_tracked(batch, dirty)?;
-        self.invalidate(&rows.effects);
+        self.update_cache(&rows.effects, true);
         self.lock_layers().sealed = None;
         self.records_mut().set_written();
         if self.tombstones.is_due() || is_flush_due {

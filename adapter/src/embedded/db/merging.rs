@@ -1,7 +1,7 @@
 //! How much the content takes, and merging files on demand: RocksDB keeps what was removed until it merges the files
 //! that it is in with newer ones, which by itself it does when there are enough of them.
 
-use rocksdb::{BottommostLevelCompaction, CompactOptions};
+use rocksdb::{BottommostLevelCompaction, CompactOptions, Range};
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::Family;
@@ -24,6 +24,12 @@ impl Store {
         let (state, stored) = (self.state(), self.content_bytes());
         // Files are compressed, and values may be on another storage.
         if state.is_extended { state.live_bytes.min(stored) } else { stored }
+    }
+
+    /// About how many bytes the files have between two keys.
+    pub(crate) fn file_bytes(&self, family: Family, first: &[u8], last: &[u8]) -> u64 {
+        let sizes = |cf| self.db.get_approximate_sizes_cf(cf, &[Range::new(first, last)]);
+        self.cf(family).map(sizes).into_iter().flatten().sum()
     }
 
     /// Removes the tombstones in a range, and the rows under them.

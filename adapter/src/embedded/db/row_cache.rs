@@ -1,7 +1,7 @@
-//! Rows and tree pages that were read from RocksDB recently.
+//! Rows and tree pages that were recently read from RocksDB or written to it.
 //!
 //! An entry always equals RocksDB's row. Readers fill the cache only while no run can be committed, and only for rows that
-//! no [generation](super::rows) has. Every write of such a row to RocksDB invalidates its entry.
+//! no [generation](super::rows) has. Every write of such a row to RocksDB replaces or removes its entry.
 
 use std::sync::Arc;
 
@@ -15,6 +15,9 @@ use crate::embedded::db::schema::Family;
 const OVERHEAD: usize = 144;
 /// Longer rows are not cached, bytes.
 const LONGEST: usize = 16 * 1024;
+
+/// Longer rows are not cached because they were written, bytes. Pages are shorter; chunks of strings are longer.
+const LONGEST_WRITTEN: usize = 2 * 1024;
 
 /// See the module.
 pub(crate) struct RowCache(Cache<(Family, RowKey), Arc<[u8]>, Weight>);
@@ -49,9 +52,12 @@ impl RowCache {
         }
     }
 
-    pub(crate) fn invalidate(&self, family: Family, key: RowKey) {
-        if Self::covers(family) {
-            self.0.remove(&(family, key));
+    /// RocksDB has a new value of a row, or has lost the row.
+    pub(crate) fn written(&self, family: Family, key: RowKey, value: Option<&[u8]>) {
+        match value {
+            _ if !Self::covers(family) => {}
+            Some(value) if value.len() <= LONGEST_WRITTEN => self.insert(family, key, value),
+            _ => drop(self.0.remove(&(family, key))),
         }
     }
 }

@@ -140,7 +140,18 @@ impl Txn<'_> {
     fn unindex_field(&mut self, hash: &mut Collection, deadline: u64, field: &[u8]) -> Outcome<()> {
         self.forget_deadline(hash, deadline, field)?;
         let TimedFields { first, last, .. } = hash.record.timed;
-        if deadline == first || deadline == last { self.find_ends(hash) } else { Ok(()) }
+        if deadline != first && deadline != last {
+            return Ok(());
+        }
+        // Fields often share a deadline. A look from its beginning would step over all of them that are gone.
+        if hash.packed.is_none() {
+            let after = field_deadline_key(hash.version, deadline, field);
+            let same = KeyRange::new(after, behind_field_deadline(hash.version, deadline));
+            if self.end_of(&same, Direction::Forward)?.is_some() {
+                return Ok(());
+            }
+        }
+        self.find_ends(hash)
     }
 
     fn forget_deadline(&mut self, hash: &mut Collection, deadline: u64, field: &[u8]) -> Outcome<()> {

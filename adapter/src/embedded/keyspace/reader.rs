@@ -59,4 +59,9 @@ pub(crate) trait Reader {
     fn check_record(&self, _record: &Record) -> Outcome<()> {
         Ok(())
     }
+
+    /// Called before this many bytes of a long string are read; may stop the command.
+    fn check_bytes(&self, _bytes: u64) -> Outcome<()> {
+        Ok(())
+    }
 }

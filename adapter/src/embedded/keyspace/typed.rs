@@ -313,6 +313,7 @@ impl<S: Reader> TypedKeyspace<S> {
 
     /// Bytes `start..end` of a long string, within its length.
     pub(super) fn read_chunks(&self, key: &[u8], version: u64, start: u64, end: u64) -> Outcome<Vec<u8>> {
+        self.source.check_bytes(end.saturating_sub(start))?;
         let mut out = vec![0; end.saturating_sub(start) as usize];
         let (first, past_end) = (start / schema::CHUNK, end.div_ceil(schema::CHUNK));
         let range = KeyRange::new(place_key(version, first), place_key(version, past_end));

@@ -26,7 +26,7 @@ use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Direction, Flow, Keyspace, Kind};
 
-/// A command on a longer string moves off the connection's thread, bytes.
+/// [`View::string_len`] does not answer for a longer string, bytes.
 const LONG_STRING: u64 = 256 * 1024;
 /// The work of a brief read, in rows of a scan.
 const BUDGET: u64 = 4096;
@@ -44,7 +44,7 @@ const MOST_COPIED: usize = 2 * 1024 * 1024;
 pub(crate) enum Pace {
     /// Anything; the calling thread may block.
     Unhurried,
-    /// No long strings, and no more work than the [`BUDGET`].
+    /// No more work than the [`BUDGET`].
     Brief,
 }
 
@@ -160,8 +160,7 @@ impl<'s> View<'s> {
         let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
         let record = self.source.get(Family::Meta, &meta_key(&self.name(key)?), decode)?.transpose()?;
         let string = record.filter(|record| record.kind == Kind::String);
-        string.iter().try_for_each(|record| self.source.check_record(record))?;
-        Ok(string.map_or(0, |record| record.len))
+        Some(string.map_or(0, |record| record.len)).filter(|len| *len <= LONG_STRING).ok_or(Stop::Pending)
     }
 
     /// Whether the command might succeed on [`View::short`].
@@ -208,7 +207,9 @@ impl<'s> StoreReader<'s> {
 
     fn scan_pinned(&self, layers: &Layers, scan: &Scan<'_>, visit: &mut Visitor<'_>) -> Outcome<Flow> {
         self.store.scan(scan, layers.of(scan.family), Below::Stored(None), &mut |key, value| {
-            self.spend(1 + (key.len() + value.len()) as u64 / BYTES)?;
+            // The bytes of chunks are counted before they are read.
+            let bytes = if scan.family == Family::Chunks { 0 } else { key.len() + value.len() };
+            self.spend(1 + bytes as u64 / BYTES)?;
             visit(key, value)
         })
     }
@@ -246,10 +247,8 @@ impl Reader for StoreReader<'_> {
             (Isolation::CommitsPinned { layers, .. }, _) => {
                 self.spend(LOOKUP)?;
                 let layers = layers.get_or_init(|| self.store.layers());
-                return self.store.row(layers, family, RowKey::of(key), |value| {
-                    self.spent.set(self.spent.get() + value.len() as u64 / BYTES);
-                    decode(value)
-                });
+                let counted = |value: &[u8]| self.spend(value.len() as u64 / BYTES).map(|()| decode(value));
+                return self.store.row(layers, family, RowKey::of(key), counted)?.transpose();
             }
             (Isolation::Detached(detached), _) => match detached.2[family as usize].get(&RowKey::of(key)) {
                 Some(effect) => return Ok(effect.value.as_deref().map(decode)),
@@ -325,10 +324,10 @@ impl Reader for StoreReader<'_> {
     }
 
     fn check_record(&self, record: &Record) -> Outcome<()> {
-        match record.kind {
-            Kind::String if record.len > LONG_STRING => self.spend(BUDGET + 1),
-            _ if record.is_packed => self.spend(record.len / PACKED),
-            _ => Ok(()),
-        }
+        if record.is_packed { self.spend(record.len / PACKED) } else { Ok(()) }
+    }
+
+    fn check_bytes(&self, bytes: u64) -> Outcome<()> {
+        self.spend(bytes / BYTES)
     }
 }

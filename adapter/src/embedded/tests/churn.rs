@@ -136,6 +136,30 @@ fn scans_that_meet_many_tombstones_have_them_compacted() {
 }
 
 #[test]
+fn a_bulk_removal_is_compacted_without_a_scan() {
+    let node = Node::at(NEW);
+    node.apply((0..20_000).map(|n| format!("SADD s m{n}")));
+    node.flush();
+    let store = node.adapter.store_for_tests();
+    let entries = || store.file_bytes(Family::Members, &[], &[0xff]);
+    let full = entries();
+    node.apply((100..20_000).map(|n| format!("SREM s m{n}")));
+    eventually("the compaction", || entries() < full / 4);
+    assert_eq!(read(&node.adapter, "SCARD s"), Reply::Integer(100));
+}
+
+#[test]
+fn removing_fields_that_share_a_deadline_steps_over_none_that_are_gone() {
+    let node = Node::at(NEW);
+    node.apply((1000..2000).map(|n| format!("HSETEX h PXAT 99999 FIELDS 1 f{n} v")));
+    node.flush();
+    node.apply((1000..1800).map(|n| format!("HDEL h f{n}")));
+    node.adapter.store_for_tests().lock_and_drain().unwrap();
+    let (walked, reply) = steps(|| node.call("HDEL h f1800"));
+    assert!(walked < 10 && reply == Reply::Integer(1), "{walked} steps");
+}
+
+#[test]
 fn a_long_read_of_one_key_leaves_the_buffer_alone() {
     let node = Node::at(NEW);
     node.apply((0..10_000).map(|n| format!("SADD s m{n}")));

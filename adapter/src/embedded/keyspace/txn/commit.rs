@@ -27,6 +27,7 @@ impl Overlay<'_> {
         if loading {
             store.set_loading(true);
         }
+        store.chores().note_deletes(&pending);
         let commit = Commit { is_cleared: cleared, ranges, effects: pending, dirty, state };
         if is_buffered {
             store.buffer(commit)?;
