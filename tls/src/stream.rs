@@ -3,12 +3,14 @@
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use conf::CertificateUser;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::unconstrained;
@@ -94,7 +96,13 @@ impl Stream {
             State::New { .. } | State::Accepting(..) | State::Failed => return false,
         };
         let ready = pin!(unconstrained(socket.ready(Interest::READABLE)));
-        matches!(ready.poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(Ok(ready)) if ready.is_read_closed())
+        let ready = ready.poll(&mut Context::from_waker(Waker::noop()));
+        // Input can be read before the runtime has seen the event that came with it, so the socket is asked too.
+        matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+            || match SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]) {
+                Ok(unread) => unread == 0,
+                Err(error) => error.kind() == ErrorKind::ConnectionReset,
+            }
     }
 
     /// Waits until it is known what is spoken, and a handshake is done. Reading and writing wait for it as well.
