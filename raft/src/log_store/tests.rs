@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use adapter::CommandBuffer;
@@ -60,11 +61,20 @@ fn crash(data_dir: &Path) -> tempfile::TempDir {
     copy
 }
 
+/// RocksDB adds and removes files in the background. A copy during which it did is no state that a crash could leave.
 fn copy_log(from: &Path, to: &Path) {
-    std::fs::create_dir(to.join("log")).unwrap();
-    for file in std::fs::read_dir(from.join("log")).unwrap() {
-        let file = file.unwrap();
-        std::fs::copy(file.path(), to.join("log").join(file.file_name())).unwrap();
+    let (from, to) = (from.join("log"), to.join("log"));
+    let names =
+        || std::fs::read_dir(&from).unwrap().map(|file| file.unwrap().file_name()).collect::<BTreeSet<_>>();
+    loop {
+        std::fs::create_dir(&to).unwrap();
+        let before = names();
+        let copied =
+            before.iter().try_for_each(|name| std::fs::copy(from.join(name), to.join(name)).map(drop));
+        if names() == before {
+            return copied.unwrap();
+        }
+        std::fs::remove_dir_all(&to).unwrap();
     }
 }
 

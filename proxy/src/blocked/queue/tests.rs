@@ -1,8 +1,9 @@
 use super::*;
 
-fn waits(id: u64, waited_us: u64, keys: &[&'static str]) -> Registration {
+/// The times are far enough apart that a delay between two registrations does not reorder them.
+fn waits(id: u64, waited_ms: u64, keys: &[&'static str]) -> Registration {
     let keys = keys.iter().map(|key| (*key).into()).collect();
-    Registration { id, waited_us, database: 0, kind: Kind::List, keys }
+    Registration { id, waited_us: waited_ms * 1000, database: 0, kind: Kind::List, keys }
 }
 
 /// All who wait at a node.
@@ -116,9 +117,9 @@ async fn consumers_have_as_many_turns_as_their_group_has_entries_and_one_if_it_i
 fn a_write_takes_along_who_waits_here_but_nobody_overtakes_another() {
     let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
     queue.reset(Some(Lead::default()));
-    let here = [(1, 40_000_000), (2, 30_000_000), (4, 10_000_000)];
+    let here = [(1, 40_000), (2, 30_000), (4, 10_000)];
     queue.register(None, news(1, here.map(|(id, waited)| waits(id, waited, &["k"])).into()));
-    queue.register(Some(2), news(5, vec![waits(3, 20_000_000, &["k"])]));
+    queue.register(Some(2), news(5, vec![waits(3, 20_000, &["k"])]));
     assert!(queue.claim(&key, Kind::SortedSet, 9).is_empty());
     assert_eq!(queue.claim(&key, Kind::List, 1), [1]);
     assert_eq!(queue.claim(&key, Kind::List, 9), [2], "the next one waits at another node");
