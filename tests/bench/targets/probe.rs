@@ -1,6 +1,6 @@
 //! The server's CPU time per step on one node that holds a window of consecutive elements.
 //!
-//! A step is a [template](super::template) with these variables:
+//! A step is a [template] with these variables:
 //!
 //! | variable | value |
 //! |---|---|
