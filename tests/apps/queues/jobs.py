@@ -81,7 +81,12 @@ def with_celery():
     app = Celery(broker=";".join(f"{scheme}://:{PASSWORD}@{host}:{port}" for host, port in NODES))
     options = {"global_keyprefix": QUEUE, "master_name": "mymaster", "sentinel_kwargs": SENTINEL, **TIMEOUTS}
     app.conf.update(broker_transport_options=options, worker_hijack_root_logger=False)
-    return app.task(name="perform")(perform).delay, lambda: app.worker_main(["--quiet", "worker", "--pool=solo"])
+    arguments = ["--quiet", "worker", "--pool=solo"]
+    if MODE == "haproxy":
+        # A subscription may be on another node than the BRPOP. When it closes, Celery runs one more job and requeues it.
+        app.conf.update(worker_enable_remote_control=False)
+        arguments += ["--without-gossip", "--without-mingle"]
+    return app.task(name="perform")(perform).delay, lambda: app.worker_main(arguments)
 
 
 def main(library, role):
