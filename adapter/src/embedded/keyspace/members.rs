@@ -2,7 +2,7 @@
 //!
 //! A packed body is a sequence of [entries](crate::embedded::db::entries): the field or member, and the value that its
 //! row would have. A sorted set is packed in the order of scores, a hash or a set in its
-//! [`Order`](crate::keyspace::Order).
+//! [`Order`].
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
