@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what is missing on a Debian or Ubuntu machine that has a Rust toolchain and a C compiler.
 #   install-deps.sh build    libclang, for RocksDB's bindings
-#   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, dnsmasq, ip and tc, Python, Node with npm,
+#   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, openssl, dnsmasq, ip and tc, Python, Node with npm,
 #                            HAProxy, Sidekiq; the linters; cargo-nextest
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 # Does nothing, and needs no network and no root, where everything is there.
@@ -27,6 +27,7 @@ case $what in
         need_command redis-cli redis-tools
         need_command tc iproute2
         need_command curl curl
+        need_command openssl openssl
         [ -x /usr/sbin/dnsmasq ] || packages+=(dnsmasq-base)
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
         need_command node nodejs

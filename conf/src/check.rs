@@ -27,6 +27,11 @@ pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
 
 /// What is allowed, and lets somebody in whom the operator may not have thought of: a sentence for each.
 pub fn dangers(config: &ClusterConfig) -> Vec<String> {
+    dangers_given(config, false)
+}
+
+/// The same, given whether an ACL disables the default user or gives it a password.
+pub fn dangers_given(config: &ClusterConfig, acl_needs_login: bool) -> Vec<String> {
     let (listen, cluster) = (&config.listen, &config.cluster);
     let mut found = Vec::new();
     let doors = [
@@ -38,7 +43,7 @@ pub fn dangers(config: &ClusterConfig) -> Vec<String> {
         .into_iter()
         .filter_map(|(name, address)| address.filter(|a| is_open(*a)).map(|a| format!("{name} ({a})")))
         .collect();
-    if listen.password.is_empty() && !open.is_empty() {
+    if listen.password.is_empty() && !acl_needs_login && !open.is_empty() {
         let open = open.join(" and ");
         found.push(if listen.protected_mode {
             format!(

@@ -12,6 +12,8 @@
 //! | [`loaded`], [`origin`] | what they have given, and where each value came from |
 //! | [`error`], [`suggestion`] | what is wrong with it, and where; what a misspelt name may have meant |
 //! | [`check`] | what must hold between options, and what is dangerous |
+//! | [`slips`] | values that are valid but probably not what was meant |
+//! | [`text_file`], [`syntax`] | how a file is read |
 //! | [`mod@reference`] | the reference page, made from the table |
 //! | [`variables`] | environment variables that look like options and are none |
 //! | [`live`] | the configuration in force, which can change while the node runs |
@@ -39,7 +41,10 @@ pub mod output_limits;
 pub mod redis_parameters;
 pub mod reference;
 pub mod rewrite;
+pub mod slips;
 mod suggestion;
+mod syntax;
+pub mod text_file;
 pub mod tls;
 pub mod value;
 pub mod variables;

@@ -4,13 +4,13 @@ use std::path::Path;
 
 use toml::de::{DeTable, DeValue};
 
-use crate::check;
 use crate::error::ConfigError;
 use crate::expected::Expected;
 use crate::loaded::Loaded;
 use crate::options::{self, ConfigOption, Form, OPTIONS, SECTIONS};
 use crate::origin::Origin;
 use crate::suggestion::unknown;
+use crate::{check, slips, syntax};
 
 /// Loads and checks a configuration.
 ///
@@ -24,12 +24,18 @@ pub fn load(
     let path = file.map(|(path, _)| path.to_path_buf());
     let mut loaded = Loaded::defaults(path);
     if let Some((path, text)) = file {
-        read_file(&mut loaded, path, text)?;
+        read_file(&mut loaded, path, &syntax::quote_values(text))?;
     }
     for option in OPTIONS {
         let name = option.variable();
-        if let Some(text) = variable(&name) {
-            loaded.set(option, &text, Origin::Variable(name))?;
+        match variable(&name) {
+            // A template that expands an unset variable must not turn authentication off.
+            Some(text) if text.is_empty() && slips::GUARDS.contains(&&*option.name()) => {
+                let warning = format!("{}: is empty and is ignored", Origin::Variable(name));
+                loaded.warnings.insert(option.name(), warning);
+            }
+            Some(text) => loaded.set(option, &text, Origin::Variable(name))?,
+            None => {}
         }
     }
     for option in OPTIONS {
@@ -49,7 +55,7 @@ fn read_file(loaded: &mut Loaded, path: &Path, text: &str) -> Result<(), ConfigE
         Origin::File(path.to_path_buf(), line)
     };
     let document = DeTable::parse(text).map_err(|error| {
-        ConfigError::at(&at(error.span().map_or(0, |span| span.start)), error.message().trim().to_owned())
+        ConfigError::at(&at(error.span().map_or(0, |span| span.start)), syntax::explain(text, &error))
     })?;
     for (section, value) in document.get_ref() {
         let origin = at(section.span().start);

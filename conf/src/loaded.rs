@@ -1,6 +1,6 @@
 //! A configuration together with the place that each value came from, so that an error can name it.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -8,8 +8,9 @@ use crate::change::{Changes, take_over};
 use crate::config::ClusterConfig;
 use crate::error::ConfigError;
 use crate::expected::Expected;
-use crate::options::{ConfigOption, OPTIONS};
+use crate::options::{ConfigOption, OPTIONS, by_name};
 use crate::origin::Origin;
+use crate::slips;
 
 /// A checked configuration with the origin of each value.
 #[derive(Clone, Debug)]
@@ -18,12 +19,16 @@ pub struct Loaded {
     pub config: ClusterConfig,
     file: Option<PathBuf>,
     origins: HashMap<String, Origin>,
+    /// See [`slips::warnings`]; by option name.
+    pub(crate) warnings: BTreeMap<String, String>,
+    /// The [`slips::objections`] that the values alone do not show.
+    pub(crate) objections: Vec<ConfigError>,
 }
 
 impl Loaded {
     /// All defaults, with the file that the first source is.
     pub(crate) fn defaults(file: Option<PathBuf>) -> Self {
-        Self { config: ClusterConfig::default(), file, origins: HashMap::new() }
+        Self { file, ..ClusterConfig::default().into() }
     }
 
     /// Where the value of an option (`listen.resp`) came from.
@@ -43,8 +48,33 @@ impl Loaded {
 
     /// Changes a value while the node runs.
     pub fn change(&mut self, option: &ConfigOption, text: &str) -> Result<(), Expected> {
-        (option.set)(&mut self.config, text)?;
-        self.origins.insert(option.name(), Origin::Command);
+        if slips::is_ambiguous_removal(option, text) {
+            return Err("a duration with a unit, such as \"30m\" or \"1h\"".into());
+        }
+        self.assign(option, text, Origin::Command)
+    }
+
+    /// Records a reason not to form a new cluster.
+    pub fn object(&mut self, origin: &Origin, reason: &str) {
+        self.objections.push(ConfigError::at(origin, reason));
+    }
+
+    /// Keeps a reload from removing the password or the secret by omission. One from `CONFIG SET` is carried over into
+    /// `newer`. One that is gone from the file is an error, since the file may be truncated.
+    pub fn keep_secrets(&self, newer: &mut Self) -> Result<(), ConfigError> {
+        for option in slips::GUARDS.into_iter().filter_map(by_name).filter(|option| option.live) {
+            let (name, value) = (option.name(), (option.get)(&self.config));
+            if value.is_empty() || *newer.origin(&name) != Origin::Default {
+                continue;
+            }
+            if *self.origin(&name) != Origin::Command {
+                let reason = format!("is no longer set; to remove it, write {} = \"\"", option.key);
+                return Err(newer.error(&name, reason));
+            }
+            newer.set(option, &value, Origin::Command)?;
+            let warning = format!("{name}: the value from CONFIG SET is kept; save it with CONFIG REWRITE");
+            newer.warnings.insert(name, warning);
+        }
         Ok(())
     }
 
@@ -64,6 +94,7 @@ impl Loaded {
     pub fn reload(&mut self, newer: Self) -> Changes {
         let changes = take_over(&mut self.config, &newer.config);
         (self.file, self.origins) = (newer.file, newer.origins);
+        (self.warnings, self.objections) = (newer.warnings, newer.objections);
         changes
     }
 
@@ -74,10 +105,22 @@ impl Loaded {
         text: &str,
         origin: Origin,
     ) -> Result<(), ConfigError> {
-        (option.set)(&mut self.config, text).map_err(|wanted| {
-            let found = if option.secret { String::new() } else { format!(", not {text:?}") };
+        self.assign(option, text, origin.clone()).map_err(|wanted| {
+            let found = match slips::invisible_character(text) {
+                _ if !option.secret => format!(", not {text:?}"),
+                Some(cause) => format!(", but it {cause}"),
+                None => String::new(),
+            };
             ConfigError::at(&origin, format!("{}: must be {wanted}{found}", option.name()))
-        })?;
+        })
+    }
+
+    fn assign(&mut self, option: &ConfigOption, text: &str, origin: Origin) -> Result<(), Expected> {
+        let warning = slips::warning(option, text, &origin, &(option.get)(&self.config));
+        let text = if slips::is_ambiguous_removal(option, text) { "0" } else { text };
+        (option.set)(&mut self.config, text)?;
+        self.warnings.remove(&option.name());
+        self.warnings.extend(warning.map(|warning| (option.name(), warning)));
         self.origins.insert(option.name(), origin);
         Ok(())
     }
@@ -86,6 +129,12 @@ impl Loaded {
 impl From<ClusterConfig> for Loaded {
     /// A configuration that came from nowhere.
     fn from(config: ClusterConfig) -> Self {
-        Self { config, file: None, origins: HashMap::new() }
+        Self {
+            config,
+            file: None,
+            origins: HashMap::new(),
+            warnings: BTreeMap::new(),
+            objections: Vec::new(),
+        }
     }
 }

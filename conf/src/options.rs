@@ -209,7 +209,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c, t| put(&mut c.listen.password, password(t)))
     },
     option!("listen" "acl_file", "path", "empty for none", Text,
-        "The file that ACL SAVE writes the cluster's users to, and that ACL LOAD takes them from (Redis's aclfile).",
+        "The users of a new cluster (Redis's aclfile). After the first start, only ACL LOAD reads it; ACL SAVE writes it.",
         |c| c.listen.acl_file.as_ref().map(|p| p.display().to_string()).unwrap_or_default(),
         |c, t| put(&mut c.listen.acl_file, Ok((!t.is_empty()).then(|| PathBuf::from(t))))),
     live!("listen" "protected_mode", "boolean", "true or false", Bare,
@@ -664,10 +664,14 @@ fn name_of<T: PartialEq>(value: T, choices: &[(&str, T)]) -> String {
 }
 
 fn one_of<T: Copy>(text: &str, choices: &[(&str, T)]) -> Result<T, Expected> {
-    choices.iter().find(|(name, _)| *name == text).map(|(_, value)| *value).ok_or_else(|| {
-        let names: Vec<_> = choices.iter().map(|(name, _)| format!("{name:?}")).collect();
-        Expected::from(names.join(" or "))
-    })
+    choices
+        .iter()
+        .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()))
+        .map(|(_, value)| *value)
+        .ok_or_else(|| {
+            let names: Vec<_> = choices.iter().map(|(name, _)| format!("{name:?}")).collect();
+            Expected::from(names.join(" or "))
+        })
 }
 
 fn consistency(text: &str) -> Result<Consistency, Expected> {

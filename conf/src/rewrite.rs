@@ -5,6 +5,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, TomlError, Value};
 
 use crate::config::ClusterConfig;
 use crate::options::{ConfigOption, Form};
+use crate::{slips, syntax};
 
 /// Why a text cannot be written in.
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +25,7 @@ pub fn rewrite(
     config: &ClusterConfig,
     options: &[&ConfigOption],
 ) -> Result<String, RewriteError> {
-    let mut document: DocumentMut = text.parse()?;
+    let mut document: DocumentMut = syntax::quote_values(text).parse()?;
     for option in options {
         let section = document.entry(option.section).or_insert_with(|| Item::Table(Table::new()));
         let section = section.as_table_like_mut().ok_or(RewriteError::NotASection(option.section))?;
@@ -45,6 +46,7 @@ pub fn rewrite(
 
 fn toml(option: &ConfigOption, text: &str) -> Value {
     match option.form {
+        Form::Text if slips::unitless(option, text).is_some() => format!("{text}ms").into(),
         Form::Text => text.into(),
         Form::List => text.split(',').filter(|item| !item.is_empty()).collect::<Array>().into(),
         Form::Bare => match (text.parse::<i64>(), text.parse::<bool>()) {

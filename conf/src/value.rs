@@ -8,22 +8,23 @@ use crate::expected::Expected;
 use crate::member::Member;
 use crate::memory_bound::MemoryBound;
 
-/// Bytes in the units that Redis and systemd users write; powers of 1024 throughout.
-const SIZES: &[(&str, u64)] = &[
-    ("gib", 1 << 30),
-    ("gb", 1 << 30),
-    ("g", 1 << 30),
-    ("mib", 1 << 20),
-    ("mb", 1 << 20),
-    ("m", 1 << 20),
-    ("kib", 1 << 10),
-    ("kb", 1 << 10),
-    ("k", 1 << 10),
-    ("b", 1),
+/// Bytes in the units that Redis, systemd and Kubernetes users write; powers of 1024 throughout.
+const SIZES: &[(&[&str], u64)] = &[
+    (&["b"], 1),
+    (&["k", "kb", "ki", "kib"], 1 << 10),
+    (&["m", "mb", "mi", "mib"], 1 << 20),
+    (&["g", "gb", "gi", "gib"], 1 << 30),
+    (&["t", "tb", "ti", "tib"], 1 << 40),
 ];
 
-/// Durations; the longest suffix that fits is taken first.
-const DURATIONS: &[(&str, u64)] = &[("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
+/// Milliseconds in the units of durations.
+const DURATIONS: &[(&[&str], u64)] = &[
+    (&["ms"], 1),
+    (&["s", "sec"], 1000),
+    (&["m", "min"], 60_000),
+    (&["h"], 3_600_000),
+    (&["d"], 86_400_000),
+];
 
 /// Reads a whole number inside a range.
 pub fn number(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
@@ -55,11 +56,11 @@ pub fn write_numbers(values: &[f64]) -> String {
     values.iter().map(f64::to_string).collect::<Vec<_>>().join(" ")
 }
 
-/// Reads `true` or `false`.
+/// Reads `true` or `false`, also as `yes` or `no`, `on` or `off`, `1` or `0`, in any case.
 pub fn boolean(text: &str) -> Result<bool, Expected> {
-    match text.trim() {
-        "true" => Ok(true),
-        "false" => Ok(false),
+    match &*text.trim().to_ascii_lowercase() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" => Ok(false),
         _ => Err("true or false".into()),
     }
 }
@@ -70,7 +71,7 @@ pub fn duration(text: &str, range: RangeInclusive<Duration>) -> Result<Duration,
         let (least, most) = (write_duration(*range.start()), write_duration(*range.end()));
         Expected::from(format!("a duration such as \"200ms\" or \"5s\", from {least} to {most}"))
     };
-    let value = Duration::from_millis(scaled(text, DURATIONS, 1).ok_or_else(wanted)?);
+    let value = Duration::from_millis(scaled(text, DURATIONS).ok_or_else(wanted)?);
     if range.contains(&value) { Ok(value) } else { Err(wanted()) }
 }
 
@@ -80,17 +81,29 @@ pub fn size(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
         let (least, most) = (write_size(*range.start()), write_size(*range.end()));
         Expected::from(format!("a size such as \"64MiB\", from {least} to {most}"))
     };
-    let value = scaled(text, SIZES, 1).ok_or_else(wanted)?;
+    let value = scaled(text, SIZES).ok_or_else(wanted)?;
     if range.contains(&value) { Ok(value) } else { Err(wanted()) }
 }
 
-fn scaled(text: &str, units: &[(&str, u64)], bare: u64) -> Option<u64> {
+/// Reads a number and its unit, rounding down. A fraction needs a unit larger than 1, since `1.000` may mean 1000, and
+/// must not round to zero, which turns many limits off.
+fn scaled(text: &str, units: &[(&[&str], u64)]) -> Option<u64> {
     let lower = text.trim().to_ascii_lowercase();
-    let (digits, unit) = units
-        .iter()
-        .find_map(|(suffix, unit)| lower.strip_suffix(suffix).map(|digits| (digits, *unit)))
-        .unwrap_or((&lower, bare));
-    digits.trim_end().parse::<u64>().ok()?.checked_mul(unit)
+    let number = lower.trim_end_matches(|last: char| last.is_ascii_alphabetic());
+    let unit = match &lower[number.len()..] {
+        "" => 1,
+        name => units.iter().find(|(names, _)| names.contains(&name))?.1,
+    };
+    let Some((whole, fraction)) = number.trim_end().split_once('.') else {
+        return number.trim_end().parse::<u64>().ok()?.checked_mul(unit);
+    };
+    if unit == 1 || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let scale = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let value = u64::try_from(digits.checked_mul(unit.into())? / scale).ok()?;
+    (value > 0 || digits == 0).then_some(value)
 }
 
 /// Reads a number of bytes as Redis writes them, for whom `k` is 1000 and `kb` 1024: `100`, `2mb`, `1g`.
@@ -231,6 +244,24 @@ mod tests {
     }
 
     #[test]
+    fn common_spellings_are_accepted() {
+        for (text, bytes) in [("512Mi", 512 << 20), ("1.5GB", 3 << 29), ("1TB", 1 << 40), ("0.1 k", 102)] {
+            assert_eq!(size(text, 0..=u64::MAX), Ok(bytes), "{text}");
+        }
+        for (text, ms) in [("1d", 86_400_000), ("1.5s", 1500), ("2 min", 120_000)] {
+            assert_eq!(
+                duration(text, Duration::ZERO..=Duration::MAX),
+                Ok(Duration::from_millis(ms)),
+                "{text}"
+            );
+        }
+        for bad in ["1.000", "1,5GB", "1.5.0GB", ".GB", ".+5GB", "0.0001k", "GB", "1e3"] {
+            assert!(size(bad, 0..=u64::MAX).is_err(), "{bad}");
+        }
+        assert_eq!(["yes", "No", "ON", "0"].map(boolean), [Ok(true), Ok(false), Ok(true), Ok(false)]);
+    }
+
+    #[test]
     fn a_bound_on_memory_is_a_size_or_a_percentage() {
         assert_eq!(memory_budget("auto", 1).map(write_memory).as_deref(), Ok("auto"));
         for text in ["0", "1536B", "64MiB", "1%", "100%"] {
@@ -248,7 +279,7 @@ mod tests {
         assert!(size("18446744073709551615g", 0..=u64::MAX).is_err());
         assert!(duration("-1s", Duration::ZERO..=Duration::MAX).is_err());
         assert!(number("0", 1..=5).is_err());
-        assert!(boolean("yes").is_err());
+        assert!(boolean("maybe").is_err());
         assert!(socket("localhost:1").is_err());
         for bad in ["a", "a:0", "a:70000", ":1", "a b:1", ""] {
             assert!(host_port(bad).is_err(), "{bad}");

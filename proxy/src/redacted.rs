@@ -9,6 +9,24 @@ const REDACTED: &[u8] = b"(redacted)";
 /// What the names of options have that hold secrets.
 const SECRETS: &[&str] = &["pass", "auth", "secret"];
 
+/// The ACL rules that are single words.
+const ACL_KEYWORDS: &[&str] = &[
+    "allchannels",
+    "allcommands",
+    "allkeys",
+    "clearselectors",
+    "nocommands",
+    "nopass",
+    "off",
+    "on",
+    "reset",
+    "resetchannels",
+    "resetkeys",
+    "resetpass",
+    "sanitize-payload",
+    "skip-sanitize-payload",
+];
+
 /// Words of a call that are shown in one line.
 const MAX_WORDS: usize = 32;
 /// Bytes of each of them.
@@ -31,10 +49,12 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
         return hide(args, values);
     }
     if arg::is(name, "acl") && args.get(1).is_some_and(|sub| arg::is(sub, "setuser")) {
-        // Passwords and their hashes, given and taken away.
-        let rules = args.iter().enumerate().skip(3);
-        let secrets = rules.filter(|(_, rule)| matches!(rule.first(), Some(b'>' | b'<' | b'#' | b'!')));
-        return hide(args, secrets.map(|(index, _)| index));
+        // If the name was left out, a rule stands in its place.
+        let is_rule =
+            |name: &[u8]| name.iter().any(|byte| matches!(byte, b'>' | b'<')) || name.starts_with(b"#");
+        let name = args.get(2).is_some_and(|name| is_rule(name)).then_some(2);
+        let secrets = (3..args.len()).filter(|index| !is_public_rule(args[*index]));
+        return hide(args, secrets.chain(name));
     }
     if arg::is(name, "migrate") {
         let keys = args.iter().position(|word| arg::is(word, "keys")).unwrap_or(args.len());
@@ -61,6 +81,28 @@ pub(crate) fn line(args: &[&[u8]]) -> String {
     });
     let more = if shown.len() > MAX_WORDS { " ..." } else { "" };
     words.collect::<Vec<_>>().join(" ") + more
+}
+
+/// An error's text, without a secret in the ACL rule that it quotes.
+pub(crate) fn error(text: &str) -> Cow<'_, str> {
+    for (opening, closing) in [("SETUSER modifier '", "': "), ("selector starting at '", "'.")] {
+        if let Some((before, rest)) = text.split_once(opening)
+            && let Some((rule, after)) = rest.rsplit_once(closing)
+            && !is_public_rule(rule.as_bytes())
+        {
+            return format!("{before}{opening}(redacted){closing}{after}").into();
+        }
+    }
+    text.into()
+}
+
+/// Whether an ACL rule is known to hold no secret. An unknown word may be a password that lacks its `>`.
+fn is_public_rule(rule: &[u8]) -> bool {
+    let mut words = rule.split(|byte| byte.is_ascii_whitespace() || matches!(byte, b'(' | b')'));
+    words.all(|word| {
+        matches!(word, [] | [b'+' | b'-' | b'~' | b'%' | b'&', ..])
+            || ACL_KEYWORDS.iter().any(|keyword| arg::is(word, keyword))
+    })
 }
 
 fn is_secret(option: &[u8]) -> bool {

@@ -17,7 +17,7 @@ use conf::check::check;
 use conf::expected::Expected;
 use conf::options::{ConfigOption, by_name};
 use conf::redis_parameters::Parameter;
-use conf::{ClusterConfig, Live, Loaded};
+use conf::{ClusterConfig, ConfigError, Live, Loaded, slips};
 
 use crate::audit::Audit;
 use crate::available_memory::available;
@@ -119,6 +119,11 @@ impl Reloader {
         self.sources.file.as_deref()
     }
 
+    /// The first reason not to form a new cluster with the configuration in force.
+    pub(crate) fn objection(&self) -> Option<ConfigError> {
+        slips::objections(&self.lock()).into_iter().next()
+    }
+
     /// Changes values, all of them or none.
     pub fn set(&self, values: &[Setting]) -> Result<(), Refused> {
         let mut loaded = self.lock();
@@ -200,7 +205,11 @@ impl Reloader {
     /// Reads the sources again and puts in force what can be. A source that is wrong changes nothing.
     pub fn reload(&self) -> Result<Changes, SourceError> {
         let mut loaded = self.lock();
-        let newer = self.sources.load().inspect_err(|error| {
+        let newer = self.sources.load().and_then(|mut newer| {
+            loaded.keep_secrets(&mut newer)?;
+            Ok(newer)
+        });
+        let newer = newer.inspect_err(|error| {
             tracing::error!(%error, "the configuration was not reloaded: the node goes on with what it has");
         })?;
         let mut next = loaded.clone();
@@ -246,6 +255,10 @@ impl Reloader {
     }
 
     fn put_in_force(&self, loaded: &mut Loaded, next: Loaded) {
+        let known = findings(loaded);
+        for finding in findings(&next).iter().filter(|finding| !known.contains(finding)) {
+            tracing::warn!("{finding}");
+        }
         let log = &next.config.log;
         if let Err(wanted) = log_level::set(&log.level) {
             tracing::error!(%wanted, "log.level was not changed");
@@ -266,6 +279,14 @@ impl Reloader {
     fn lock(&self) -> MutexGuard<'_, Loaded> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// What a change of the configuration is warned about, if it is new.
+fn findings(loaded: &Loaded) -> Vec<String> {
+    let mut found = slips::warnings(loaded);
+    found.extend(slips::objections(loaded).iter().map(ToString::to_string));
+    found.extend(conf::check::dangers(&loaded.config));
+    found
 }
 
 /// Replaces a file: after a crash there is the old one or the new one. A link stays one; rights and owner stay too.

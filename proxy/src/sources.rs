@@ -4,9 +4,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use conf::options::{ConfigOption, OPTIONS};
+use conf::origin::Origin;
 use conf::{ConfigError, Loaded};
 
 use crate::telemetry::log_level;
+
+/// The largest configuration file. Parsing takes many times its size in memory.
+const MAX_BYTES: u64 = 4 << 20;
 
 /// The three sources.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +44,12 @@ impl Sources {
         conf::variables::check(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()))?;
         let text = self.file.as_deref().map(read).transpose()?;
         let file = self.file.as_deref().zip(text.as_deref());
-        let loaded = conf::load(file, |name| std::env::var(name).ok(), &self.flags)?;
+        let mut loaded = conf::load(file, |name| std::env::var(name).ok(), &self.flags)?;
+        for name in OPTIONS.iter().map(ConfigOption::variable) {
+            if let Err(std::env::VarError::NotUnicode(_)) = std::env::var(&name) {
+                loaded.object(&Origin::Variable(name), "is not UTF-8, so it cannot be used");
+            }
+        }
         let level = &loaded.config.log.level;
         log_level::check(level)
             .map_err(|wanted| loaded.error("log.level", format!("must be {wanted}, not {level:?}")))?;
@@ -49,5 +59,6 @@ impl Sources {
 
 /// The text of a file.
 pub(crate) fn read(path: &Path) -> Result<String, SourceError> {
-    std::fs::read_to_string(path).map_err(|source| SourceError::File { path: path.to_owned(), source })
+    conf::text_file::read_to_string(path, MAX_BYTES)
+        .map_err(|source| SourceError::File { path: path.to_owned(), source })
 }

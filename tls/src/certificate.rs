@@ -4,12 +4,13 @@ use std::time::SystemTime;
 
 use conf::CertificateUser;
 use rustls::pki_types::CertificateDer;
-use x509_cert::Certificate;
 use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::{DirectoryString, GeneralName};
 use x509_cert::name::Name;
+use x509_cert::time::Validity;
+use x509_cert::{Certificate, Version};
 
 /// The attribute of a subject that is its common name.
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
@@ -17,8 +18,8 @@ const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 /// What is known of a certificate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Facts {
-    /// When it ends.
-    pub(crate) expires: SystemTime,
+    validity: Validity,
+    pub(crate) is_version_1: bool,
     /// The id of the node that it is for: that of a URI which ends in `/node/ID`, as SPIFFE's may. Many name none.
     pub(crate) node: Option<u64>,
 }
@@ -29,7 +30,21 @@ impl Facts {
         let certificate = Certificate::from_der(certificate).ok()?.tbs_certificate;
         let names = certificate.get::<SubjectAltName>().ok()?;
         let node = names.and_then(|(_, SubjectAltName(names))| names.iter().find_map(node));
-        Some(Self { expires: certificate.validity.not_after.to_system_time(), node })
+        Some(Self { validity: certificate.validity, is_version_1: certificate.version == Version::V1, node })
+    }
+
+    pub(crate) fn expires(&self) -> SystemTime {
+        self.validity.not_after.to_system_time()
+    }
+
+    /// Why the certificate is not valid now, if it is not.
+    pub(crate) fn out_of_date(&self) -> Option<String> {
+        let (now, Validity { not_before, not_after }) = (SystemTime::now(), self.validity);
+        if now > not_after.to_system_time() {
+            return Some(format!("the certificate has expired on {not_after}"));
+        }
+        (now < not_before.to_system_time())
+            .then(|| format!("the certificate is not valid before {not_before}"))
     }
 }
 

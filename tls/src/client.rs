@@ -9,8 +9,8 @@ use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use crate::files::{self, TlsError};
+use crate::loaded::versions;
 use crate::peer::name_of;
-use crate::port::versions;
 
 /// A connection that is encrypted.
 pub type Encrypted = StreamOwned<ClientConnection, TcpStream>;
@@ -32,7 +32,10 @@ impl Client {
             .with_protocol_versions(versions(TlsVersion::V1_2))?
             .with_root_certificates(files::authorities(ca)?);
         let config = match own {
-            Some((chain, key)) => config.with_client_auth_cert(files::chain(chain)?, files::key(key)?)?,
+            Some((chain, key)) => {
+                let (chain, key) = files::identity(chain, key)?;
+                config.with_client_auth_cert(chain, key)?
+            }
             None => config.with_no_client_auth(),
         };
         Ok(Self(Arc::new(config)))

@@ -5,12 +5,24 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use conf::text_file::{self, BOM};
 use rustls::RootCertStore;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+
+use crate::certificate::Facts;
 
 /// What others than the owner and the group may do.
 const OTHERS: u32 = 0o007;
+
+/// The largest PEM file. A system's whole CA bundle is a fraction of it.
+const MAX_BYTES: u64 = 16 << 20;
+
+/// What to do about an X.509 version 1 certificate.
+pub(crate) const VERSION_1: &str = "the certificate is X.509 version 1, which is not supported; issue it again with a \
+    subjectAltName extension, as with `openssl x509 -req -extfile FILE` or `raft-proxy cert`";
 
 /// Why there is no TLS.
 #[derive(Debug, thiserror::Error)]
@@ -39,10 +51,30 @@ pub enum TlsError {
     Verifier(#[from] rustls::server::VerifierBuilderError),
 }
 
+/// A certificate chain and the private key that belongs to it.
+pub(crate) fn identity(
+    cert_file: &Path,
+    key_file: &Path,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
+    let (chain, key) = (chain(cert_file)?, key(key_file)?);
+    if chain.first().and_then(Facts::of).is_some_and(|facts| facts.is_version_1) {
+        return Err(wrong(cert_file, VERSION_1));
+    }
+    match CertifiedKey::from_der(chain.clone(), key.clone_key(), &aws_lc_rs::default_provider()) {
+        Ok(_) => Ok((chain, key)),
+        Err(rustls::Error::InconsistentKeys(_)) => {
+            let reason = format!("the key does not match the first certificate in {}", cert_file.display());
+            Err(wrong(key_file, &reason))
+        }
+        Err(error @ rustls::Error::InvalidCertificate(_)) => Err(wrong(cert_file, &error.to_string())),
+        Err(error) => Err(wrong(key_file, &error.to_string())),
+    }
+}
+
 /// A certificate and those that lead from it to its authority.
-pub(crate) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = read(path)?;
-    let chain = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
+    let chain = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
     match chain {
         Ok(chain) if !chain.is_empty() => Ok(chain),
         Ok(_) => Err(wrong(path, "has no certificate (-----BEGIN CERTIFICATE-----)")),
@@ -51,12 +83,15 @@ pub(crate) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsErro
 }
 
 /// A private key.
-pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = read(path)?;
     if fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & OTHERS != 0) {
         tracing::warn!(file = %path.display(), "a private key can be read by others: chmod 600");
     }
-    PrivateKeyDer::from_pem_slice(&text).map_err(|error| match error {
+    if text.contains("-----BEGIN ENCRYPTED") || text.contains("Proc-Type: 4,ENCRYPTED") {
+        return Err(wrong(path, "the key is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`"));
+    }
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
         pem::Error::NoItemsFound => wrong(path, "has no private key (-----BEGIN PRIVATE KEY-----)"),
         error => malformed(path, &error),
     })
@@ -92,8 +127,21 @@ impl Stamp {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    fs::read(path).map_err(|error| TlsError::Read { path: path.to_owned(), error })
+/// The text of a PEM file, without what would make the parser skip a section: a byte order mark, which a bundle may
+/// have before each part, indentation, and a missing newline between two parts.
+fn read(path: &Path) -> Result<String, TlsError> {
+    let bytes =
+        text_file::read(path, MAX_BYTES).map_err(|error| TlsError::Read { path: path.to_owned(), error })?;
+    // An ASN.1 sequence with a long length.
+    if matches!(bytes[..], [0x30, 0x81..=0x83, ..]) {
+        return Err(wrong(
+            path,
+            "is DER or PKCS #12, not PEM; convert it with `openssl x509`, `pkey` or `pkcs12`",
+        ));
+    }
+    let text = String::from_utf8_lossy(&bytes).replace(BOM, "").replace("-----BEGIN ", "\n-----BEGIN ");
+    let lines = text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
+    Ok(lines.flat_map(|line| [line, "\n"]).collect())
 }
 
 fn malformed(path: &Path, error: &pem::Error) -> TlsError {

@@ -3,6 +3,8 @@
 //! | module | what it says |
 //! |---|---|
 //! | [`port`] | one port's certificate, key and authorities, and what is done with a connection there |
+//! | [`loaded`] | what those files hold, and what is wrong with it |
+//! | [`renewal`] | reloads them when they change |
 //! | [`stream`] | a connection that may be encrypted; which it is, its first byte says |
 //! | [`refused`] | handshakes that have failed |
 //! | [`files`] | the files, and why one of them is none |
@@ -17,12 +19,15 @@ pub mod client;
 mod files;
 pub mod fuzz;
 pub mod issue;
+mod loaded;
 mod peer;
 mod port;
 mod refused;
+mod renewal;
 mod stream;
 
 pub use files::TlsError;
 pub use port::Port;
 pub use refused::{Refused, observe};
+pub use renewal::{expiries, refresh, reload};
 pub use stream::Stream;

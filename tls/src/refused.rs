@@ -15,6 +15,15 @@ pub struct Refused<'a> {
     pub reason: &'a io::Error,
 }
 
+impl Refused<'_> {
+    /// The reason, with the remedy where the library's text has none.
+    pub fn explain(&self) -> String {
+        let reason = self.reason.to_string();
+        // rustls passes this error of webpki on as an opaque value.
+        if reason.contains("UnsupportedCertVersion") { crate::files::VERSION_1.to_owned() } else { reason }
+    }
+}
+
 type Observer = Box<dyn Fn(Refused<'_>) + Send + Sync>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();

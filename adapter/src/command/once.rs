@@ -70,6 +70,12 @@ static SUB_SESSION: &[Spec] = &[
         .keys(Keys::None)
         .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Closes a session")
         .syntax("id"),
+    Spec::front("help", 2, Group::Cluster, Flags::LOADING.or(Flags::STALE)).with(
+        Flags::NONE,
+        "7.2.0",
+        "O(1)",
+        "Returns helpful text about the different subcommands.",
+    ),
     Spec::write("open", -2, Group::Sessions, open)
         .keys(Keys::None)
         .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Opens a session")

@@ -259,6 +259,12 @@ static SNAPSHOT: &[Spec] = &[
         "Has this node make a snapshot, so that it can give up log, and answers the index that it will reach.",
     ),
     cluster("end", 3, "O(1)", "Gives a snapshot up.").syntax("name"),
+    Spec::front("help", 2, Group::Cluster, TABLE).with(
+        Flags::NONE,
+        "7.2.0",
+        "O(1)",
+        "Returns helpful text about the different subcommands.",
+    ),
     cluster("read", 5, "O(N) where N is the length of the piece", "Returns a piece of a snapshot.")
         .syntax("name offset length:integer"),
 ];

@@ -88,6 +88,11 @@ impl Passphrase {
         text.truncate(end);
         if text.is_empty() { Err(AgeError::NoPassphrase) } else { Ok(Self(text)) }
     }
+
+    /// Whether an editor has put one in front. It stays, since existing backups are encrypted with it.
+    pub(crate) fn has_byte_order_mark(&self) -> bool {
+        matches!(self.0[..], [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+    }
 }
 
 /// Where something goes, encrypted or not.

@@ -43,7 +43,15 @@ pub(super) fn read_passphrase(args: &ArgMatches) -> Result<Option<Passphrase>, F
     if exposed::is_open(path) {
         eprintln!("Warning: {}", exposed::file("the passphrase", path));
     }
-    Passphrase::read(path).map(Some).map_err(Failure::because(path.display()))
+    let passphrase = Passphrase::read(path).map_err(Failure::because(path.display()))?;
+    if passphrase.has_byte_order_mark() {
+        eprintln!(
+            "Warning: {} begins with a byte order mark, which counts as part of the passphrase. Only this exact file \
+             decrypts what it encrypts.",
+            path.display()
+        );
+    }
+    Ok(Some(passphrase))
 }
 
 fn password() -> Arg {

@@ -1,5 +1,5 @@
 //! The command line: `serve`, `check`, `config reference`, `status`, `ctl`, `backup`, `restore`, `recover`,
-//! `snapshot inspect`, `cert`, `demo`.
+//! `reset-access`, `snapshot inspect`, `cert`, `demo`.
 //!
 //! Exit codes: 0 done; 1 it went wrong; 2 what was looked at is not well; 64 the command line or the configuration is
 //! wrong (`EX_USAGE`), and nothing was bound or written.
@@ -8,6 +8,7 @@
 
 mod backup;
 mod cert;
+mod check;
 mod client;
 mod ctl;
 mod demo;
@@ -15,9 +16,11 @@ mod exposed;
 mod failure;
 mod flags;
 mod inspect;
+mod preflight;
 mod private;
 mod recover;
 mod reload;
+mod reset_access;
 mod restore;
 mod serve;
 mod settings;
@@ -75,7 +78,7 @@ fn print_error(text: &str, code: u8) {
 fn run(matches: &ArgMatches) -> Result<(), Failure> {
     match matches.subcommand() {
         Some(("serve", args)) => serve::run(args),
-        Some(("check", args)) => check(args),
+        Some(("check", args)) => check::run(args),
         Some(("config", args)) => {
             match args.subcommand_name() {
                 Some("metrics") => print!("{}", crate::metrics::catalog::table()),
@@ -88,6 +91,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("backup", args)) => backup::run(args),
         Some(("cert", args)) => cert::run(args),
         Some(("recover", args)) => recover::run(args),
+        Some(("reset-access", args)) => reset_access::run(args),
         Some(("restore", args)) => restore::run(args),
         Some(("snapshot", args)) => match args.subcommand() {
             Some(("inspect", args)) => inspect::run(args),
@@ -96,30 +100,6 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("demo", args)) => demo::run(args),
         _ => Err(Failure::Usage("no command; see raft-proxy --help".to_owned())),
     }
-}
-
-fn check(args: &ArgMatches) -> Result<(), Failure> {
-    let loaded = settings::load(args)?;
-    let mut dangers = exposed::secrets(&loaded);
-    let config = loaded.config;
-    dangers.extend(conf::check::dangers(&config));
-    let mode = match config.cluster.members.len() {
-        _ if !config.cluster.enabled => "stand-alone".to_owned(),
-        0 if config.cluster.join.is_empty() => "no cluster yet".to_owned(),
-        0 => "a cluster that it joins".to_owned(),
-        1 => "a cluster of one".to_owned(),
-        n => format!("a cluster of {n}"),
-    };
-    let verdict = if dangers.is_empty() { "is good" } else { "can be used, but is not safe" };
-    println!(
-        "The configuration {verdict}: node {} of {mode}, clients on {}.",
-        config.own_id().max(1),
-        config.listen.resp
-    );
-    for danger in dangers {
-        println!("Warning: {danger}.");
-    }
-    Ok(())
 }
 
 fn command() -> Command {
@@ -198,6 +178,7 @@ fn command() -> Command {
                 ),
         ))
         .subcommand(cert::command())
+        .subcommand(reset_access::command())
         .subcommand(settings::add(
             Command::new("recover")
                 .about("Make this node, which must not run, a cluster of its own: for a cluster that lost its majority")

@@ -14,12 +14,15 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::audit::{self, Kind, Outcome};
 use crate::reload::Reloader;
-use crate::telemetry;
+use crate::{sources, telemetry};
 
 /// A file that has not changed for this long is one that its editor has finished.
 const QUIET: Duration = Duration::from_millis(300);
 /// A file that changes all the time is read anyway.
 const PATIENCE: Duration = Duration::from_secs(3);
+
+/// How often an idle node checks its certificate files.
+const CERTIFICATES_EVERY: Duration = Duration::from_secs(10);
 
 /// The signals; from the making of this on, they do not end the process.
 pub(super) struct Signals {
@@ -39,6 +42,8 @@ impl Signals {
             tokio::select! {
                 _ = self.hangup.recv() => {
                     telemetry::reopen();
+                    // Only a panic fails it.
+                    let _ = tokio::task::spawn_blocking(tls::reload).await;
                     reload(&reloader, "SIGHUP").await;
                 }
                 _ = self.reopen.recv() => telemetry::reopen(),
@@ -89,6 +94,15 @@ pub(super) async fn watch(reloader: Arc<Reloader>) {
     }
 }
 
+/// Has renewed certificates loaded, and expiring ones reported, also without new connections. Never returns.
+pub(super) async fn watch_certificates() {
+    loop {
+        tokio::time::sleep(CERTIFICATES_EVERY).await;
+        // Only a panic fails it.
+        let _ = tokio::task::spawn_blocking(tls::refresh).await;
+    }
+}
+
 /// Waits until nothing changes any more.
 async fn settled(changed: &Notify) {
     let latest = Instant::now() + PATIENCE;
@@ -104,8 +118,11 @@ async fn settled(changed: &Notify) {
     }
 }
 
-async fn text(path: &Path) -> Option<Vec<u8>> {
-    tokio::fs::read(path).await.ok()
+/// The file's text, or why it cannot be read. None if there is no file.
+async fn text(path: &Path) -> Option<Result<String, String>> {
+    let path = path.to_owned();
+    let read = move || path.exists().then(|| sources::read(&path).map_err(|error| error.to_string()));
+    tokio::task::spawn_blocking(read).await.ok()?
 }
 
 /// Watches the directory and not the file: an editor puts another file in its place, and so does `CONFIG REWRITE`.

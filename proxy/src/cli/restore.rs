@@ -19,6 +19,9 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let path = Path::new(args.get_one::<String>("file").map_or("", String::as_str));
     private::keep();
     let loaded = settings::load(args)?;
+    if let Some(objection) = conf::slips::objections(&loaded).into_iter().next() {
+        return Err(objection.into());
+    }
     let audit = Audit::open(&loaded)?;
     let mut config = loaded.config;
     if let Some(dir) = args.get_one::<String>("dir") {

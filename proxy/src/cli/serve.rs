@@ -23,13 +23,15 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::failure::Failure;
-use super::{exposed, private, reload, settings, stop};
+use super::preflight::Preflight;
+use super::{private, reload, settings, stop};
 use crate::audit::{Audit, Event, Kind, Outcome};
 use crate::available_memory::available;
 use crate::descriptors::Descriptors;
 use crate::http::Http;
 use crate::reload::Reloader;
 use crate::server::{DRAIN, Server};
+use crate::users::Pending;
 use crate::{caches, metrics, telemetry};
 
 /// How long what still runs has to end, when everything that matters has.
@@ -56,14 +58,12 @@ struct Ports {
 }
 
 impl Ports {
-    /// Reads all files before anything is bound. Those for other nodes are read again when they are needed.
     fn open(loaded: &Loaded) -> Result<Self, ConfigError> {
         let config = &loaded.config;
         let open = |name, section: &str, own: &Tls| {
             tls::Port::open(name, &own.or(&config.tls))
                 .map_err(|error| loaded.error(&format!("{section}.mode"), error.to_string()))
         };
-        open("raft", "tls_raft", &config.tls_raft)?;
         Ok(Self {
             resp: open("resp", "tls", &config.tls)?,
             http: open("http", "tls_http", &config.tls_http)?,
@@ -85,11 +85,13 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     if sources.file.is_none() && *loaded.origin("node.data_dir") == Origin::Default {
         return Err(Failure::Usage(NO_FILE.to_owned()));
     }
+    let preflight = Preflight::run(&loaded)?;
     telemetry::start(&loaded)?;
     caches::limit_huge_pages(&loaded.config, available());
     let audit = Audit::open(&loaded)?;
-    for danger in exposed::secrets(&loaded).into_iter().chain(conf::check::dangers(&loaded.config)) {
-        tracing::warn!("{danger}");
+    let certificates = preflight.certificates.iter().map(ToString::to_string);
+    for warning in preflight.dangers.iter().chain(&preflight.warnings).cloned().chain(certificates) {
+        tracing::warn!("{warning}");
     }
     let ports = Ports::open(&loaded)?;
     let descriptors = Descriptors::of_process(&loaded.config).map_err(Failure::because("cannot start"))?;
@@ -104,7 +106,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let served = runtime.block_on(async {
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
-            served = serve(reloader, listeners, ports, descriptors, until_stdin_closes) => served,
+            served = serve(reloader, preflight, listeners, ports, descriptors, until_stdin_closes) => served,
             reason = raft::failure::failed() => Err(Failure::Failed(reason.to_owned())),
         };
         let failure = served.as_ref().err().map(ToString::to_string);
@@ -128,12 +130,13 @@ fn of_node<'a>(what: &'a str, outcome: Outcome<'a>) -> Event<'a> {
 fn watch_strangers(audit: &Audit) {
     let (of_tls, of_raft) = (audit.clone(), audit.clone());
     let told = ["resp", "http", "raft"].map(|port| (port, Quiet::new(REFUSALS_EVERY)));
-    tls::observe(move |Refused { port, address, reason }| {
+    tls::observe(move |refused: Refused<'_>| {
+        let (port, address, reason) = (refused.port, refused.address, refused.explain());
         let quiet = told.iter().find(|(known, _)| *known == port);
         if let Some(untold) = quiet.and_then(|(_, quiet)| quiet.line()) {
             tracing::warn!(port, %address, %reason, untold, "a handshake of TLS has failed");
         }
-        let (what, reason) = (format!("{port}: handshake of TLS"), reason.to_string());
+        let what = format!("{port}: handshake of TLS");
         let outcome = Outcome::Failed(&reason);
         of_tls.tell(Event { kind: Kind::Tls, user: "", address: Some(address), what: &what, outcome });
     });
@@ -172,6 +175,7 @@ fn bind_one(loaded: &Loaded, name: &str, address: SocketAddr) -> Result<TcpListe
 
 async fn serve(
     reloader: Arc<Reloader>,
+    preflight: Preflight,
     listeners: Listeners,
     ports: Ports,
     descriptors: Descriptors,
@@ -187,6 +191,11 @@ async fn serve(
         tasks.spawn(reload::watch(Arc::clone(&reloader)));
     }
     let is_of_a_node = private::is_of_a_node(&config.node.data_dir);
+    let pending = Pending::open(&config.node.data_dir, preflight.users);
+    let pending = pending.map_err(Failure::because("cannot start the node"))?;
+    if preflight.is_founder {
+        pending.set_founding(true).map_err(Failure::because(config.node.data_dir.display()))?;
+    }
     raft::node::claim_data_dir(&config).map_err(Failure::because("cannot start the node"))?;
     if is_of_a_node {
         private::close_directory(&config.node.data_dir);
@@ -195,6 +204,7 @@ async fn serve(
     let registry = metrics::install();
     ports.resp.show();
     ports.http.show();
+    tasks.spawn(reload::watch_certificates());
     let http = Http::new(reloader.live().clone(), Arc::clone(&registry), descriptors.http, ports.http);
     let _http = serve_http(&http, listeners.http)?;
     let adapter = adapter::open(&config).map_err(Failure::because("cannot open the storage"))?;
@@ -213,6 +223,7 @@ async fn serve(
     let sentinel = listeners.sentinel.map(tokio::net::TcpListener::from_std).transpose();
     let sentinel = sentinel.map_err(Failure::because("cannot listen"))?;
     let server = Server::new(handle.clone(), Arc::clone(&reloader)).over(ports.resp);
+    server.shared().users.enforce(pending);
     let interval = config.log.performance_interval;
     let tell = metrics::performance::tell(registry, handle.clone(), interval);
     let _telling = AbortOnDropHandle::new(tokio::spawn(tell));

@@ -19,7 +19,6 @@ use crate::front::{self, in_log::script_reads_by_log};
 use crate::lookup::{Found, find};
 use crate::pubsub::Kind;
 use crate::resp::Requests;
-use crate::resp_error::RespError;
 use crate::shared::Shared;
 use crate::users::{Place, Proof, Reason, Table, Who};
 
@@ -118,7 +117,7 @@ impl<S> Connection<S> {
         if !(0..requests.len()).any(is_early) {
             return None;
         }
-        self.shared.users.learn().await.err().map(|error| error.stop())
+        self.shared.users.learn().await.err()
     }
 
     /// Whether a command changes something, or looks at data. Who takes what this node has, however old, is served by

@@ -11,7 +11,7 @@ use adapter::acl::{self, DEFAULT, User};
 use adapter::command::spec::CATEGORIES;
 use adapter::command::{self, Flags, arg, text};
 use adapter::error::Outcome;
-use adapter::{CommandBuffer, Reply, Stop};
+use adapter::{Reply, Stop};
 use bytes::Bytes;
 use conf::Consistency;
 use tokio::time::sleep;
@@ -101,6 +101,7 @@ async fn answer(context: &Context<'_>, shared: &Shared, name: &str, args: &[&[u8
 
 /// The users as they are now in the whole cluster.
 pub(super) async fn newest(shared: &Shared) -> Outcome<Arc<Table>> {
+    shared.users.learn().await?;
     shared.handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())?;
     shared.users.now().await
 }
@@ -117,22 +118,12 @@ pub(super) async fn change(shared: &Shared, make: impl Fn(&Table) -> Outcome<Cha
             return Ok((put, removed));
         }
         put.iter().try_for_each(|user| super::databases::require_version(shared, user.version()))?;
-        let call = command::acl::call_of_change(
-            table.version,
-            &put.iter().collect::<Vec<_>>(),
-            &removed.iter().map(|name| &name[..]).collect::<Vec<_>>(),
-        );
-        let mut commands = CommandBuffer::default();
-        commands.push_in(Some(0), &call.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
-        let committed = shared.handle.propose(commands).await.map_err(|error| error.stop())?;
-        match committed.replies.into_iter().next() {
-            Some(Reply::Integer(1)) => {
-                is_everywhere(shared, committed.index).await;
-                return Ok((put, removed));
-            }
-            Some(Reply::Integer(_)) => {}
-            Some(Reply::Error(text)) => return Err(Stop::Error(text)),
-            _ => return Err(Stop::text("ERR the users could not be changed")),
+        let names: Vec<&[u8]> = removed.iter().map(|name| &name[..]).collect();
+        if let Some(index) =
+            shared.users.commit(table.version, &put.iter().collect::<Vec<_>>(), &names).await?
+        {
+            is_everywhere(shared, index).await;
+            return Ok((put, removed));
         }
     }
 }

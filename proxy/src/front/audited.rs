@@ -41,10 +41,11 @@ pub(super) async fn run(
         Ok(Some(reply @ Reply::Error(_))) => Some(reply.clone()),
         Ok(_) => None,
     };
-    let outcome = match &failure {
-        Some(Reply::Error(text)) => Outcome::Failed(text),
-        _ => Outcome::Done,
+    let reason = match &failure {
+        Some(Reply::Error(text)) => Some(redacted::error(text)),
+        _ => None,
     };
+    let outcome = reason.as_deref().map_or(Outcome::Done, Outcome::Failed);
     audit.note(Event { outcome, ..event }).await;
     answered
 }

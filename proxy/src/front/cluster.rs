@@ -40,7 +40,32 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
 /// `RAFT.CLUSTER INIT [cluster-id]`: makes this node the first of a cluster. Members in the configuration form one by
 /// themselves.
 async fn init(context: &Context<'_>, id: Option<String>) -> Outcome<Reply> {
-    let id = context.shared.handle.init_cluster(id).await.map_err(nodes::failed)?;
+    let shared = context.shared;
+    let status = shared.handle.status();
+    let is_new = status.cluster_id.is_empty() && status.role != Role::Standalone;
+    if let Some(objection) = shared.reloader.objection().filter(|_| is_new) {
+        return Err(Stop::say(format!("ERR {objection}")));
+    }
+    let pending = shared.users.pending().filter(|_| is_new);
+    let record = |is_founding| {
+        let recorded = pending.as_ref().map_or(Ok(()), |pending| pending.set_founding(is_founding));
+        recorded.map_err(|error| Stop::say(format!("ERR the data directory cannot be written: {error}")))
+    };
+    record(true)?;
+    let id = match shared.handle.init_cluster(id).await {
+        Ok(id) => id,
+        Err(error) => {
+            // After a timeout the cluster may still come to exist.
+            if shared.handle.status().cluster_id.is_empty() {
+                record(false)?;
+            }
+            return Err(nodes::failed(error));
+        }
+    };
+    if pending.is_some() {
+        // Before others join. If it fails, the node keeps trying and serves no data meanwhile.
+        let _ = shared.users.learn().await;
+    }
     Ok(Reply::Status(format!("OK {id}").into()))
 }
 

@@ -203,6 +203,45 @@ pub(super) const RAFT_NODE: &[&str] = &[
     "    Prints this help.",
 ];
 
+/// `RAFT.SNAPSHOT HELP`
+pub(super) const RAFT_SNAPSHOT: &[&str] = &[
+    "RAFT.SNAPSHOT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "BEGIN",
+    "    Begin a backup of all data. Return its name and log index. It ends with this connection.",
+    "CREATE",
+    "    Take a snapshot in the background, so that the log can be purged. Return the index that it will reach.",
+    "END <name>",
+    "    Discard a backup.",
+    "READ <name> <offset> <length>",
+    "    Return a chunk of a backup, and its total length once that is known.",
+    "HELP",
+    "    Prints this help.",
+];
+
+/// `RAFT.SESSION HELP`
+pub(super) const RAFT_SESSION: &[&str] = &[
+    "RAFT.SESSION <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "CLOSE <id>",
+    "    Close a session.",
+    "OPEN [<ttl>]",
+    "    Open a session for RAFT.ONCE that expires after <ttl> seconds without use. Return its id.",
+    "HELP",
+    "    Prints this help.",
+];
+
+/// `RAFT.DEBUG HELP`
+pub(super) const RAFT_DEBUG: &[&str] = &[
+    "RAFT.DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "COMPACT [<async>]",
+    "    Take a snapshot; in the background if <async> is not 0.",
+    "EXEC <command> [<arg> ...]",
+    "    Run a read command on this node's data, however stale.",
+    "USED_NODE_IDS",
+    "    Return every node id that the cluster has used.",
+    "HELP",
+    "    Prints this help.",
+];
+
 /// `CONFIG HELP`
 pub(super) const CONFIG: &[&str] = &[
     "CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

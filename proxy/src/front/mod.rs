@@ -109,6 +109,7 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
         ("raft.status", _) => cluster::status(context).await,
         ("raft.backend", _) => Ok(cluster::backend(context)),
         ("raft.digest", _) => cluster::digest(context, args).await,
+        ("raft.session", true) if found.spec.name == "help" => Ok(help::reply(help::RAFT_SESSION)),
         ("raft.snapshot", true) => snapshot::run(context, found.spec.name, args).await,
         (
             name @ ("raft.consistency" | "raft.token" | "raft.wait" | "readonly" | "readwrite" | "wait"

@@ -20,13 +20,14 @@ use raft::status::Role;
 
 use super::cluster::number;
 use super::context::Context;
-use super::nodes;
+use super::{help, nodes};
 use crate::resp_error::RespError;
 
 /// Runs a subcommand.
 pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
     let handle = &context.shared.handle;
     match (name, args) {
+        ("help", _) => Ok(help::reply(help::RAFT_SNAPSHOT)),
         ("create", _) => {
             let status = handle.status();
             if status.role == Role::Standalone {

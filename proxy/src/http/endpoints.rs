@@ -212,6 +212,7 @@ fn index() -> Result<Answer, Failure> {
 }
 
 fn scrape(state: &State) -> Answer {
+    tls::refresh();
     if let Some(shared) = state.node.get() {
         metrics::publish(&shared.handle);
         shared.tracking.publish();

@@ -3,7 +3,8 @@
 //! Lines wait in memory up to a bound; beyond it they are lost, and the log says how many were. An error is written
 //! before whoever logs it goes on, because the process may be about to end.
 
-use std::io::{self, Write};
+use std::borrow::Cow;
+use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -157,8 +158,8 @@ impl Thread {
             max_files: self.shared.max_files.load(Ordering::Relaxed),
         };
         let written = match &mut self.sink {
-            Sink::Stderr => io::stderr().write_all(line),
-            Sink::File(file) => file.append(line, bounds),
+            Sink::Stderr => io::stderr().write_all(&one_line(line, || io::stderr().is_terminal())),
+            Sink::File(file) => file.append(&one_line(line, || false), bounds),
         };
         self.judge(written);
         self.shared.waiting.fetch_sub(line.len(), Ordering::AcqRel);
@@ -177,6 +178,26 @@ impl Thread {
             let _ = writeln!(io::stderr(), "raft-proxy: the log cannot be written as it should: {error}");
         }
     }
+}
+
+/// Escapes the control characters inside a line, so that a client's text cannot forge another line. A line in colour keeps
+/// its escape sequences.
+fn one_line(line: &[u8], has_colour: impl FnOnce() -> bool) -> Cow<'_, [u8]> {
+    let text = line.strip_suffix(b"\n").unwrap_or(line);
+    if !text.iter().any(u8::is_ascii_control) {
+        return line.into();
+    }
+    let kept: &[u8] = if has_colour() { b"\t\x1b" } else { b"\t" };
+    let mut escaped = Vec::with_capacity(line.len());
+    for byte in text {
+        if byte.is_ascii_control() && !kept.contains(byte) {
+            escaped.extend(byte.escape_ascii());
+        } else {
+            escaped.push(*byte);
+        }
+    }
+    escaped.push(b'\n');
+    escaped.into()
 }
 
 #[cfg(test)]

@@ -9,7 +9,10 @@
 //!
 //! While nobody has changed it, the user `default` is what each node's `listen.password` says, and may do everything.
 
+mod commit;
 mod denials;
+pub(crate) mod file;
+mod pending;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,16 +24,18 @@ use adapter::command::acl;
 use adapter::error::Outcome;
 use adapter::events::{Event, Listener, Wants};
 use adapter::{Reply, Stop};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use conf::{ClusterConfig, Consistency, Live};
+use raft::Handle;
 use raft::status::Role;
-use raft::{Handle, ReadError};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep};
 
 use crate::clients::Clients;
+use crate::resp_error::RespError;
 pub(crate) use denials::{Denials, Place, Reason};
+pub(crate) use pending::Pending;
 
 /// When users are read again that could not be read.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -44,10 +49,14 @@ pub(crate) type Who = Option<Arc<User>>;
 /// See the module.
 pub(crate) struct Users {
     handle: Handle,
+    config: Live,
     heard: Arc<Heard>,
     table: ArcSwap<Table>,
     /// One reads them at a time.
     reading: Mutex<()>,
+    pending: ArcSwapOption<Pending>,
+    /// Held while the pending users are committed.
+    committing: Mutex<()>,
     /// Since it was started, this node has caught up with the log once. Before, it may not know yet who may come in.
     has_caught_up: AtomicBool,
     /// Who was refused what.
@@ -170,15 +179,32 @@ impl Users {
         // The first who comes reads them.
         let heard = Arc::new(Heard { changes: AtomicU64::new(1), told: Notify::new() });
         handle.adapter().listeners().add(Arc::<Heard>::clone(&heard));
-        let (table, denials) = (ArcSwap::default(), Arc::new(Denials::new(config)));
+        let (table, denials) = (ArcSwap::default(), Arc::new(Denials::new(config.clone())));
         Self {
             handle,
+            config,
             heard,
             table,
             reading: Mutex::default(),
+            pending: ArcSwapOption::empty(),
+            committing: Mutex::default(),
             has_caught_up: AtomicBool::new(false),
             denials,
         }
+    }
+
+    /// Enforces users that are not in the log yet. Must be called before the first connection.
+    pub(crate) fn enforce(&self, pending: Pending) {
+        if !pending.is_empty() {
+            let users = pending.enforced(0).map(|user| (user.name.clone(), Arc::new(user.clone()))).collect();
+            self.table.store(Arc::new(Table { users, ..Table::default() }));
+            self.pending.store(Some(Arc::new(pending)));
+        }
+    }
+
+    /// The users that are enforced and not committed yet.
+    pub(crate) fn pending(&self) -> Option<Arc<Pending>> {
+        self.pending.load_full()
     }
 
     /// Another number after each change.
@@ -211,12 +237,10 @@ impl Users {
             return Ok(known);
         }
         let changes = self.changes();
-        let answer =
-            self.handle.adapter().read(0, vec![Bytes::from_static(acl::ALL.as_bytes())], 0).await.reply;
-        if let Reply::Error(text) = answer {
-            return Err(Stop::Error(text));
-        }
-        let (version, users) = acl::users_in(&answer)?;
+        // Before the storage is read: what stops being pending meanwhile is in one of the two.
+        let pending = self.pending();
+        let (version, mut users) = self.stored().await?;
+        users.extend(pending.iter().flat_map(|pending| pending.enforced(version)).cloned());
         // Who has not changed stays the same, so that it is cheap to see.
         let kept = |user: User| match known.users.get(&user.name) {
             Some(known) if **known == user => Arc::clone(known),
@@ -226,6 +250,14 @@ impl Users {
         let table = Arc::new(Table { changes, version, users });
         self.table.store(Arc::clone(&table));
         Ok(table)
+    }
+
+    /// The version and the users in this node's storage.
+    async fn stored(&self) -> Outcome<(u64, Vec<User>)> {
+        match self.handle.adapter().read(0, vec![Bytes::from_static(acl::ALL.as_bytes())], 0).await.reply {
+            Reply::Error(text) => Err(Stop::Error(text)),
+            answer => acl::users_in(&answer),
+        }
     }
 
     /// Who has this name and this password; none if nobody has.
@@ -255,12 +287,15 @@ impl Users {
     }
 
     /// Waits until it does.
-    pub(crate) async fn learn(&self) -> Result<(), ReadError> {
+    pub(crate) async fn learn(&self) -> Outcome<()> {
         if !self.has_caught_up() {
             // A node by itself has nobody to learn from.
             if self.handle.status().role != Role::Standalone {
-                self.handle.read_barrier(Consistency::Linearizable, 0).await?;
+                self.handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())?;
             }
+            self.commit_pending().await.inspect_err(|error| {
+                tracing::warn!(?error, "the users of listen.acl_file or reset-access are not committed yet");
+            })?;
             self.has_caught_up.store(true, Ordering::Release);
             self.heard.change();
         }
@@ -276,6 +311,13 @@ impl Users {
     async fn catch_up(&self) {
         while self.learn().await.is_err() {
             sleep(AGAIN).await;
+        }
+        let path = self.config.load().listen.acl_file.clone();
+        let has_users = path.is_some_and(|path| file::read(&path).is_ok_and(|users| !users.is_empty()));
+        if has_users && self.now().await.is_ok_and(|table| table.version == 0) {
+            tracing::warn!(
+                "the users of listen.acl_file are not in effect in this existing cluster; run ACL LOAD"
+            );
         }
     }
 

@@ -12,5 +12,6 @@ mod newcomer;
 mod protected;
 mod refusals;
 mod reload;
+mod slips;
 mod strangers;
 mod tls;

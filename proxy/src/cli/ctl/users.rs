@@ -7,10 +7,31 @@ use super::super::failure::Failure;
 use super::call::{Call, plain};
 
 /// What an application may do that keeps data: everything but what administers the cluster, or endangers the data of
-/// others. INFO, KEYS and SORT are among that for Redis, and clients and their libraries call them.
-const APPLICATION: &[&str] = &["+@all", "-@admin", "-@dangerous", "+info", "+keys", "+sort", "+sort_ro"];
-/// What somebody may do who only looks.
-const READER: &[&str] = &["+@read", "+@connection", "-@dangerous", "+info", "+keys", "+sort_ro"];
+/// others. INFO, KEYS, ROLE and SORT are among that for Redis, and clients and their libraries call them.
+const APPLICATION: &[&str] =
+    &["+@all", "-@admin", "-@dangerous", "+info", "+keys", "+sort", "+sort_ro", "+role"];
+/// What a read-only user may do. Client libraries wrap pipelines in transactions, and ask for the topology.
+const READER: &[&str] = &[
+    "+@read",
+    "+@connection",
+    "+@transaction",
+    "-@dangerous",
+    "+info",
+    "+keys",
+    "+sort_ro",
+    "+role",
+    "+cluster|info",
+    "+cluster|keyslot",
+    "+cluster|myid",
+    "+cluster|nodes",
+    "+cluster|shards",
+    "+cluster|slots",
+    "+raft.consistency",
+    "+raft.token",
+    "+raft.wait",
+];
+/// Discovery through Sentinel. Rules can name it from cluster version 5.
+const SENTINEL: &[&str] = &["+sentinel", "-sentinel|failover"];
 
 /// The subcommand as the command line knows it.
 pub(super) fn command() -> Command {
@@ -80,6 +101,12 @@ fn add(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     let mut rules = vec!["ACL", "SETUSER", name, "reset", "on", &hidden, "&*"];
     rules.extend(keys.iter().map(String::as_str).chain(rights.iter().copied()));
     client.call(&rules)?;
+    if call.args.get_flag("read-only") {
+        match client.call(&[&["ACL", "SETUSER", name], SENTINEL].concat()) {
+            Err(Failure::Failed(text)) if text.contains("cluster version") => {}
+            added => drop(added?),
+        }
+    }
     let everybody = plain(&client.call(&["ACL", "LIST"])?);
     let is_open = |line: &str| line.starts_with("user default on nopass ");
     if everybody.as_array().into_iter().flatten().filter_map(|line| line.as_str()).any(is_open) {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{debug, saving};
 use crate::front::context::Context;
+use crate::front::help;
 
 const ONLY_READS: Stop = Stop::text(
     "ERR only commands that read can be run past the log: a write would make this node differ from the others",
@@ -17,6 +18,7 @@ const NO_CONFIGURATION: Stop =
 /// `RAFT.DEBUG (COMPACT [async] | USED_NODE_IDS | EXEC command … | NODECFG id flags)`
 pub(super) async fn run(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     match &args[1..] {
+        [name] if arg::is(name, "help") => Ok(help::reply(help::RAFT_DEBUG)),
         [name] if arg::is(name, "compact") => saving::save(context).await,
         [name, beside] if arg::is(name, "compact") => match arg::int(beside)? {
             0 => saving::save(context).await,

@@ -48,6 +48,9 @@ pub(super) fn server(shared: &Shared, mode: &str, text: &mut String) {
             ("listener0", &format!("name=tcp,bind={},port={}", listen.ip(), listen.port())),
         ],
     );
+    for (port, expiry) in tls::expiries() {
+        lines(text, &[(&format!("tls_{port}_certificate_expiry"), &expiry)]);
+    }
 }
 
 pub(super) fn clients(shared: &Shared, text: &mut String) {

@@ -88,11 +88,28 @@ impl Who {
             || match self {
                 Self::Nobody => false,
                 Self::Reader => {
-                    (is("@read") || is("@connection")) && !is("@dangerous")
-                        || is_one_of(&["info", "keys", "sort_ro"])
+                    let discovers = match parent.map(|parent| parent.name) {
+                        Some("cluster") => {
+                            ["info", "keyslot", "myid", "nodes", "shards", "slots"].contains(&spec.name)
+                        }
+                        Some("sentinel") => spec.name != "failover",
+                        _ => false,
+                    };
+                    (is("@read") || is("@connection") || is("@transaction")) && !is("@dangerous")
+                        || is_one_of(&[
+                            "info",
+                            "keys",
+                            "role",
+                            "sort_ro",
+                            "raft.consistency",
+                            "raft.token",
+                            "raft.wait",
+                        ])
+                        || discovers
                 }
                 Self::Application => {
-                    !is("@admin") && !is("@dangerous") || is_one_of(&["info", "keys", "sort", "sort_ro"])
+                    !is("@admin") && !is("@dangerous")
+                        || is_one_of(&["info", "keys", "role", "sort", "sort_ro"])
                 }
                 Self::Administrator => true,
             }

@@ -1,0 +1,40 @@
+//! `raft-proxy check`: validates a configuration and the files that it names.
+
+use clap::ArgMatches;
+
+use super::failure::Failure;
+use super::preflight::Preflight;
+use super::settings;
+
+/// Prints the verdict and the warnings.
+pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
+    let loaded = settings::load(args)?;
+    let Preflight { is_new, mut dangers, warnings, certificates, .. } = Preflight::run(&loaded)?;
+    // The systemd unit runs this before every start, so it must not fail a node that has data.
+    if let Some(defect) = certificates.first().filter(|_| is_new) {
+        return Err(defect.clone().into());
+    }
+    dangers.extend(certificates.iter().map(ToString::to_string));
+    let config = loaded.config;
+    let mode = match config.cluster.members.len() {
+        _ if !config.cluster.enabled => "stand-alone".to_owned(),
+        0 if config.cluster.join.is_empty() => "no cluster yet".to_owned(),
+        0 => "a cluster that it joins".to_owned(),
+        1 => "a cluster of one".to_owned(),
+        n => format!("a cluster of {n}"),
+    };
+    let verdict = match (&dangers[..], &warnings[..]) {
+        ([], []) => "is good",
+        ([], _) => "can be used, but may not do what you mean",
+        _ => "can be used, but is not safe",
+    };
+    println!(
+        "The configuration {verdict}: node {} of {mode}, clients on {}.",
+        config.own_id().max(1),
+        config.listen.resp
+    );
+    for warning in dangers.iter().chain(&warnings) {
+        println!("Warning: {warning}.");
+    }
+    Ok(())
+}

@@ -1,0 +1,127 @@
+//! What `check` and `serve` verify beyond the configuration's values: the files that it names, and slips that would open
+//! or break a cluster. A slip stops a new cluster. An existing one starts with a warning.
+
+use std::io::ErrorKind;
+
+use adapter::acl::{DEFAULT, User};
+use conf::{ClusterConfig, ConfigError, Loaded, StorageKind, TlsMode, slips};
+
+use super::exposed;
+use crate::users::Pending;
+use crate::users::file::{self, FileError};
+
+/// The findings about a configuration that can be started.
+pub(super) struct Preflight {
+    /// The node has no data yet.
+    pub(super) is_new: bool,
+    /// It also forms a cluster, or stands alone, instead of joining one.
+    pub(super) is_founder: bool,
+    /// What makes the node unsafe.
+    pub(super) dangers: Vec<String>,
+    /// What may not be meant.
+    pub(super) warnings: Vec<String>,
+    /// Certificates that load, but that peers would refuse.
+    pub(super) certificates: Vec<ConfigError>,
+    /// The users of the ACL file, for a new node.
+    pub(super) users: Vec<User>,
+}
+
+impl Preflight {
+    /// Reads files and writes none.
+    pub(super) fn run(loaded: &Loaded) -> Result<Self, ConfigError> {
+        let config = &loaded.config;
+        let has_data = config.node.data_dir.join("identity").try_exists().unwrap_or(true);
+        let is_new = !has_data || Pending::is_founding(&config.node.data_dir);
+        let is_founder = !config.cluster.enabled || !config.cluster.members.is_empty();
+        let mut found = Self {
+            is_new,
+            is_founder: is_new && is_founder,
+            dangers: exposed::secrets(loaded),
+            warnings: slips::warnings(loaded),
+            certificates: certificates(loaded)?,
+            users: Vec::new(),
+        };
+        for objection in slips::objections(loaded) {
+            found.object(found.is_founder, objection)?;
+        }
+        if !config.cluster.enabled && config.storage.kind == StorageKind::Memory {
+            // Its users are gone after every stop, so it takes them from the file again.
+            found.is_founder = true;
+        }
+        found.read_acl_file(loaded)?;
+        let is_closed = found.users.iter().any(|user| user.name == DEFAULT && !is_open(user));
+        found.dangers.extend(conf::check::dangers_given(config, is_closed));
+        Ok(found)
+    }
+
+    fn object(&mut self, refuse: bool, objection: ConfigError) -> Result<(), ConfigError> {
+        if refuse {
+            return Err(objection);
+        }
+        self.dangers.push(objection.to_string());
+        Ok(())
+    }
+
+    fn read_acl_file(&mut self, loaded: &Loaded) -> Result<(), ConfigError> {
+        let listen = &loaded.config.listen;
+        let Some(path) = &listen.acl_file else { return Ok(()) };
+        let objection = |reason: &str| loaded.error("listen.acl_file", reason);
+        let mut users = match file::read(path) {
+            Ok(users) => users,
+            // ACL SAVE creates it.
+            Err(FileError::Read(path, error)) if error.kind() == ErrorKind::NotFound => {
+                let reason = objection(&format!("{path} does not exist, so it defines no users"));
+                if listen.password.is_empty() && !listen.protected_mode {
+                    return self.object(self.is_new, reason);
+                }
+                self.warnings.push(reason.to_string());
+                return Ok(());
+            }
+            Err(error) => return self.object(self.is_new, objection(&error.to_string())),
+        };
+        if !self.is_new && !self.is_founder {
+            return Ok(());
+        }
+        if !listen.password.is_empty() && users.get(DEFAULT).is_some_and(is_open) {
+            let reason =
+                "gives the default user `nopass`, which contradicts listen.password; remove one of them";
+            self.object(self.is_new, objection(reason))?;
+            users.remove(DEFAULT);
+        }
+        self.users = users.into_values().collect();
+        Ok(())
+    }
+}
+
+fn is_open(user: &User) -> bool {
+    user.is_on && user.has_no_password
+}
+
+/// Fails for files that cannot be loaded, and returns what is wrong with the others.
+fn certificates(loaded: &Loaded) -> Result<Vec<ConfigError>, ConfigError> {
+    let config = &loaded.config;
+    let mut found = Vec::new();
+    for (section, own) in
+        [("tls", &config.tls), ("tls_http", &config.tls_http), ("tls_raft", &config.tls_raft)]
+    {
+        if own.mode == TlsMode::Off {
+            continue;
+        }
+        let (settings, option) = (own.or(&config.tls), format!("{section}.mode"));
+        let checked = match section {
+            "tls_raft" if config.cluster.enabled => {
+                tls::Port::check_member(&settings, config.own_id(), known_address(config).as_deref())
+            }
+            _ => tls::Port::check(&settings),
+        };
+        if let Some(defect) = checked.map_err(|error| loaded.error(&option, error))? {
+            found.push(loaded.error(&option, format!("{}: {defect}", settings.cert_file.display())));
+        }
+    }
+    Ok(found)
+}
+
+/// Where other members reach this node, if the configuration says so.
+fn known_address(config: &ClusterConfig) -> Option<String> {
+    (config.advertise.raft.is_some() || !config.cluster.members.is_empty()).then(|| config.advertised_raft())
+}

@@ -1,0 +1,64 @@
+//! Writes users to the log.
+
+use adapter::acl::User;
+use adapter::command::acl::call_of_change;
+use adapter::error::Outcome;
+use adapter::{CommandBuffer, Reply, Stop};
+use conf::Consistency;
+
+use super::Users;
+use crate::resp_error::RespError;
+
+impl Users {
+    /// Puts and removes users if they are still those of `version`. Returns the log index, or none if they are not.
+    pub(crate) async fn commit(
+        &self,
+        version: u64,
+        put: &[&User],
+        removed: &[&[u8]],
+    ) -> Outcome<Option<u64>> {
+        let call = call_of_change(version, put, removed);
+        let mut commands = CommandBuffer::default();
+        commands.push_in(Some(0), &call.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
+        let committed = self.handle.propose(commands).await.map_err(|error| error.stop())?;
+        match committed.replies.into_iter().next() {
+            Some(Reply::Integer(1)) => Ok(Some(committed.index)),
+            Some(Reply::Integer(_)) => Ok(None),
+            Some(Reply::Error(text)) => Err(Stop::Error(text)),
+            _ => Err(Stop::text("ERR the users could not be changed")),
+        }
+    }
+
+    /// Commits the [pending](super::Pending) users, and waits until this node has applied them.
+    pub(super) async fn commit_pending(&self) -> Outcome<()> {
+        let _turn = self.committing.lock().await;
+        let Some(pending) = self.pending.load_full() else { return Ok(()) };
+        let catch_up = || async {
+            self.handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())
+        };
+        loop {
+            let (version, _) = self.stored().await?;
+            let put = pending.to_commit(version);
+            let Some(needed) = put.iter().map(|user| user.version()).max() else { break };
+            if self.handle.cluster_version() < raft::version::newest() {
+                self.handle.finalize_new().await;
+                catch_up().await?;
+            }
+            if self.handle.cluster_version() < needed {
+                return Err(Stop::say(format!("ERR the ACL file needs cluster version {needed}")));
+            }
+            let index = self.commit(version, &put, &[]).await?;
+            catch_up().await?;
+            if let Some(index) = index {
+                let users: Vec<_> = put.iter().map(|user| String::from_utf8_lossy(&user.name)).collect();
+                tracing::info!(index, ?users, "the users of listen.acl_file or reset-access are committed");
+                break;
+            }
+        }
+        if let Err(error) = pending.finish() {
+            tracing::error!(%error, "the record of pending users cannot be removed from the data directory");
+        }
+        self.pending.store(None);
+        Ok(())
+    }
+}

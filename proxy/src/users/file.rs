@@ -1,0 +1,98 @@
+//! Reads an ACL file in Redis's format.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use adapter::Stop;
+use adapter::acl::{self, User};
+use bytes::Bytes;
+use conf::text_file::{self, BOM};
+
+use crate::redacted;
+
+/// The largest file.
+const MAX_BYTES: u64 = 16 << 20;
+/// The most invalid lines that are reported.
+const MAX_ERRORS: usize = 10;
+
+/// Why a file gives no users.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FileError {
+    /// It cannot be read.
+    #[error("Error loading ACLs, opening file '{0}': {1}")]
+    Read(String, io::Error),
+    /// What is wrong with its lines.
+    #[error("{}", .0.join(". "))]
+    Invalid(Vec<String>),
+}
+
+/// The users that a file defines, by name.
+pub(crate) fn read(path: &Path) -> Result<BTreeMap<Bytes, User>, FileError> {
+    let text = text_file::read(path, MAX_BYTES);
+    parse(path, &text.map_err(|error| FileError::Read(path.display().to_string(), error))?)
+}
+
+fn parse(path: &Path, text: &[u8]) -> Result<BTreeMap<Bytes, User>, FileError> {
+    let (mut users, mut errors) = (BTreeMap::new(), Vec::new());
+    let lines =
+        text.split(|byte| *byte == b'\n').flat_map(|line| line.trim_ascii_end().split(|byte| *byte == b'\r'));
+    for (index, line) in lines.enumerate() {
+        let reason = match user_of(line.strip_prefix(BOM.as_bytes()).unwrap_or(line)) {
+            Ok(None) => continue,
+            Ok(Some(user)) => match users.insert(user.name.clone(), user) {
+                Some(earlier) => format!("Duplicate user '{}' found", earlier.name.escape_ascii()),
+                None => continue,
+            },
+            Err(Stop::Error(text)) => redacted::error(text.trim_start_matches("ERR ")).into_owned(),
+            Err(stop) => format!("{stop:?}"),
+        };
+        errors.push(format!("{}:{}: {reason}", path.display(), index + 1));
+        if errors.len() == MAX_ERRORS {
+            break;
+        }
+    }
+    if errors.is_empty() { Ok(users) } else { Err(FileError::Invalid(errors)) }
+}
+
+/// None for an empty line or a comment. After the name, `#` begins a comment only as a word of its own, because
+/// `#hash` is a rule.
+fn user_of(line: &[u8]) -> Result<Option<User>, Stop> {
+    let words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+    match &words.take_while(|word| *word != b"#").collect::<Vec<_>>()[..] {
+        [] | [[b'#', ..], ..] => Ok(None),
+        [keyword, name, rules @ ..] if keyword.eq_ignore_ascii_case(b"user") => {
+            acl::check_name(name)?;
+            let mut user = User::new(name);
+            user.set(rules)?;
+            Ok(Some(user))
+        }
+        _ => Err(Stop::text("ERR the line should start with user keyword followed by the username")),
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may panic")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_gives_all_its_users_or_says_what_is_wrong_with_each_line() {
+        let read = |text: &str| parse(Path::new("users.acl"), text.as_bytes());
+        let users = read("#c\nuser ann on >pw ~a* +get # +set\r\n  user bob off (~b +@read) \n").unwrap();
+        let names: Vec<&[u8]> = users.keys().map(|name| &name[..]).collect();
+        assert_eq!(names, [b"ann", b"bob"]);
+        assert!(users[&b"ann"[..]].rights().ends_with(b"-@all +get"));
+        let text = "user ann on\nann on\nuser ann off\nuser bob what\nuser eve (+get\nuser joe #short";
+        let text = read(text).unwrap_err().to_string();
+        for part in [
+            "users.acl:2: the line",
+            "users.acl:3: Duplicate user 'ann'",
+            "users.acl:4: Error in",
+            "users.acl:5: Unm",
+            "users.acl:6: Error in",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Users that a node has yet to write to the log: those of `listen.acl_file` for a new cluster, and the `default` user of
+//! `raft-proxy reset-access`.
+//!
+//! The node enforces them from its first connection. Files in the data directory record them until they are committed, so
+//! a crash in between does not leave the cluster open.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt, chown};
+use std::path::{Path, PathBuf};
+
+use adapter::acl::User;
+use adapter::durable_file;
+
+use super::file::{self, FileError};
+
+/// An empty file: this node has founded its cluster, and has not committed the ACL file yet.
+const INITIAL: &str = "acl-file-pending";
+/// An ACL file with the `default` user.
+const RESET: &str = "reset-access";
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Pending {
+    directory: PathBuf,
+    initial: Vec<User>,
+    reset: Vec<User>,
+}
+
+impl Pending {
+    /// What is pending in a data directory. `initial` are the users of the ACL file, if the node is new.
+    pub(crate) fn open(directory: &Path, initial: Vec<User>) -> Result<Self, FileError> {
+        let path = directory.join(RESET);
+        let reset = if path.exists() { file::read(&path)?.into_values().collect() } else { Vec::new() };
+        Ok(Self { directory: directory.to_owned(), initial, reset })
+    }
+
+    /// Whether a founder was stopped before it committed the ACL file.
+    pub(crate) fn is_founding(directory: &Path) -> bool {
+        directory.join(INITIAL).exists()
+    }
+
+    /// Has the next start make this user the cluster's `default`.
+    pub(crate) fn request_reset(directory: &Path, user: &User) -> io::Result<()> {
+        let (path, owner) = (directory.join(RESET), fs::metadata(directory)?);
+        durable_file::write(&path, &user.line())?;
+        // root may ask for it, and the node must be able to read it.
+        if nix::unistd::geteuid().is_root() {
+            chown(&path, Some(owner.uid()), Some(owner.gid()))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Records whether this node founds its cluster. A node that joins one never changes its users.
+    pub(crate) fn set_founding(&self, is_founding: bool) -> io::Result<()> {
+        if !is_founding || self.initial.is_empty() {
+            return self.remove(INITIAL);
+        }
+        fs::create_dir_all(&self.directory)?;
+        durable_file::write(&self.directory.join(INITIAL), b"")
+    }
+
+    /// Whether nothing is pending.
+    pub(super) fn is_empty(&self) -> bool {
+        self.initial.is_empty() && self.reset.is_empty()
+    }
+
+    /// The users that this node enforces over those of this version. Later ones replace earlier ones.
+    pub(super) fn enforced(&self, version: u64) -> impl Iterator<Item = &User> {
+        self.initial.iter().filter(move |_| version == 0).chain(&self.reset)
+    }
+
+    /// Those of them that it commits.
+    pub(super) fn to_commit(&self, version: u64) -> Vec<&User> {
+        if Self::is_founding(&self.directory) {
+            self.enforced(version).collect()
+        } else {
+            self.reset.iter().collect()
+        }
+    }
+
+    /// Removes the records.
+    pub(super) fn finish(&self) -> io::Result<()> {
+        self.remove(INITIAL)?;
+        if self.reset.is_empty() { Ok(()) } else { self.remove(RESET) }
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        match fs::remove_file(self.directory.join(name)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| durable_file::sync_directory(&self.directory)),
+        }
+    }
+}
