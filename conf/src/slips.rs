@@ -46,6 +46,8 @@ pub fn warnings(loaded: &Loaded) -> Vec<String> {
 pub fn invisible_character(secret: &str) -> Option<&'static str> {
     if secret.ends_with(['\n', '\r']) {
         Some("ends in a newline, which counts as part of it; create it with `printf %s` or `echo -n`")
+    } else if secret.ends_with(char::is_whitespace) {
+        Some("ends in white space, which counts as part of it")
     } else if secret.starts_with(BOM) {
         Some("begins with a byte order mark, which counts as part of it; save it as UTF-8 without BOM")
     } else {

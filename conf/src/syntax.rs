@@ -35,6 +35,8 @@ pub(crate) fn explain(text: &str, error: &Error) -> String {
             .to_owned()
     } else if line.contains(['“', '”', '„', '‘', '’']) {
         format!("{}; the line has typographic quotes, replace them with \"", error.message().trim())
+    } else if line.contains('\u{a0}') {
+        format!("{}; the line has a no-break space, replace it with a space", error.message().trim())
     } else {
         error.message().trim().to_owned()
     }

@@ -37,6 +37,7 @@ use flags::{json, login, passphrase};
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
+    exit_quietly_on_closed_pipe();
     let matches = match command().try_get_matches() {
         Ok(matches) => matches,
         Err(error) if error.use_stderr() && wants_json() => {
@@ -59,6 +60,15 @@ pub fn main() -> ExitCode {
             ExitCode::from(failure.exit_code())
         }
     }
+}
+
+/// `println!` panics when its reader has gone, as in `raft-proxy check | head -1`. Exits as SIGPIPE would instead.
+fn exit_quietly_on_closed_pipe() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| match panic.payload_as_str() {
+        Some(text) if text.starts_with("failed printing to stdout: Broken pipe") => std::process::exit(141),
+        _ => report(panic),
+    }));
 }
 
 /// Whether whoever reads the answer is a program. The command line may be wrong, so it is looked at as it is.

@@ -102,6 +102,8 @@ fn the_cause_is_named_for_a_wrong_kind_of_file() {
             &b"# Redis\nrequirepass hunter2\nport 6379\n"[..],
             "cluster.conf:2: this line has the syntax of a redis.conf",
         ),
+        (b"[node]\nid =\xc2\xa01\n", "the line has a no-break space"),
+        (b"[cluster]\nenabled = no\n[listen]\npassword = \"hunter2 \"", "ends in white space"),
         (b"[node]\n# M\xfcller\n", "line 2 is not UTF-8"),
         (b"[cluster]\nsecret = \"hunter2-hunter2-hunter2\\n\"", "but it ends in a newline"),
     ] {
@@ -126,4 +128,11 @@ fn a_password_that_is_not_utf_8_is_not_dropped() {
     check.args(["check", "--cluster-enabled", "false"]);
     check.env("RAFT_PROXY_LISTEN_PASSWORD", std::ffi::OsStr::from_bytes(b"m\xfcller"));
     assert_says(outcome(&mut check), 64, "RAFT_PROXY_LISTEN_PASSWORD: is not UTF-8");
+}
+
+#[test]
+fn output_to_a_closed_pipe_is_no_crash() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    assert_eq!(outcome(Command::new(binary()).arg("check").stdout(writer)), (141, String::new()));
 }
