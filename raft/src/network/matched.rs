@@ -49,7 +49,7 @@ struct Follower {
     leader: Vote,
     /// The index up to which its log matches the leader's.
     upto: u64,
-    /// When it said so last, or had a snapshot under way.
+    /// When it said so last.
     heard: Instant,
     /// The index of the snapshot that it is being sent.
     snapshot: Option<u64>,
@@ -65,7 +65,7 @@ pub(crate) struct Taking<'a> {
 impl Drop for Taking<'_> {
     fn drop(&mut self) {
         if let Some(follower) = self.matched.followers().get_mut(&self.follower) {
-            (follower.snapshot, follower.heard) = (None, Instant::now());
+            follower.snapshot = None;
         }
     }
 }
@@ -77,9 +77,11 @@ impl Matched {
 
     /// Notes that a snapshot of this index goes to a follower.
     pub(crate) fn taking(&self, follower: NodeId, leader: Vote, index: u64) -> Taking<'_> {
+        // An attempt is no sign of life: the log must not be kept for a follower that is down.
+        let heard = self.followers().get(&follower).map(|known| known.heard);
         self.note(follower, leader, 0);
         if let Some(known) = self.followers().get_mut(&follower) {
-            known.snapshot = Some(index);
+            (known.snapshot, known.heard) = (Some(index), heard.unwrap_or(known.heard));
         }
         Taking { matched: self, follower }
     }
@@ -167,6 +169,15 @@ mod tests {
         assert_eq!(matched.taken_from(40), Some(50));
         matched.note(3, leader, 70);
         assert_eq!(matched.taken_from(40), Some(70));
+    }
+
+    #[test]
+    fn failed_snapshot_transfers_do_not_keep_the_log_for_a_follower_that_is_down() {
+        let (matched, leader) = (Matched::default(), Vote::new_committed(3, 1));
+        matched.note(2, leader, 3);
+        matched.followers().values_mut().for_each(|follower| follower.heard -= AWAY_AFTER);
+        drop(matched.taking(2, leader, 25));
+        assert_eq!(matched.taken_from(3), None);
     }
 
     #[test]
