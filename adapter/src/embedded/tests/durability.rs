@@ -71,6 +71,10 @@ fn flushes_that_rocksdb_makes_by_itself_keep_all_families_at_one_position() {
         if index % 1500 != 0 {
             continue;
         }
+        // Flushes run in the background; more than a write buffer has been written.
+        while store.property("rocksdb.num-immutable-mem-table") > 0 {
+            std::thread::sleep(std::time::Duration::from_millis(5));
+        }
         let copy = copy_of(dir.path());
         let after = Store::open(&copy.path().join("1"), &setup()).unwrap();
         met.push(after.state().applied.position.index);
