@@ -93,7 +93,12 @@ impl Application {
         Seen {
             sent: sent.clone().count(),
             lost: sent.filter(|job| !done.contains_key(job)).count(),
-            doubled: done.values().flat_map(|runs| &runs[1..]).filter(|time| period.contains(*time)).count(),
+            // By the run that was not recorded: a queue may repeat it long after the fault.
+            doubled: done
+                .values()
+                .flat_map(|runs| runs.windows(2))
+                .filter(|runs| period.contains(&runs[0]))
+                .count(),
             exits: exits.iter().filter(|time| period.contains(*time)).count(),
             errors: errors
                 .iter()

@@ -43,6 +43,11 @@ fn is_allowed(application: &Application, fault: Fault, seen: &Seen) -> bool {
             fails_over && is_exact && seen.errors.is_empty() && seen.exits == 0
         }
         (Fault::Kill | Fault::Partition, _) => fails_over,
+        // It destroys its connection to a former master, with any reply that it has not read, and reports each such call.
+        (Fault::RollingRestart, "Cluster") if application.library == "node-redis" => {
+            let abandoned = seen.errors.iter().filter(|text| text.contains("Disconnects client")).count();
+            seen.doubled == 0 && seen.lost <= abandoned
+        }
         (Fault::RollingRestart, _) => is_exact,
         // Every application must work again after the repair, which `Site` checks.
         (Fault::Pause | Fault::LostMajority, _) => true,
