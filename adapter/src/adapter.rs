@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::Reply;
-use crate::batch::{Batch, LongArgument};
+use crate::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 use crate::error::StorageError;
 use crate::events::Listeners;
 use crate::import_source::ImportSource;
@@ -31,6 +31,9 @@ impl Run {
         self.batches.iter().any(|batch| finder.find(batch.raw()).is_some())
     }
 }
+
+/// Ends with the work that [`Adapter::speculate`] has started.
+pub type Speculating = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A reading command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,6 +143,18 @@ pub trait Adapter: Send + Sync + 'static {
     /// ahead, or do nothing. Called between runs, as `apply` is.
     async fn stage(&self, _arrived: LongArgument<'_>) -> Result<(), StorageError> {
         Ok(())
+    }
+
+    /// Whether the commands take so long that they should be proposed as an upload, for [`Self::speculate`].
+    fn is_long(&self, _commands: &CommandBuffer) -> bool {
+        false
+    }
+
+    /// Takes an upload that has arrived, before its batch is applied. A storage may start to execute its long commands
+    /// in the background, so that applying the batch takes little time once the returned future has ended. Called
+    /// between runs, as `apply` is.
+    async fn speculate(&self, _upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
+        Ok(None)
     }
 
     /// The upload whose arguments were staged was given up.

@@ -393,8 +393,22 @@ impl Gathered {
         }
     }
 
+    /// Adds what a command has done elsewhere, where [everything](Self::all) was gathered.
+    pub(crate) fn append(&mut self, other: Self) {
+        if other.sum.changes > 0 {
+            self.before_change();
+        }
+        self.sum.changes += other.sum.changes;
+        self.sum.expired += other.sum.expired;
+        self.sum.freed_later += other.sum.freed_later;
+        self.done = other.done;
+        self.events.extend(other.events.into_iter().filter(|event| match event {
+            Event::Notified { .. } => self.notifications,
+            _ => self.changes,
+        }));
+    }
+
     /// Everything is gathered.
-    #[cfg(test)]
     pub(crate) fn all() -> Self {
         Self { changes: true, notifications: true, ..Self::default() }
     }

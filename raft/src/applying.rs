@@ -6,7 +6,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use adapter::Health;
+use adapter::{Health, Speculating};
+use tokio::sync::watch;
 
 use crate::status::Busy;
 
@@ -19,9 +20,9 @@ const MOST_BEHIND: Duration = Duration::from_secs(30);
 /// How long is waited each time before it is asked again.
 pub(crate) const PAUSE: Duration = Duration::from_millis(250);
 
-/// The storage's run, if one is under way.
+/// The storage's run, if one is under way, and the number of uploads that it executes speculatively beside the runs.
 #[derive(Debug, Default)]
-pub(crate) struct Applying(Mutex<State>);
+pub(crate) struct Applying(Mutex<State>, watch::Sender<usize>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -42,11 +43,32 @@ impl Applying {
         Running(Arc::clone(self))
     }
 
+    /// Counts speculation as long work until it ends.
+    pub(crate) fn speculate(self: &Arc<Self>, speculating: Speculating) {
+        self.1.send_modify(|count| *count += 1);
+        let (applying, began) = (Arc::clone(self), Instant::now());
+        tokio::spawn(async move {
+            let _ = tokio::time::timeout(HOPELESS, speculating).await;
+            // The leader may need longer, and the upload's last entry is still to come.
+            applying.lock().note_end(began.elapsed());
+            applying.1.send_modify(|count| *count -= 1);
+        });
+    }
+
+    /// Returns when no upload is executed speculatively.
+    pub(crate) async fn speculation_ended(&self) {
+        // The sender is right here.
+        let _ = self.1.subscribe().wait_for(|count| *count == 0).await;
+    }
+
     /// Whether a run takes long here, or may still on the leader, which is given as much time again.
     pub(crate) fn is_long(&self) -> bool {
         let State { began, ended, took } = *self.lock();
         let is_long = |began: Instant| (LONG..HOPELESS).contains(&began.elapsed());
-        began.is_some_and(is_long) || ended.is_some_and(|ended| ended.elapsed() < took.min(MOST_BEHIND))
+        let is_speculating = *self.1.borrow() > 0;
+        is_speculating
+            || began.is_some_and(is_long)
+            || ended.is_some_and(|ended| ended.elapsed() < took.min(MOST_BEHIND))
     }
 
     /// How long the current run has taken, if that is long. A storage that has failed is waited for, not busy.
@@ -70,8 +92,16 @@ impl Applying {
 impl Drop for Running {
     fn drop(&mut self) {
         let mut state = self.0.lock();
-        if let Some(took) = state.began.take().map(|began| began.elapsed()).filter(|took| *took >= LONG) {
-            (state.ended, state.took) = (Some(Instant::now()), took);
+        if let Some(began) = state.began.take() {
+            state.note_end(began.elapsed());
+        }
+    }
+}
+
+impl State {
+    fn note_end(&mut self, took: Duration) {
+        if took >= LONG {
+            (self.ended, self.took) = (Some(Instant::now()), took);
         }
     }
 }

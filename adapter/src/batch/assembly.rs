@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 
 use super::head::Head;
-use super::{Batch, COMMANDS, Form, HEADER, put_header};
+use super::{Batch, COMMANDS, Commands, Form, HEADER, put_header};
 
 /// Arguments of at least so many bytes are told of while they arrive.
 const LONG: usize = 1 << 20;
@@ -17,6 +17,7 @@ pub struct Assembly {
     raw: BytesMut,
     scan: Scan,
     long: Vec<Long>,
+    is_announced: bool,
 }
 
 impl Assembly {
@@ -25,8 +26,8 @@ impl Assembly {
         let room = usize::try_from(total).unwrap_or(0).saturating_add(HEADER);
         let mut raw = BytesMut::with_capacity(room);
         raw.put_bytes(0, HEADER);
-        let scan = Scan { at: HEADER, arguments: 0 };
-        Self { upload, total, raw, scan, long: Vec::new() }
+        let scan = Scan { at: HEADER, arguments: 0, commands: 0 };
+        Self { upload, total, raw, scan, long: Vec::new(), is_announced: false }
     }
 
     /// What it is known by.
@@ -65,6 +66,18 @@ impl Assembly {
         arrived.collect()
     }
 
+    /// The commands, the first time that this is called after all of them have arrived.
+    pub fn take_whole(&mut self, version: u16) -> Option<WholeUpload<'_>> {
+        let is_whole = (self.raw.len() - HEADER) as u64 == self.total;
+        let is_news = is_whole && !std::mem::replace(&mut self.is_announced, true);
+        is_news.then(|| WholeUpload {
+            upload: self.upload,
+            version,
+            raw: &self.raw,
+            count: self.scan.commands,
+        })
+    }
+
     /// The commands, as one batch with the time, the seed and the count of what ends the upload. None if a piece is
     /// missing.
     pub fn finish(mut self, last: &Batch) -> Option<Batch> {
@@ -95,6 +108,29 @@ pub struct LongArgument<'a> {
     pub bytes: &'a [u8],
 }
 
+/// An upload that has arrived and has not taken effect yet.
+#[derive(Clone, Copy, Debug)]
+pub struct WholeUpload<'a> {
+    /// What it is known by.
+    pub upload: u64,
+    /// The cluster version.
+    pub version: u16,
+    raw: &'a [u8],
+    count: u32,
+}
+
+impl<'a> WholeUpload<'a> {
+    /// Reads the commands in order.
+    pub fn commands(&self) -> Commands<'a> {
+        Commands { rest: &self.raw[HEADER..], left: self.count, database: None }
+    }
+
+    /// The offset of one of their arguments in the batch that the upload becomes.
+    pub fn place_of(&self, argument: &[u8]) -> usize {
+        argument.as_ptr().addr() - self.raw.as_ptr().addr()
+    }
+}
+
 /// A long argument that has begun.
 #[derive(Debug)]
 struct Long {
@@ -111,6 +147,8 @@ struct Scan {
     at: usize,
     /// Arguments to come of the present command.
     arguments: u32,
+    /// Commands that have begun.
+    commands: u32,
 }
 
 impl Scan {
@@ -120,6 +158,7 @@ impl Scan {
         self.at += size_of::<u32>();
         if self.arguments == 0 {
             self.arguments = Head::decode(number).argc;
+            self.commands = self.commands.saturating_add(1);
             return Some(None);
         }
         let (place, length) = (self.at, number as usize);

@@ -23,7 +23,7 @@ mod wrapped;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-pub use assembly::{Assembly, LongArgument};
+pub use assembly::{Assembly, LongArgument, WholeUpload};
 
 use crate::error::StorageError;
 use head::Head;

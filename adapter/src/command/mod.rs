@@ -20,6 +20,7 @@ mod in_batch;
 pub mod introspection;
 pub mod key_spec;
 pub mod list;
+pub(crate) mod long;
 mod mpop;
 pub mod number;
 pub mod once;
@@ -330,7 +331,7 @@ fn run_write(
     call: &Call<'_>,
 ) -> Outcome<Reply> {
     keyspace.gathered().begin_command();
-    let reply = run(keyspace, call)?;
+    let reply = keyspace.adopt_speculated(call.args)?.map_or_else(|| run(keyspace, call), Ok)?;
     if let Some(event) = spec.event {
         keyspace.notify_of_change(spec.group.class(), event, call.key());
     }

@@ -14,8 +14,8 @@ use conf::Storage;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::Reply;
-use crate::adapter::{Adapter, Health, ReadCall, ReadOutcome, Run, Snapshot};
-use crate::batch::LongArgument;
+use crate::adapter::{Adapter, Health, ReadCall, ReadOutcome, Run, Snapshot, Speculating};
+use crate::batch::{CommandBuffer, LongArgument, WholeUpload};
 use crate::command::{self, scripting};
 use crate::embedded::checkpoint;
 use crate::embedded::data_dir::{DataDir, Generation};
@@ -33,6 +33,7 @@ use crate::embedded::reads::{lent, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
 use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
+use crate::embedded::speculation::{self, Speculator};
 use crate::embedded::staging::Staging;
 use crate::embedded::sweep::{Sweeper, Turn, sweep_some};
 use crate::embedded::upkeep::{Host, Upkeep};
@@ -69,6 +70,8 @@ struct Writer {
     /// Writes the sealed records while further runs are applied.
     background_write: Option<JoinHandle<Result<(), StorageError>>>,
     staging: Staging,
+    /// It writes under versions of `staging`, so it ends before they are dropped.
+    speculator: Option<Speculator>,
     /// Time spent on runs since a flush was last requested.
     applying: Duration,
 }
@@ -88,6 +91,20 @@ impl Host for Shared {
 }
 
 impl Writer {
+    /// Removes what was written ahead for an upload.
+    fn drop_staging(&mut self, store: &Store) -> Result<(), StorageError> {
+        self.speculator = None;
+        self.staging.drop_all(store)
+    }
+
+    /// The staging area of an upload.
+    fn staging_of(&mut self, upload: u64) -> &mut Staging {
+        if !self.staging.is_of(Some(upload)) {
+            self.speculator = None;
+        }
+        &mut self.staging
+    }
+
     /// Waits until the sealed records are written.
     fn finish_background_write(&mut self) -> Result<(), StorageError> {
         let Some(thread) = self.background_write.take() else { return Ok(()) };
@@ -112,6 +129,8 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
+        // Before the directory is unlocked.
+        self.speculator = None;
         // What could not be written is replayed from the log.
         let _ = self.finish_background_write();
     }
@@ -141,6 +160,7 @@ impl EmbeddedAdapter {
             generation: number,
             background_write: None,
             staging: Staging::default(),
+            speculator: None,
             applying: Duration::ZERO,
         });
         let (store, writer) = (Arc::new(ArcSwap::from_pointee(store)), Arc::new(writer));
@@ -173,6 +193,9 @@ impl EmbeddedAdapter {
             txn.set_revision(batch.revision());
             if writer.staging.is_of(batch.upload()) {
                 txn.source.offered = writer.staging.offer(batch);
+                let results = writer.speculator.take().into_iter().flat_map(Speculator::finish);
+                let start = batch.raw().as_ptr().addr();
+                txn.source.speculated = results.map(|(place, result)| (start + place, result)).collect();
             }
             store.fetch_ahead(batch)?;
             let keep_looking = || remote.is_none_or(RemoteValues::keep_looking);
@@ -200,7 +223,7 @@ impl EmbeddedAdapter {
         if is_over {
             writer.staging.keep(&store, &left)?;
         } else if is_cleared {
-            writer.staging.drop_all(&store)?;
+            writer.drop_staging(&store)?;
         }
         writer.applying += began.elapsed();
         if writer.applying >= MOST_REPLAY {
@@ -229,12 +252,12 @@ impl EmbeddedAdapter {
 
     /// Writes what has come of a long argument.
     pub(crate) fn stage_argument(&self, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
-        self.lock_writer().staging.add(&self.store.load_full(), arrived)
+        self.lock_writer().staging_of(arrived.upload).add(&self.store.load_full(), arrived)
     }
 
     /// Removes what was written of an upload that was given up.
     pub(crate) fn drop_staging(&self) -> Result<(), StorageError> {
-        self.lock_writer().staging.drop_all(&self.store.load_full())
+        self.lock_writer().drop_staging(&self.store.load_full())
     }
 
     fn read_lent(&self, database: u8, args: &[&[u8]], now_ms: u64, attempt: &mut Attempt) -> ReadOutcome {
@@ -317,7 +340,7 @@ impl EmbeddedAdapter {
         writer.data_dir.switch_to(next.number).map_err(install_error)?;
         failpoint::reached("install-switched");
         writer.generation = next.number;
-        writer.staging = Staging::default();
+        (writer.speculator, writer.staging) = (None, Staging::default());
         self.upkeep.serve(&next.store);
         let old = self.store.swap(Arc::new(next.store));
         old.remove_when_closed();
@@ -335,6 +358,12 @@ impl EmbeddedAdapter {
 
     fn lock_writer(&self) -> std::sync::MutexGuard<'_, Writer> {
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for EmbeddedAdapter {
+    fn drop(&mut self) {
+        self.store.load().cancel_compaction();
     }
 }
 
@@ -365,9 +394,10 @@ fn install_error(error: OpenError) -> StorageError {
 pub(crate) fn applying<T>(run: &Run, work: impl FnOnce() -> T) -> T {
     let commands = run.batches.iter().map(|batch| u64::from(batch.count())).sum::<u64>();
     let bytes = run.batches.iter().map(|batch| batch.raw().len()).sum::<usize>();
-    // A script may take long whatever it looks like.
-    let is_short =
-        commands <= SMALL_RUN_COMMANDS && bytes <= SMALL_RUN_BYTES && !run.names(scripting::SCRIPT);
+    // A script or an upload may take long whatever it looks like.
+    let may_be_long =
+        || run.names(scripting::SCRIPT) || run.batches.iter().any(|batch| batch.upload().is_some());
+    let is_short = commands <= SMALL_RUN_COMMANDS && bytes <= SMALL_RUN_BYTES && !may_be_long();
     if is_short { work() } else { blocking(work) }
 }
 
@@ -397,8 +427,23 @@ impl Adapter for EmbeddedAdapter {
         blocking(|| self.stage_argument(&arrived))
     }
 
+    fn is_long(&self, commands: &CommandBuffer) -> bool {
+        speculation::has_long(&self.store.load(), commands)
+    }
+
+    async fn speculate(&self, upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
+        blocking(|| {
+            let mut writer = self.lock_writer();
+            let started =
+                Speculator::start(self.store.load_full(), writer.staging_of(upload.upload), &upload)?;
+            let ended;
+            (writer.speculator, ended) = started.unzip();
+            Ok(ended)
+        })
+    }
+
     async fn unstage(&self) -> Result<(), StorageError> {
-        self.drop_staging()
+        blocking(|| self.drop_staging())
     }
 
     fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {

@@ -8,10 +8,11 @@
 //! | [`data_dir`] | the data directory: generations, the lock, leftovers |
 //! | [`snapshot`] | a snapshot of the content, streamed while writes go on |
 //! | [`checkpoint`] | the files at one position, hard-linked into another directory |
+//! | [`speculation`] | executing long commands beside other runs |
 //! | [`sweep`] | removing what was in databases that were flushed |
 //! | [`reclaim`] | giving back the room of removed data while a limit refuses writes |
 //! | [`background`] | a thread for either of these |
-//! | [`upkeep`] | compacting ranges of tombstones, converting older sorted sets |
+//! | [`upkeep`] | compacting ranges of tombstones, packing small collections, converting older sorted sets |
 //! | [`error`] | why opening fails, and errors of stored data |
 //! | [`db`] | one RocksDB instance: schema, store, record cache |
 //! | [`keyspace`] | the typed keyspace on top: views for reads, transactions for runs |
@@ -39,6 +40,7 @@ pub(crate) mod reads;
 mod reclaim;
 pub(crate) mod slow_reads;
 mod snapshot;
+mod speculation;
 pub(crate) mod staging;
 mod sweep;
 mod upkeep;

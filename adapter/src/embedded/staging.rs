@@ -8,20 +8,25 @@
 //! writes them itself where they are not staged whole. What nobody has taken over is removed behind the commit, and
 //! after a crash by the next start, which finds the versions under a key of their own.
 
+use std::ops::Range;
+
 use rocksdb::WriteBatch;
 
 use crate::batch::{Batch, LongArgument};
-use crate::embedded::db::schema::{CHUNK, Family, place_key, take_u64, version_start};
+use crate::embedded::db::schema::{CHUNK, Family, place_key, take_u64, version_range, version_start};
 use crate::embedded::db::state::{STAGED_KEY, State};
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::value_ref::Value;
 use crate::error::StorageError;
+use crate::keyspace::Direction;
 
 /// The long arguments of the upload that is arriving.
 #[derive(Debug, Default)]
 pub(crate) struct Staging {
     upload: u64,
     arguments: Vec<Staged>,
+    /// The versions of the arguments, and those of [speculation](super::speculation).
+    versions: Vec<u64>,
 }
 
 /// One of them.
@@ -49,10 +54,7 @@ pub(crate) struct Offered {
 impl Staging {
     /// Writes what has come of a long argument.
     pub(crate) fn add(&mut self, store: &Store, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
-        if self.upload != arrived.upload {
-            self.drop_all(store)?;
-            self.upload = arrived.upload;
-        }
+        self.turn_to(store, arrived.upload)?;
         let found = self.arguments.iter().position(|staged| staged.place == arrived.place);
         let index = match found {
             Some(index) if self.arguments[index].end() == arrived.from => index,
@@ -69,26 +71,38 @@ impl Staging {
         if batch.is_empty() { Ok(()) } else { store.write(batch) }
     }
 
-    /// Reserves a version, and notes it durably with the first bytes that are written under it.
-    fn begin(&mut self, store: &Store, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
-        let state = store.state();
-        let version = state.next_version;
-        self.arguments.push(Staged {
-            place: arrived.place,
-            length: arrived.length,
-            version,
-            written: 0,
-            rest: Vec::new(),
-        });
-        let mut batch = WriteBatch::default();
-        store.put(&mut batch, Family::State, STAGED_KEY, &encode(&self.versions()))?;
-        store.write(batch)?;
-        store.set_state(State { next_version: version + 1, ..state });
+    /// Removes what is left of another upload.
+    fn turn_to(&mut self, store: &Store, upload: u64) -> Result<(), StorageError> {
+        if self.upload != upload {
+            self.drop_all(store)?;
+            self.upload = upload;
+        }
         Ok(())
     }
 
-    fn versions(&self) -> Vec<u64> {
-        self.arguments.iter().map(|staged| staged.version).collect()
+    fn begin(&mut self, store: &Store, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
+        let version = self.reserve(store, arrived.upload, 1)?.start;
+        let LongArgument { place, length, .. } = *arrived;
+        self.arguments.push(Staged { place, length, version, written: 0, rest: Vec::new() });
+        Ok(())
+    }
+
+    /// Reserves versions, and notes them durably with the first bytes that are written under them.
+    pub(crate) fn reserve(
+        &mut self,
+        store: &Store,
+        upload: u64,
+        count: u64,
+    ) -> Result<Range<u64>, StorageError> {
+        self.turn_to(store, upload)?;
+        let state = store.state();
+        let versions = state.next_version..state.next_version + count;
+        self.versions.extend(versions.clone());
+        let mut batch = WriteBatch::default();
+        store.put(&mut batch, Family::State, STAGED_KEY, &encode(&self.versions))?;
+        store.write(batch)?;
+        store.set_state(State { next_version: versions.end, ..state });
+        Ok(versions)
     }
 
     /// What the commands of the upload's batch may take over.
@@ -98,24 +112,24 @@ impl Staging {
             let argument = batch.raw().get(staged.place..)?.get(..staged.length)?;
             Some((argument.as_ptr().addr(), argument.len(), staged.version))
         });
-        Offered { arguments: offered.collect(), versions: self.versions() }
+        Offered { arguments: offered.collect(), versions: self.versions.clone() }
     }
 
     /// Forgets what was taken over in a commit, and removes the rest.
     pub(crate) fn keep(&mut self, store: &Store, left: &[u64]) -> Result<(), StorageError> {
-        self.arguments.retain(|staged| left.contains(&staged.version));
+        self.versions.retain(|version| left.contains(version));
         self.drop_all(store)
     }
 
     /// Removes everything.
     pub(crate) fn drop_all(&mut self, store: &Store) -> Result<(), StorageError> {
-        let versions = std::mem::take(self).versions();
+        let versions = std::mem::take(self).versions;
         if versions.is_empty() { Ok(()) } else { store.drop_staged(&versions) }
     }
 
     /// Whether this upload is staged, or a part of it.
     pub(crate) fn is_of(&self, upload: Option<u64>) -> bool {
-        !self.arguments.is_empty() && upload == Some(self.upload)
+        !self.versions.is_empty() && upload == Some(self.upload)
     }
 }
 
@@ -159,6 +173,11 @@ impl Offered {
         Some(version)
     }
 
+    /// Takes over the content that speculation has written.
+    pub(crate) fn take_versions(&mut self, versions: &Range<u64>) {
+        self.versions.retain(|left| !versions.contains(left));
+    }
+
     /// Takes the offer back: what is staged is about to be removed.
     pub(crate) fn withdraw(&mut self) {
         self.arguments.clear();
@@ -184,12 +203,12 @@ impl Store {
     pub(crate) fn drop_staged(&self, versions: &[u64]) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
         for version in versions {
-            self.delete_range(
-                &mut batch,
-                Family::Chunks,
-                &version_start(*version),
-                &version_start(version + 1),
-            )?;
+            let range = version_range(*version);
+            for family in Family::VERSIONED {
+                if self.cursor(None, family, &range, Direction::Forward)?.item().is_some() {
+                    self.delete_range(&mut batch, family, &range.lower, &version_start(version + 1))?;
+                }
+            }
         }
         self.put_all(&mut batch, Family::State, [(STAGED_KEY, None)].into_iter())?;
         self.write(batch)

@@ -1,5 +1,5 @@
 //! The thread that does a store's [chores](super::db::chores): it compacts ranges in which scans meet many tombstones or
-//! a burst of deletes has ended, and moves the scores of older sorted sets into trees.
+//! a burst of deletes has ended, packs collections that have become small, and moves the scores of older sorted sets into trees.
 //!
 //! A conversion commits one slice at a time between runs, and every slice leaves a valid set. So a crash loses nothing,
 //! and the next command on the set requests the rest.
@@ -90,7 +90,7 @@ fn do_one(host: &impl Host) -> bool {
     let chores = store.chores();
     if let Some(name) = chores.conversion() {
         let has_more = host.between_runs(|| convert_slice(&store, &name, SLICE)).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot convert a sorted set; its next command retries");
+            tracing::warn!(%error, "cannot convert a collection; its next command retries");
             false
         });
         if !has_more {
@@ -121,10 +121,10 @@ fn compact(store: &Store, family: Family, range: &KeyRange) {
     }
 }
 
-/// Converts a slice of a sorted set. Returns whether more is left. Not while a run is applied.
+/// Converts a collection, or a slice of a sorted set. Returns whether more is left. Not while a run is applied.
 pub(super) fn convert_slice(store: &Store, name: &[u8], members: usize) -> Result<bool, StorageError> {
     let mut txn = Txn::begin(store, None);
-    let has_more = storage(txn.convert_scores(name, members))?;
+    let has_more = storage(txn.convert(name, members))?;
     let position = txn.source.state.applied.position.clone();
     txn.commit(position)?;
     Ok(has_more)

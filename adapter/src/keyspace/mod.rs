@@ -38,6 +38,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
+use crate::Reply;
 use crate::error::Outcome;
 use crate::events::{Class, Gathered};
 pub use order::{ORDERED_FROM_VERSION, Order};
@@ -429,6 +430,12 @@ pub trait KeyspaceMut: Keyspace {
         self.gathered().published(channel, message, sharded);
     }
 
+    /// If the storage has executed this very call ahead of its turn, and the result still holds: applies its effects and
+    /// returns its reply.
+    fn adopt_speculated(&mut self, _args: &[&[u8]]) -> Outcome<Option<Reply>> {
+        Ok(None)
+    }
+
     /// Marks the content as it is now. One mark at a time: it lasts until [`Self::keep`] or [`Self::undo`].
     fn mark(&mut self);
     /// What was done since the mark stays.
@@ -505,6 +512,10 @@ pub trait KeyspaceMut: Keyspace {
     fn stream_save(&mut self, key: &[u8], len: u64) -> Outcome<()>;
     /// Sets a record of a stream that is there.
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()>;
+    /// The same for a name that the stream does not have, which spares a look-up.
+    fn stream_insert(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
+        self.stream_put(key, name, record)
+    }
     /// Removes a record of a stream, if there is one.
     fn stream_remove(&mut self, key: &[u8], name: &[u8]) -> Outcome<()>;
     /// Removes the records of a stream whose names are in `from..to`. `count` is about how many there are, or were: a

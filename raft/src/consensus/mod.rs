@@ -159,6 +159,10 @@ impl Consensus for RaftConsensus {
         self.leadership.fails_fast()
     }
 
+    fn is_long(&self, commands: &CommandBuffer) -> bool {
+        self.means.adapter.is_long(commands)
+    }
+
     fn busy(&self) -> Arc<Applying> {
         Arc::clone(&self.means.busy)
     }
@@ -170,7 +174,8 @@ impl Consensus for RaftConsensus {
     async fn submit(&self, groups: &[CommandBuffer], tickets: &[Option<Ticket>]) -> Outcome {
         let label = encode_label(groups, tickets);
         let patience = groups.iter().map(allowance).sum();
-        if groups.iter().map(|group| group.bytes().len()).sum::<usize>() > LARGE && self.may_upload() {
+        let is_large = groups.iter().map(|group| group.bytes().len()).sum::<usize>() > LARGE;
+        if (is_large || matches!(groups, [alone] if self.is_long(alone))) && self.may_upload() {
             return self.upload(groups, label, patience).await;
         }
         let batch = match label {

@@ -22,8 +22,9 @@ const PIECES_UNDER_WAY: usize = 4;
 const TRANSFER_PAUSE: Duration = Duration::from_millis(10);
 
 impl RaftConsensus {
-    /// Proposes what is too large for one entry: its pieces, a few at a time, and when all of them are applied the
-    /// entry that has it take effect. Until that one is proposed it is not done, whatever becomes of the pieces.
+    /// Proposes what is too large for one entry: its pieces, a few at a time, and when all of them are applied and
+    /// the storage has done what it can ahead, the entry that has it take effect. Until that one is proposed it is not
+    /// done, whatever becomes of the pieces.
     pub(super) async fn upload(
         &self,
         groups: &[CommandBuffer],
@@ -58,6 +59,7 @@ impl RaftConsensus {
                 }));
             }
         }
+        self.means.busy.speculation_ended().await;
         let Some(held) = self.may_propose(&mut under_way).await else {
             return self.give_up(upload).await;
         };

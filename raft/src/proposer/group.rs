@@ -7,8 +7,8 @@ use adapter::CommandBuffer;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use super::RETRY_PAUSE;
 use super::outcome::Outcome;
+use super::{LARGE, RETRY_PAUSE};
 use crate::committed::{Committed, LateReplies};
 use crate::dedup::{Claim, Outstanding, Ticket};
 use crate::error::ProposeError;
@@ -66,6 +66,8 @@ pub(super) enum Source {
 /// See the module.
 pub(super) struct Group {
     pub(super) commands: CommandBuffer,
+    /// The storage takes long for the commands, however few bytes they are.
+    pub(super) is_long: bool,
     pub(super) deadline: Instant,
     pub(super) source: Source,
     pub(super) state: Arc<State>,
@@ -74,9 +76,9 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// Bytes of its commands.
+    /// Bytes of its commands. A long group counts as a large one, so that it travels alone and holds up no other.
     pub(super) fn size(&self) -> usize {
-        self.commands.bytes().len()
+        self.commands.bytes().len().max(if self.is_long { LARGE + 1 } else { 0 })
     }
 
     pub(super) fn may_forward(&self) -> bool {

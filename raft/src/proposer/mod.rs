@@ -92,6 +92,10 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     fn fails_fast(&self) -> bool {
         false
     }
+    /// Whether commands take so long that they are proposed as an upload.
+    fn is_long(&self, _commands: &CommandBuffer) -> bool {
+        false
+    }
     /// Whether the storage is busy with what takes long.
     fn busy(&self) -> Arc<Applying>;
     /// Returns when every piece of what is too large for one entry is answered. None is proposed until the answer is
@@ -233,6 +237,7 @@ impl<C: Consensus> Proposer<C> {
         let _reserved = self.queue.reserve(commands.bytes().len(), most).ok_or(ProposeError::Busy)?;
         let state = Arc::default();
         self.queue.push(Group {
+            is_long: commands.bytes().len() <= LARGE && self.consensus.is_long(&commands),
             commands,
             deadline,
             source,
@@ -399,7 +404,7 @@ impl<C: Consensus> Proposer<C> {
 
     fn take(&self) -> Vec<Group> {
         let limits = (self.limits)();
-        self.queue.take(limits.max_batch_bytes, limits.max_batch_commands)
+        self.queue.take(limits.max_batch_bytes.min(LARGE), limits.max_batch_commands)
     }
 
     /// Takes the commands and tickets of groups for one attempt.

@@ -265,8 +265,10 @@ impl KiwiStateMachine {
             Replies(list.unwrap_or_default())
         }));
         awaited.outstanding.reached(last.index, self.mark.version);
-        let staged = self.pieces.stage(&*self.shared.adapter).await;
-        staged.map_err(|error| failed(AnyError::new(&error)))?;
+        let staged = self.pieces.stage(&*self.shared.adapter, self.mark.version).await;
+        if let Some(speculating) = staged.map_err(|error| failed(AnyError::new(&error)))? {
+            self.shared.busy.speculate(speculating);
+        }
         self.shared.applying.record(began.elapsed());
         self.shared.checkpointer.reached(last.index);
         self.shared.log.reached_version(self.mark.version);

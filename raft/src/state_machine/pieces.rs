@@ -11,7 +11,7 @@
 //! entry of another term, because then nothing of its leader can follow. All of this follows from the log alone.
 
 use adapter::batch::{Assembly, Form};
-use adapter::{Adapter, Batch};
+use adapter::{Adapter, Batch, Speculating};
 
 use super::mark::{Mark, MarkError, Upload};
 use crate::log_store::LogReader;
@@ -111,16 +111,22 @@ impl Pieces {
         self.is_stale = true;
     }
 
-    /// Gives the storage what has come of long arguments. To be called behind each run, before the next.
-    pub(super) async fn stage(&mut self, adapter: &dyn Adapter) -> Result<(), adapter::StorageError> {
+    /// Gives the storage what has come of long arguments, and the commands once they are whole. To be called behind each
+    /// run, before the next.
+    pub(super) async fn stage(
+        &mut self,
+        adapter: &dyn Adapter,
+        version: u16,
+    ) -> Result<Option<Speculating>, adapter::StorageError> {
         if std::mem::take(&mut self.is_stale) {
             adapter.unstage().await?;
         }
-        let Some(assembly) = &mut self.assembly else { return Ok(()) };
+        let Some(assembly) = &mut self.assembly else { return Ok(None) };
         for arrived in assembly.take_arrived() {
             adapter.stage(arrived).await?;
         }
-        Ok(())
+        let Some(whole) = assembly.take_whole(version) else { return Ok(None) };
+        adapter.speculate(whole).await
     }
 
     /// Whether this is the upload that is under way.

@@ -14,6 +14,7 @@ mod hung_leader;
 mod kiwi;
 mod large;
 mod large_values;
+mod long_commands;
 mod losses;
 mod lost_data;
 mod membership;

@@ -153,7 +153,7 @@ pub(in crate::command) fn append(
     if head.len == 1 {
         head.first = id;
     }
-    put(keyspace, key, id, fields)
+    keyspace.stream_insert(key, &entry_name(id), &pack_fields(fields))
 }
 
 /// Stores an entry, and nothing else.

@@ -170,7 +170,7 @@ pub(super) fn collect_ranks(
         skip = 0;
     }
     let from = first.as_ref().map_or(ScoreStart::Edge, |(member, score)| ScoreStart::Element(*score, member));
-    let mut members = Vec::new();
+    let mut members = Vec::with_capacity(wanted.min(1024) as usize);
     keyspace.zset_visit_by_score(key, from, walked, &mut |member, score| {
         match skip.checked_sub(1) {
             Some(fewer) => skip = fewer,

@@ -20,7 +20,7 @@ const STEP: Duration = Duration::from_nanos(200);
 const BURST: u64 = 16_384;
 /// A burst has ended when fewer deletes than this come between two looks.
 const TRICKLE: u64 = 64;
-/// Sorted sets that wait for conversion, at most. Others are requested again by their next command.
+/// Collections that wait for conversion, at most. Others are requested again by their next command.
 const MOST_CONVERSIONS: usize = 1024;
 
 /// See the module.
@@ -131,7 +131,7 @@ impl Chores {
         ended
     }
 
-    /// Requests that the scores of a sorted set move from rows into a tree.
+    /// Requests that a collection is packed, or that the scores of a sorted set move from rows into a tree.
     pub(crate) fn request_conversion(&self, name: &[u8]) {
         let conversions = &mut self.requests().conversions;
         if conversions.len() < MOST_CONVERSIONS && !conversions.contains(name) {
@@ -140,7 +140,7 @@ impl Chores {
         }
     }
 
-    /// The sorted set to convert next. It stays requested until [`Self::converted`].
+    /// The collection to convert next. It stays requested until [`Self::converted`].
     pub(crate) fn conversion(&self) -> Option<Vec<u8>> {
         self.requests().conversions.first().cloned()
     }

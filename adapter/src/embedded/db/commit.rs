@@ -5,8 +5,9 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use rocksdb::{Snapshot, WriteBatch};
 
 use crate::embedded::db::commit_lock::{CommitGuard, CommitPin};
+use crate::embedded::db::row::RowKey;
 use crate::embedded::db::row_cache::RowCache;
-use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, RowKey, pairs};
+use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, pairs};
 use crate::embedded::db::schema::{Family, is_change, split_deadline, split_meta_key};
 use crate::embedded::db::state::{STATE_KEY, State};
 use crate::embedded::db::store::{Log, Store};
@@ -165,8 +166,10 @@ impl Store {
         };
         let row_fill = {
             let mut layers = self.lock_layers();
+            // Without this run: an adopted result may be larger, and is written in the background like any other.
+            let fill = layers.active.bytes / self.seal_rows_at;
             Arc::make_mut(&mut layers.active).add(ranges, effects, dirty);
-            layers.active.bytes / self.seal_rows_at
+            fill
         };
         self.set_state(state);
         // Far over the limit: nobody has sealed them.

@@ -1,6 +1,6 @@
 //! An iterator over stored keys.
 
-use rocksdb::DBRawIterator;
+use rocksdb::{DBRawIterator, ErrorKind};
 
 use crate::error::StorageError;
 use crate::keyspace::Direction;
@@ -26,9 +26,14 @@ impl Cursor<'_> {
         self.check()
     }
 
+    /// Whether it has ended because it met more tombstones than its options allow.
+    pub(super) fn has_given_up(&self) -> bool {
+        !self.inner.valid() && self.inner.status().is_err_and(|error| error.kind() == ErrorKind::Incomplete)
+    }
+
     /// RocksDB's iterator looks the same at the end and after an error: ask which.
     pub(super) fn check(&self) -> Result<(), StorageError> {
-        if self.inner.valid() {
+        if self.inner.valid() || self.has_given_up() {
             return Ok(());
         }
         self.inner.status().map_err(StorageError::engine("read on"))

@@ -1,6 +1,8 @@
 //! How much the content takes, and merging files on demand: RocksDB keeps what was removed until it merges the files
 //! that it is in with newer ones, which by itself it does when there are enough of them.
 
+use std::sync::atomic::Ordering;
+
 use rocksdb::{BottommostLevelCompaction, CompactOptions, Range};
 
 use crate::embedded::db::key_range::KeyRange;
@@ -39,8 +41,18 @@ impl Store {
         options.set_exclusive_manual_compaction(false);
         // Otherwise a file that overlaps no other is moved to the last level with its tombstones.
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-        self.db.compact_range_cf_opt(self.cf(family)?, Some(&range.lower), range.upper.as_ref(), &options);
+        let cf = self.cf(family)?;
+        self.is_compacting.store(true, Ordering::Release);
+        self.db.compact_range_cf_opt(cf, Some(&range.lower), range.upper.as_ref(), &options);
+        self.is_compacting.store(false, Ordering::Release);
         Ok(())
+    }
+
+    /// Ends a running [`Self::compact`], and with it all background work for good. Only before the store is closed.
+    pub(crate) fn cancel_compaction(&self) {
+        if self.is_compacting.load(Ordering::Acquire) {
+            self.db.cancel_all_background_work(false);
+        }
     }
 
     /// Merges all files, unless it `is_over` before.

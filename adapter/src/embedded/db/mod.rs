@@ -13,7 +13,7 @@
 //! | [`options`] | RocksDB's options |
 //! | [`record_cache`] | the records in memory: what is not yet written to RocksDB, and what was written or read last |
 //! | [`records`] | finding records: there first, then in RocksDB |
-//! | [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
+//! | [`row`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
 //! | [`scan`] | finding and scanning rows through memory and RocksDB |
 //! | [`chores`] | compactions and conversions that commands request |
 //! | [`merging`] | how much the content takes, and merging files on demand |
@@ -33,6 +33,7 @@ pub(crate) mod record;
 mod record_cache;
 mod records;
 mod removal;
+pub(crate) mod row;
 mod row_cache;
 pub(crate) mod rows;
 pub(crate) mod scan;

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use quick_cache::Weighter;
-use quick_cache::sync::Cache;
+use quick_cache::sync::{Cache, DefaultLifecycle};
 
-use crate::embedded::db::rows::RowKey;
+use crate::bytes_hash::BytesHash;
+use crate::embedded::db::row::RowKey;
 use crate::embedded::db::schema::Family;
 
 /// Approximate memory overhead of an entry, bytes.
@@ -20,7 +21,7 @@ const LONGEST: usize = 16 * 1024;
 const LONGEST_WRITTEN: usize = 2 * 1024;
 
 /// See the module.
-pub(crate) struct RowCache(Cache<(Family, RowKey), Arc<[u8]>, Weight>);
+pub(crate) struct RowCache(Cache<(Family, RowKey), Arc<[u8]>, Weight, BytesHash>);
 
 #[derive(Clone)]
 struct Weight;
@@ -33,7 +34,8 @@ impl Weighter<(Family, RowKey), Arc<[u8]>> for Weight {
 
 impl RowCache {
     pub(crate) fn new(bytes: usize) -> Self {
-        Self(Cache::with_weighter(bytes / (4 * OVERHEAD), bytes as u64, Weight))
+        let rows = bytes / (4 * OVERHEAD);
+        Self(Cache::with(rows, bytes as u64, Weight, BytesHash::default(), DefaultLifecycle::default()))
     }
 
     /// Whether rows of a family are cached. Range deletions in these families cover dropped versions only, which are never

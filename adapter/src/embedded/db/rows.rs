@@ -5,70 +5,26 @@
 //! the buffered records, and both are written as one batch with their log position. A row that is overwritten meanwhile
 //! is written once, and a row that is created and deleted meanwhile is never written.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use smallvec::SmallVec;
-
 use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::row::{RowKey, RowValue};
 use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::offload::dirty_log::DirtySet;
 
 /// Approximate memory overhead of an effect, bytes.
 const OVERHEAD: usize = 96;
-
-/// The key of a row. It orders as its bytes do.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RowKey(SmallVec<[u8; 40]>);
-
-impl RowKey {
-    pub(crate) fn of(bytes: &[u8]) -> Self {
-        Self(SmallVec::from_slice(bytes))
-    }
-
-    pub(crate) fn bytes(&self) -> &[u8] {
-        &self.0
-    }
-}
-
-impl Ord for RowKey {
-    #[inline]
-    fn cmp(&self, other: &Self) -> Ordering {
-        compare(&self.0, &other.0)
-    }
-}
-
-impl PartialOrd for RowKey {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-/// Compares bytes. Keys begin with numbers or hashes, so the first words usually decide without a call of `memcmp`.
-#[inline]
-pub(crate) fn compare(mut left: &[u8], mut right: &[u8]) -> Ordering {
-    for _ in 0..2 {
-        let (Some((one, left_rest)), Some((other, right_rest))) =
-            (left.split_first_chunk(), right.split_first_chunk())
-        else {
-            break;
-        };
-        match u64::from_be_bytes(*one).cmp(&u64::from_be_bytes(*other)) {
-            Ordering::Equal => (left, right) = (left_rest, right_rest),
-            decided => return decided,
-        }
-    }
-    left.cmp(right)
-}
+/// Up to this many effects of a run are always inserted one by one.
+const MANY: usize = 4096;
 
 /// A put or a delete.
 #[derive(Clone, Debug)]
 pub(crate) struct Effect {
     /// None for a delete.
-    pub(crate) value: Option<Vec<u8>>,
+    pub(crate) value: Option<RowValue>,
     /// No older layer has the row, so deleting it needs no tombstone.
     pub(crate) is_new: bool,
     /// The number of the run's mark under which it was written.
@@ -78,7 +34,7 @@ pub(crate) struct Effect {
 impl Effect {
     /// Approximate memory use under a key, bytes.
     pub(crate) fn size(&self, key: &RowKey) -> usize {
-        OVERHEAD + key.0.len() + self.value.as_ref().map_or(0, Vec::capacity)
+        OVERHEAD + key.bytes().len() + self.value.as_ref().map_or(0, RowValue::allocated)
     }
 }
 
@@ -126,9 +82,23 @@ impl Generation {
             self.ranges.push((family, from, to));
         }
         for (family, effects) in Family::ALL.into_iter().zip(effects) {
-            effects.into_iter().for_each(|(key, effect)| self.apply(family, key, effect));
+            if effects.len() > self.effects[family as usize].len().max(MANY) {
+                self.add_many(family, effects);
+            } else {
+                effects.into_iter().for_each(|(key, effect)| self.apply(family, key, effect));
+            }
         }
         self.bytes += OVERHEAD * self.dirty.merge(dirty);
+    }
+
+    /// Merges the earlier effects into the later ones, which are more.
+    fn add_many(&mut self, family: Family, later: Effects) {
+        self.bytes += later.iter().map(|(key, effect)| effect.size(key)).sum::<usize>();
+        for (key, earlier) in std::mem::replace(&mut self.effects[family as usize], later) {
+            let Some(later) = self.effects[family as usize].insert(key.clone(), earlier) else { continue };
+            self.bytes -= later.size(&key);
+            self.apply(family, key, later);
+        }
     }
 
     fn apply(&mut self, family: Family, key: RowKey, effect: Effect) {

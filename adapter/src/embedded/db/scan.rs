@@ -3,18 +3,22 @@
 use std::cmp::Ordering;
 use std::collections::btree_map;
 
-use rocksdb::Snapshot;
 use rocksdb::perf::{PerfContext, PerfMetric};
+use rocksdb::{ReadOptions, Snapshot};
 use smallvec::SmallVec;
 
 use crate::embedded::db::cursor::Cursor;
 use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::row::{RowKey, compare};
 use crate::embedded::db::row_cache::RowCache;
-use crate::embedded::db::rows::{Effect, Effects, Layers, RowKey, bounds, compare};
+use crate::embedded::db::rows::{Effect, Effects, Layers, bounds};
 use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::db::store::Store;
-use crate::error::Outcome;
+use crate::error::{Outcome, Stop};
 use crate::keyspace::{Direction, Flow};
+
+/// The most tombstones in a row that a brief scan steps over.
+const BRIEF_TOMBSTONES: u64 = 4096;
 
 /// The callback of a scan, given the key and the value.
 pub(crate) type Visitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
@@ -33,6 +37,8 @@ pub(crate) enum Below<'a> {
     Nothing,
     /// RocksDB, at the snapshot if there is one.
     Stored(Option<&'a Snapshot<'a>>),
+    /// RocksDB, for a read that must be brief: the scan fails with [`Stop::Pending`] at a long run of tombstones.
+    StoredBriefly,
 }
 
 impl Store {
@@ -75,6 +81,11 @@ impl Store {
         let stored = match below {
             Below::Nothing => None,
             Below::Stored(snapshot) => Some(self.cursor(snapshot, family, range, direction)?),
+            Below::StoredBriefly => {
+                let mut options = ReadOptions::default();
+                options.set_max_skippable_internal_keys(BRIEF_TOMBSTONES);
+                Some(self.cursor_with(options, None, family, range, direction)?)
+            }
         };
         let layers = layers.filter(|effects| !effects.is_empty());
         let layers =
@@ -143,6 +154,10 @@ impl Merge<'_> {
             Direction::Backward => compare(right, left),
         };
         loop {
+            if self.stored.take_if(|cursor| cursor.item().is_none()).is_some_and(|ended| ended.has_given_up())
+            {
+                return Err(Stop::Pending);
+            }
             // Of equal keys, `min_by` returns the first: the newest.
             let heads = self.layers.iter().filter_map(|layer| layer.current);
             let above = heads.min_by(|one, other| order(one.0.bytes(), other.0.bytes()));

@@ -61,6 +61,7 @@ pub(crate) struct Store {
     pub(super) seal_rows_at: usize,
     pub(super) row_cache: RowCache,
     pub(super) chores: Chores,
+    pub(super) is_compacting: AtomicBool,
     /// Held while the buffer is sealed, and while what is sealed is written.
     pub(super) writing: Mutex<()>,
     pub(super) tombstones: Tombstones,
@@ -186,6 +187,7 @@ impl Store {
             seal_rows_at: (memory / 8).min(MOST_BUFFERED_ROWS),
             row_cache: RowCache::new(memory / 4),
             chores: Chores::default(),
+            is_compacting: AtomicBool::new(false),
             writing: Mutex::default(),
             tombstones: Tombstones::default(),
             removal: Removal::of(dir),
@@ -406,8 +408,19 @@ impl Store {
         if family == Family::Meta && snapshot.is_none() {
             self.lock_and_drain()?;
         }
+        self.cursor_with(ReadOptions::default(), snapshot, family, range, direction)
+    }
+
+    /// The same with options. It does not drain the buffer.
+    pub(super) fn cursor_with<'a>(
+        &'a self,
+        mut options: ReadOptions,
+        snapshot: Option<&'a Snapshot<'a>>,
+        family: Family,
+        range: &KeyRange,
+        direction: Direction,
+    ) -> Result<Cursor<'a>, StorageError> {
         let cf = self.cf(family)?;
-        let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(range.lower.as_slice());
         if let Some(upper) = &range.upper {
             options.set_iterate_upper_bound(upper.as_slice());

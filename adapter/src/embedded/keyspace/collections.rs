@@ -5,7 +5,7 @@ use crate::embedded::db::schema::{
 };
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::members::Collection;
-use crate::embedded::keyspace::packing::Put;
+use crate::embedded::keyspace::packing::{Put, Room};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::tree::TreeMut;
 use crate::embedded::keyspace::txn::Txn;
@@ -111,14 +111,15 @@ impl<'s> Txn<'s> {
         TreeMut { overlay: &mut self.source, version: set.version, record: &mut set.record }
     }
 
-    /// Moves the lowest score rows of a sorted set, at most `most`, into its tree, or packs a small set. No command can
-    /// tell: the revision stays and no event is raised. Returns whether rows are left.
-    pub(crate) fn convert_scores(&mut self, key: &[u8], most: usize) -> Outcome<bool> {
-        let set = self.open_existing(key)?.filter(|set| set.record.has_score_rows());
+    /// Packs a collection that fits its record, or moves the lowest score rows of a sorted set, at most `most`, into its
+    /// tree. No command can tell: the revision stays and no event is raised. Returns whether score rows are left.
+    pub(crate) fn convert(&mut self, key: &[u8], most: usize) -> Outcome<bool> {
+        let is_due = |record: &Record| record.has_score_rows() || record.could_be_packed();
+        let set = self.open_existing(key)?.filter(|set| is_due(&set.record));
         let Some(mut set) = set.filter(|_| self.source.state.is_extended) else { return Ok(false) };
         let old = set.record;
-        self.pack_if_small(&mut set)?;
-        if set.packed.is_none() {
+        self.pack_within(&mut set, Room::WHOLE)?;
+        if set.record.has_score_rows() {
             let (mut slice, mut bytes) = (Vec::new(), 0);
             let _ = self.source.scan(
                 Family::Scores,

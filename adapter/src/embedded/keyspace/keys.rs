@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use crate::Reply;
 use crate::embedded::db::databases::Change;
 use crate::embedded::db::names::{name_of, ranges_from, split_name};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, deadline_key, meta_key, split_meta_key};
@@ -258,6 +259,10 @@ impl KeyspaceMut for Txn<'_> {
         &mut self.source.gathered
     }
 
+    fn adopt_speculated(&mut self, args: &[&[u8]]) -> Outcome<Option<Reply>> {
+        if self.source.speculated.is_empty() { Ok(None) } else { self.adopt(args) }
+    }
+
     fn mark(&mut self) {
         self.source.mark();
     }
@@ -434,6 +439,11 @@ impl KeyspaceMut for Txn<'_> {
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
         let key = &*self.name(key)?;
         self.put_record(key, name, Some(record))
+    }
+
+    fn stream_insert(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
+        let key = &*self.name(key)?;
+        self.insert_record(key, name, record)
     }
 
     fn stream_remove(&mut self, key: &[u8], name: &[u8]) -> Outcome<()> {

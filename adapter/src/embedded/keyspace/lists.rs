@@ -34,6 +34,7 @@ impl Txn<'_> {
     /// Pops an element.
     pub(crate) fn pop(&mut self, key: &[u8], end: End) -> Outcome<Option<Bytes>> {
         let Some((record, version)) = self.existing(key)? else { return Ok(None) };
+        self.source.before_pop(&record, version, end)?;
         let mut new = Record { len: record.len - 1, ..record };
         let place = match end {
             End::Head => {

@@ -97,12 +97,17 @@ impl<S: Reader> TypedKeyspace<S> {
         Ok(Flow::Continue(()))
     }
 
-    /// Visits all elements in the collection's own order.
+    /// Visits all elements in the collection's own order. Asks for it to be packed if it could be.
     pub(super) fn scan_in_order(
         &self,
+        key: &[u8],
         collection: &Collection,
         visit: &mut MemberVisitor<'_>,
     ) -> Outcome<Flow> {
+        let store = self.source.store();
+        if collection.record.could_be_packed() && store.is_extended() {
+            store.chores().request_conversion(key);
+        }
         match collection.packed.as_ref().filter(|_| collection.record.order != Order::Hash) {
             Some(body) => {
                 Entries::of(body).walk(Direction::Forward, |_| false, |entry| visit(entry.key, entry.value))

@@ -1,7 +1,8 @@
 //! Writing the elements of hashes, sets and sorted sets, and moving them between the record and rows.
 //!
 //! A collection with an [`Order`] of its own is always packed. Any other is packed up to [`MOST_ELEMENTS`] and
-//! [`MOST_BYTES`], and again once it has shrunk to half of both. That choice is local to a node and shows in no reply.
+//! [`MOST_BYTES`], and again once it has shrunk to half of both, or fits and is read as a whole. That choice is local to
+//! a node and shows in no reply.
 
 use std::rc::Rc;
 
@@ -20,6 +21,32 @@ use crate::keyspace::{Flow, Kind, Order, Point};
 const MOST_ELEMENTS: u64 = 128;
 /// Its largest size.
 const MOST_BYTES: u64 = 8 * 1024;
+
+/// A bound on the size of a packed collection.
+#[derive(Clone, Copy)]
+pub(super) struct Room {
+    elements: u64,
+    bytes: u64,
+}
+
+impl Room {
+    pub(super) const WHOLE: Self = Self { elements: MOST_ELEMENTS, bytes: MOST_BYTES };
+    /// For writes: a collection whose size hovers at the limit must not move with every command.
+    const HALF: Self = Self { elements: MOST_ELEMENTS / 2, bytes: MOST_BYTES / 2 };
+
+    pub(super) fn holds(self, record: &Record) -> bool {
+        record.len <= self.elements && record.bytes <= self.bytes
+    }
+}
+
+impl Record {
+    /// Whether it is a hash, a set or a sorted set in rows that would fit the record.
+    pub(super) fn could_be_packed(&self) -> bool {
+        matches!(self.kind, Kind::Hash | Kind::Set | Kind::SortedSet)
+            && !self.is_packed
+            && Room::WHOLE.holds(self)
+    }
+}
 
 /// A write of an element.
 pub(super) struct Put<'a> {
@@ -62,7 +89,7 @@ impl Txn<'_> {
         if collection.record.len == 0 {
             return self.save(key, old, None, NO_VALUE);
         }
-        self.pack_if_small(&mut collection)?;
+        self.pack_within(&mut collection, Room::HALF)?;
         if collection.record.has_score_rows() && self.source.state.is_extended {
             self.source.store().chores().request_conversion(key);
         }
@@ -82,7 +109,7 @@ impl Txn<'_> {
         record.count_bytes(put.replaces.map(|value| name + value), Some(name + given.len() as u64));
         record.order = record.order.after(record.kind, record.len, put.name, given);
         collection.record = record;
-        let fits = record.order != Order::Hash || (record.len <= MOST_ELEMENTS && record.bytes <= MOST_BYTES);
+        let fits = record.order != Order::Hash || Room::WHOLE.holds(&record);
         if fits { Ok(()) } else { self.unpack(collection) }
     }
 
@@ -160,11 +187,10 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// Moves the rows of a small collection into its record.
-    pub(super) fn pack_if_small(&mut self, collection: &mut Collection) -> Outcome<()> {
+    /// Moves the rows of a collection into its record, if they fit.
+    pub(super) fn pack_within(&mut self, collection: &mut Collection, room: Room) -> Outcome<()> {
         let record = collection.record;
-        let is_small = record.len <= MOST_ELEMENTS / 2 && record.bytes <= MOST_BYTES / 2;
-        if record.is_packed || !is_small || !self.source.state.is_extended {
+        if record.is_packed || !room.holds(&record) || !self.source.state.is_extended {
             return Ok(());
         }
         // The size in the record is too low if the collection is older than the count.
@@ -173,7 +199,7 @@ impl Txn<'_> {
             let value =
                 if record.kind == Kind::Hash { Value::decode(stored)?.len() } else { stored.len() as u64 };
             counted.count_bytes(None, Some(name.len() as u64 + value));
-            if counted.bytes > MOST_BYTES / 2 {
+            if !room.holds(&counted) {
                 return Ok(Flow::Break(()));
             }
             let score = if record.kind == Kind::SortedSet { decode_score(stored)? } else { 0.0 };

@@ -181,7 +181,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         let key = &*self.name(key)?;
         let Some(hash) = self.members(key)? else { return Ok(()) };
         let mut values = self.values(key);
-        let _ = self.scan_in_order(&hash, &mut |field, stored| {
+        let _ = self.scan_in_order(key, &hash, &mut |field, stored| {
             let part = || Ok(Part::Field(hash.version, Bytes::copy_from_slice(field)));
             values.offer(stored, part, |value, deadline| Ok(visit(field, value, FieldMeta { deadline })))
         })?;
@@ -199,8 +199,9 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
     }
 
     fn set_visit_all(&self, key: &[u8], visit: &mut NameVisitor<'_>) -> Outcome<()> {
-        let Some(set) = self.members(&self.name(key)?)? else { return Ok(()) };
-        self.scan_in_order(&set, &mut |member, _| Ok(visit(member))).map(drop)
+        let key = &*self.name(key)?;
+        let Some(set) = self.members(key)? else { return Ok(()) };
+        self.scan_in_order(key, &set, &mut |member, _| Ok(visit(member))).map(drop)
     }
 
     fn zset_score(&self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>> {

@@ -31,6 +31,15 @@ impl Txn<'_> {
         self.resize(key, old, new.bytes)
     }
 
+    /// Adds a record that the stream does not have.
+    pub(crate) fn insert_record(&mut self, key: &[u8], name: &[u8], value: &[u8]) -> Outcome<()> {
+        let Some((old, version)) = self.existing(key)? else { return Ok(()) };
+        self.source.insert(Family::Elements, record_key(version, name), value.to_vec())?;
+        let mut new = old;
+        new.count_bytes(None, Some((name.len() + value.len()) as u64));
+        self.resize(key, old, new.bytes)
+    }
+
     /// Removes the records of a stream between two names, the second not included.
     pub(crate) fn remove_records(
         &mut self,

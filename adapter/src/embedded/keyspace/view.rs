@@ -15,7 +15,8 @@ use rocksdb::Snapshot;
 use crate::embedded::db::commit_lock::CommitPin;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::name_of;
-use crate::embedded::db::rows::{AllEffects, Effect, Layers, RowKey, bounds};
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::{AllEffects, Effect, Layers, bounds};
 use crate::embedded::db::scan::{Below, Scan, Visitor};
 use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline, version_range};
 use crate::embedded::db::state::State;
@@ -121,7 +122,11 @@ impl<'s> View<'s> {
             let place = meta_key(&name_of(state.databases.id(database), key));
             let value = store.get(None, Family::Meta, &place, <[u8]>::to_vec)?;
             let record = value.as_deref().map(Record::decode).transpose()?.map(|(record, _)| record);
-            if !add(Family::Meta, &RowKey::of(&place), &Effect { value, is_new: false, mark: 0 }) {
+            if !add(
+                Family::Meta,
+                &RowKey::of(&place),
+                &Effect { value: value.map(Into::into), is_new: false, mark: 0 },
+            ) {
                 return Ok(None);
             }
             let Some((record, version)) = record.and_then(|record| Some((record, record.version?))) else {
@@ -206,7 +211,8 @@ impl<'s> StoreReader<'s> {
     }
 
     fn scan_pinned(&self, layers: &Layers, scan: &Scan<'_>, visit: &mut Visitor<'_>) -> Outcome<Flow> {
-        self.store.scan(scan, layers.of(scan.family), Below::Stored(None), &mut |key, value| {
+        let below = if self.pace == Pace::Brief { Below::StoredBriefly } else { Below::Stored(None) };
+        self.store.scan(scan, layers.of(scan.family), below, &mut |key, value| {
             // The bytes of chunks are counted before they are read.
             let bytes = if scan.family == Family::Chunks { 0 } else { key.len() + value.len() };
             self.spend(1 + bytes as u64 / BYTES)?;

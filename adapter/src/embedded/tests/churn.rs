@@ -298,3 +298,62 @@ fn a_large_key_is_copied_without_an_effect_for_each_element() {
     assert_eq!(node.call("XACK y g 0-1 8-1 9-1"), Reply::Integer(2));
     assert_eq!(read(&node.adapter, "XLEN y"), Reply::Integer(3000));
 }
+
+#[test]
+fn a_collection_that_fits_its_record_again_is_packed_once_it_is_read_as_a_whole() {
+    for (add, remove, whole) in
+        [("HSET k f# v", "HDEL k f#", "HGETALL k"), ("SADD k m#", "SREM k m#", "SMEMBERS k")]
+    {
+        let node = Node::at(NEW);
+        node.apply((0..1000).map(|n| add.replace('#', &n.to_string())));
+        node.apply((128..1000).map(|n| remove.replace('#', &n.to_string())));
+        let (store, revision) = (node.adapter.store_for_tests(), read(&node.adapter, "RAFT.REVISION k"));
+        assert!(!record(&store, "k").is_packed);
+        let before = read(&node.adapter, whole);
+        eventually(whole, || record(&store, "k").is_packed);
+        assert_eq!((read(&node.adapter, whole), read(&node.adapter, "RAFT.REVISION k")), (before, revision));
+    }
+}
+
+#[test]
+fn a_brief_read_gives_up_at_many_tombstones_and_a_slow_one_answers() {
+    let node = Node::at(NEW);
+    node.apply((1..=6000).map(|n| format!("XADD x {n}-1 f v")));
+    node.flush();
+    let store = node.adapter.store_for_tests();
+    // It keeps the tombstones.
+    let _snapshot = store.raw_snapshot();
+    node.apply((2..6000).map(|n| format!("XDEL x {n}-1")));
+    store.lock_and_drain().unwrap();
+    let brief = crate::command::read(&View::light(&store, 0), &[b"XRANGE", b"x", b"-", b"+"], 0);
+    assert!(matches!(brief, Err(crate::Stop::Pending)), "{brief:?}");
+    assert!(matches!(read(&node.adapter, "XRANGE x - +"), Reply::Array(entries) if entries.len() == 2));
+}
+
+#[test]
+fn pops_that_read_ahead_see_what_the_same_run_has_changed() {
+    let (node, memory) = (Node::at(NEW), crate::memory::MemoryAdapter::new());
+    let mut chance = crate::command::random::Chance::new(1);
+    let calls = [
+        "LPUSH l new#",
+        "RPUSH l new#",
+        "LSET l 2 set#",
+        "LSET l -3 set#",
+        "LTRIM l 1 -2",
+        "LINSERT l BEFORE # in",
+    ];
+    let mut call = |n: u64| match chance.below(40) as usize {
+        kind if kind < calls.len() => calls[kind].replace('#', &n.to_string()),
+        kind => format!("{} l", if kind < 30 { "LPOP" } else { "RPOP" }),
+    };
+    let fill: Vec<String> = (0..3000).map(|n| format!("RPUSH l {n}")).collect();
+    let runs =
+        std::iter::once(fill).chain((0..10).map(|run| (0..400).map(|n| call(run * 400 + n)).collect()));
+    for (index, calls) in (1..).zip(runs) {
+        let run = run_of(index, NEW, &calls);
+        assert_eq!(wait(node.adapter.apply(run.clone())).unwrap(), wait(memory.apply(run)).unwrap());
+        if index % 2 == 1 {
+            node.flush();
+        }
+    }
+}

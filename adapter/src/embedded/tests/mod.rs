@@ -11,6 +11,7 @@ mod merge;
 mod model;
 mod record_cache;
 mod removals;
+mod speculation;
 mod staging;
 mod streams;
 mod throughput;

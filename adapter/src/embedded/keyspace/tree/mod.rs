@@ -12,7 +12,7 @@
 mod write;
 
 use crate::embedded::db::entries::{Entries, Entry, Malformed};
-use crate::embedded::db::rows::compare;
+use crate::embedded::db::row::compare;
 use crate::embedded::db::schema::{Family, place_key};
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::reader::Reader;

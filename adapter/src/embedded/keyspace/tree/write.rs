@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 
 use super::{Child, HEADER, MOST_LEVELS, ROOT, Tree, child_for, entries, is_leaf};
 use crate::embedded::db::entries::{self as codec, Entries, Entry, Malformed};
-use crate::embedded::db::rows::compare;
+use crate::embedded::db::row::compare;
 use crate::embedded::db::schema::{Family, Record, place_key};
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::txn::Overlay;

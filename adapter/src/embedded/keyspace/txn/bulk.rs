@@ -15,12 +15,14 @@ impl Overlay<'_> {
     /// Spills a copy of a record's rows under a new version, and returns that. The run must not have removed everything.
     pub(crate) fn copy_rows(&mut self, record: &Record, from: u64) -> Outcome<u64> {
         let to = self.new_version();
+        self.may_spill()?;
         (self.unspilled_from, self.has_spilled) = (self.state.next_version, true);
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_BYTES);
         for &family in record.families() {
             let _ = self.scan(family, &version_range(from), Direction::Forward, &mut |key, value| {
                 self.store.put(&mut batch, family, &record_key(to, split_record_key(key)?), value)?;
                 if batch.size_in_bytes() >= BATCH_BYTES {
+                    self.may_spill()?;
                     self.store
                         .write(std::mem::replace(&mut batch, WriteBatch::with_capacity_bytes(BATCH_BYTES)))?;
                 }

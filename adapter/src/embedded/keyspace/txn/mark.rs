@@ -5,7 +5,8 @@
 
 use super::Overlay;
 use crate::embedded::db::databases::Databases;
-use crate::embedded::db::rows::{AllEffects, Effect, RangeDeletion, RowKey};
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::{AllEffects, Effect, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_start};
 use crate::embedded::staging::Offered;
 

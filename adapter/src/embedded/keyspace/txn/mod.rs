@@ -11,7 +11,9 @@ mod bulk;
 mod commit;
 mod mark;
 mod read;
+mod readahead;
 mod removal;
+pub(crate) mod speculative;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -19,7 +21,8 @@ use std::sync::LazyLock;
 
 use rocksdb::WriteBatch;
 
-use crate::embedded::db::rows::{AllEffects, Effect, Layers, RangeDeletion, RowKey};
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::{AllEffects, Effect, Layers, RangeDeletion};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, version_start};
 use crate::embedded::db::state::{STAGED_KEY, State};
 use crate::embedded::db::store::Store;
@@ -35,6 +38,8 @@ use crate::keyspace::Order;
 use crate::position::Position;
 use crate::reserved::ADOPTION;
 use mark::Mark;
+use readahead::Readahead;
+use speculative::{Speculated, Speculation};
 
 /// Effects kept in memory before they are spilled, bytes.
 const SPILL_BYTES: usize = 16 * 1024 * 1024;
@@ -75,6 +80,11 @@ pub(crate) struct Overlay<'s> {
     pub(crate) gathered: Gathered,
     /// Long arguments that are in the store already.
     pub(crate) offered: Offered,
+    /// Results that commands may adopt, by the address of the command's name.
+    pub(crate) speculated: Vec<(usize, Speculated)>,
+    /// Set if this run is speculative.
+    speculation: Option<Speculation<'s>>,
+    readahead: Readahead,
     /// The key that owns each changed version, for the dirty log.
     owners: BTreeMap<u64, Vec<u8>>,
     /// The changed parts of those versions.
@@ -98,12 +108,17 @@ pub(crate) struct Overlay<'s> {
 }
 
 impl<'s> Overlay<'s> {
-    fn new(store: &'s Store, remote: Option<&'s dyn RemoteValues>, spill: Spill) -> Self {
-        let state = store.state();
+    fn new(
+        store: &'s Store,
+        remote: Option<&'s dyn RemoteValues>,
+        spill: Spill,
+        state: State,
+        layers: Layers,
+    ) -> Self {
         let next = state.next_version;
         Self {
             store,
-            layers: store.layers(),
+            layers,
             remote,
             state,
             revision: 0,
@@ -115,6 +130,9 @@ impl<'s> Overlay<'s> {
             loading: store.is_loading(),
             gathered: Gathered::default(),
             offered: Offered::default(),
+            speculated: Vec::new(),
+            speculation: None,
+            readahead: Readahead::default(),
             owners: BTreeMap::new(),
             touched: Vec::new(),
             moved: Vec::new(),
@@ -188,7 +206,7 @@ impl<'s> Overlay<'s> {
 
     fn set(&mut self, family: Family, key: &[u8], value: Option<Vec<u8>>, is_new: bool) {
         let is_new = is_new || self.nothing_below(family, key);
-        let mut effect = Effect { value, is_new, mark: self.marks };
+        let mut effect = Effect { value: value.map(Into::into), is_new, mark: self.marks };
         let row = RowKey::of(key);
         let before = match self.pending[family as usize].entry(row.clone()) {
             Entry::Vacant(_) if is_new && effect.value.is_none() => return,
@@ -222,7 +240,7 @@ impl<'s> Overlay<'s> {
                 mark.note(family, row, Some(effect.clone()));
                 effect.mark = self.marks;
             }
-            return change(effect.value.as_mut().ok_or_else(|| damaged("a page"))?);
+            return effect.value.as_mut().ok_or_else(|| damaged("a page"))?.edit(change);
         }
         let copy = |bytes: &[u8]| {
             let mut copy = Vec::with_capacity(bytes.len() + SLACK);
@@ -289,7 +307,13 @@ impl<'s> Overlay<'s> {
         if self.bytes < self.spill_bytes || self.cleared { Ok(()) } else { self.spill_now() }
     }
 
+    /// Fails if a speculative run may write no more to the store.
+    fn may_spill(&self) -> Outcome<()> {
+        self.speculation.as_ref().map_or(Ok(()), |speculation| speculation.check(&self.state))
+    }
+
     fn spill_now(&mut self) -> Outcome<()> {
+        self.may_spill()?;
         // What is older than the mark may be put back, and so stays here.
         let new_from = self.mark.as_ref().map_or(self.new_from, |mark| mark.next_version());
         let new_from = RowKey::of(&version_start(new_from));
@@ -330,12 +354,15 @@ pub(crate) type Txn<'s> = TypedKeyspace<Overlay<'s>>;
 impl<'s> Txn<'s> {
     /// Begins a run on top of the last commit.
     pub(crate) fn begin(store: &'s Store, remote: Option<&'s dyn RemoteValues>) -> Self {
-        Self::over(Overlay::new(store, remote, Spill::NewVersions), store.now_ms())
+        Self::over(
+            Overlay::new(store, remote, Spill::NewVersions, store.state(), store.layers()),
+            store.now_ms(),
+        )
     }
 
     /// Begins to fill a store that nobody reads yet. The clock starts at 0.
     pub(crate) fn load(store: &'s Store) -> Self {
-        Self::over(Overlay::new(store, None, Spill::Everything), 0)
+        Self::over(Overlay::new(store, None, Spill::Everything, store.state(), store.layers()), 0)
     }
 
     /// Advances the clock to the time of the next batch. It never goes back.

@@ -2,14 +2,15 @@
 
 use super::Overlay;
 use crate::embedded::db::key_range::KeyRange;
-use crate::embedded::db::rows::{RangeDeletion, RowKey};
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::RangeDeletion;
 use crate::embedded::db::scan::{Below, Scan, Visitor};
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::remote::RemoteValues;
-use crate::error::Outcome;
+use crate::error::{Outcome, Stop};
 use crate::keyspace::{Direction, Flow};
 
 impl Overlay<'_> {
@@ -40,7 +41,13 @@ impl Overlay<'_> {
         if is_hole || self.nothing_below(scan.family, &scan.range.lower) {
             return self.store.scan(scan, pending, Below::Nothing, visit);
         }
-        self.store.scan(scan, pending.chain(self.layers.of(scan.family)), Below::Stored(None), visit)
+        let snapshot = match &self.speculation {
+            // It could not tell later whether the keys are still the same.
+            Some(_) if scan.family == Family::Meta => return Err(Stop::Pending),
+            Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower),
+            None => None,
+        };
+        self.store.scan(scan, pending.chain(self.layers.of(scan.family)), Below::Stored(snapshot), visit)
     }
 }
 
@@ -56,6 +63,12 @@ impl Reader for Overlay<'_> {
         }
         if self.nothing_below(family, key) || self.is_in_hole(family, key) {
             return Ok(None);
+        }
+        if let Some(speculation) = &self.speculation {
+            return speculation.get(self.store, family, key, decode);
+        }
+        if let Some(value) = self.readahead.get(family, &row) {
+            return Ok(Some(decode(value)));
         }
         // Spilled rows are not committed, so they must not enter the row cache.
         if family == Family::Meta || family.version_of(key).is_some_and(|version| version >= self.new_from) {

@@ -5,7 +5,7 @@ use super::mark::Removed;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::record::ELEMENT_OVERHEAD;
-use crate::embedded::db::rows::RowKey;
+use crate::embedded::db::row::RowKey;
 use crate::embedded::db::schema::{CHUNK, Family, KeyBuf, MIDDLE, Record, place_key, version_start};
 use crate::embedded::keyspace::reader::Reader;
 use crate::error::Outcome;

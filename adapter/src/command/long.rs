@@ -1,0 +1,81 @@
+//! Writes that take long enough to be executed speculatively, beside other writes.
+//!
+//! Only commands that depend on nothing but their arguments and a few keys qualify: not on the time, nor on chance.
+
+use super::{Call, Handler, by, nested_call, resolve};
+use crate::Reply;
+use crate::error::{Outcome, Stop};
+use crate::keyspace::{Keyspace, KeyspaceMut, Kind, Meta};
+
+/// A command is long from this many arguments, or elements of its sources.
+const ELEMENTS: u64 = 1 << 16;
+/// Bytes of a string that take as long as one element.
+const STRING_BYTES: u64 = 256;
+
+/// What the time of a command follows from.
+#[derive(Clone, Copy)]
+enum Cost {
+    Arguments,
+    /// The size of the key at this position among its keys.
+    Key(usize),
+    /// The total size of its sources: all keys but the first.
+    AllSources,
+    SmallestSource,
+}
+
+const COMMANDS: &[(&str, Cost)] = &[
+    ("copy", Cost::Key(0)),
+    ("bitop", Cost::AllSources),
+    ("sunionstore", Cost::AllSources),
+    ("zunionstore", Cost::AllSources),
+    ("sinterstore", Cost::SmallestSource),
+    ("zinterstore", Cost::SmallestSource),
+    ("sdiffstore", Cost::Key(1)),
+    ("zdiffstore", Cost::Key(1)),
+];
+
+const LONG_BY_ARGUMENTS: &[&str] = &[
+    "hset", "hmset", "hdel", "sadd", "srem", "zadd", "zrem", "geoadd", "lpush", "rpush", "lpushx", "rpushx",
+];
+
+fn cost(args: &[&[u8]]) -> Option<Cost> {
+    let is_named = |name: &str| args.first().is_some_and(|own| own.eq_ignore_ascii_case(name.as_bytes()));
+    if args.len() as u64 >= ELEMENTS {
+        return LONG_BY_ARGUMENTS.iter().any(|name| is_named(name)).then_some(Cost::Arguments);
+    }
+    COMMANDS.iter().find(|(name, _)| is_named(name)).map(|(_, cost)| *cost)
+}
+
+/// The call that a command of the log makes, if that may be long. It is cheap enough to ask of every command.
+pub(crate) fn candidate<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
+    let mut args = by::called(args);
+    while args.first()?.get(..5).is_some_and(|prefix| prefix.eq_ignore_ascii_case(b"raft.")) {
+        (_, args) = nested_call(resolve(args).ok()?, args).ok()??;
+    }
+    cost(args).map(|_| args)
+}
+
+/// Whether a [`candidate`] is long on the present content.
+pub(crate) fn is_long(keyspace: &dyn Keyspace, args: &[&[u8]]) -> Outcome<bool> {
+    let size = |meta: Meta| if meta.kind == Kind::String { meta.len / STRING_BYTES } else { meta.len };
+    let keys = resolve(args)?.key_indices(args);
+    let mut sizes = keys.iter().map(|at| keyspace.meta(args[*at]).map(|meta| meta.map_or(0, size)));
+    let elements = match cost(args) {
+        None => 0,
+        Some(Cost::Arguments) => args.len() as u64,
+        Some(Cost::Key(at)) => sizes.nth(at).transpose()?.unwrap_or(0),
+        Some(Cost::AllSources) => sizes.skip(1).sum::<Outcome<u64>>()?,
+        Some(Cost::SmallestSource) => {
+            sizes.skip(1).collect::<Outcome<Vec<_>>>()?.into_iter().min().unwrap_or(0)
+        }
+    };
+    Ok(elements >= ELEMENTS)
+}
+
+/// Runs a [`candidate`], as far as [`KeyspaceMut::adopt_speculated`] stands in for it.
+pub(crate) fn run(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]]) -> Outcome<Reply> {
+    match resolve(args)?.handler {
+        Handler::Write(run) => run(keyspace, &Call { args, seed: 0 }),
+        Handler::Read(_) | Handler::Nested(_) | Handler::Front => Err(Stop::Pending),
+    }
+}
