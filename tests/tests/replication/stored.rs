@@ -139,6 +139,24 @@ fn versions() -> Vec<PathBuf> {
     versions
 }
 
+/// The reads start background conversions, and the node is killed while or after they run.
+fn survives_finalization_and_conversion(cluster: &mut Cluster, expected: &str) {
+    cluster.launch_each();
+    cluster.leader();
+    ask::<String>(&mut cluster.connect(0), "RAFT.CLUSTER VERSION FINALIZE").unwrap();
+    cluster.wait_for_newest_version();
+    for _ in 0..2 {
+        let mut connection = cluster.connect(0);
+        let mut read = |line| ask::<Vec<String>>(&mut connection, line).unwrap();
+        assert_eq!(read("ZRANGE zset 0 -1"), ["b", "a", "c"]);
+        assert_eq!((read("SMEMBERS set").len(), read("HGETALL hash").len()), (6, 4));
+        assert_eq!(digest(cluster), expected);
+        cluster.kill(0);
+        cluster.launch_each();
+        cluster.leader();
+    }
+}
+
 #[test]
 fn directories_of_earlier_versions_are_opened_with_all_that_they_hold() {
     for version in versions() {
@@ -159,6 +177,9 @@ fn directories_of_earlier_versions_are_opened_with_all_that_they_hold() {
                 assert_eq!(digest(&cluster), expected, "{kept} of {} in round {round}", version.display());
                 // What this version writes over it, it reads again.
                 cluster.stop(0);
+            }
+            if kept != "alone" {
+                survives_finalization_and_conversion(&mut cluster, &expected);
             }
         }
     }
