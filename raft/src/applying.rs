@@ -84,6 +84,12 @@ impl Applying {
         self.busy(storage).duration().is_some() || storage.ok && has_just_ended
     }
 
+    /// How long the last long run took, and how long ago it ended.
+    pub(crate) fn last_long_run(&self) -> Option<(Duration, Duration)> {
+        let State { ended, took, .. } = *self.lock();
+        ended.map(|ended| (took, ended.elapsed()))
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -14,7 +14,7 @@ use tokio::time::{Duration, Instant, timeout_at};
 
 use crate::elections::Elections;
 use crate::network::body::Outgoing;
-use crate::network::message::Proposed;
+use crate::network::message::{Proposed, StatusReport};
 use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
@@ -266,22 +266,26 @@ impl Leadership {
 
     /// The members that answer now, this node among them, and the newest version that each knows.
     pub(crate) async fn newest_versions(&self) -> BTreeMap<NodeId, u16> {
-        let members: Vec<NodeId> = {
-            let metrics = self.metrics.borrow();
-            metrics.membership_config.membership().nodes().map(|(id, _)| *id).collect()
-        };
-        let mut asking = JoinSet::new();
-        for id in members.into_iter().filter(|id| *id != self.id) {
+        let answers = self.ask_others(STATUS_TIMEOUT).await.into_iter();
+        let newest =
+            |answer: Bytes| wire::decode_status(&answer).map_or(0, |report| report.status.newest_version);
+        answers.map(|(id, answer)| (id, newest(answer))).chain([(self.id, version::newest())]).collect()
+    }
+
+    /// The status of the other members that answer in time.
+    pub(crate) async fn reports(&self, patience: Duration) -> BTreeMap<NodeId, StatusReport> {
+        let answers = self.ask_others(patience).await.into_iter();
+        answers.filter_map(|(id, answer)| Some((id, wire::decode_status(&answer).ok()?))).collect()
+    }
+
+    async fn ask_others(&self, patience: Duration) -> Vec<(NodeId, Bytes)> {
+        let (mut asking, deadline) = (JoinSet::new(), Instant::now() + patience);
+        for id in self.others() {
             let pool = self.peer(id);
-            asking.spawn(async move {
-                let answer =
-                    pool?.call(path::STATUS, Vec::new(), Instant::now() + STATUS_TIMEOUT).await.ok()?;
-                let report = wire::decode_status(&answer);
-                Some((id, report.map_or(0, |report| report.status.newest_version)))
-            });
+            asking
+                .spawn(async move { Some((id, pool?.call(path::STATUS, Vec::new(), deadline).await.ok()?)) });
         }
-        let own = (self.id, version::newest());
-        asking.join_all().await.into_iter().flatten().chain([own]).collect()
+        asking.join_all().await.into_iter().flatten().collect()
     }
 
     /// Returns when the leader, or something else about the cluster, has changed.

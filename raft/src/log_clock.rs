@@ -12,7 +12,8 @@
 //! A node that has just started does not know how far the log's time has come meanwhile. It learns it from the leader's
 //! health report, or, if none is heard, from any other member's. Where nobody knows, because all have just started, the
 //! first batch takes what the wall clocks say, but never less than what is in the log already. That is the only moment
-//! at which the log's time jumps.
+//! at which the log's time jumps, so it needs the clocks of a majority: until a member has those, it proposes nothing
+//! and reads at the time of its last entry.
 //!
 //! Followers keep the same time by the leader's reports, for their reads and for the moment when they lead. A report
 //! may have been on its way for long, and then says less than it should: so one that says more than a node reckons is
@@ -98,6 +99,8 @@ struct State {
     behind: Option<Behind>,
     /// The others' wall clocks, when they were heard of last.
     others: BTreeMap<NodeId, Anchor>,
+    /// How many of them must be known before the wall clocks are trusted.
+    needed: usize,
     /// Whose clocks have been warned of; none stands for the log's time.
     warned: BTreeMap<Option<NodeId>, Millis>,
 }
@@ -116,6 +119,23 @@ impl LogClock {
     pub(crate) fn new(applied_ms: u64) -> Arc<Self> {
         let floor = Duration::from_millis(applied_ms);
         Arc::new(Self(Mutex::new(State { floor, ..State::default() })))
+    }
+
+    /// The same for a member of a cluster, which does not trust its own wall clock alone.
+    pub(crate) fn of_member(applied_ms: u64) -> Arc<Self> {
+        let clock = Self::new(applied_ms);
+        clock.require(1);
+        clock
+    }
+
+    /// This many other clocks make a majority with this node's.
+    pub(crate) fn require(&self, others: usize) {
+        self.lock().needed = others;
+    }
+
+    /// Whether this node knows the log's time, or enough wall clocks to choose it.
+    pub(crate) fn is_known(&self) -> bool {
+        self.lock().is_known()
     }
 
     /// The time of the next batch. Only for who leads.
@@ -172,10 +192,15 @@ impl State {
         walls[(walls.len() - 1) / 2]
     }
 
+    fn is_known(&self) -> bool {
+        self.anchor.is_some() || self.others.len() >= self.needed
+    }
+
     fn reading(&self, now: Now) -> Duration {
         let wall = self.wall(now);
         let reading = match self.anchor {
-            None => wall,
+            None if self.is_known() => wall,
+            None => self.floor,
             Some(anchor) => {
                 let by_pace = anchor.aged(now);
                 let steering = now.monotonic.saturating_sub(anchor.at) / STEERING;
@@ -212,7 +237,12 @@ impl State {
         now: Now,
     ) {
         let others = clocks.iter().filter(|(id, _)| **id != me);
-        self.others = others.map(|(id, said)| (*id, Anchor { log: said.wall, at: now.monotonic })).collect();
+        let others: BTreeMap<_, _> =
+            others.map(|(id, said)| (*id, Anchor { log: said.wall, at: now.monotonic })).collect();
+        // Until there is an anchor, the last majority is all that this node can go by.
+        if self.anchor.is_some() || others.len() >= self.needed.min(self.others.len()) {
+            self.others = others;
+        }
         if leader == Some(me) && self.anchor.is_some() {
             return;
         }
@@ -376,6 +406,15 @@ mod tests {
             assert_eq!(state.next(own), ms(secs(60)));
             assert_eq!(state.skews(1, own).members[&1], -3_660_000);
         }
+    }
+
+    #[test]
+    fn a_member_does_not_go_by_its_own_wall_clock_alone() {
+        let mut state = State { floor: START, needed: 1, ..State::default() };
+        assert_eq!((state.is_known(), state.reading(at(secs(5), HOUR))), (false, START));
+        state.heard(1, None, &BTreeMap::from([(2, wall(secs(5), Duration::ZERO))]), at(secs(5), HOUR));
+        state.heard(1, None, &BTreeMap::new(), at(secs(20), HOUR));
+        assert_eq!((state.is_known(), state.next(at(secs(20), HOUR))), (true, ms(secs(20))));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use tokio::time::{Duration, Instant};
 use crate::boot_clock;
 use crate::leadership::Leadership;
 use crate::lease::Lease;
-use crate::types::NodeId;
+use crate::types::{NodeId, Vote};
 
 /// How often a member checks for a majority, and how often a waiting request looks at the result.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -26,10 +26,25 @@ pub(crate) fn next_check(deadline: Instant) -> Instant {
 
 /// Whether a quorum has answered this leader recently.
 pub(crate) fn is_heard(leadership: &Leadership, lease: &Lease) -> bool {
+    let vote = leadership.metrics().vote;
+    has_answered(leadership, lease, vote)
+}
+
+/// Whether a quorum has recently answered the leader with this vote.
+pub(crate) fn has_answered(leadership: &Leadership, lease: &Lease, vote: Vote) -> bool {
     let Some(now) = boot_clock::now() else { return true };
-    let within = leadership.silence() * UNHEARD_TIMEOUTS;
     let metrics = leadership.metrics();
-    lease.hears_quorum(metrics.vote, metrics.membership_config.membership().get_joint_config(), now, within)
+    lease.hears_quorum(
+        vote,
+        metrics.membership_config.membership().get_joint_config(),
+        now,
+        patience(leadership),
+    )
+}
+
+/// For how long an answer counts as recent.
+pub(crate) fn patience(leadership: &Leadership) -> Duration {
+    leadership.silence() * UNHEARD_TIMEOUTS
 }
 
 /// Whether these nodes are a majority of each configuration.

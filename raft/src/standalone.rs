@@ -261,6 +261,7 @@ impl Service for Alone {
             heard_ms: Some(0),
             clock_skew_ms: skews.members.get(&id).copied(),
             connections: None,
+            alarms: Vec::new(),
         };
         HealthView {
             node: id,

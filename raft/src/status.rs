@@ -7,6 +7,7 @@ use adapter::Health;
 use conf::ClusterConfig;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::health::Alarm;
 use crate::types::NodeId;
 use crate::version;
 
@@ -136,6 +137,9 @@ pub struct NodeStatus {
     /// Whether a long command holds up the entries after it.
     #[serde(default, rename = "busy_ms")]
     pub busy: Busy,
+    /// The faults that it has found in itself. Between nodes they travel as [`Busy`] does.
+    #[serde(default, with = "crate::health::alarms::in_json_only")]
+    pub alarms: Vec<Alarm>,
 }
 
 impl NodeStatus {
@@ -161,6 +165,7 @@ impl NodeStatus {
             uptime_seconds: started.elapsed().as_secs(),
             process_id: std::process::id(),
             busy: Busy::default(),
+            alarms: Vec::new(),
         }
     }
 }

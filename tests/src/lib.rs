@@ -30,6 +30,7 @@ pub mod certificates;
 pub mod clock_shim;
 pub mod cluster;
 pub mod differential;
+pub mod disk_fault;
 pub mod engine;
 pub mod harness;
 pub mod history;

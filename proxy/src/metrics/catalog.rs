@@ -102,6 +102,7 @@ pub static CATALOG: &[Metric] = &[
     cluster("raft_proxy_clock_skew_seconds", Gauge, "How far a member's wall clock is ahead of the median of all members'.").by(&["member"]),
     cluster("raft_proxy_log_time_skew_seconds", Gauge, "How far the time in the log, which decides expiry, is ahead of that median."),
     cluster("raft_proxy_diverged_voters", Gauge, "Voters on which scripts have written something else than on this node."),
+    cluster("raft_proxy_alarm", Gauge, "1 while this node has the alarm of this name.").by(&["name"]),
     // The log
     cluster("raft_proxy_append_log_duration_seconds", Histogram(LATENCY), "From an append to the log to its end, with the fsync."),
     cluster("raft_proxy_commit_log_duration_seconds", Histogram(LATENCY), "From an append to the moment when this node knows it to be committed."),

@@ -2,6 +2,7 @@
 //!
 //! | module | what it says |
 //! |---|---|
+//! | `alarms` | faults that a node has found in itself |
 //! | [`link`] | one link as this node measures it, with hysteresis |
 //! | [`report`] | what one node tells the others of its links |
 //! | [`datagram`] | reports in datagrams, which tell a direction that works from one that does not |
@@ -12,6 +13,7 @@
 //! reports that it has; the answer brings all that the other has. So a report reaches everybody over any way that is
 //! left. Nothing here waits for Raft, or makes it wait.
 
+pub(crate) mod alarms;
 mod datagram;
 mod judge;
 mod link;
@@ -29,12 +31,14 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
 pub use crate::network::traffic::Connections;
+pub use alarms::Alarm;
 pub use view::{Fault, HealthView, LinkHealth, LinkState, MemberHealth, MemberState};
 
+use self::alarms::Alarms;
 use self::datagram::{Beat, Datagrams, Key};
 use self::judge::{Evidence, Steady};
 use self::link::Link;
-use self::report::{LinkReport, Report, Reports};
+use self::report::{LinkReport, Message, Report, Reports};
 use crate::log_clock::{ClockReport, LogClock, Skews};
 use crate::network::path;
 use crate::network::peers::Peers;
@@ -77,6 +81,7 @@ pub struct HealthMonitor {
     peers: Peers,
     datagrams: Option<Arc<Datagrams>>,
     clock: Arc<LogClock>,
+    alarms: Arc<Alarms>,
     roster: OnceLock<RosterSource>,
     state: Mutex<State>,
 }
@@ -88,6 +93,8 @@ struct State {
     links: BTreeMap<NodeId, Link>,
     heard: BTreeMap<NodeId, LastDatagram>,
     reports: Reports,
+    /// What each other member said last. It outlives a member that has stopped because of an alarm.
+    alarms: BTreeMap<NodeId, Vec<Alarm>>,
     shown_links: Steady<(NodeId, NodeId), LinkState>,
     shown_members: Steady<NodeId, MemberState>,
 }
@@ -109,6 +116,7 @@ impl HealthMonitor {
         listener: Option<SocketAddr>,
         peers: Peers,
         clock: Arc<LogClock>,
+        alarms: Arc<Alarms>,
     ) -> Arc<Self> {
         let datagrams = match listener.filter(|_| !config.cluster.secret.is_empty()) {
             None => None,
@@ -127,6 +135,7 @@ impl HealthMonitor {
             links: BTreeMap::new(),
             heard: BTreeMap::new(),
             reports: Reports::default(),
+            alarms: BTreeMap::new(),
             shown_links: Steady::default(),
             shown_members: Steady::default(),
         };
@@ -137,6 +146,7 @@ impl HealthMonitor {
             peers,
             datagrams,
             clock,
+            alarms,
             roster: OnceLock::new(),
             state: Mutex::new(state),
         })
@@ -183,7 +193,7 @@ impl HealthMonitor {
             let mut state = self.state();
             state.adopt(roster, self.me);
             let report = state.renew(self.me, self.interval, self.clock.report());
-            (report, wire::encode(&state.told(self.interval)), state.reports.incarnations())
+            (report, self.message(&state), state.reports.incarnations())
         };
         let mut asking = JoinSet::new();
         for (id, pool) in self.pools() {
@@ -206,20 +216,49 @@ impl HealthMonitor {
         state.judge(self.me, self.interval);
     }
 
+    /// Asks for the others' clocks without waiting for the next round. Returns once `wanted` members have answered.
+    pub(crate) async fn fetch_clocks(&self, wanted: usize) {
+        let roster = self.roster();
+        let body = {
+            let mut state = self.state();
+            state.adopt(roster, self.me);
+            state.renew(self.me, self.interval, self.clock.report());
+            self.message(&state)
+        };
+        let mut asking = JoinSet::new();
+        for (id, pool) in self.pools() {
+            let body = body.clone();
+            asking.spawn(async move { (id, ask(&pool, body, LONGEST_WAIT).await) });
+        }
+        let mut answers = 0;
+        while answers < wanted
+            && let Some(asked) = asking.join_next().await
+        {
+            if let Ok((id, Ok((_, message)))) = asked {
+                answers += usize::from(!message.reports.is_empty());
+                self.state().take(message, id, self.me);
+            }
+        }
+    }
+
+    fn message(&self, state: &State) -> Vec<u8> {
+        wire::encode(&Message { reports: state.told(self.interval), alarms: self.alarms.active() })
+    }
+
     fn pools(&self) -> Vec<(NodeId, Arc<Pool>)> {
         let state = self.state();
         let others = state.roster.iter().filter(|(id, _)| **id != self.me);
         others.map(|(id, member)| (*id, self.peers.at(*id, &member.raft))).collect()
     }
 
-    fn answered(&self, id: NodeId, answer: Result<(Duration, Vec<Report>), Fault>) {
+    fn answered(&self, id: NodeId, answer: Result<(Duration, Message), Fault>) {
         let mut state = self.state();
         let link = state.links.entry(id).or_default();
         match answer {
-            Ok((took, reports)) => {
+            Ok((took, message)) => {
                 link.answered(took, self.slow_from);
                 self.peers.traffic(id).round_trip(took);
-                state.take(reports, id, self.me);
+                state.take(message, id, self.me);
             }
             Err(fault) => link.failed(fault),
         }
@@ -227,12 +266,12 @@ impl HealthMonitor {
 
     /// Answers a member that asks, and takes what it tells.
     pub(crate) fn answer(&self, sender: NodeId, body: &[u8]) -> Result<Vec<u8>, Malformed> {
-        let reports: Vec<Report> = wire::decode(body)?;
+        let message = Message::decode(body)?;
         let mut state = self.state();
-        state.take(reports, sender, self.me);
+        state.take(message, sender, self.me);
         // What is told of this node's clocks is of now.
         state.renew(self.me, self.interval, self.clock.report());
-        Ok(wire::encode(&state.told(self.interval)))
+        Ok(self.message(&state))
     }
 
     /// Whether a member has not answered lately.
@@ -287,7 +326,9 @@ impl HealthMonitor {
         now: Instant,
     ) -> MemberHealth {
         let age = if id == self.me { Some(Duration::ZERO) } else { state.reports.age(id, now) };
+        let told = || state.alarms.get(&id).cloned().unwrap_or_default();
         MemberHealth {
+            alarms: if id == self.me { self.alarms.active() } else { told() },
             id,
             voter: member.voter,
             state: state.shown_members.shown(id),
@@ -304,6 +345,7 @@ impl State {
         let members: BTreeSet<NodeId> = roster.keys().copied().collect();
         self.links.retain(|id, _| members.contains(id) && *id != me);
         self.heard.retain(|id, _| members.contains(id));
+        self.alarms.retain(|id, _| members.contains(id));
         self.reports.keep(&members);
         self.shown_members.keep(|id| members.contains(&id));
         self.shown_links.keep(|(from, to)| members.contains(&from) && members.contains(&to));
@@ -339,8 +381,12 @@ impl State {
     }
 
     /// Takes what `sender` tells: its own report at first hand, the others' at second hand.
-    fn take(&mut self, reports: Vec<Report>, sender: NodeId, me: NodeId) {
+    fn take(&mut self, Message { reports, alarms }: Message, sender: NodeId, me: NodeId) {
         let now = Instant::now();
+        // A node that is starting sends neither.
+        if self.roster.contains_key(&sender) && !(reports.is_empty() && alarms.is_empty()) {
+            self.alarms.insert(sender, alarms);
+        }
         for report in reports {
             if report.node == me || !self.roster.contains_key(&report.node) {
                 continue;
@@ -447,15 +493,28 @@ fn tell_member(node: NodeId, member: NodeId, was: MemberState, state: MemberStat
     }
 }
 
+/// Tells members of the alarm with which this node stops. They show it until the node reports again.
+pub(crate) async fn leave_alarm(members: Vec<Arc<Pool>>, alarm: Alarm) {
+    let body = wire::encode(&Message { reports: Vec::new(), alarms: vec![alarm] });
+    let mut telling = JoinSet::new();
+    for pool in members {
+        let body = body.clone();
+        telling.spawn(async move { drop(ask(&pool, body, LONGEST_WAIT).await) });
+    }
+    telling.join_all().await;
+}
+
 /// Asks one member. Whatever it answers, but that it does not know this node, shows that the link works.
-async fn ask(pool: &Pool, body: Vec<u8>, wait: Duration) -> Result<(Duration, Vec<Report>), Fault> {
+async fn ask(pool: &Pool, body: Vec<u8>, wait: Duration) -> Result<(Duration, Message), Fault> {
     let began = Instant::now();
     let answer = pool.call(path::HEALTH, body, (began + wait).into()).await;
     let took = began.elapsed();
     match answer {
-        Ok(answer) => Ok((took, wire::decode(&answer).unwrap_or_default())),
+        Ok(answer) => Ok((took, Message::decode(&answer).unwrap_or_default())),
         // It is starting, and has nothing to tell yet.
-        Err(CallError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => Ok((took, Vec::new())),
+        Err(CallError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => {
+            Ok((took, Message::default()))
+        }
         Err(CallError::Refused { .. }) => Err(Fault::Rejected),
         Err(CallError::Lost { .. }) => Err(Fault::NoAnswer),
         Err(CallError::NotSent { kind, .. }) => Err(match kind {

@@ -5,13 +5,30 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use super::alarms::Alarm;
 use super::link::Measured;
 use super::view::Fault;
 use crate::log_clock::ClockReport;
+use crate::network::wire::{self, Malformed};
 use crate::types::NodeId;
 
 /// More links in a report than a cluster can have members: the report is not taken.
 const MAX_LINKS: usize = 64;
+
+/// A health probe, or its answer.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Message {
+    pub(super) reports: Vec<Report>,
+    /// The sender's own alarms. Earlier versions neither send nor read them.
+    pub(super) alarms: Vec<Alarm>,
+}
+
+impl Message {
+    pub(super) fn decode(body: &[u8]) -> Result<Self, Malformed> {
+        let (reports, rest) = wire::decode_first(body)?;
+        Ok(Self { reports, alarms: if rest.is_empty() { Vec::new() } else { wire::decode(rest)? } })
+    }
+}
 
 /// A node's own links.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::alarms::Alarm;
 use crate::network::traffic::Connections;
 use crate::types::NodeId;
 
@@ -92,6 +93,9 @@ pub struct MemberHealth {
     pub clock_skew_ms: Option<i64>,
     /// Connections from this node to it; none for this node itself.
     pub connections: Option<Connections>,
+    /// The alarms that it reported last.
+    #[serde(default)]
+    pub alarms: Vec<Alarm>,
 }
 
 /// All links between all members, as one node knows them.
@@ -124,7 +128,8 @@ impl HealthView {
 
     /// Whether there is nothing to complain about.
     pub fn is_healthy(&self) -> bool {
-        self.quorum && self.members.iter().all(|member| member.state == MemberState::Up)
+        self.quorum
+            && self.members.iter().all(|member| member.state == MemberState::Up && member.alarms.is_empty())
     }
 }
 

@@ -7,10 +7,23 @@
 //! **A leader whose disk hangs must not go on leading**: nothing can be committed through it. So it sends no heartbeats
 //! while a write takes too long, and the others elect another one.
 
+use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
+
+/// How many writes are remembered.
+const SAMPLES: usize = 5;
+/// Older writes say nothing about the disk.
+const SAMPLE_AGE: Duration = Duration::from_secs(30);
+
+/// How long the last few writes took.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RecentWrites {
+    pub(crate) fastest: Duration,
+    pub(crate) median: Duration,
+}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -19,12 +32,14 @@ pub(crate) struct Durable {
     upto: watch::Sender<u64>,
     /// When the write began that is under way.
     writing: Mutex<Option<Instant>>,
+    /// When the last writes began, and how long they took.
+    samples: Mutex<VecDeque<(Instant, Duration)>>,
 }
 
 impl Durable {
     /// Of a log that is on disk up to this index.
     pub(super) fn at(upto: u64) -> Self {
-        Self { upto: watch::Sender::new(upto), writing: Mutex::default() }
+        Self { upto: watch::Sender::new(upto), ..Self::default() }
     }
 
     /// Notes where it is. It goes back when entries are cut off, before others can take their places.
@@ -38,10 +53,25 @@ impl Durable {
 
     /// Writes to the disk.
     pub(super) fn during<T>(&self, write: impl FnOnce() -> T) -> T {
-        *self.writing() = Some(Instant::now());
+        let began = Instant::now();
+        *self.writing() = Some(began);
         let written = write();
         *self.writing() = None;
+        let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
+        if samples.len() == SAMPLES {
+            samples.pop_front();
+        }
+        samples.push_back((began, began.elapsed()));
         written
+    }
+
+    /// None if there were too few writes lately.
+    pub(crate) fn recent_writes(&self) -> Option<RecentWrites> {
+        let samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = samples.iter().filter(|(began, _)| began.elapsed() < SAMPLE_AGE);
+        let mut times: Vec<Duration> = recent.map(|(_, took)| *took).collect();
+        times.sort_unstable();
+        (times.len() == SAMPLES).then(|| RecentWrites { fastest: times[0], median: times[SAMPLES / 2] })
     }
 
     /// Whether the disk has been busy with one write for so long.

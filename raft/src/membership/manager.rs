@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::change::{Change, ChangeError, View};
 use super::dead::Dead;
 use super::plan::{self, Action};
-use super::transfer::Transfer;
+use super::transfer::{Manner, Transfer};
 use crate::consensus::RaftConsensus;
 use crate::leadership::Leadership;
 use crate::proposer::Route;
@@ -178,11 +178,11 @@ impl ConfigChangeManager {
     /// Has a voter lead that is to stay one.
     async fn hand_over(&self, members: &Membership<NodeId, Peer>) -> Result<(), ChangeError> {
         let stays = |id: &NodeId| members.get_node(id).is_some_and(|peer| peer.target == TargetRole::Voter);
-        let heir = self.transfer.heirs().into_iter().find(stays);
+        let heir = self.transfer.heirs().await.into_iter().find(stays);
         let heir = heir.ok_or_else(|| {
             ChangeError::Refused(format!("node {} leads, and there is nobody who could instead", self.id))
         })?;
-        self.transfer.run(Some(heir), self.timeout()).await?;
+        self.transfer.run(Some(heir), self.timeout(), Manner::Orderly).await?;
         Ok(())
     }
 

@@ -18,6 +18,7 @@
 //! Requests of clients wait meanwhile: proposals stay in the queue, forwarded ones are sent again by their sender.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,12 +28,15 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::change::TransferError;
 use crate::elections::Elections;
+use crate::health::alarms::impair_leading;
 use crate::leadership::Leadership;
 use crate::lease::Lease;
 use crate::log_store::LogStore;
+use crate::network::message::StatusReport;
 use crate::network::{path, wire};
 use crate::proposer::{Consensus, Proposer, Route};
 use crate::read_index::Quorum;
+use crate::status::NodeStatus;
 use crate::types::{NodeId, Raft, Vote};
 
 /// A target that lacks more entries than this is waited for before anything stops.
@@ -45,6 +49,26 @@ const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(300);
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
 /// How often progress is looked at.
 const LOOK: Duration = Duration::from_millis(2);
+
+/// The two parts of [`QUIET_TIMEOUT`] in a forced transfer: a stalled storage answers nothing, and a slow disk delays
+/// the target's acknowledgements.
+const FORCED_TIMEOUTS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(3));
+/// How long the voters have to say how far they have applied.
+const RANKING_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// What happens to writes in flight that the leader's storage does not apply in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Manner {
+    /// They cancel the transfer, unless the target has applied more than the leader.
+    Orderly,
+    /// They are left to the next leader.
+    Forced,
+}
+
+/// Whether a node could serve as the leader.
+pub(crate) fn is_fit(node: &NodeStatus) -> bool {
+    node.storage.ok && !impair_leading(&node.alarms)
+}
 
 /// See the module.
 pub(crate) struct Transfer<C> {
@@ -70,11 +94,12 @@ impl<C: Consensus> Transfer<C> {
         Self { id, raft, log, elections, leadership, proposer, lease, turn: Mutex::default() }
     }
 
-    /// Makes `target`, or the voter that has most of the log, the leader. To be called on the leader.
+    /// Makes `target`, or the best successor, the leader. To be called on the leader.
     pub(crate) async fn run(
         &self,
         target: Option<NodeId>,
         patience: Duration,
+        manner: Manner,
     ) -> Result<NodeId, TransferError> {
         let _turn = self.turn.try_lock().map_err(|_| TransferError::InProgress)?;
         if self.leadership.route() != Route::Here {
@@ -82,7 +107,7 @@ impl<C: Consensus> Transfer<C> {
         }
         let target = match target {
             Some(target) => target,
-            None => self.heirs().first().copied().ok_or(TransferError::NobodyElse)?,
+            None => self.heirs().await.first().copied().ok_or(TransferError::NobodyElse)?,
         };
         self.check(target)?;
         if target == self.id {
@@ -90,12 +115,17 @@ impl<C: Consensus> Transfer<C> {
         }
         let deadline = Instant::now() + patience;
         timeout_at(deadline, self.near(target)).await.map_err(|_| TransferError::TimedOut)??;
-        self.hand_over(target).await?;
+        self.hand_over(target, manner).await?;
         Ok(target)
     }
 
-    /// The other voters, the one that has most of the log first.
-    pub(crate) fn heirs(&self) -> Vec<NodeId> {
+    /// The other voters, the best successor first.
+    pub(crate) async fn heirs(&self) -> Vec<NodeId> {
+        self.rank(&self.leadership.reports(RANKING_TIMEOUT).await)
+    }
+
+    /// The other voters: fit ones first, then by applied index, then by the length of their log.
+    pub(crate) fn rank(&self, reports: &BTreeMap<NodeId, StatusReport>) -> Vec<NodeId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
         let Some(replication) = &metrics.replication else { return Vec::new() };
@@ -106,7 +136,10 @@ impl<C: Consensus> Transfer<C> {
             .iter()
             .filter(|(id, matched)| **id != self.id && matched.is_some() && voters.contains(*id))
             .collect();
-        heirs.sort_by_key(|(id, matched)| (Reverse(**matched), **id));
+        let merit = |id| {
+            reports.get(id).map(|report| &report.status).filter(|node| is_fit(node)).map(|node| node.applied)
+        };
+        heirs.sort_by_key(|(id, matched)| (Reverse((merit(*id), **matched)), **id));
         heirs.into_iter().map(|(id, _)| *id).collect()
     }
 
@@ -139,17 +172,29 @@ impl<C: Consensus> Transfer<C> {
         Ok(())
     }
 
-    async fn hand_over(&self, target: NodeId) -> Result<(), TransferError> {
+    async fn has_applied_more(&self, target: NodeId) -> bool {
+        let reports = self.leadership.reports(RANKING_TIMEOUT).await;
+        let own = self.raft.metrics().borrow().last_applied.map_or(0, |applied| applied.index);
+        reports.get(&target).is_some_and(|report| report.status.applied > own)
+    }
+
+    async fn hand_over(&self, target: NodeId, manner: Manner) -> Result<(), TransferError> {
         let began = Instant::now();
         let _paused = self.begin();
-        let quiet = async {
-            let quiet = self.proposer.quiesce().await;
-            while self.lag(target)? > 0 {
-                sleep(LOOK).await;
-            }
-            Ok::<_, TransferError>(quiet)
+        let (drain, catch_up) = match manner {
+            Manner::Orderly => (QUIET_TIMEOUT, QUIET_TIMEOUT),
+            Manner::Forced => FORCED_TIMEOUTS,
         };
-        let _quiet = timeout(QUIET_TIMEOUT, quiet).await.map_err(|_| TransferError::TimedOut)??;
+        let quiet = timeout_at(began + drain, self.proposer.quiesce()).await;
+        if quiet.is_err() && manner == Manner::Orderly && !self.has_applied_more(target).await {
+            return Err(TransferError::TimedOut);
+        }
+        while self.lag(target)? > 0 {
+            if began.elapsed() >= catch_up {
+                return Err(TransferError::TimedOut);
+            }
+            sleep(LOOK).await;
+        }
         let vote = self.raft.metrics().borrow().vote;
         if !vote.committed || vote.leader_id.node_id != self.id {
             return Err(TransferError::NotLeader);

@@ -18,11 +18,12 @@ use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::{RaftNetwork, RaftNetworkFactory, Snapshot};
+use openraft::{EntryPayload, RaftNetwork, RaftNetworkFactory, Snapshot};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::body::Outgoing;
 use super::commits::Commits;
+use super::contact::Contact;
 use super::matched::{Asked, Matched};
 use super::peers::Peers;
 use super::pool::{CallError, Pool};
@@ -43,6 +44,8 @@ type RpcError = RPCError<NodeId, Peer, RaftError<NodeId>>;
 
 /// A payload longer than this has heartbeats beside it.
 const LARGE_PAYLOAD_BYTES: usize = 1 << 20;
+/// A smaller payload costs no more than asking whether it is needed.
+const PROBED_PAYLOAD_BYTES: usize = 16 << 10;
 /// How long a payload may take, besides the time that its bytes take at [`SLOWEST_BYTES_PER_SECOND`].
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// A link slower than this cannot carry a cluster.
@@ -79,6 +82,7 @@ pub struct RaftNetworkClients {
     commits: Arc<Commits>,
     durable: Arc<Durable>,
     matched: Arc<Matched>,
+    contact: Arc<Contact>,
 }
 
 impl RaftNetworkClients {
@@ -90,7 +94,24 @@ impl RaftNetworkClients {
         (watermark, commits, durable): (Arc<Watermark>, Arc<Commits>, Arc<Durable>),
     ) -> Self {
         let (encoded, matched) = Default::default();
-        Self { peers, encoded, heartbeat_interval, elections, lease, watermark, commits, durable, matched }
+        let contact = Arc::new(Contact::new(Arc::clone(&lease)));
+        Self {
+            peers,
+            encoded,
+            heartbeat_interval,
+            elections,
+            lease,
+            watermark,
+            commits,
+            durable,
+            matched,
+            contact,
+        }
+    }
+
+    /// What stops the heartbeats of a leader without a majority.
+    pub(crate) fn contact(&self) -> Arc<Contact> {
+        Arc::clone(&self.contact)
     }
 
     /// What is known of the followers' logs.
@@ -105,8 +126,8 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
     async fn new_client(&mut self, target: NodeId, node: &Peer) -> RaftNetworkClient {
         let (pool, lease) = (self.peers.at(target, &node.raft), Arc::clone(&self.lease));
         let (commits, matched) = (Arc::clone(&self.commits), Arc::clone(&self.matched));
-        let durable = Arc::clone(&self.durable);
-        let way = Way { pool, target, lease, commits, durable, matched };
+        let (durable, contact) = (Arc::clone(&self.durable), Arc::clone(&self.contact));
+        let way = Way { pool, target, lease, commits, durable, matched, contact };
         RaftNetworkClient {
             way,
             encoded: Arc::clone(&self.encoded),
@@ -141,6 +162,7 @@ pub(super) struct Way {
     commits: Arc<Commits>,
     durable: Arc<Durable>,
     matched: Arc<Matched>,
+    contact: Arc<Contact>,
 }
 
 /// A payload on its way.
@@ -170,6 +192,8 @@ impl RaftNetworkClient {
         if let Some(entry) = snapshot.meta.last_log_id.filter(|entry| entry.leader_id > vote.leader_id) {
             return Err(StreamingError::Unreachable(Unreachable::new(&Deposed { vote, entry })));
         }
+        let allowed = self.way.contact.check(&self.way.pool, self.way.target, vote).await;
+        allowed.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
         // Only a leader sends one, with its own vote.
         let logger = RaftLogger::new(vote.leader_id.node_id);
         let (at, began) = (snapshot.meta.last_log_id, Instant::now());
@@ -323,6 +347,40 @@ impl Way {
         answer
     }
 
+    /// The answer to `rpc`, if empty appends show it: the follower has the entries already, or lacks those before them.
+    ///
+    /// A new leader finds the end of a follower's log by a binary search, and openraft sends entries at every step.
+    async fn probe(
+        &self,
+        rpc: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<Option<AppendEntriesResponse<NodeId>>, CallError> {
+        let size = |entry: &Entry| match &entry.payload {
+            EntryPayload::Normal(batch) => batch.raw().len(),
+            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+        };
+        // A follower has this leader's own entries only if it was sent them.
+        let inherited = rpc.entries.iter().take_while(|entry| entry.log_id.leader_id != rpc.vote.leader_id);
+        let (last, bytes) =
+            inherited.fold((None, 0), |(_, bytes), entry| (Some(entry.log_id), bytes + size(entry)));
+        if bytes < PROBED_PAYLOAD_BYTES {
+            return Ok(None);
+        }
+        let ask = |prev_log_id| async move {
+            let (vote, leader_commit) = (rpc.vote, rpc.leader_commit);
+            let empty = AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit };
+            self.append(&empty, Vec::new(), Instant::now() + APPEND_TIMEOUT).await
+        };
+        match ask(last).await? {
+            AppendEntriesResponse::Conflict => {}
+            AppendEntriesResponse::Success => return Ok(Some(AppendEntriesResponse::PartialSuccess(last))),
+            other => return Ok(Some(other)),
+        }
+        if rpc.prev_log_id.is_none_or(|prev| prev.index <= self.matched.of(self.target, rpc.vote)) {
+            return Ok(None);
+        }
+        Ok(Some(ask(rpc.prev_log_id).await?).filter(|answer| !answer.is_success()))
+    }
+
     /// That a follower has taken entries up to `last` is heard when they are on disk here too. Else its voice and this
     /// leader's would be a majority while only one of them has them there.
     async fn when_durable(&self, last: u64, answer: AppendResult) -> AppendResult {
@@ -339,6 +397,7 @@ impl Way {
         entries: Vec<Bytes>,
         deadline: Instant,
     ) -> AppendResult {
+        self.contact.check(&self.pool, self.target, rpc.vote).await?;
         let (sent, vote) = (boot_clock::now(), rpc.vote);
         let matched = self.matched.of(self.target, vote);
         let bytes = entries.iter().map(Bytes::len).sum();
@@ -377,6 +436,9 @@ async fn send_entries(
     mut rpc: AppendEntriesRequest<TypeConfig>,
 ) -> AppendResult {
     let last = Asked::by(&rpc).last();
+    if let Some(answer) = way.probe(&rpc).await? {
+        return way.when_durable(last, Ok(answer)).await;
+    }
     let chunks: Vec<Bytes> = rpc.entries.drain(..).map(|entry| encoded.get(&entry)).collect();
     let bytes = chunks.iter().map(Bytes::len).sum::<usize>();
     let allowance = APPEND_TIMEOUT + Duration::from_secs((bytes / SLOWEST_BYTES_PER_SECOND) as u64);
@@ -455,7 +517,7 @@ impl EncodedEntries {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 mod tests {
-    use openraft::{CommittedLeaderId, EntryPayload};
+    use openraft::CommittedLeaderId;
     use tokio::net::TcpListener;
 
     use super::*;

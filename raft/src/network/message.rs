@@ -3,6 +3,7 @@
 //! Which path each belongs to is in [`crate::server`], and the form of the bodies in [`wire`](super::wire).
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use adapter::CommandBuffer;
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,18 @@ pub(crate) struct StatusReport {
     pub(crate) leads: bool,
     /// Whether the asker was a member of this leader's cluster, and is none any more.
     pub(crate) removed: bool,
+    /// None from earlier versions.
+    #[serde(skip)]
+    pub(crate) pace: Option<Pace>,
+}
+
+/// How fast a node works, for others to compare themselves with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Pace {
+    /// The median of its last log writes; none if there were too few lately.
+    pub(crate) log_write: Option<Duration>,
+    /// How long its last long run of entries took to apply, and how long ago that ended.
+    pub(crate) long_run: Option<(Duration, Duration)>,
 }
 
 /// A question: would you vote for me?

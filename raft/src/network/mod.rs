@@ -17,6 +17,7 @@
 //! | [`client`] | openraft's way to a peer |
 //! | [`sending`] | an append that travels, whether or not somebody waits for it |
 //! | [`commits`] | when a follower hears of a commit |
+//! | [`contact`] | why a leader without a majority stops its heartbeats |
 //! | [`message`] | questions and answers between nodes, besides those of Raft itself |
 //! | [`snapshot`] | a snapshot's way from file to file |
 //!
@@ -32,6 +33,7 @@ pub mod peers;
 
 pub(crate) mod body;
 pub(crate) mod commits;
+pub(crate) mod contact;
 pub(crate) mod credentials;
 pub(crate) mod frames;
 pub(crate) mod gate;

@@ -9,7 +9,7 @@
 //! propose := process u64 | deadline u64 | count u32 | group * count | label?  (see crate::remote_clock, crate::dedup)
 //! group   := milliseconds before the deadline u32 | commands u32 | length u32 | bytes
 //! appended := the answer, in postcard | promise, milliseconds, in postcard
-//! status  := the report, in postcard | busy, milliseconds, in postcard
+//! status  := the report, in postcard | busy, milliseconds, in postcard | (alarms, pace)?, in postcard
 //! ```
 //! In version 1 an append has no `matched` ([`matched`](super::matched)). All numbers are little-endian.
 
@@ -123,15 +123,19 @@ pub(crate) fn decode_appended(body: &[u8]) -> Result<(AppendEntriesResponse<Node
 
 /// Encodes the answer to a status request. Earlier versions ignore what follows the report.
 pub(crate) fn encode_status(report: &StatusReport) -> Vec<u8> {
-    encode(&(report, report.status.busy.as_millis()))
+    let mut body = encode(&(report, report.status.busy.as_millis()));
+    body.extend(report.pace.iter().flat_map(|pace| encode(&(&report.status.alarms, pace))));
+    body
 }
 
 /// Decodes the answer to a status request. Earlier versions do not say whether they are busy.
 pub(crate) fn decode_status(body: &[u8]) -> Result<StatusReport, Malformed> {
-    let (mut report, rest): (StatusReport, _) =
-        postcard::take_from_bytes(body).map_err(|error| Malformed(error.to_string()))?;
+    let (mut report, rest): (StatusReport, _) = decode_first(body)?;
+    let (busy, rest) = if rest.is_empty() { (0, rest) } else { decode_first(rest)? };
+    report.status.busy = Busy::from_millis(busy);
     if !rest.is_empty() {
-        report.status.busy = Busy::from_millis(decode(rest)?);
+        let (alarms, pace) = decode(rest)?;
+        (report.status.alarms, report.pace) = (alarms, Some(pace));
     }
     Ok(report)
 }
@@ -210,6 +214,11 @@ pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
     postcard::from_bytes(body).map_err(|error| Malformed(error.to_string()))
 }
 
+/// Decodes the start of a body, and returns the rest too.
+pub(crate) fn decode_first<T: DeserializeOwned>(body: &[u8]) -> Result<(T, &[u8]), Malformed> {
+    postcard::take_from_bytes(body).map_err(|error| Malformed(error.to_string()))
+}
+
 fn put_vote(vote: &Vote, out: &mut BytesMut) {
     out.put_u64_le(vote.leader_id.term);
     out.put_u64_le(vote.leader_id.node_id);
@@ -254,7 +263,8 @@ mod tests {
         let config = conf::ClusterConfig::default();
         let mut status = crate::status::NodeStatus::of_process(&config, storage, std::time::Instant::now());
         (status.process_id, status.busy) = (77, Busy::from_millis(99));
-        let body = encode_status(&StatusReport { status, matched: None, leads: true, removed: false });
+        let body =
+            encode_status(&StatusReport { status, matched: None, leads: true, removed: false, pace: None });
         assert_eq!(body[body.len() - 5..], [77, 0, 1, 0, 99]);
         let busy = |body| decode_status(body).unwrap().status.busy.as_millis();
         assert_eq!([busy(&body), busy(&body[..body.len() - 1])], [99, 0]);

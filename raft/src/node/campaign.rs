@@ -26,8 +26,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout_at};
 
 use crate::elections::Elections;
+use crate::health::alarms::{Alarms, impair_leading};
 use crate::leadership::Leadership;
+use crate::lease::Lease;
 use crate::log_store::LogStore;
+use crate::majority;
 use crate::network::message::{PreVote, PreVoteAnswer};
 use crate::network::{path, wire};
 use crate::read_index::Quorum;
@@ -79,6 +82,8 @@ pub(crate) struct Campaign {
     pub(crate) leadership: Leadership,
     /// The node gives up leading, for now or for good.
     pub(crate) yielding: Arc<AtomicBool>,
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) alarms: Arc<Alarms>,
     /// Whether a node was removed, as far as this one has applied the log.
     pub(crate) has_lost: Box<dyn Fn(NodeId) -> bool + Send + Sync>,
 }
@@ -88,7 +93,8 @@ impl Campaign {
     pub(crate) fn answer(&self, asker: NodeId, question: &PreVote) -> PreVoteAnswer {
         let removed = (self.has_lost)(asker);
         let leads = self.raft.server_metrics().borrow().state.is_leader();
-        let has_leader = leads || self.elections.has_leader();
+        let has_leader =
+            (leads && majority::is_heard(&self.leadership, &self.lease)) || self.elections.has_leader();
         let last = self.log.last_log_id();
         if !has_leader && !removed && question.last < last {
             self.elections.lesser_candidate(question.vote);
@@ -131,7 +137,10 @@ impl Campaign {
                 Duration::ZERO
             };
             let quiet_since = elections.last_heard().map_or(since, |heard| heard.max(since));
-            let is_due = self.is_only_voter() || quiet_since.elapsed() >= lease + wait;
+            // A node with a slow disk or storage lets the others go first.
+            let is_impaired = impair_leading(&self.alarms.active());
+            let delay = if is_impaired { elections.longest_timeout() } else { Duration::ZERO };
+            let is_due = self.is_only_voter() || quiet_since.elapsed() >= lease + wait + delay;
             if !is_due || Instant::now() < not_before {
                 continue;
             }

@@ -10,6 +10,8 @@
 //! | [`divergence`] | whether its storage holds other data than the others' |
 //! | [`member`] | what a running member consists of, and what it does when it is asked |
 //! | [`campaign`] | when it stands for election |
+//! | [`fitness`] | whether its disk or storage is much slower than the others' |
+//! | [`backlog`] | how many entries wait in memory for its storage |
 //! | [`reads`] | read barriers |
 //! | [`events`] | what happens to it, as lines of the log |
 //! | [`retention`] | how much of the log is kept |
@@ -22,6 +24,7 @@
 //! its data and asks the others, and then is a [`member`] for as long as it runs. The parts of a member know nothing of
 //! each other but what [`member`] hands them.
 
+mod backlog;
 mod bootstrap;
 pub(crate) mod campaign;
 mod cluster_map;
@@ -29,6 +32,7 @@ mod divergence;
 pub(crate) mod enrollment;
 pub(crate) mod error;
 mod events;
+mod fitness;
 mod measures;
 mod member;
 mod opening;

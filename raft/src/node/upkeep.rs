@@ -13,8 +13,9 @@ use crate::beat::beat;
 use crate::error::ProposeError;
 use crate::failure;
 use crate::health::HealthMonitor;
+use crate::health::alarms::{Alarms, Kind};
 use crate::leadership::Leadership;
-use crate::log_clock::LogClock;
+use crate::log_clock::{LogClock, Millis};
 use crate::proposer::{Consensus, Proposer, Route};
 use crate::types::{NodeId, Raft};
 
@@ -22,6 +23,8 @@ use crate::types::{NodeId, Raft};
 const EXPIRE_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the others' clocks are looked at.
 const TIME_INTERVAL: Duration = Duration::from_millis(100);
+/// A wall clock that is this far from the median raises an alarm.
+const ALARMING_SKEW: Millis = 10_000;
 /// The most keys that one command removes.
 const EXPIRE_KEYS: usize = 512;
 /// Lets the last log lines out before the process ends.
@@ -87,13 +90,33 @@ pub(super) async fn keep_time(
     me: NodeId,
     clock: Arc<LogClock>,
     adapter: Arc<dyn Adapter>,
-    health: Arc<HealthMonitor>,
-    leadership: Leadership,
+    (health, alarms): (Arc<HealthMonitor>, Arc<Alarms>),
+    mut leadership: Leadership,
+    on_known: impl Fn() + Send,
 ) {
     loop {
+        let was_known = clock.is_known();
+        // A node that has no membership yet may be one of many.
+        let needed = leadership.voters().iter().map(|voters| voters.len() / 2).max().unwrap_or(1);
+        clock.require(needed);
+        if !clock.is_known() {
+            health.fetch_clocks(needed).await;
+        }
         clock.applied(adapter.applied().now_ms);
         clock.heard(me, leadership.leader(), &health.clocks());
-        beat(TIME_INTERVAL).await;
+        let skews = clock.skews(me).members;
+        let skew = skews.get(&me).filter(|skew| skew.abs() >= ALARMING_SKEW);
+        let skew = skew.map(|skew| format!("the wall clock differs from the others' by {} s", skew / 1000));
+        alarms.set(Kind::ClockSkew, skew);
+        match (was_known, clock.is_known()) {
+            (false, true) => on_known(),
+            (true, true) => beat(TIME_INTERVAL).await,
+            // The first membership ends the wait.
+            (_, false) => tokio::select! {
+                () = beat(TIME_INTERVAL) => {}
+                true = leadership.changed() => {}
+            },
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::boxed::Boxed;
 use crate::health::HealthMonitor;
+use crate::health::alarms::Alarms;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::network::message::{
@@ -13,7 +14,7 @@ use crate::network::message::{
 use crate::network::traffic::Traffic;
 use crate::proxies::Proxies;
 use crate::state_machine::KeepError;
-use crate::types::{NodeId, Peer, Raft, SnapshotFile, Vote};
+use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
 /// This node's log is shorter than it has been: the node has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,6 +61,13 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
     /// How this node sees the members, if it leads.
     fn view(&self) -> Option<View>;
+    fn alarms(&self) -> &Alarms;
+    /// How much of what a leader has committed may be queued for the storage now.
+    fn may_apply(&self, committed: Option<LogId>) -> Option<LogId>;
+    /// An append was accepted, and the log holds this committed entry.
+    fn holds_committed(&self, entry: LogId);
+    /// Creates a file to receive a snapshot into.
+    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>>;
     /// Checks a snapshot that has arrived, and keeps it, before it is installed.
     fn keep_snapshot(&self, file: Box<SnapshotFile>) -> Boxed<'_, Result<Box<SnapshotFile>, KeepError>>;
 }

@@ -55,6 +55,7 @@ use tokio::net::TcpListener;
 use self::inbound::Inbound;
 use self::receive::{ReceiveError, Receiving};
 use crate::elections::Elections;
+use crate::health::alarms::Kind;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
 use crate::network::credentials::Credentials;
@@ -190,7 +191,11 @@ impl Server {
         let small = |body| read_body(body, SMALL_BODY_BYTES);
         match head.uri.path() {
             path::SNAPSHOT => {
-                let (answer, is_led) = self.receiving.receive(sender, node, body).await?;
+                let received = self.receiving.receive(sender, node, body).await;
+                if let Err(error @ ReceiveError::File(_)) = &received {
+                    node.alarms().raise(Kind::CatchUpFailed, error);
+                }
+                let (answer, is_led) = received?;
                 if is_led {
                     // While it arrived, nothing else did.
                     self.elections.leader_heard(&self.elections.taking());

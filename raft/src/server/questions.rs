@@ -29,14 +29,20 @@ impl Server {
         let sender = caller.node;
         Ok(match question {
             Question::Append => {
-                let append = wire::decode_append(caller.version, body)?;
+                let mut append = wire::decode_append(caller.version, body)?;
                 let (leader, last) = (append.rpc.vote, Asked::by(&append.rpc).last());
+                let end = append.rpc.entries.last().map(|entry| entry.log_id).or(append.rpc.prev_log_id);
+                let committed = append.rpc.leader_commit.min(end);
+                append.rpc.leader_commit = node.may_apply(append.rpc.leader_commit);
                 let taking = self.elections.taking();
                 let answer = node.raft().append_entries(append.rpc).await.map_err(stopping)?;
                 if matches!(answer, AppendEntriesResponse::Conflict) {
                     node.check_log(leader, append.matched).map_err(stopping)?;
                 }
                 if matches!(answer, AppendEntriesResponse::Success) {
+                    if let Some(committed) = committed {
+                        node.holds_committed(committed);
+                    }
                     // It may have been this node's own, from when it led.
                     node.durable().reaches(last).await;
                 }

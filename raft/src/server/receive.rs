@@ -16,12 +16,14 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::inbound::Inbound;
+use crate::health::alarms::Kind;
 use crate::logger::RaftLogger;
 use crate::network::body::Outgoing;
 use crate::network::snapshot::form::{
     BUSY, DONE, Head, MAX_HEAD_BYTES, SIGN_OF_LIFE_INTERVAL, STALLED_AFTER, UNKNOWN_LENGTH,
 };
 use crate::network::wire;
+use crate::state_machine::reserve::Reserve;
 use crate::types::{LogId, NodeId, SnapshotFile};
 
 /// What has arrived of a snapshot goes when nobody has gone on with it for this long.
@@ -44,8 +46,6 @@ pub(crate) enum ReceiveError {
     Stalled,
     #[error("the connection failed: {0}")]
     Connection(#[from] hyper::Error),
-    #[error("this node is stopping: {0}")]
-    Stopping(String),
 }
 
 /// One file of one sender.
@@ -121,8 +121,7 @@ impl Receiving {
         if head.from == 0 {
             // What there was of another one goes first: there may not be room for both.
             *partial = None;
-            let file = node.raft().begin_receiving_snapshot().await;
-            let file = file.map_err(|error| ReceiveError::Stopping(error.to_string()))?;
+            let file = node.incoming_snapshot()?;
             *partial = Some(Partial { identity, file, have: 0, resumed_at: 0, moved: Instant::now() });
         }
         if let Some(partial) = partial.as_mut() {
@@ -167,11 +166,13 @@ impl Partial {
         // written what will be written there again.
         file.seek(SeekFrom::Start(self.have)).await?;
         let (mut next, mut write_back) = (Some(rest), WriteBack::behind(self.have));
+        let mut reserve = Reserve::beside(&self.file.path);
         while let Some(data) = next {
             let have = self.have + data.len() as u64;
             if have > expected {
                 return Err(wire::Malformed("a snapshot longer than its head says".to_owned()).into());
             }
+            reserve.admit(data.len())?;
             file.write_all(&data).await?;
             file.flush().await?;
             write_back.reached(&file, have);
@@ -208,8 +209,14 @@ fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgo
             }
         };
         match installed {
-            Ok(response) => drop(signs.send(done(&response)).await),
-            Err(error) => tracing::error!(error, "a snapshot could not be installed"),
+            Ok(response) => {
+                node.alarms().clear(Kind::CatchUpFailed);
+                drop(signs.send(done(&response)).await);
+            }
+            Err(error) => {
+                tracing::error!(error, "a snapshot could not be installed");
+                node.alarms().raise(Kind::CatchUpFailed, error);
+            }
         }
     });
     Outgoing::Stream { source, length: None }

@@ -98,6 +98,18 @@ impl Inbound for Behind {
     fn view(&self) -> Option<View> {
         None
     }
+    fn alarms(&self) -> &crate::health::alarms::Alarms {
+        unimplemented!()
+    }
+    fn may_apply(&self, _: Option<crate::types::LogId>) -> Option<crate::types::LogId> {
+        unimplemented!()
+    }
+    fn holds_committed(&self, _: crate::types::LogId) {
+        unimplemented!()
+    }
+    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
+        unimplemented!()
+    }
     fn keep_snapshot(&self, _: Box<SnapshotFile>) -> Boxed<'_, Result<Box<SnapshotFile>, KeepError>> {
         unimplemented!()
     }

@@ -7,14 +7,16 @@ use std::time::{Duration, Instant};
 use adapter::Activity;
 use adapter::clock::unix_time;
 use adapter::durable_file::LargeFile;
-use openraft::{AnyError, RaftSnapshotBuilder, Snapshot, StorageIOError};
+use openraft::{RaftSnapshotBuilder, Snapshot};
 use tokio::sync::OwnedMutexGuard;
 
-use super::checkpoints;
 use super::files::{self, Meta};
 use super::machine::Machine;
 use super::mark::{Mark, MarkError};
+use super::reserve::{Reserve, Sparing};
+use super::{attempts, checkpoints};
 use crate::TypeConfig;
+use crate::health::alarms::Kind;
 use crate::types::{SnapshotFile, StorageError};
 
 const BUFFER: usize = 1024 * 1024;
@@ -44,7 +46,7 @@ enum BuildError {
 }
 
 impl BuildError {
-    /// Whether it may be tried again: the storage is another process, and that is not there, or has lost its data.
+    /// Whether the storage is another process that is away or being rebuilt, which its own health reports.
     fn is_passing(&self) -> bool {
         use adapter::StorageError::{Away, Lost};
         matches!(self, Self::Storage(Away(_) | Lost(_)))
@@ -53,25 +55,30 @@ impl BuildError {
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
+        let mut failures = 0;
         let (meta, snapshot) = loop {
             let began = Instant::now();
-            match self.build().await {
+            let error = match self.build().await {
                 Ok(built) => {
                     metrics::histogram!("raft_proxy_snapshot_make_duration_seconds").record(began.elapsed());
                     metrics::gauge!("raft_proxy_snapshot_last_duration_seconds")
                         .set(began.elapsed().as_secs_f64());
                     break built;
                 }
-                Err(error) if error.is_passing() => {
-                    metrics::counter!("raft_proxy_snapshot_make_failures_total").increment(1);
-                    tracing::warn!(%error, "a snapshot could not be made, and is tried again");
-                    tokio::time::sleep(RETRY).await;
-                }
-                Err(error) => {
-                    return Err(StorageIOError::write_snapshot(None, AnyError::new(&error)).into());
-                }
+                Err(error) => error,
+            };
+            // openraft would stop the node on an error.
+            metrics::counter!("raft_proxy_snapshot_make_failures_total").increment(1);
+            tracing::warn!(%error, "a snapshot could not be made, and is tried again");
+            if error.is_passing() {
+                tokio::time::sleep(RETRY).await;
+                continue;
             }
+            failures += 1;
+            self.shared.alarms.raise(Kind::SnapshotFailed, &error);
+            self.shared.attempts.failed(attempts::pause(failures, began.elapsed())).await;
         };
+        self.shared.alarms.clear(Kind::SnapshotFailed);
         self.shared.progress.send_if_modified(|progress| {
             let newer = progress.snapshot < meta.last_log_id;
             progress.snapshot = progress.snapshot.max(meta.last_log_id);
@@ -198,10 +205,11 @@ fn write(
     shared.logger.snapshot_begun(mark.applied);
     let _making = Making::begin(taken_at);
     let file = shared.files.unfinished(&files::meta(&mark));
-    let mut out = BufWriter::with_capacity(BUFFER, LargeFile::create(&file.path)?);
+    let out = Sparing(LargeFile::create(&file.path)?, Reserve::beside(&file.path));
+    let mut out = BufWriter::with_capacity(BUFFER, out);
     content.write(mark.origin(shared.cluster_id.clone()), &mut out)?;
     out.flush()?;
-    out.get_ref().finish()?;
+    out.get_ref().0.finish()?;
     publish(shared, &mark, file, changes, began)
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use adapter::snapshot::survey;
+use tokio::sync::watch;
 
 use super::machine::Machine;
 use super::mark::{Mark, MarkError};
@@ -52,6 +53,16 @@ impl Keeper {
     /// Counts the snapshots that have arrived, each before openraft hears of it.
     pub(crate) fn taken(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.shared.taken)
+    }
+
+    /// Creates a file to receive a snapshot into. Unlike a failure inside openraft, an error does not stop the node.
+    pub(crate) fn incoming(&self) -> std::io::Result<Box<SnapshotFile>> {
+        self.shared.files.incoming().map(Box::new)
+    }
+
+    /// Has a snapshot that failed retried at once. The receiver changes at the next failure.
+    pub(crate) fn retry_now(&self) -> watch::Receiver<()> {
+        self.shared.attempts.retry_now()
     }
 
     /// Measures the newest snapshot. Blocking.

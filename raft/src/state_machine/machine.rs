@@ -8,12 +8,14 @@ use bytes::Bytes;
 use metrics::Histogram;
 use tokio::sync::watch;
 
+use super::attempts::Attempts;
 use super::digests::Digests;
 use super::files::Files;
 use super::mark::Mark;
 use crate::applying::Applying;
 use crate::awaited::Awaited;
 use crate::checkpoint::Checkpointer;
+use crate::health::alarms::Alarms;
 use crate::log_store::LogReader;
 use crate::logger::RaftLogger;
 use crate::types::LogId;
@@ -52,6 +54,8 @@ pub(super) struct Machine {
     pub(super) applying: Histogram,
     pub(super) busy: Arc<Applying>,
     pub(super) awaited: Arc<Awaited>,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) attempts: Attempts,
 }
 
 impl Machine {

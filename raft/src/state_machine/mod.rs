@@ -10,15 +10,18 @@
 //! | [`pieces`] | commands that came in pieces, put together |
 //! | [`files`] | the snapshots directory |
 //! | [`builder`] | a snapshot, written while writes go on |
+//! | [`attempts`] | retries of snapshot work that has failed |
+//! | [`reserve`] | disk space that a snapshot leaves to the log |
 //! | [`checkpoints`] | a snapshot that shares the files of the engine, and its stream |
 //! | [`keeper`] | a snapshot that was received, kept before anything else is done with it |
 //! | [`rebuild`] | a storage that has lost data is given all of it again |
 //! | [`stream`] | a snapshot of this cluster, to be installed |
 //!
 //! The position is the adapter's: it is stored with the effects, so there is no second place that could disagree
-//! with it after a crash. Any failure here is fatal to the node; it must not guess what took effect.
+//! with it after a crash. A failure to apply is fatal to the node; it must not guess what took effect.
 
 mod admission;
+mod attempts;
 mod builder;
 pub(crate) mod checkpoints;
 mod digests;
@@ -29,17 +32,19 @@ mod mark;
 mod pieces;
 mod prepared;
 mod rebuild;
+pub(crate) mod reserve;
 mod stream;
 
 #[cfg(test)]
 mod tests;
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Instant, UNIX_EPOCH};
 
-use adapter::{Adapter, Batch, running_digest};
+use adapter::{Adapter, Applied, Batch, running_digest};
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, Snapshot, SnapshotMeta, StorageIOError};
@@ -57,6 +62,7 @@ use crate::TypeConfig;
 use crate::applying::Applying;
 use crate::awaited::Awaited;
 use crate::checkpoint::Checkpointer;
+use crate::health::alarms::{Alarms, Kind};
 use crate::log_store::LogReader;
 use crate::logger::RaftLogger;
 use crate::types::{Entry, LogId, NodeId, Peer, Replies, SnapshotFile, StorageError, StoredMembership};
@@ -160,6 +166,8 @@ impl KiwiStateMachine {
                 applying: metrics::histogram!("raft_proxy_apply_log_duration_seconds"),
                 busy: Arc::default(),
                 awaited,
+                alarms: Arc::default(),
+                attempts: attempts::Attempts::default(),
             }),
             mark,
             pieces,
@@ -180,6 +188,11 @@ impl KiwiStateMachine {
     /// Whether a run takes long.
     pub(crate) fn busy(&self) -> Arc<Applying> {
         Arc::clone(&self.shared.busy)
+    }
+
+    /// This node's alarms.
+    pub(crate) fn alarms(&self) -> Arc<Alarms> {
+        Arc::clone(&self.shared.alarms)
     }
 
     /// The batches that are answered here.
@@ -210,6 +223,28 @@ impl KiwiStateMachine {
     /// Fixes the content between two runs.
     pub(crate) fn checkpointer(&self) -> Arc<Checkpointer> {
         Arc::clone(&self.shared.checkpointer)
+    }
+
+    /// Installs the stream of the snapshot at `path`. A failure leaves the old content, so a full disk is waited out.
+    async fn install(
+        &self,
+        mut stream: Box<dyn Read + Send>,
+        path: &Path,
+    ) -> Result<Applied, adapter::StorageError> {
+        let mut failures = 0;
+        loop {
+            let began = Instant::now();
+            match self.shared.adapter.install(stream).await {
+                Err(error) if is_disk_full(&error) => self.shared.alarms.raise(Kind::CatchUpFailed, error),
+                installed => {
+                    self.shared.alarms.clear(Kind::CatchUpFailed);
+                    return installed;
+                }
+            }
+            failures += 1;
+            tokio::time::sleep(attempts::pause(failures, began.elapsed())).await;
+            stream = stream::open(path, &self.shared.cluster_id)?;
+        }
     }
 
     /// Applies one run and answers its replies, one list per entry.
@@ -276,6 +311,12 @@ impl KiwiStateMachine {
         self.shared.progress.send_modify(|progress| progress.applied = Some(last));
         Ok(())
     }
+}
+
+/// RocksDB reports the system's errors only as text.
+fn is_disk_full(error: &adapter::StorageError) -> bool {
+    let text = error.to_string().to_lowercase();
+    text.contains("no space left on") || text.contains("disk quota exceeded")
 }
 
 /// The bytes of an entry's batch.
@@ -352,7 +393,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         self.shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
         self.shared.digests.forget();
         let installed =
-            self.shared.adapter.install(stream).await.map_err(|error| failed(AnyError::new(&error)))?;
+            self.install(stream, &snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
         let mark = Mark::of(&installed.position).map_err(|error| failed(AnyError::error(error)))?;
         if mark.applied != meta.last_log_id {
             let error =

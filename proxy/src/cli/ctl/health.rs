@@ -56,6 +56,9 @@ fn node_error(node: Option<&NodeStatus>) -> Option<String> {
     match node {
         None => Some("unreachable".to_owned()),
         Some(node) if !node.storage.ok => Some(format!("storage: {}", node.storage.detail)),
+        Some(node) if !node.alarms.is_empty() => {
+            Some(node.alarms.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
+        }
         Some(node) if node.role != Role::Standalone && node.leader.is_none() => Some("no leader".to_owned()),
         Some(node) if node.busy.duration() >= Some(TOO_BUSY) => Some(node.busy.to_string()),
         Some(_) => None,

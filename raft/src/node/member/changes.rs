@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use super::Member;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::membership::request;
+use crate::membership::transfer::Manner;
 use crate::network::path;
 use crate::types::NodeId;
 
@@ -62,7 +63,7 @@ impl Member {
     }
 
     pub(super) async fn transfer_here(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
-        Ok(self.transfer.run(target, self.config.load().raft.request_timeout).await?)
+        Ok(self.transfer.run(target, self.config.load().raft.request_timeout, Manner::Orderly).await?)
     }
 
     /// Lets a node in that has no data and no cluster.

@@ -7,6 +7,7 @@ use crate::boxed::Boxed;
 use crate::error::ProposeError;
 use crate::failure;
 use crate::health::HealthMonitor;
+use crate::health::alarms::Alarms;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::network::message::{
@@ -21,7 +22,7 @@ use crate::proxies::Proxies;
 use crate::remote_clock::Reading;
 use crate::server::inbound::{Inbound, ShorterLog};
 use crate::state_machine::KeepError;
-use crate::types::{NodeId, Peer, Raft, SnapshotFile, Vote};
+use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
 impl Inbound for Member {
     fn raft(&self) -> &Raft {
@@ -88,6 +89,25 @@ impl Inbound for Member {
 
     fn replicated(&self, question: Replicated) -> Boxed<'_, Option<u32>> {
         Box::pin(self.replicated_here(question))
+    }
+
+    fn alarms(&self) -> &Alarms {
+        &self.alarms
+    }
+
+    fn may_apply(&self, committed: Option<LogId>) -> Option<LogId> {
+        let applied = self.progress.borrow().applied;
+        self.backlog
+            .limit(applied, self.log.appended_bytes())
+            .map_or(committed, |limit| committed.min(Some(limit)))
+    }
+
+    fn holds_committed(&self, entry: LogId) {
+        self.backlog.note(entry, self.log.appended_bytes());
+    }
+
+    fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
+        self.keeper.incoming()
     }
 
     fn keep_snapshot(&self, file: Box<SnapshotFile>) -> Boxed<'_, Result<Box<SnapshotFile>, KeepError>> {

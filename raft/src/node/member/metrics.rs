@@ -2,6 +2,7 @@
 //! somebody asks. The names are those of etcd and TiKV, where they have one.
 
 use super::Member;
+use crate::health::alarms::Kind;
 use crate::health::{LinkState, MemberState};
 use crate::types::NodeId;
 
@@ -27,6 +28,10 @@ impl Member {
         let pending = self.proposer.pending();
         gauge("raft_proxy_proposals_pending", pending.groups as f64);
         gauge("raft_proxy_proposals_pending_bytes", pending.bytes as f64);
+        for kind in Kind::ALL {
+            metrics::gauge!("raft_proxy_alarm", "name" => kind.name())
+                .set(u8::from(self.alarms.is_raised(kind)));
+        }
         self.set_health_metrics();
     }
 

@@ -16,6 +16,7 @@
 //! | [`report`] | what it says of itself, and asks of the others |
 //! | [`saving`] | a snapshot of all that was applied |
 //! | [`metrics`] | its numbers, for operators |
+//! | [`watchdog`] | whether its disk and storage let it lead |
 //! | [`shutdown`] | how it leaves for a while |
 //!
 //! Each of them is a part of `impl Member`. They import the struct from here, and this file imports none of them.
@@ -34,6 +35,7 @@ mod saving;
 mod service;
 mod shutdown;
 mod start;
+mod watchdog;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -51,6 +53,7 @@ use crate::consensus::RaftConsensus;
 use crate::data_id::DataId;
 use crate::elections::Elections;
 use crate::health::HealthMonitor;
+use crate::health::alarms::Alarms;
 use crate::leadership::Leadership;
 use crate::log_clock::LogClock;
 use crate::log_store::LogStore;
@@ -60,6 +63,7 @@ use crate::network::commits::Commits;
 use crate::network::matched::Matched;
 use crate::network::message::Beginning;
 use crate::network::peers::Peers;
+use crate::node::backlog::Backlog;
 use crate::node::campaign::Campaign;
 use crate::node::cluster_map::ClusterMap;
 use crate::node::measures::LeaderChanges;
@@ -86,6 +90,8 @@ pub(super) struct Member {
     peers: Peers,
     leadership: Leadership,
     health: Arc<HealthMonitor>,
+    alarms: Arc<Alarms>,
+    backlog: Backlog,
     progress: watch::Receiver<Progress>,
     proposer: Arc<Proposer<RaftConsensus>>,
     reads: Arc<Reads>,

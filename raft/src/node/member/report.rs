@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Member;
 use crate::health::{RosterSource, Watched};
 use crate::leadership::STATUS_TIMEOUT;
-use crate::network::message::StatusReport;
+use crate::network::message::{Pace, StatusReport};
 use crate::network::{path, wire};
 use crate::state_machine::Mark;
 use crate::status::{MemberStatus, NodeStatus, Role};
@@ -37,6 +37,7 @@ impl Member {
             purged: metrics.purged.map_or(0, |purged| purged.index),
             cluster_version: self.cluster_version(),
             busy: self.busy.busy(&storage),
+            alarms: self.alarms.active(),
             ..NodeStatus::of_process(&config, storage, self.started)
         }
     }
@@ -55,7 +56,9 @@ impl Member {
             && applied.is_some_and(|applied| applied.leader_id.term == metrics.current_term);
         let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&asker)?);
         let removed = Mark::of(&self.adapter.applied().position).is_ok_and(|mark| mark.has_lost(asker));
-        StatusReport { status, matched: matched.map(|log_id| log_id.index), leads, removed }
+        let log_write = self.log.durable().recent_writes().map(|writes| writes.median);
+        let pace = Some(Pace { log_write, long_run: self.busy.last_long_run() });
+        StatusReport { status, matched: matched.map(|log_id| log_id.index), leads, removed, pace }
     }
 
     pub(super) async fn member_statuses(&self) -> Vec<MemberStatus> {

@@ -146,12 +146,12 @@ impl Service for Member {
 
     fn make_snapshot(&self) -> Boxed<'_, ()> {
         // openraft does not listen while it makes another one, so somebody asks again. It ends with the node.
-        tokio::spawn(snapshot_all(self.raft.clone(), self.progress.clone()));
+        tokio::spawn(snapshot_all(self.raft.clone(), self.keeper.clone(), self.progress.clone()));
         Box::pin(std::future::ready(()))
     }
 
     fn save(&self) -> Boxed<'_, bool> {
-        Box::pin(snapshot_all(self.raft.clone(), self.progress.clone()))
+        Box::pin(snapshot_all(self.raft.clone(), self.keeper.clone(), self.progress.clone()))
     }
 
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {

@@ -20,6 +20,7 @@ use crate::consensus::{Means, RaftConsensus};
 use crate::data_id::DataId;
 use crate::elections::Elections;
 use crate::health::HealthMonitor;
+use crate::health::alarms::Alarms;
 use crate::leadership::Leadership;
 use crate::lease::Lease;
 use crate::log_clock::LogClock;
@@ -34,6 +35,7 @@ use crate::network::credentials::Credentials;
 use crate::network::matched::Matched;
 use crate::network::message::Beginning;
 use crate::network::peers::Peers;
+use crate::node::backlog::Backlog;
 use crate::node::bootstrap::Admission;
 use crate::node::campaign::Campaign;
 use crate::node::cluster_map::ClusterMap;
@@ -70,6 +72,7 @@ struct Components {
     peers: Peers,
     lease: Arc<Lease>,
     health: Arc<HealthMonitor>,
+    alarms: Arc<Alarms>,
     elections: Arc<Elections>,
     progress: watch::Receiver<Progress>,
     watermark: Arc<Watermark>,
@@ -87,7 +90,7 @@ impl Components {
     fn assemble(self) -> Arc<Member> {
         let Self { id, data, beginning, live, adapter, clock, busy, awaited, raft, is_founder, .. } = self;
         let Self { log, peers, lease, health, elections, progress, watermark, commits, matched, .. } = self;
-        let Self { checkpointer, keeper, digests, proxies, .. } = self;
+        let Self { checkpointer, keeper, digests, proxies, alarms, .. } = self;
         let leadership = Leadership::new(id, &raft, peers.clone(), &elections);
         let means = Means {
             raft: raft.clone(),
@@ -127,6 +130,8 @@ impl Components {
             log: log.clone(),
             leadership: leadership.clone(),
             yielding: Arc::clone(&yielding),
+            lease: Arc::clone(&lease),
+            alarms: Arc::clone(&alarms),
             has_lost: Box::new(move |id| {
                 Mark::of(&storage.applied().position).is_ok_and(|mark| mark.has_lost(id))
             }),
@@ -148,6 +153,8 @@ impl Components {
             peers,
             leadership,
             health,
+            alarms,
+            backlog: Backlog::default(),
             progress,
             proposer,
             reads,
@@ -200,7 +207,8 @@ impl Member {
         let (progress, rebuilder) = (state_machine.progress(), state_machine.rebuilder());
         let (checkpointer, keeper, busy) =
             (state_machine.checkpointer(), state_machine.keeper(), state_machine.busy());
-        let (awaited, digests) = (state_machine.awaited(), state_machine.digests());
+        let (awaited, digests, alarms) =
+            (state_machine.awaited(), state_machine.digests(), state_machine.alarms());
 
         let raft_config = Arc::new(openraft_config(config, &cluster_id)?);
         let interval = config.raft.heartbeat_interval;
@@ -214,14 +222,21 @@ impl Member {
             Arc::clone(&lease),
             (Arc::clone(&watermark), Arc::clone(&commits), Arc::clone(log.durable())),
         );
-        let matched = network.matched();
+        let (matched, contact) = (network.matched(), network.contact());
         let raft = Raft::new(id, raft_config, network, log.clone(), state_machine)
             .await
             .map_err(|error| StartError::Raft(error.to_string()))?;
-        let clock = LogClock::new(adapter.applied().now_ms);
-        let health =
-            HealthMonitor::new(config, id, &cluster_id, listening_at, peers.clone(), Arc::clone(&clock))
-                .await;
+        let clock = LogClock::of_member(adapter.applied().now_ms);
+        let health = HealthMonitor::new(
+            config,
+            id,
+            &cluster_id,
+            listening_at,
+            peers.clone(),
+            Arc::clone(&clock),
+            Arc::clone(&alarms),
+        )
+        .await;
         let parts = Components {
             id,
             data: log.data(),
@@ -236,6 +251,7 @@ impl Member {
             peers: peers.clone(),
             lease,
             health,
+            alarms,
             elections,
             progress,
             watermark,
@@ -248,10 +264,11 @@ impl Member {
             is_founder: matches!(admission, Some(Admission::Form(_))),
         };
         let member = parts.assemble();
+        contact.attach(member.leadership.clone());
         server.open(Arc::clone(&member) as Arc<dyn Inbound>);
         member.spawn_tasks(serving);
         member.spawn_announcer();
-        let fitness = Member::lead_only_when_fit(Arc::downgrade(&member));
+        let fitness = Member::run_watchdog(Arc::downgrade(&member));
         let comparison = Member::keep_compared(Arc::downgrade(&member));
         let majority = Member::watch_majority(Arc::downgrade(&member));
         member.tasks().extend([spawn(fitness), spawn(majority), spawn(comparison), spawn(rebuilder.run())]);
@@ -285,12 +302,14 @@ impl Member {
         let (storage, writes) = (Arc::clone(&self.adapter), Arc::clone(&self.proposer));
         let expire =
             upkeep::expire_keys(storage, writes, Arc::clone(&self.clock), move || leadership.route());
+        let proposer = Arc::clone(&self.proposer);
         let time = upkeep::keep_time(
             self.id,
             Arc::clone(&self.clock),
             Arc::clone(&self.adapter),
-            Arc::clone(&self.health),
+            (Arc::clone(&self.health), Arc::clone(&self.alarms)),
             self.leadership.clone(),
+            move || proposer.route_changed(),
         );
         let (mut changes, proposer) = (self.leadership.clone(), Arc::clone(&self.proposer));
         let (leaders, proxies) = (Arc::clone(&self.leader_changes), Arc::clone(&self.proxies));

@@ -1,0 +1,137 @@
+//! Alarms: faults that a running node has found in itself. They appear in its status, in every member's health view,
+//! in the metrics and in the log, and they clear when the fault ends.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+/// A longer detail is cut, so that all alarms of a node fit into a health message.
+const MAX_DETAIL_CHARS: usize = 500;
+
+/// An active alarm.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alarm {
+    /// The kind of fault, such as `slow-disk`. Later versions may add names.
+    pub name: String,
+    /// What was observed.
+    pub detail: String,
+}
+
+impl fmt::Display for Alarm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.name, self.detail)
+    }
+}
+
+/// The kinds of alarm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    SnapshotFailed,
+    CatchUpFailed,
+    SlowDisk,
+    StalledDisk,
+    StalledStorage,
+    ClockSkew,
+    Diverged,
+    Refused,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 8] = [
+        Self::SnapshotFailed,
+        Self::CatchUpFailed,
+        Self::SlowDisk,
+        Self::StalledDisk,
+        Self::StalledStorage,
+        Self::ClockSkew,
+        Self::Diverged,
+        Self::Refused,
+    ];
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::SnapshotFailed => "snapshot-failed",
+            Self::CatchUpFailed => "catch-up-failed",
+            Self::SlowDisk => "slow-disk",
+            Self::StalledDisk => "stalled-disk",
+            Self::StalledStorage => "stalled-storage",
+            Self::ClockSkew => "clock-skew",
+            Self::Diverged => "diverged",
+            Self::Refused => "refused",
+        }
+    }
+
+    pub(crate) fn alarm(self, detail: &str) -> Alarm {
+        Alarm { name: self.name().to_owned(), detail: detail.chars().take(MAX_DETAIL_CHARS).collect() }
+    }
+}
+
+/// Whether a node with these alarms would hold up writes as the leader.
+pub(crate) fn impair_leading(alarms: &[Alarm]) -> bool {
+    let impairing = [Kind::CatchUpFailed, Kind::SlowDisk, Kind::StalledDisk, Kind::StalledStorage];
+    alarms.iter().any(|alarm| impairing.iter().any(|kind| kind.name() == alarm.name))
+}
+
+/// The active alarms of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Alarms(Mutex<BTreeMap<Kind, Alarm>>);
+
+impl Alarms {
+    pub(crate) fn raise(&self, kind: Kind, detail: impl fmt::Display) {
+        let detail = detail.to_string();
+        if self.lock().insert(kind, kind.alarm(&detail)).is_none() {
+            tracing::warn!(alarm = kind.name(), detail, "an alarm is raised");
+        }
+    }
+
+    pub(crate) fn clear(&self, kind: Kind) {
+        if self.lock().remove(&kind).is_some() {
+            tracing::info!(alarm = kind.name(), "an alarm is cleared");
+        }
+    }
+
+    /// Raises the alarm if there is a fault, and clears it otherwise.
+    pub(crate) fn set(&self, kind: Kind, fault: Option<impl fmt::Display>) {
+        match fault {
+            Some(detail) => self.raise(kind, detail),
+            None => self.clear(kind),
+        }
+    }
+
+    pub(crate) fn is_raised(&self, kind: Kind) -> bool {
+        self.lock().contains_key(&kind)
+    }
+
+    pub(crate) fn active(&self) -> Vec<Alarm> {
+        self.lock().values().cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Kind, Alarm>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Serializes a list in JSON, and as nothing in the binary format that earlier versions read.
+pub(crate) mod in_json_only {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Alarm;
+
+    pub(crate) fn serialize<S: Serializer>(alarms: &[Alarm], serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            alarms.serialize(serializer)
+        } else {
+            serializer.serialize_unit()
+        }
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Alarm>, D::Error> {
+        if deserializer.is_human_readable() {
+            Vec::deserialize(deserializer)
+        } else {
+            <()>::deserialize(deserializer).map(|()| Vec::new())
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! A leader that cannot reach a majority stops its heartbeats.
+//!
+//! Every append makes its receiver refuse candidates for an election timeout. A leader that reaches only a minority
+//! would keep those followers from electing another leader with the rest. So while no majority answers, it first asks
+//! a follower whether it still has this leader's vote, which promises nothing. Appends resume when a majority says
+//! yes. A follower with another vote gets the append at once, so that its answer can depose the leader.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use tokio::time::Instant;
+
+use super::pool::{CallError, Pool};
+use super::{path, wire};
+use crate::leadership::Leadership;
+use crate::lease::Lease;
+use crate::majority;
+use crate::types::{NodeId, Vote};
+
+/// See the module.
+pub(crate) struct Contact {
+    lease: Arc<Lease>,
+    /// It exists only after openraft, which needs the network first.
+    leadership: OnceLock<Leadership>,
+    /// When each follower last confirmed a vote.
+    confirmed: Mutex<BTreeMap<NodeId, (Vote, Instant)>>,
+}
+
+impl Contact {
+    pub(super) fn new(lease: Arc<Lease>) -> Self {
+        Self { lease, leadership: OnceLock::new(), confirmed: Mutex::default() }
+    }
+
+    pub(crate) fn attach(&self, leadership: Leadership) {
+        let _ = self.leadership.set(leadership);
+    }
+
+    /// Fails if the leader with this vote must not send anything to `target` now.
+    pub(super) async fn check(&self, pool: &Pool, target: NodeId, vote: Vote) -> Result<(), CallError> {
+        let Some(leadership) = self.leadership.get() else { return Ok(()) };
+        if majority::has_answered(leadership, &self.lease, vote) || self.is_confirmed(leadership, vote) {
+            return Ok(());
+        }
+        let answer =
+            pool.call(path::CONFIRM, wire::encode_vote(&vote), Instant::now() + leadership.silence());
+        if answer.await?[..] != [1] {
+            return Ok(());
+        }
+        self.confirmed.lock().unwrap_or_else(PoisonError::into_inner).insert(target, (vote, Instant::now()));
+        if self.is_confirmed(leadership, vote) {
+            return Ok(());
+        }
+        let reason = "this leader reaches no majority, and lets the others elect".to_owned();
+        Err(CallError::NotSent { address: pool.address().to_owned(), reason, kind: None })
+    }
+
+    fn is_confirmed(&self, leadership: &Leadership, vote: Vote) -> bool {
+        let (voters, within) = (leadership.voters(), majority::patience(leadership));
+        let confirmed = self.confirmed.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = confirmed.iter().filter(|(_, (of, at))| *of == vote && at.elapsed() <= within);
+        let nodes: Vec<NodeId> = recent.map(|(id, _)| *id).chain([vote.leader_id.node_id]).collect();
+        majority::is_quorum(&voters, &nodes)
+    }
+}

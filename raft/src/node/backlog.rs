@@ -1,0 +1,60 @@
+//! Bounds the entries that a follower holds in memory for its storage.
+//!
+//! openraft queues every committed entry for the state machine, without a limit. A follower whose storage lags
+//! therefore tells openraft of an earlier commit than its leader announces. It still writes and acknowledges the
+//! entries, so it counts for the majority, and it reads them from its log when the storage has room.
+//!
+//! Only log ids that a leader has announced as committed are used, so no uncommitted entry can be applied.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::types::LogId;
+
+/// About the most bytes of entries that are queued.
+const MOST_BYTES: u64 = 32 << 20;
+/// The least distance between two marks.
+const MARK_BYTES: u64 = 1 << 20;
+
+/// Committed entries that are not applied yet, in order, each with the bytes that the log had taken by then.
+#[derive(Debug, Default)]
+pub(super) struct Backlog(Mutex<VecDeque<(LogId, u64)>>);
+
+impl Backlog {
+    /// The log holds this committed entry, and has taken `log_bytes`.
+    pub(super) fn note(&self, entry: LogId, log_bytes: u64) {
+        let mut marks = self.lock();
+        if marks.back().is_none_or(|(last, bytes)| entry > *last && log_bytes >= bytes + MARK_BYTES) {
+            marks.push_back((entry, log_bytes));
+        }
+    }
+
+    /// The last entry that may be queued; none if all may.
+    pub(super) fn limit(&self, applied: Option<LogId>, log_bytes: u64) -> Option<LogId> {
+        let mut marks = self.lock();
+        while marks.pop_front_if(|(entry, _)| Some(*entry) <= applied).is_some() {}
+        let most = marks.front()?.1 + MOST_BYTES;
+        (log_bytes > most).then(|| marks[marks.partition_point(|(_, bytes)| *bytes <= most) - 1].0)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<(LogId, u64)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::CommittedLeaderId;
+
+    use super::*;
+
+    #[test]
+    fn the_limit_stays_a_fixed_size_ahead_of_the_storage() {
+        let id = |index| Some(LogId::new(CommittedLeaderId::new(1, 1), index));
+        let backlog = Backlog::default();
+        assert_eq!(backlog.limit(None, 500 << 20), None);
+        (1..=100).filter_map(id).for_each(|entry| backlog.note(entry, entry.index << 20));
+        let limits = [0, 10, 66, 67, 100].map(|applied| backlog.limit(id(applied), 100 << 20));
+        assert_eq!(limits, [id(33), id(43), id(99), None, None]);
+    }
+}

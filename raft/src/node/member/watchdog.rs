@@ -1,0 +1,106 @@
+//! A member checks its own disk and storage. It raises alarms, and hands leadership over if it holds up writes.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::Member;
+use crate::health::alarms::Kind;
+use crate::majority::is_quorum;
+use crate::membership::transfer::{Manner, is_fit};
+use crate::network::message::StatusReport;
+use crate::node::fitness::{SLOW_WRITE, STALLED_AFTER, Wait, writes_faster};
+use crate::node::reads::applied_index;
+use crate::proposer::Route;
+use crate::types::NodeId;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// How long the others have to answer.
+const PATIENCE: Duration = Duration::from_millis(400);
+/// A log write that takes this long raises an alarm. A leader has stopped its heartbeats long before.
+const HUNG_WRITE: Duration = Duration::from_secs(5);
+/// A leader hands over when its storage has been unusable at this many checks in a row.
+const UNUSABLE_CHECKS: u32 = 2;
+
+type Reports = BTreeMap<NodeId, StatusReport>;
+
+impl Member {
+    /// Runs as long as the member exists.
+    pub(super) async fn run_watchdog(member: Weak<Self>) {
+        let (mut wait, mut unusable) = (None, 0);
+        loop {
+            sleep(INTERVAL).await;
+            let Some(member) = member.upgrade() else { return };
+            let applied = applied_index(&member.progress.borrow());
+            let committed = member.log.committed().map_or(0, |committed| committed.index);
+            wait = Wait::next(wait, applied, committed, INTERVAL);
+            let leads = member.leadership.route() == Route::Here;
+            unusable = if leads && !member.adapter.health().ok { unusable + 1 } else { 0 };
+            member.check_fitness(wait, applied, unusable >= UNUSABLE_CHECKS).await;
+        }
+    }
+
+    async fn check_fitness(&self, wait: Option<Wait>, applied: u64, is_unusable: bool) {
+        let log = self.log.durable();
+        let hung = log.hangs(HUNG_WRITE).then(|| format!("a log write has taken more than {HUNG_WRITE:?}"));
+        self.alarms.set(Kind::StalledDisk, hung);
+        let wait = wait.filter(|wait| wait.lasted >= STALLED_AFTER);
+        let write = log.recent_writes().map(|writes| writes.fastest).filter(|write| *write >= SLOW_WRITE);
+        let is_suspect = wait.is_some() || write.is_some() || is_unusable;
+        let reports = if is_suspect { self.leadership.reports(PATIENCE).await } else { Reports::new() };
+
+        let wait = wait.filter(|_| applied_index(&self.progress.borrow()) == applied);
+        let ahead = select(&reports, |report| {
+            wait.zip(report.pace).is_some_and(|(wait, pace)| wait.is_outrun_by(report.status.applied, pace))
+        });
+        let stalled = ahead.first().map(|peer| {
+            format!("the storage applies nothing after entry {applied}, while that of node {peer} goes on")
+        });
+        self.alarms.set(Kind::StalledStorage, stalled.as_ref());
+
+        let mut faster = select(&reports, |report| {
+            write.zip(report.pace).is_some_and(|(own, pace)| writes_faster(own, pace))
+        });
+        // Otherwise this disk is part of every majority, whoever leads.
+        if !is_quorum(&self.leadership.voters(), &faster) {
+            faster.clear();
+        }
+        let slow = write.filter(|_| !faster.is_empty());
+        let slow = slow.map(|write| {
+            format!("log writes take {} ms, far longer than on the majority", write.as_millis())
+        });
+        self.alarms.set(Kind::SlowDisk, slow.as_ref());
+
+        let (reason, better) = match (stalled, slow) {
+            _ if is_unusable => (self.adapter.health().detail, select(&reports, |_| true)),
+            (Some(reason), _) => (reason, ahead),
+            (None, Some(reason)) => (reason, faster),
+            (None, None) => return,
+        };
+        let mut heirs = self.transfer.rank(&reports);
+        heirs.retain(|heir| {
+            better.contains(heir) && reports.get(heir).is_some_and(|report| is_fit(&report.status))
+        });
+        self.yield_leadership(heirs, &reason).await;
+    }
+
+    async fn yield_leadership(&self, heirs: Vec<NodeId>, reason: &str) {
+        if heirs.is_empty() || self.leadership.route() != Route::Here || self.stopping.load(Ordering::Acquire)
+        {
+            return;
+        }
+        tracing::warn!(reason, "this node hands leadership over: its disk or the storage cannot be used");
+        let was_yielding = self.yielding.swap(true, Ordering::AcqRel);
+        self.hand_over(heirs, Manner::Forced).await;
+        if !was_yielding && !self.stopping.load(Ordering::Acquire) {
+            self.yielding.store(false, Ordering::Release);
+        }
+    }
+}
+
+fn select(reports: &Reports, is_wanted: impl Fn(&StatusReport) -> bool) -> Vec<NodeId> {
+    reports.iter().filter(|(_, report)| is_wanted(report)).map(|(id, _)| *id).collect()
+}

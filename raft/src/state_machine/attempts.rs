@@ -1,0 +1,41 @@
+//! Retries of snapshot work that has failed, for example on a full disk. The log still holds every entry, so the node
+//! keeps serving.
+
+use std::time::Duration;
+
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
+
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// Failed attempts take at most about one part in this many of the time.
+const DUTY: u32 = 4;
+
+/// The pause after this many failures in a row, the last of which took `took`.
+pub(super) fn pause(failures: u32, took: Duration) -> Duration {
+    let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
+    doubled.min(LONGEST_PAUSE).max(took * DUTY)
+}
+
+/// Connects the snapshot builder with clients that wait for a snapshot.
+#[derive(Debug, Default)]
+pub(super) struct Attempts {
+    failed: watch::Sender<()>,
+    hurried: Notify,
+}
+
+impl Attempts {
+    /// Reports a failure, and waits until the next attempt is due or asked for.
+    pub(super) async fn failed(&self, pause: Duration) {
+        let hurried = self.hurried.notified();
+        self.failed.send_replace(());
+        let _ = timeout(pause, hurried).await;
+    }
+
+    /// Ends a pause. The receiver changes at the next failure.
+    pub(super) fn retry_now(&self) -> watch::Receiver<()> {
+        let failures = self.failed.subscribe();
+        self.hurried.notify_waiters();
+        failures
+    }
+}

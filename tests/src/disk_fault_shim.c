@@ -1,0 +1,78 @@
+/* Disk faults for some files of one process. Preloaded, it maps the file that DISK_FAULT_FILE names, which says what
+ * happens to the files whose path contains a pattern. */
+#define _GNU_SOURCE
+#undef _FORTIFY_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+enum { NONE, FULL, STALLED, SLOW };
+
+static volatile struct {
+    uint32_t fault;
+    uint32_t microseconds;
+    char pattern[248];
+} *control;
+
+__attribute__((constructor)) static void prepare(void)
+{
+    const char *path = getenv("DISK_FAULT_FILE");
+    int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    if (file < 0)
+        return;
+    void *mapped = mmap(NULL, sizeof *control, PROT_READ, MAP_SHARED, file, 0);
+    if (mapped != MAP_FAILED)
+        control = mapped;
+    close(file);
+}
+
+static int is_affected(int file)
+{
+    if (!control || control->fault == NONE)
+        return 0;
+    char link[32], path[4096];
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    ssize_t length = readlink(link, path, sizeof path - 1);
+    if (length < 0)
+        return 0;
+    path[length] = 0;
+    return strstr(path, (const char *)control->pattern) != NULL;
+}
+
+/* Waits as the fault demands, and returns whether the call fails. */
+static int fails(int file, int writes)
+{
+    if (!is_affected(file))
+        return 0;
+    while (control->fault == STALLED)
+        usleep(5000);
+    if (writes && control->fault == SLOW)
+        usleep(control->microseconds);
+    if (!writes || control->fault != FULL)
+        return 0;
+    errno = ENOSPC;
+    return 1;
+}
+
+#define WRAP(result, name, writes, parameters, arguments) \
+    result name parameters                                \
+    {                                                     \
+        static result(*next) parameters;                  \
+        if (!next)                                        \
+            next = dlsym(RTLD_NEXT, #name);               \
+        return fails(file, writes) ? -1 : next arguments; \
+    }
+
+WRAP(ssize_t, write, 1, (int file, const void *bytes, size_t count), (file, bytes, count))
+WRAP(ssize_t, pwrite, 1, (int file, const void *bytes, size_t count, off_t at), (file, bytes, count, at))
+WRAP(ssize_t, pwrite64, 1, (int file, const void *bytes, size_t count, off64_t at), (file, bytes, count, at))
+WRAP(ssize_t, pread, 0, (int file, void *bytes, size_t count, off_t at), (file, bytes, count, at))
+WRAP(ssize_t, pread64, 0, (int file, void *bytes, size_t count, off64_t at), (file, bytes, count, at))
+WRAP(int, fsync, 0, (int file), (file))
+WRAP(int, fdatasync, 0, (int file), (file))

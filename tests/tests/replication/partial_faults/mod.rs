@@ -1,0 +1,62 @@
+//! Faults that leave a node running: a healthy majority keeps serving, and health names the fault.
+
+mod clocks;
+mod disks;
+mod network;
+
+use raft::health::HealthView;
+use tests::ask::{ask, wait_for};
+use tests::cluster::Cluster;
+use tests::http;
+
+fn health(cluster: &Cluster, index: usize) -> HealthView {
+    serde_json::from_value(http::get(cluster.http(index), "/cluster/health").json()).unwrap()
+}
+
+/// Waits until the node `asked` shows an alarm of the node `of`, and returns its detail.
+fn wait_for_alarm(cluster: &Cluster, asked: usize, of: usize, name: &str) -> String {
+    let mut detail = None;
+    wait_for(name, || {
+        let view = health(cluster, asked);
+        let alarms = view.member(cluster.nodes[of].id).map_or(&[][..], |member| &member.alarms);
+        detail = alarms.iter().find(|alarm| alarm.name == name).map(|alarm| alarm.detail.clone());
+        assert!(detail.is_none() || !view.is_healthy());
+        detail.is_some()
+    });
+    detail.unwrap()
+}
+
+fn wait_for_no_alarm(cluster: &Cluster, index: usize) {
+    wait_for("the alarms to clear", || cluster.status(index).is_some_and(|status| status.alarms.is_empty()));
+}
+
+fn run(cluster: &Cluster, index: usize, line: &str) {
+    ask::<redis::Value>(&mut cluster.connect(index), line).unwrap_or_else(|error| panic!("{line}: {error}"));
+}
+
+fn get(cluster: &Cluster, index: usize, key: &str) -> Option<String> {
+    ask(&mut cluster.connect(index), &format!("GET {key}")).unwrap()
+}
+
+/// Makes a node the leader.
+fn elect(cluster: &Cluster, index: usize) {
+    wait_for("the chosen leader", || {
+        let transfer = format!("RAFT.TRANSFER_LEADER {}", cluster.nodes[index].id);
+        ask::<()>(&mut cluster.connect(cluster.leader()), &transfer).is_ok() && cluster.leader() == index
+    });
+}
+
+/// The sum of a metric over its labels.
+fn metric(cluster: &Cluster, index: usize, name: &str) -> f64 {
+    let text = http::get(cluster.http(index), "/metrics").body;
+    let lines = text.lines().filter(|line| line.starts_with(name));
+    lines.map(|line| line.rsplit_once(' ').unwrap().1.parse::<f64>().unwrap()).sum()
+}
+
+/// Overwrites one key with this many values of 256 KiB.
+fn write_large(cluster: &Cluster, index: usize, count: usize) {
+    let (mut connection, value) = (cluster.connect(index), tests::seed::noise(256 << 10));
+    for _ in 0..count {
+        redis::cmd("SET").arg("large").arg(&value).exec(&mut connection).unwrap();
+    }
+}

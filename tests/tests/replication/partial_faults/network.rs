@@ -1,0 +1,44 @@
+//! Partial partitions, and what a new leader sends.
+
+use tests::ask::{ask, wait_for};
+use tests::cluster::Cluster;
+use tests::engine::Engine;
+
+use super::{elect, get, metric, run, write_large};
+
+fn cut(cluster: &Cluster, one: usize, other: usize) {
+    cluster.link(one).cut_from(cluster.nodes[other].id);
+    cluster.link(other).cut_from(cluster.nodes[one].id);
+}
+
+#[test]
+fn a_leader_that_reaches_one_of_four_followers_lets_the_others_elect() {
+    let mut cluster = Cluster::start_linked(&[Engine::Embedded; 5], &[]);
+    cluster.wait_for_newest_version();
+    let leader = cluster.leader();
+    let [reached, first, second, down] = [1, 2, 3, 4].map(|step| (leader + step) % 5);
+    cluster.kill(down);
+    cut(&cluster, leader, first);
+    cut(&cluster, leader, second);
+    wait_for("a write", || ask::<()>(&mut cluster.connect(reached), "SET during yes").is_ok());
+    cluster.mend_all();
+    cluster.leader();
+    assert_eq!(get(&cluster, leader, "during").as_deref(), Some("yes"));
+    cluster.assert_equal_digests();
+}
+
+#[test]
+fn a_new_leader_does_not_resend_entries_that_its_followers_have() {
+    const SENT: &str = "raft_proxy_network_peer_sent_bytes_total";
+    let cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
+    write_large(&cluster, cluster.leader(), 64);
+    cluster.settle();
+    let next = (cluster.leader() + 1) % 3;
+    let before = metric(&cluster, next, SENT);
+    elect(&cluster, next);
+    run(&cluster, next, "SET after yes");
+    cluster.settle();
+    let sent = metric(&cluster, next, SENT) - before;
+    assert!(sent < f64::from(256 << 10), "{sent} bytes were sent");
+    cluster.assert_equal_digests();
+}
