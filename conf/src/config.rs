@@ -169,6 +169,8 @@ pub struct Cluster {
     pub members: Vec<Member>,
     /// Nodes of a cluster that this one is to join, `host:port` of their Raft listeners.
     pub join: Vec<String>,
+    /// Whether a member whose data is lost or corrupt rejoins under a new id by itself.
+    pub rejoin: bool,
     /// What a client is told whose command is another node's.
     pub routing: Routing,
 }
@@ -242,6 +244,8 @@ pub struct Raft {
     pub max_clock_drift: u32,
     /// How often each node asks each other one whether it is there.
     pub health_interval: Duration,
+    /// How often a member reads all its files to find corruption; zero for never.
+    pub scrub_interval: Duration,
     /// A voter that is silent for so long is removed; zero for never.
     pub remove_dead_after: Duration,
     /// With so many voters, or fewer, none is removed by itself.

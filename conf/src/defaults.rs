@@ -59,6 +59,7 @@ impl Default for Cluster {
             other_secret: String::new(),
             members: Vec::new(),
             join: Vec::new(),
+            rejoin: true,
             routing: Routing::Auto,
         }
     }
@@ -84,6 +85,7 @@ impl Default for Raft {
             lease_reads: false,
             max_clock_drift: 10,
             health_interval: Duration::from_secs(1),
+            scrub_interval: Duration::from_secs(24 * 3600),
             remove_dead_after: Duration::ZERO,
             remove_dead_min_voters: 3,
         }

@@ -15,6 +15,10 @@
 //! at which the log's time jumps, so it needs the clocks of a majority: until a member has those, it proposes nothing
 //! and reads at the time of its last entry.
 //!
+//! A difference too large to steer away, as after a start with wrong clocks, becomes the *offset*
+//! ([`adapter::command::wall_clock`]): commands add it to Unix times, and the log's time is steered towards the wall
+//! clocks plus the offset.
+//!
 //! Followers keep the same time by the leader's reports, for their reads and for the moment when they lead. A report
 //! may have been on its way for long, and then says less than it should: so one that says more than a node reckons is
 //! believed at once, and less only when nothing else has been heard for [`PERSISTENCE`].
@@ -36,6 +40,8 @@ const STEERING: u32 = 200;
 const PERSISTENCE: Duration = Duration::from_secs(3);
 /// A difference of clocks from here on is warned of.
 const SKEW: Millis = 1000;
+/// A difference between the log's time and the wall clocks from here on changes the offset.
+const STEP: Millis = 5000;
 
 /// Milliseconds, ahead if positive.
 pub(crate) type Millis = i64;
@@ -99,6 +105,8 @@ struct State {
     behind: Option<Behind>,
     /// The others' wall clocks, when they were heard of last.
     others: BTreeMap<NodeId, Anchor>,
+    /// How far the log's time is meant to be ahead of the wall clocks.
+    offset: Millis,
     /// How many of them must be known before the wall clocks are trusted.
     needed: usize,
     /// Whose clocks have been warned of; none stands for the log's time.
@@ -110,7 +118,7 @@ struct State {
 pub(crate) struct Skews {
     /// How far members' wall clocks are ahead of what all say together.
     pub(crate) members: BTreeMap<NodeId, Millis>,
-    /// How far the log's time is ahead of that; none if it is not known.
+    /// How far the log's time, less its offset, is ahead of that; none if it is not known.
     pub(crate) log: Option<Millis>,
 }
 
@@ -126,6 +134,22 @@ impl LogClock {
         let clock = Self::new(applied_ms);
         clock.require(1);
         clock
+    }
+
+    /// The storage holds this offset.
+    pub(crate) fn set_offset(&self, offset: Millis) {
+        let (mut state, now) = (self.lock(), Now::read());
+        if state.offset != offset {
+            // What has been steered so far stays.
+            let log = state.reading(now);
+            state.anchor = state.anchor.map(|_| Anchor { log, at: now.monotonic });
+            state.offset = offset;
+        }
+    }
+
+    /// The offset that the leader should propose, if the present one is wrong.
+    pub(crate) fn better_offset(&self) -> Option<Millis> {
+        self.lock().better_offset(Now::read())
     }
 
     /// This many other clocks make a majority with this node's.
@@ -199,15 +223,25 @@ impl State {
     fn reading(&self, now: Now) -> Duration {
         let wall = self.wall(now);
         let reading = match self.anchor {
-            None if self.is_known() => wall,
+            // The clocks may have been corrected since the offset was chosen, and keys must not expire early.
+            None if self.is_known() => shifted(wall, self.offset.min(0)),
             None => self.floor,
             Some(anchor) => {
                 let by_pace = anchor.aged(now);
                 let steering = now.monotonic.saturating_sub(anchor.at) / STEERING;
-                wall.clamp(by_pace - steering, by_pace + steering)
+                shifted(wall, self.offset).clamp(by_pace - steering, by_pace + steering)
             }
         };
         reading.max(self.floor)
+    }
+
+    fn better_offset(&self, now: Now) -> Option<Millis> {
+        let wall = self.wall(now);
+        let walls = self.others.values().map(|other| other.aged(now)).chain([now.wall]);
+        let is_majority = walls.filter(|clock| ahead(*clock, wall).abs() < STEP / 2).count() > self.needed;
+        let found = ahead(self.reading(now), wall);
+        let is_wrong = found.saturating_sub(self.offset).saturating_abs() >= STEP;
+        (is_majority && is_wrong).then_some(if found.abs() < STEP / 2 { 0 } else { found })
     }
 
     fn next(&mut self, now: Now) -> u64 {
@@ -277,7 +311,7 @@ impl State {
         let mut members: BTreeMap<NodeId, Millis> =
             self.others.iter().map(|(id, other)| (*id, ahead(other.aged(now), wall))).collect();
         members.insert(me, ahead(now.wall, wall));
-        Skews { members, log: self.anchor.map(|_| ahead(self.reading(now), wall)) }
+        Skews { members, log: self.anchor.map(|_| ahead(self.reading(now), shifted(wall, self.offset))) }
     }
 
     /// Says what has become wrong since it was last said, and what is right again.
@@ -319,6 +353,11 @@ impl State {
 
 fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn shifted(time: Duration, by: Millis) -> Duration {
+    let shift = Duration::from_millis(by.unsigned_abs());
+    if by < 0 { time.saturating_sub(shift) } else { time.saturating_add(shift) }
 }
 
 fn ahead(of: Duration, than: Duration) -> Millis {
@@ -415,6 +454,22 @@ mod tests {
         state.heard(1, None, &BTreeMap::from([(2, wall(secs(5), Duration::ZERO))]), at(secs(5), HOUR));
         state.heard(1, None, &BTreeMap::new(), at(secs(20), HOUR));
         assert_eq!((state.is_known(), state.next(at(secs(20), HOUR))), (true, ms(secs(20))));
+    }
+
+    #[test]
+    fn only_a_majority_of_clocks_changes_the_offset_and_then_the_log_keeps_its_pace() {
+        let mut state = State { needed: 1, ..State::default() };
+        let mut hear = |other, own| {
+            state.heard(1, Some(1), &BTreeMap::from([(2, wall(secs(0), other))]), at(secs(0), own));
+            state.next(at(secs(0), own));
+            state.better_offset(at(secs(0), own))
+        };
+        assert_eq!(hear(HOUR, HOUR), None);
+        assert_eq!(hear(HOUR, Duration::ZERO), None);
+        assert_eq!(hear(Duration::ZERO, Duration::ZERO), Some(3_600_000));
+        state.offset = 3_600_000;
+        assert_eq!(state.next(right(secs(1000))), ms(HOUR + secs(1000)));
+        assert_eq!(state.better_offset(right(secs(1000))), None);
     }
 
     #[test]

@@ -13,7 +13,11 @@
 //! 4. The identity gets the new cluster's id, so that no member of the old cluster is ever listened to again.
 //! 5. `recovering` becomes `recovered-<time>`, and stays as the record of what was done.
 //!
+//! Before step 1, a storage that is ahead of a corrupt or cut log is saved as a snapshot.
+//!
 //! Ids of the old cluster's nodes stay used.
+
+mod salvage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -28,6 +32,7 @@ use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
 use crate::identity::{self, Identity, IdentityError, RECOVERING, STANDALONE};
 use crate::log_store::{LogStore, OpenError, Options};
+use crate::node::refusal;
 use crate::state_machine::checkpoints;
 use crate::state_machine::files::{Files, is_checkpoint};
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, Vote};
@@ -97,7 +102,8 @@ pub async fn recover(config: &ClusterConfig) -> Result<Recovered, RecoverError> 
     // What a log lacks is given up with all else.
     let options =
         Options { data: found.data, accepts_losses: true, ..Options::new(found.node_id, &config.raft) };
-    let log = LogStore::open(directory, options)?;
+    let mut log = LogStore::open(directory, options)?;
+    salvage::keep_storage(config, &found.cluster_id, &log).await?;
     let path = directory.join("snapshots");
     let snapshots = Files::open(path.clone()).map_err(on(&path))?;
     let newest = snapshots.newest().map(|(meta, _)| meta);
@@ -107,7 +113,11 @@ pub async fn recover(config: &ClusterConfig) -> Result<Recovered, RecoverError> 
     }
     let (old_cluster, new_cluster) = begin(config, &found)?;
     adopt_snapshot(&snapshots, &path, &new_cluster)?;
+    salvage::drop_corrupt(&mut log, snapshot).await?;
     let last = end(&log, snapshot).await?.ok_or(RecoverError::Empty)?;
+    if log.committed().is_some_and(|committed| committed.index > last.index) {
+        log.commit_offline(last).map_err(|error| RecoverError::Entries(error.to_string()))?;
+    }
     let mut old_members = members(&log, last).await?;
     if let (true, Some(meta)) = (old_members.is_empty(), &newest) {
         old_members = meta.last_membership.nodes().map(|(id, _)| *id).collect();
@@ -124,6 +134,7 @@ pub async fn recover(config: &ClusterConfig) -> Result<Recovered, RecoverError> 
         directory,
         Identity { cluster_id: new_cluster.clone(), data, origin: String::new(), ..found },
     )?;
+    refusal::lift(directory).map_err(on(directory))?;
     let record = directory.join(format!("recovered-{}", unix_time().as_secs()));
     let text = format!(
         "# What raft-proxy recover has done.\nnode = {me}\nold_cluster = \"{old_cluster}\"\n\

@@ -193,7 +193,8 @@ fn new_header(members: &Members, cluster_id: &str, from: &Header) -> Result<Head
         false => Mark::of(&from.applied.position).map_err(malformed)?.version,
     };
     version::check(version).map_err(|error| malformed(error.to_string()))?;
-    let mut mark = Mark { applied: Some(log_id), version, ..Mark::default() };
+    let history = (version >= version::WITH_HISTORY).then_some(0);
+    let mut mark = Mark { applied: Some(log_id), version, history, ..Mark::default() };
     mark.set_membership(StoredMembership::new(Some(log_id), membership));
     let mut header = Header { cluster_id: cluster_id.as_bytes().to_vec().into(), ..from.clone() };
     header.applied.position = mark.position().map_err(malformed)?;

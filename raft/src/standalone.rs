@@ -60,8 +60,11 @@ impl Standalone {
         let proposer = Proposer::new(direct, limits(&config, 1));
         let (storage, writes, time) = (Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock));
         let expire = upkeep::expire_keys(storage, writes, time, || Route::Here);
+        let offset =
+            upkeep::keep_offset(Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock), || true);
         let id = standalone_id(&config.load());
         let tasks = vec![
+            AbortOnDropHandle::new(tokio::spawn(offset)),
             AbortOnDropHandle::new(tokio::spawn(Arc::clone(&proposer).run())),
             AbortOnDropHandle::new(tokio::spawn(expire)),
             AbortOnDropHandle::new(tokio::spawn(watch_clock(id, Arc::clone(&clock)))),

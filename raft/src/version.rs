@@ -14,7 +14,7 @@
 //! | 2 | the cluster version in the position, and the log entry that raises it; large commands in pieces |
 //! | 3 | revisions of keys, in records and in snapshots; databases: commands that say theirs, keys of others than 0 |
 //! | 4 | streams, HyperLogLog, geo, deadlines of hash fields, a limit of the memory for data; which process has proposed a script |
-//! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files; the order of small collections |
+//! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files; the order of small collections; the running hash of the log; the clock offset; replacement at the same address |
 //!
 //! A cluster that is formed anew, with no data to go back to, begins at the newest version of its members.
 
@@ -38,6 +38,12 @@ pub const WITH_SHARED_STATE: u16 = 5;
 
 /// From this version on, a snapshot may be a checkpoint of the engine, which is sent without a known length.
 pub(crate) const WITH_CHECKPOINTS: u16 = 5;
+
+/// From this version on, the position holds a running hash of the log.
+pub(crate) const WITH_HISTORY: u16 = 5;
+
+/// From this version on, a new node may replace a member at the same address.
+pub(crate) const WITH_REJOIN: u16 = 5;
 
 /// From this version on, the log is written to segment files.
 pub(crate) const WITH_SEGMENTS: u16 = 5;

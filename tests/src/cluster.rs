@@ -203,7 +203,7 @@ impl Cluster {
             .filter(|node| node.founder)
             .map(|node| {
                 let port = node.link.as_ref().map_or(node.raft_port, |link| link.port);
-                format!("{}={}:{port}", node.id, node.host)
+                format!("{}={}:{port}", node.configured_id.unwrap_or(node.id), node.host)
             })
             .collect();
         let program = node.program.clone().unwrap_or_else(binary);
@@ -217,7 +217,7 @@ impl Cluster {
         };
         command
             .arg("serve")
-            .args(["--node-id", &node.id.to_string()])
+            .args(["--node-id", &node.configured_id.unwrap_or(node.id).to_string()])
             .arg("--node-data-dir")
             .arg(node.dir.join("data"))
             .args(["--listen-resp", &format!("{}:{}", node.host, node.port)])
@@ -352,7 +352,7 @@ impl Cluster {
                 && statuses.len() == running
                 && statuses.iter().all(|status| status.leader == Some(id))
             {
-                return id as usize - 1;
+                return self.nodes.iter().position(|node| node.id == id).unwrap_or(id as usize - 1);
             }
             assert!(Instant::now() < deadline, "no leader\n{statuses:#?}\n{}", self.log(0));
             sleep(Duration::from_millis(20));

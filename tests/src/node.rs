@@ -16,6 +16,8 @@ const SETTLE_TIME: &str = "1s";
 pub struct Node {
     /// Its id.
     pub id: u64,
+    /// The id in its configuration, if it has rejoined under another.
+    pub configured_id: Option<u64>,
     /// Its address.
     pub host: String,
     /// The network namespace that it runs in, if that is not the tests' own.
@@ -64,6 +66,7 @@ impl Node {
         let host = "127.0.0.1".to_owned();
         Self {
             id,
+            configured_id: None,
             host,
             namespace: None,
             port,

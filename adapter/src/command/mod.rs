@@ -40,6 +40,7 @@ pub mod string;
 pub mod subscribers;
 pub mod syntax;
 pub mod text;
+pub mod wall_clock;
 pub mod zset;
 
 use std::collections::{BTreeMap, HashMap, HashSet};

@@ -189,6 +189,8 @@ pub(crate) const DIGEST: u8 = 254;
 /// Where small replicated state is kept, under fixed keys: subscription counts, settings, and the clock and usage of
 /// scripts. It shares the digest's database.
 pub const SHARED_STATE: u8 = DIGEST;
+/// The sorted set in [`SHARED_STATE`] whose only score is [`Keyspace::clock_offset`].
+pub(crate) const CLOCK_OFFSET: &[u8] = b"clock offset";
 
 /// The longest string, key, field, member or element, bytes.
 pub const MAX_STRING: u64 = 512 * 1024 * 1024;
@@ -266,6 +268,14 @@ pub type RecordVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Flow + 'v;
 pub trait Keyspace {
     /// The time that decides expiry, Unix milliseconds.
     fn now_ms(&self) -> u64;
+    /// How many milliseconds that time is ahead of the wall clocks.
+    fn clock_offset(&self) -> Outcome<i64> {
+        let selected = self.selected();
+        self.select(SHARED_STATE);
+        let offset = self.zset_score(CLOCK_OFFSET, b"");
+        self.select(selected);
+        Ok(offset?.unwrap_or_default() as i64)
+    }
 
     /// Selects a database: what follows is about its keys.
     fn select(&self, database: u8);

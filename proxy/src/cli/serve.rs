@@ -103,6 +103,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let reloader = Arc::new(Reloader::within(descriptors, loaded, sources).beside(audit.clone()));
     let until_stdin_closes = args.get_flag("until-stdin-closes");
     watch_strangers(&audit);
+    let live = reloader.live().clone();
     let served = runtime.block_on(async {
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
@@ -110,6 +111,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             reason = raft::failure::failed() => Err(Failure::Failed(reason.to_owned())),
         };
         let failure = served.as_ref().err().map(ToString::to_string);
+        failure.iter().for_each(|error| raft::node::note_if_corrupt(&live.load(), error));
         audit
             .note(of_node("the node stops", failure.as_deref().map_or(Outcome::Done, Outcome::Failed)))
             .await;
@@ -195,6 +197,11 @@ async fn serve(
     let pending = pending.map_err(Failure::because("cannot start the node"))?;
     if preflight.is_founder {
         pending.set_founding(true).map_err(Failure::because(config.node.data_dir.display()))?;
+    }
+    if let Some(listener) = &listeners.raft {
+        raft::node::repair(reloader.live(), listener)
+            .await
+            .map_err(Failure::because("cannot start the node"))?;
     }
     raft::node::claim_data_dir(&config).map_err(Failure::because("cannot start the node"))?;
     if is_of_a_node {

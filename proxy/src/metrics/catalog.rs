@@ -101,8 +101,9 @@ pub static CATALOG: &[Metric] = &[
     cluster("raft_proxy_replication_lag_entries", Gauge, "On the leader: entries that a member does not have yet. 0 elsewhere.").by(&["to"]),
     cluster("raft_proxy_clock_skew_seconds", Gauge, "How far a member's wall clock is ahead of the median of all members'.").by(&["member"]),
     cluster("raft_proxy_log_time_skew_seconds", Gauge, "How far the time in the log, which decides expiry, is ahead of that median."),
-    cluster("raft_proxy_diverged_voters", Gauge, "Voters on which scripts have written something else than on this node."),
+    cluster("raft_proxy_diverged_voters", Gauge, "Voters whose applied entries, or whose scripts' writes, differ from this node's."),
     cluster("raft_proxy_alarm", Gauge, "1 while this node has the alarm of this name.").by(&["name"]),
+    cluster("raft_proxy_scrubs_total", Counter, "Completed scrubs of this node's files.").sparse(),
     // The log
     cluster("raft_proxy_append_log_duration_seconds", Histogram(LATENCY), "From an append to the log to its end, with the fsync."),
     cluster("raft_proxy_commit_log_duration_seconds", Histogram(LATENCY), "From an append to the moment when this node knows it to be committed."),

@@ -34,18 +34,20 @@ pub(crate) enum Kind {
     StalledDisk,
     StalledStorage,
     ClockSkew,
+    Corrupt,
     Diverged,
     Refused,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
         Self::StalledDisk,
         Self::StalledStorage,
         Self::ClockSkew,
+        Self::Corrupt,
         Self::Diverged,
         Self::Refused,
     ];
@@ -58,6 +60,7 @@ impl Kind {
             Self::StalledDisk => "stalled-disk",
             Self::StalledStorage => "stalled-storage",
             Self::ClockSkew => "clock-skew",
+            Self::Corrupt => "corrupt",
             Self::Diverged => "diverged",
             Self::Refused => "refused",
         }

@@ -85,10 +85,26 @@ impl Database {
             let data =
                 data.ok_or_else(|| OpenError::damaged(&disk.path, "it does not know which log it is"))?;
             if format == Some(WITH_JOURNAL) {
-                disk.found = Some(disk.replay(data)?);
+                disk.found = match disk.replay(data) {
+                    Err(OpenError::Damaged { .. }) if options.accepts_losses => {
+                        disk.abandon_journal().map(|()| None)?
+                    }
+                    found => Some(found?),
+                };
             }
         }
         Ok((disk, format))
+    }
+
+    /// Keeps what was replayed of a corrupt journal, and sets its files aside.
+    fn abandon_journal(&self) -> Result<(), OpenError> {
+        flush(&self.db).map_err(|error| OpenError::from_rocksdb(&self.path, &error))?;
+        for which in (0..2).filter(|which| journal::path(&self.path, *which).exists()) {
+            let renamed =
+                std::fs::rename(journal::path(&self.path, which), self.path.join(format!("corrupt-{which}")));
+            renamed.map_err(|error| OpenError::from_io(&self.path, &error))?;
+        }
+        Ok(())
     }
 
     /// Gives the database what it has not put into files yet.

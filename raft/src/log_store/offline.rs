@@ -14,6 +14,11 @@ impl LogStore {
         self.extend_offline(Reach { end: entry.log_id.index + 1, vote: Some(*vote) })
     }
 
+    /// Lowers the committed log id to the end of a log that was cut, durably.
+    pub(crate) fn commit_offline(&self, last: LogId) -> DiskResult<()> {
+        self.shared.disk.write(&[Change::Committed(last)], true)
+    }
+
     /// Has the log end with an entry that a snapshot holds, durably: what is in the log is given up.
     pub(crate) fn replace_offline(&self, by: LogId) -> DiskResult<()> {
         let reach = Reach { end: by.index + 1, vote: self.current_vote() };

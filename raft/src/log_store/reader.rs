@@ -3,16 +3,20 @@
 use std::fmt::Debug;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftLogReader, StorageIOError};
 
 use super::core::Core;
+use super::window;
 use crate::TypeConfig;
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
 
 const UNBOUNDED: usize = usize::MAX;
 /// Entries that a search reads at once.
 const ENTRIES_AT_ONCE: u64 = 1024;
+/// The most entries that a verification reads at once.
+const VERIFIED_ENTRIES: u64 = 1 << 16;
 
 type Membership = openraft::Membership<NodeId, Peer>;
 
@@ -52,6 +56,41 @@ impl LogReader {
         }
         let entries = self.read(index..index + 1, UNBOUNDED).await?;
         Ok(entries.first().map(|entry| entry.log_id))
+    }
+
+    /// The fingerprint of the entry at `index`, if it can be read.
+    pub(crate) async fn fingerprint(&self, index: u64) -> Option<u64> {
+        let entries = self.read(index..index.saturating_add(1), UNBOUNDED).await.ok()?;
+        entries.first().map(crate::state_machine::history::fingerprint)
+    }
+
+    /// Reads every entry from disk, and returns the first that is corrupt. `pace` is told the bytes of each read.
+    /// Blocking.
+    pub(crate) fn first_corrupt(&self, mut pace: impl FnMut(usize)) -> Option<(u64, String)> {
+        let end = self.shared.window().durable_upto() + 1;
+        let (mut next, mut width) = (0, VERIFIED_ENTRIES);
+        while next < end {
+            let truncations = self.shared.counters.truncations.load(Ordering::Acquire);
+            let first = next.max(self.shared.window().purged.map_or(0, |purged| purged.index + 1));
+            next = match self
+                .shared
+                .disk
+                .read(first..end.min(first + width), self.shared.options.max_append_bytes)
+            {
+                Ok(entries) => {
+                    pace(entries.iter().map(window::size).sum());
+                    entries.last().map_or(first + width, |last| last.log_id.index + 1)
+                }
+                // The files may have changed under the read.
+                Err(_) if truncations != self.shared.counters.truncations.load(Ordering::Acquire) => first,
+                Err(error) if width == 1 => return Some((first, error.to_string())),
+                Err(_) => {
+                    width /= 2;
+                    first
+                }
+            };
+        }
+        None
     }
 
     /// The last membership among the entries of a range; none if there is none, or they are not there any more.

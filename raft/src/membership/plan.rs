@@ -89,7 +89,11 @@ pub(super) fn accept(
             {
                 return Ok(Accepted::already(other));
             }
-            let added = add(*new, raft, false, members, used, has_data)?;
+            let added = if peer.raft == *raft {
+                enter(*new, raft, members, used)?
+            } else {
+                add(*new, raft, false, members, used, has_data)?
+            };
             if added.commit.is_none() {
                 return Err(ChangeError::IdUsed);
             }
@@ -124,6 +128,16 @@ fn add(
             return refused(format!("node {there} is at {raft} already"));
         }
     }
+    enter(id, raft, members, used)
+}
+
+/// A learner comes in under an unused id.
+fn enter(
+    id: NodeId,
+    raft: &str,
+    members: &Members,
+    used: &BTreeSet<NodeId>,
+) -> Result<Accepted, ChangeError> {
     if used.contains(&id) || members.get_node(&id).is_some() {
         return Err(ChangeError::IdUsed);
     }

@@ -19,6 +19,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, RaftNetwork, RaftNetworkFactory, Snapshot};
+use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::body::Outgoing;
@@ -83,6 +84,7 @@ pub struct RaftNetworkClients {
     durable: Arc<Durable>,
     matched: Arc<Matched>,
     contact: Arc<Contact>,
+    failed_snapshots: Arc<Notify>,
 }
 
 impl RaftNetworkClients {
@@ -93,7 +95,7 @@ impl RaftNetworkClients {
         lease: Arc<Lease>,
         (watermark, commits, durable): (Arc<Watermark>, Arc<Commits>, Arc<Durable>),
     ) -> Self {
-        let (encoded, matched) = Default::default();
+        let (encoded, matched, failed_snapshots) = Default::default();
         let contact = Arc::new(Contact::new(Arc::clone(&lease)));
         Self {
             peers,
@@ -106,7 +108,13 @@ impl RaftNetworkClients {
             durable,
             matched,
             contact,
+            failed_snapshots,
         }
+    }
+
+    /// Notified when a snapshot's transfer breaks off, for which a corrupt snapshot is one cause.
+    pub(crate) fn failed_snapshots(&self) -> Arc<Notify> {
+        Arc::clone(&self.failed_snapshots)
     }
 
     /// What stops the heartbeats of a leader without a majority.
@@ -134,6 +142,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
             heartbeat_interval: self.heartbeat_interval,
             elections: Arc::clone(&self.elections),
             watermark: Arc::clone(&self.watermark),
+            failed_snapshots: Arc::clone(&self.failed_snapshots),
             in_flight: None,
             snapshot_wait: Duration::ZERO,
         }
@@ -147,6 +156,7 @@ pub struct RaftNetworkClient {
     heartbeat_interval: Duration,
     elections: Arc<Elections>,
     watermark: Arc<Watermark>,
+    failed_snapshots: Arc<Notify>,
     in_flight: Option<InFlight>,
     /// The wait before the next snapshot, if the last one could not be sent: openraft begins its own waits anew with
     /// every snapshot.
@@ -206,6 +216,9 @@ impl RaftNetworkClient {
             self.way.matched.note(self.way.target, vote, at.index);
         }
         drop(taking);
+        if matches!(sent, Err(CallError::Lost { .. })) {
+            self.failed_snapshots.notify_one();
+        }
         logger.snapshot_sent(at, self.way.target, began.elapsed(), sent.as_ref().map(drop));
         sent.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))
     }

@@ -151,3 +151,11 @@ pub(crate) struct Replicated {
     /// after this time.
     pub(crate) budget_ms: u32,
 }
+
+/// A member's evidence of its history, for a node that starts.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Witness {
+    pub(crate) committed: LogId,
+    /// Of its entry at the lower of both committed indexes; none if that is purged.
+    pub(crate) fingerprint: Option<u64>,
+}

@@ -86,10 +86,14 @@ pub mod path {
     pub const HEALTH: &str = "/health";
     /// What the node's running digests were behind some entries.
     pub const DIGESTS: &str = "/digests";
+    /// Which entry the node has committed at an index.
+    pub const WITNESS: &str = "/witness";
     /// What a proxy asks another node's.
     pub const PROXY: &str = "/proxy";
     /// A node without a cluster asks to be let into this one: it has the secret, and does not know the cluster's id.
     pub const JOIN: &str = "/membership/join";
+    /// The same, in place of the member at its address.
+    pub const REJOIN: &str = "/membership/rejoin";
     /// A change of the members, for the leader.
     pub const CHANGE: &str = "/membership/change";
     /// How the leader sees the members.

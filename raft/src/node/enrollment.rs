@@ -6,6 +6,8 @@
 //! | empty | has an identity | is a member of that cluster |
 //! | empty | has none | is alone: it waits for `RAFT.CLUSTER INIT` or `JOIN` |
 //!
+//! A [replacement](super::replacement) goes by its identity, whatever id and members the configuration has.
+//!
 //! The file `entry` is written before the identity, and is what a node goes by whose log is still empty when it is
 //! started again: a founder forms its cluster, and one that joined asks those that it joined before it takes part.
 
@@ -16,7 +18,7 @@ use std::path::Path;
 use conf::ClusterConfig;
 
 use super::error::StartError;
-use super::{bootstrap, divergence};
+use super::{bootstrap, divergence, refusal, replacement};
 use crate::identity::{Identity, IdentityError, STANDALONE};
 use crate::types::{Members, NodeId, Peer};
 use adapter::durable_file;
@@ -70,14 +72,15 @@ impl How {
 
 /// The enrollment of the node whose data directory this is; none for a node that is alone.
 pub(crate) fn find(config: &ClusterConfig) -> Result<Option<Enrollment>, StartError> {
-    if !config.cluster.members.is_empty() {
+    let is_replacement = replacement::is_in(config)?;
+    if !config.cluster.members.is_empty() && !is_replacement {
         let members = members(config)?;
         let identity = identity(config, &members)?;
         let (id, cluster_id) = (identity.node_id, identity.cluster_id);
         return Ok(Some(Enrollment { id, cluster_id, how: How::Configured(members) }));
     }
     let Some(found) = Identity::load(&config.node.data_dir)? else { return Ok(None) };
-    let id = if config.node.id == 0 { found.node_id } else { config.node.id };
+    let id = if config.node.id == 0 || is_replacement { found.node_id } else { config.node.id };
     let wanted = if config.cluster.id.is_empty() { &found.cluster_id } else { &config.cluster.id };
     if id != found.node_id || *wanted != found.cluster_id || found.cluster_id == STANDALONE {
         return Err(IdentityError::Other {
@@ -117,6 +120,7 @@ pub fn claim_data_dir(config: &ClusterConfig) -> Result<(), StartError> {
     if config.cluster.enabled {
         let enrolled = find(config)?;
         enrolled.map_or(Ok(()), |enrolled| divergence::refuse(&config.node.data_dir, enrolled.id))?;
+        refusal::check(&config.node.data_dir)?;
     } else {
         Identity::load_or_create(&config.node.data_dir, standalone_id(config), STANDALONE)?;
     }
@@ -171,7 +175,7 @@ pub(crate) fn forget(directory: &Path) -> Result<(), StartError> {
     }
 }
 
-fn read(directory: &Path, id: NodeId, raft: &str) -> Result<How, StartError> {
+pub(super) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<How, StartError> {
     let path = directory.join(FILE);
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,

@@ -69,6 +69,26 @@ pub enum StartError {
         /// How that was found.
         how: String,
     },
+    /// It has committed other entries than its cluster.
+    #[error(
+        "node {node} has a history that conflicts with its cluster's: {how}. A member was probably started from an older copy \
+         of its data. This node's data is kept, and may hold acknowledged writes that the cluster has lost. Remove the node \
+         (RAFT.NODE REMOVE {node}) and let it join with an empty data directory and a new id"
+    )]
+    Conflict {
+        /// This node.
+        node: NodeId,
+        /// How that was found.
+        how: String,
+    },
+    /// It was refused at an earlier start.
+    #[error("{} records an earlier refusal: {reason}", note.display())]
+    Refused {
+        /// The file that says so.
+        note: std::path::PathBuf,
+        /// The error of that time.
+        reason: String,
+    },
     /// Another founder has another cluster in mind.
     #[error(
         "node {node} does not begin with what this node begins with: {how}. Members form a cluster only together: give all the \

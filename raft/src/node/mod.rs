@@ -8,6 +8,10 @@
 //! | [`bootstrap`] | how a node whose log is empty comes into its cluster |
 //! | [`rejoin`] | what the others know of a node that comes back with its log |
 //! | [`divergence`] | whether its storage holds other data than the others' |
+//! | [`conflict`] | whether it has committed other entries than its cluster |
+//! | [`refusal`] | how a refusal outlives the process |
+//! | [`replacement`] | how a node without usable data rejoins under a new id |
+//! | [`corruption`] | how a node with corrupt files is rebuilt from its peers |
 //! | [`member`] | what a running member consists of, and what it does when it is asked |
 //! | [`campaign`] | when it stands for election |
 //! | [`fitness`] | whether its disk or storage is much slower than the others' |
@@ -28,6 +32,8 @@ mod backlog;
 mod bootstrap;
 pub(crate) mod campaign;
 mod cluster_map;
+mod conflict;
+pub(crate) mod corruption;
 mod divergence;
 pub(crate) mod enrollment;
 pub(crate) mod error;
@@ -37,7 +43,9 @@ mod measures;
 mod member;
 mod opening;
 mod reads;
+pub(crate) mod refusal;
 mod rejoin;
+mod replacement;
 pub(crate) mod retention;
 mod unclustered;
 pub(crate) mod upkeep;
@@ -49,6 +57,7 @@ use conf::Live;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
+pub use self::corruption::{note_if_corrupt, repair};
 pub use self::enrollment::claim_data_dir;
 pub use self::error::StartError;
 use self::unclustered::Unclustered;

@@ -1,6 +1,6 @@
 //! A node's data, opened and found to belong together, before anything is done with it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use adapter::Adapter;
@@ -11,6 +11,7 @@ use super::bootstrap::{Admission, Candidacy, Newcomer};
 use super::enrollment::How;
 use super::error::StartError;
 use super::rejoin::Returning;
+use super::{conflict, refusal};
 use crate::identity::{self, Identity};
 use crate::log_store::{LogStore, Options};
 use crate::network::message::{Asker, Beginning, Introduction, Stage};
@@ -28,6 +29,7 @@ pub(super) struct Opened {
     pub(super) applied: Option<LogId>,
     /// What the data was restored from.
     origin: String,
+    data_dir: PathBuf,
 }
 
 impl Opened {
@@ -43,7 +45,14 @@ impl Opened {
         let state = log.get_log_state().await.map_err(|error| StartError::Raft(error.to_string()))?;
         let applied = state_machine.progress().borrow().applied;
         fits(&log, applied, state.last_purged_log_id, is_new).await?;
-        Ok(Self { log, state_machine, last: state.last_log_id, applied, origin: identity.origin })
+        Ok(Self {
+            log,
+            state_machine,
+            last: state.last_log_id,
+            applied,
+            origin: identity.origin,
+            data_dir: data_dir.clone(),
+        })
     }
 
     /// Whether the node has never been in a cluster. Nobody is ever elected in term 0: what was applied in it was
@@ -111,7 +120,18 @@ impl Opened {
             let last = [self.last, self.applied].into_iter().flatten().max_by_key(|id| id.index);
             let vote = self.log.current_vote().unwrap_or_default();
             let members = self.known_members(how).await?;
-            Returning { id, data: self.log.data(), last, vote }.check(peers, &members).await?;
+            let returning = Returning { id, data: self.log.data(), last, vote };
+            let checks = tokio::join!(
+                returning.check(peers, &members),
+                conflict::check(id, &self.log, peers, &members)
+            );
+            if let Err(error) = checks.0.and(checks.1) {
+                refusal::note(&self.data_dir, &error);
+                let others = members.iter().filter(|(other, _)| **other != id);
+                refusal::announce(others.map(|(other, peer)| peers.at(*other, &peer.raft)).collect(), &error)
+                    .await;
+                return Err(error);
+            }
         }
         Ok(None)
     }

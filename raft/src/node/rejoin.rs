@@ -4,7 +4,8 @@
 //! agree with each other. But a leader knows how far this node's log has been, and the membership which data
 //! directory it has. Who runs is asked once, and briefly: a restart waits for nobody who does not answer. A leader
 //! that could not be asked tells it with its first append ([`crate::network::matched`]). Where nobody knows more, as
-//! when all members are started at once, an older copy as a whole goes unnoticed.
+//! when all members are started at once, an older copy as a whole goes unnoticed here; [`super::conflict`] finds the
+//! second history that may come of it.
 
 use std::time::Duration;
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use adapter::command::wall_clock;
 use adapter::{Adapter, Reply, command};
 use metrics::Histogram;
 use tokio::time::sleep;
@@ -117,6 +118,29 @@ pub(super) async fn keep_time(
                 true = leadership.changed() => {}
             },
         }
+    }
+}
+
+/// Has the clock follow the stored offset, and corrects that while `may_propose`. For ever.
+pub(crate) async fn keep_offset<C: Consensus>(
+    adapter: Arc<dyn Adapter>,
+    proposer: Arc<Proposer<C>>,
+    clock: Arc<LogClock>,
+    may_propose: impl Fn() -> bool + Send,
+) {
+    loop {
+        if let Some(offset) = wall_clock::read_offset(&*adapter).await {
+            clock.set_offset(offset);
+            if let Some(offset_ms) = clock.better_offset().filter(|_| may_propose())
+                && proposer.propose(wall_clock::set_offset(offset_ms)).await.is_ok()
+            {
+                tracing::warn!(
+                    offset_ms,
+                    "the wall clocks have stepped: absolute times follow them, TTLs do not"
+                );
+            }
+        }
+        beat(TIME_INTERVAL).await;
     }
 }
 

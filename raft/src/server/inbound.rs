@@ -9,7 +9,7 @@ use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::network::message::{
     Announced, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer, Replicated,
-    StatusReport,
+    StatusReport, Witness,
 };
 use crate::network::traffic::Traffic;
 use crate::proxies::Proxies;
@@ -21,6 +21,11 @@ use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 #[error("this node lacks log entries that it has acknowledged: it has stopped")]
 pub(crate) struct ShorterLog;
 
+/// This node has committed other entries than the leader: the node has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this node has committed other entries than the leader: it has stopped")]
+pub(crate) struct OtherHistory;
+
 /// What is served: a node, as its peers see it.
 pub(crate) trait Inbound: Send + Sync + 'static {
     fn raft(&self) -> &Raft;
@@ -31,6 +36,19 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     /// An error, and the node's end, if the leader with this vote knows this node's log to have been further than it
     /// is.
     fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog>;
+    /// An error, and the node's end, if the leader with this vote has one of these entries, which contradict what this
+    /// node has committed.
+    fn check_history(
+        &self,
+        leader: Vote,
+        entries: &mut dyn Iterator<Item = LogId>,
+    ) -> Result<(), OtherHistory>;
+    /// Evidence of its history, for a node that has committed up to this index.
+    fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>>;
+    /// The running hashes of the log after these entries, where they are known.
+    fn hashes(&self, after: &[u64]) -> Vec<Option<u64>>;
+    /// Gives the place of a member that has lost its data to the node at its address.
+    fn rejoin(&self, join: Join, cluster_id: String) -> Boxed<'_, Result<Joined, ChangeError>>;
     /// What an asker that starts is told.
     fn introduction(&self, asker: NodeId) -> Introduction;
     /// Whether this node would vote for the asker.

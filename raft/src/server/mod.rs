@@ -23,7 +23,9 @@
 //! | `/health` | what this node knows of all links; the body is what the sender knows of them |
 //! | `/proxy` | what this node's proxy answers to that of the sender |
 //! | `/raft/announce` | whether the membership says now where the sender is, which the body says, or who leads |
-//! | `/membership/join` | the cluster's id and members, for a node that it lets in; the only path for a caller without a cluster |
+//! | `/membership/join` | the cluster's id and members, for a node that it lets in; for a caller without a cluster |
+//! | `/membership/rejoin` | the same, for a node that replaces the member at its address |
+//! | `/witness` | evidence of this node's committed history, for a node that starts |
 //! | `/membership/change`, `/membership/transfer` | the id of the node concerned, from the leader; not after the deadline in the body |
 //! | `/membership/finalize` | the cluster version, from the leader, which raises it if all members know a newer one |
 //! | `/membership` | how the leader sees the members |
@@ -152,7 +154,7 @@ impl Server {
             *upgrade.lock().unwrap_or_else(PoisonError::into_inner) = Some(hyper::upgrade::on(&mut request));
             return Ok(switch_to_frames());
         }
-        let answer = if caller.joins == (request.uri().path() == path::JOIN) {
+        let answer = if caller.joins == [path::JOIN, path::REJOIN].contains(&request.uri().path()) {
             self.route(caller, request).await
         } else {
             let reason = "who belongs to no cluster may ask to be let in, and nobody else";
@@ -224,9 +226,13 @@ impl Server {
             }
             path::HEALTH => Ok(node.health().answer(sender, &small(body).await?)?.into()),
             path::DIGESTS => {
-                let behind: Vec<u64> = wire::decode(&small(body).await?)?;
-                Ok(wire::encode(&node.digests(&behind)).into())
+                let body = small(body).await?;
+                let (behind, rest): (Vec<u64>, _) = wire::decode_first(&body)?;
+                // Earlier versions do not ask for hashes, and ignore them.
+                let after: Vec<u64> = if rest.is_empty() { Vec::new() } else { wire::decode(rest)? };
+                Ok(wire::encode(&(node.digests(&behind), node.hashes(&after))).into())
             }
+            path::WITNESS => Ok(wire::encode(&node.witness(wire::decode(&small(body).await?)?).await).into()),
             path::PROXY => {
                 let question = read_body(body, self.max_body_bytes).await?;
                 let respondent = node.proxies().respondent().ok_or_else(starting)?;
@@ -237,6 +243,10 @@ impl Server {
                 Ok(wire::encode(&node.announced(sender, place).await).into())
             }
             path::JOIN => Ok(wire::encode(&node.join(wire::decode(&small(body).await?)?).await).into()),
+            path::REJOIN => {
+                let (join, cluster_id) = wire::decode(&small(body).await?)?;
+                Ok(wire::encode(&node.rejoin(join, cluster_id).await).into())
+            }
             path::CHANGE => {
                 let (deadline, change): (Reading, Change) = wire::decode(&small(body).await?)?;
                 let made =

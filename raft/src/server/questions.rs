@@ -31,6 +31,8 @@ impl Server {
             Question::Append => {
                 let mut append = wire::decode_append(caller.version, body)?;
                 let (leader, last) = (append.rpc.vote, Asked::by(&append.rpc).last());
+                let entries = append.rpc.entries.iter().map(|entry| entry.log_id);
+                node.check_history(leader, &mut entries.chain(append.rpc.prev_log_id)).map_err(stopping)?;
                 let end = append.rpc.entries.last().map(|entry| entry.log_id).or(append.rpc.prev_log_id);
                 let committed = append.rpc.leader_commit.min(end);
                 append.rpc.leader_commit = node.may_apply(append.rpc.leader_commit);

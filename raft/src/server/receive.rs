@@ -15,7 +15,7 @@ use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::inbound::Inbound;
+use super::inbound::{Inbound, OtherHistory};
 use crate::health::alarms::Kind;
 use crate::logger::RaftLogger;
 use crate::network::body::Outgoing;
@@ -34,6 +34,8 @@ const KEPT_FOR: Duration = Duration::from_secs(600);
 pub(crate) enum ReceiveError {
     #[error(transparent)]
     Malformed(#[from] wire::Malformed),
+    #[error(transparent)]
+    History(#[from] OtherHistory),
     #[error("another snapshot is arriving")]
     Busy,
     #[error("the snapshot cannot be written: {0}")]
@@ -113,6 +115,7 @@ impl Receiving {
         if head.meta.last_log_id.is_some_and(|last| last.leader_id > head.vote.leader_id) {
             return Err(wire::Malformed("a snapshot that is newer than its vote".to_owned()).into());
         }
+        node.check_history(head.vote, &mut head.meta.last_log_id.into_iter())?;
         let identity = Identity::of(sender, &head);
         let have = have(&partial, &identity);
         if head.from != 0 && head.from != have {

@@ -50,6 +50,22 @@ impl Inbound for Behind {
     fn check_log(&self, _: Vote, _: u64) -> Result<(), inbound::ShorterLog> {
         Ok(())
     }
+    fn check_history(
+        &self,
+        _: Vote,
+        _: &mut dyn Iterator<Item = crate::types::LogId>,
+    ) -> Result<(), inbound::OtherHistory> {
+        Ok(())
+    }
+    fn witness(&self, _: u64) -> Boxed<'_, Option<crate::network::message::Witness>> {
+        unimplemented!()
+    }
+    fn hashes(&self, _: &[u64]) -> Vec<Option<u64>> {
+        Vec::new()
+    }
+    fn rejoin(&self, _: Join, _: String) -> Boxed<'_, Result<Joined, ChangeError>> {
+        unimplemented!()
+    }
     fn pre_vote(&self, _: NodeId, _: &PreVote) -> PreVoteAnswer {
         unimplemented!()
     }

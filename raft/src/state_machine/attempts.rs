@@ -22,6 +22,8 @@ pub(super) fn pause(failures: u32, took: Duration) -> Duration {
 pub(super) struct Attempts {
     failed: watch::Sender<()>,
     hurried: Notify,
+    /// Changes whenever a snapshot was made, also at an unchanged position.
+    pub(super) made: watch::Sender<()>,
 }
 
 impl Attempts {

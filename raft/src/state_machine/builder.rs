@@ -79,6 +79,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             self.shared.attempts.failed(attempts::pause(failures, began.elapsed())).await;
         };
         self.shared.alarms.clear(Kind::SnapshotFailed);
+        self.shared.attempts.made.send_replace(());
         self.shared.progress.send_if_modified(|progress| {
             let newer = progress.snapshot < meta.last_log_id;
             progress.snapshot = progress.snapshot.max(meta.last_log_id);
@@ -89,6 +90,11 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 }
 
 impl SnapshotBuilder {
+    /// Makes one attempt, outside openraft.
+    pub(crate) async fn build_once(&self) -> Result<(), String> {
+        self.build().await.map(drop).map_err(|error| error.to_string())
+    }
+
     async fn build(&self) -> Result<(Meta, SnapshotFile), BuildError> {
         if self.shared.uses_checkpoints() { self.checkpoint().await } else { self.dump().await }
     }

@@ -65,6 +65,11 @@ impl Keeper {
         self.shared.attempts.retry_now()
     }
 
+    /// Changes whenever this node has made a snapshot.
+    pub(crate) fn made(&self) -> watch::Receiver<()> {
+        self.shared.attempts.made.subscribe()
+    }
+
     /// Measures the newest snapshot. Blocking.
     pub(crate) fn footprint(&self) -> Footprint {
         let applied = self.shared.progress.borrow().applied;

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use super::attempts::Attempts;
 use super::digests::Digests;
 use super::files::Files;
+use super::history::History;
 use super::mark::Mark;
 use crate::applying::Applying;
 use crate::awaited::Awaited;
@@ -50,6 +51,7 @@ pub(super) struct Machine {
     pub(super) cluster_id: Bytes,
     pub(super) progress: watch::Sender<Progress>,
     pub(super) digests: Arc<Digests>,
+    pub(super) history: Arc<History>,
     pub(super) watermark: Arc<Watermark>,
     pub(super) applying: Histogram,
     pub(super) busy: Arc<Applying>,

@@ -16,7 +16,7 @@ use crate::version;
 ///
 /// Stored as `postcard(applied, membership) | postcard(used) | postcard(version, upload)`. Version 1 has no third part,
 /// and before there were used ids there was no second; then the members are what is known to be used. From version 5
-/// on, `postcard(tickets)` follows.
+/// on, `postcard(tickets) | postcard(history)` follows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) applied: Option<LogId>,
@@ -30,6 +30,8 @@ pub(crate) struct Mark {
     pub(crate) upload: Option<Upload>,
     /// The tickets that have been applied.
     pub(crate) tickets: Table,
+    /// The running hash of the entries since version 5 began: see [`super::history`].
+    pub(crate) history: Option<u64>,
 }
 
 /// Why a position says nothing, or an entry cannot be applied behind it.
@@ -78,6 +80,7 @@ impl Default for Mark {
             version: version::FIRST,
             upload: None,
             tickets: Table::default(),
+            history: None,
         }
     }
 }
@@ -92,6 +95,9 @@ impl Mark {
     /// Takes a raise of the cluster version that is applied; one to what it is already changes nothing.
     pub(crate) fn raise_version(&mut self, raised: u16) -> Result<(), version::TooNew> {
         version::check(raised)?;
+        if (self.version + 1..=raised).contains(&version::WITH_HISTORY) {
+            self.history = Some(0);
+        }
         self.version = self.version.max(raised);
         Ok(())
     }
@@ -127,6 +133,7 @@ impl Mark {
         }
         if self.version >= version::WITH_TICKETS {
             mark = postcard::to_extend(&self.tickets, mark).map_err(failed)?;
+            mark.extend(postcard::to_stdvec(&self.history).map_err(failed)?);
         }
         Ok(Position { index: self.applied.map_or(0, |applied| applied.index), mark: mark.into() })
     }
@@ -147,11 +154,12 @@ impl Mark {
             [] => ((version::FIRST, None), rest),
             _ => postcard::take_from_bytes(rest).map_err(failed)?,
         };
-        let tickets = match version {
-            ..version::WITH_TICKETS => Table::default(),
-            _ => postcard::from_bytes(rest).map_err(failed)?,
+        let (tickets, rest) = match version {
+            ..version::WITH_TICKETS => (Table::default(), &[][..]),
+            _ => postcard::take_from_bytes(rest).map_err(failed)?,
         };
-        let mut mark = Self { applied, used, version, upload, tickets, ..Self::default() };
+        let history = if rest.is_empty() { None } else { postcard::from_bytes(rest).map_err(failed)? };
+        let mut mark = Self { applied, used, version, upload, tickets, history, ..Self::default() };
         mark.set_membership(membership);
         let index = applied.map_or(0, |applied| applied.index);
         if index != position.index {

@@ -7,6 +7,7 @@
 //! | [`prepared`] | committed entries, made ready to be applied |
 //! | [`admission`] | which groups of a batch are duplicates |
 //! | [`digests`] | the running digest behind the last entries |
+//! | [`history`] | the running hash of all entries |
 //! | [`pieces`] | commands that came in pieces, put together |
 //! | [`files`] | the snapshots directory |
 //! | [`builder`] | a snapshot, written while writes go on |
@@ -15,6 +16,7 @@
 //! | [`checkpoints`] | a snapshot that shares the files of the engine, and its stream |
 //! | [`keeper`] | a snapshot that was received, kept before anything else is done with it |
 //! | [`rebuild`] | a storage that has lost data is given all of it again |
+//! | [`verify`] | whether the snapshot and the storage are intact on disk |
 //! | [`stream`] | a snapshot of this cluster, to be installed |
 //!
 //! The position is the adapter's: it is stored with the effects, so there is no second place that could disagree
@@ -26,6 +28,7 @@ mod builder;
 pub(crate) mod checkpoints;
 mod digests;
 pub(crate) mod files;
+pub(crate) mod history;
 mod keeper;
 mod machine;
 mod mark;
@@ -34,6 +37,7 @@ mod prepared;
 mod rebuild;
 pub(crate) mod reserve;
 mod stream;
+mod verify;
 
 #[cfg(test)]
 mod tests;
@@ -52,6 +56,7 @@ use tokio::sync::watch;
 
 use self::digests::LANDMARK;
 use self::files::Files;
+use self::history::History;
 use self::machine::Machine;
 pub use self::machine::Progress;
 pub(crate) use self::mark::Mark;
@@ -146,6 +151,8 @@ impl KiwiStateMachine {
         let (progress, _) = watch::channel(Progress { applied: mark.applied, snapshot });
         let (turn, cluster_id) = (Arc::default(), Bytes::copy_from_slice(cluster_id.as_bytes()));
         let checkpointer = Arc::new(Checkpointer::new(Arc::clone(&adapter), Arc::clone(&turn)));
+        let history = Arc::<History>::default();
+        history.note(applied.position.index, mark.history.as_slice());
         let awaited = Arc::<Awaited>::default();
         awaited.outstanding.reached(applied.position.index, mark.version);
         Ok(Self {
@@ -162,6 +169,7 @@ impl KiwiStateMachine {
                 cluster_id,
                 progress,
                 digests: Arc::default(),
+                history,
                 watermark,
                 applying: metrics::histogram!("raft_proxy_apply_log_duration_seconds"),
                 busy: Arc::default(),
@@ -220,6 +228,11 @@ impl KiwiStateMachine {
         Arc::clone(&self.shared.digests)
     }
 
+    /// The running hashes of what is applied.
+    pub(crate) fn history(&self) -> Arc<History> {
+        Arc::clone(&self.shared.history)
+    }
+
     /// Fixes the content between two runs.
     pub(crate) fn checkpointer(&self) -> Arc<Checkpointer> {
         Arc::clone(&self.shared.checkpointer)
@@ -256,7 +269,8 @@ impl KiwiStateMachine {
         let prepared = Prepared::new(entries, &mut self.mark, &mut self.pieces);
         let unprepared =
             |error| StorageError::from(StorageIOError::write_state_machine(AnyError::error(error)));
-        let Some(Prepared { mut run, last, has_batch, admissions }) = prepared.map_err(unprepared)? else {
+        let Some(Prepared { mut run, last, has_batch, admissions, hashes }) = prepared.map_err(unprepared)?
+        else {
             return Ok(());
         };
         let awaited = &self.shared.awaited;
@@ -286,6 +300,7 @@ impl KiwiStateMachine {
                 format!("the storage answered {} lists of replies to {expected} batches", applied.len());
             return Err(failed(AnyError::error(error)));
         }
+        self.shared.history.note(last.index, &hashes);
         if running_digest::may_change(&run) {
             self.shared.digests.learn(&*self.shared.adapter).await;
         } else {
@@ -411,6 +426,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         (self.mark, self.pieces) = (mark, Pieces::default());
         self.shared.logger.snapshot_installed(applied);
         let index = applied.map_or(0, |applied| applied.index);
+        self.shared.history.note(index, self.mark.history.as_slice());
         self.shared.awaited.outstanding.reached(index, self.mark.version);
         self.shared.checkpointer.reached(index);
         self.shared.log.reached_version(self.mark.version);

@@ -4,6 +4,7 @@ use adapter::{Batch, Run};
 use openraft::EntryPayload;
 
 use super::admission::Admission;
+use super::history;
 use super::mark::{Mark, MarkError};
 use super::pieces::Pieces;
 use crate::types::{Entry, LogId, StoredMembership};
@@ -16,6 +17,8 @@ pub(super) struct Prepared {
     pub(super) has_batch: Vec<bool>,
     /// One for each batch of the run.
     pub(super) admissions: Vec<Admission>,
+    /// The running hash after each of the last entries.
+    pub(super) hashes: Vec<u64>,
 }
 
 impl Prepared {
@@ -30,7 +33,10 @@ impl Prepared {
         let mut has_batch = Vec::with_capacity(entries.len());
         let mut batches = Vec::with_capacity(entries.len());
         let mut admissions = Vec::with_capacity(entries.len());
+        let mut hashes = Vec::with_capacity(entries.len());
         for entry in entries {
+            mark.history = mark.history.map(|before| history::chain(before, &entry));
+            hashes.extend(mark.history);
             pieces.meet(mark, entry.log_id);
             let before = batches.len();
             match entry.payload {
@@ -51,7 +57,7 @@ impl Prepared {
         }
         mark.applied = Some(last);
         let position = mark.position()?;
-        Ok(Some(Self { run: Run { batches, position }, last, has_batch, admissions }))
+        Ok(Some(Self { run: Run { batches, position }, last, has_batch, admissions, hashes }))
     }
 }
 

@@ -81,6 +81,7 @@ fn a_member_whose_data_was_wiped_is_refused() {
     let follower = cluster.follower();
     cluster.kill(follower);
     std::fs::remove_dir_all(cluster.config(follower).node.data_dir).unwrap();
+    cluster.adjust = |config| config.cluster.rejoin = false;
     let refused = cluster.try_start(follower).err().unwrap();
     assert!(matches!(refused, StartError::Wiped { .. }), "{refused}");
 }

@@ -14,6 +14,8 @@ use tests::engine::Engine;
 use tests::process;
 
 const THREE: [Engine; 3] = [Engine::Embedded; 3];
+/// For tests of the refusal that a wiped member gets if it may not rejoin under a new id.
+const BY_HAND: [(&str, &str); 1] = [("cluster.rejoin", "false")];
 
 fn data(cluster: &Cluster, index: usize) -> PathBuf {
     cluster.nodes[index].dir.join("data")
@@ -97,7 +99,7 @@ fn wait_for_data_ids(cluster: &Cluster) {
 
 #[test]
 fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
-    let mut cluster = Cluster::start(&THREE);
+    let mut cluster = Cluster::start_with(&THREE, &BY_HAND);
     write_without_the_third(&mut cluster);
     fs::remove_dir_all(data(&cluster, 0)).unwrap();
     // Node 1 is opening its data while node 0 asks it.
@@ -127,7 +129,7 @@ fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
 
 #[test]
 fn a_member_that_was_wiped_is_not_let_in_when_all_are_started_at_once() {
-    let mut cluster = Cluster::start(&THREE);
+    let mut cluster = Cluster::start_with(&THREE, &BY_HAND);
     write_without_the_third(&mut cluster);
     fs::remove_dir_all(data(&cluster, 0)).unwrap();
     cluster.launch(1);

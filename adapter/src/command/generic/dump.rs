@@ -6,6 +6,7 @@ use super::rdb::{self, types, value};
 use crate::Reply;
 use crate::command::arg::{self, int_at_least, is};
 use crate::command::stream::entries;
+use crate::command::wall_clock::to_log_time;
 use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
@@ -150,7 +151,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     let now = keyspace.now_ms();
     let deadline = match ttl {
         0 => None,
-        _ if options.absolute => Some(ttl),
+        _ if options.absolute => Some(to_log_time(&*keyspace, ttl, true)?),
         // A sum that no integer holds is a time long past, as in Redis.
         _ => Some(ttl.wrapping_add_unsigned(now)),
     };

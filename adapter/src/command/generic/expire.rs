@@ -3,6 +3,7 @@
 use crate::Reply;
 use crate::command::Call;
 use crate::command::arg::is;
+use crate::command::wall_clock::{to_log_time, to_unix_time};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut, Meta};
@@ -49,7 +50,7 @@ pub(super) fn pexpireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outc
 fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<Reply> {
     let condition = Condition::parse(call.from(3))?;
     let now = keyspace.now_ms();
-    let deadline = form.deadline(call.int(2)?, now)?;
+    let deadline = to_log_time(&*keyspace, form.deadline(call.int(2)?, now)?, !form.relative)?;
     let Some(meta) = keyspace.meta(call.key())? else { return Ok(Reply::Integer(0)) };
     if !condition.allows(meta.deadline, deadline) {
         return Ok(Reply::Integer(0));
@@ -153,12 +154,13 @@ pub(super) fn pttl(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
 
 /// `EXPIRETIME key`
 pub(super) fn expiretime(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    answer(keyspace, call, to_seconds)
+    let unix = to_unix_time(keyspace)?;
+    answer(keyspace, call, |deadline| to_seconds(unix(deadline)))
 }
 
 /// `PEXPIRETIME key`
 pub(super) fn pexpiretime(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    answer(keyspace, call, |deadline| deadline)
+    answer(keyspace, call, to_unix_time(keyspace)?)
 }
 
 fn answer(keyspace: &dyn Keyspace, call: &Call<'_>, number: impl FnOnce(u64) -> u64) -> Outcome<Reply> {

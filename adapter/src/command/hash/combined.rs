@@ -7,7 +7,7 @@ use crate::command::arg::{int, is, meta_of, parse_i64};
 use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
-use crate::keyspace::{KeyspaceMut, Kind, gather};
+use crate::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
 
 const NO_TIME: Stop = Stop::text("ERR missing expire time");
 const BAD_NUMBER: Stop = Stop::text("ERR invalid number of fields");
@@ -40,7 +40,7 @@ pub(super) fn hgetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     let key = call.key();
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     let now = keyspace.now_ms();
-    let Options { time, fields, .. } = Options::parse(call.from(2), Wording::HGETEX, now)?;
+    let Options { time, fields, .. } = Options::parse(&*keyspace, call.from(2), Wording::HGETEX, now)?;
     if meta.is_none() {
         return Ok(Reply::Array(vec![Reply::Null; fields.len()]));
     }
@@ -68,7 +68,8 @@ pub(super) fn hgetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
 /// `HSETEX key [FNX | FXX] [EX seconds | PX ms | EXAT time | PXAT ms-time | KEEPTTL] FIELDS numfields field value …`
 pub(super) fn hsetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, now) = (call.key(), keyspace.now_ms());
-    let Options { time, condition, fields: pairs } = Options::parse(call.from(2), Wording::HSETEX, now)?;
+    let Options { time, condition, fields: pairs } =
+        Options::parse(&*keyspace, call.from(2), Wording::HSETEX, now)?;
     meta_of(&*keyspace, key, Kind::Hash)?;
     if let Some(condition) = condition {
         let metas = gather(pairs.chunks_exact(2).map(|pair| keyspace.hash_meta(key, pair[0])))?;
@@ -163,7 +164,7 @@ struct Options<'a, 'b> {
 }
 
 impl<'a, 'b> Options<'a, 'b> {
-    fn parse(mut args: Args<'a, 'b>, wording: Wording, now: u64) -> Outcome<Self> {
+    fn parse(keyspace: &dyn Keyspace, mut args: Args<'a, 'b>, wording: Wording, now: u64) -> Outcome<Self> {
         let (mut time, mut condition, mut fields) = (None, None, None);
         while let [option, rest @ ..] = args {
             args = rest;
@@ -178,7 +179,7 @@ impl<'a, 'b> Options<'a, 'b> {
                     return Err(wording.two_times());
                 }
                 let (number, behind) = rest.split_first().ok_or(NO_TIME)?;
-                time = Some(Time::Until(form.deadline(int(number)?, now)?));
+                time = Some(Time::Until(form.deadline(keyspace, int(number)?, now)?));
                 args = behind;
             } else if is(option, wording.other_time) {
                 if time.replace(Time::Other).is_some() {

@@ -5,6 +5,7 @@ use crate::Reply;
 use crate::command::Call;
 use crate::command::arg::meta_of;
 use crate::command::generic::Condition;
+use crate::command::wall_clock::{to_log_time, to_unix_time};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{FieldMeta, Keyspace, KeyspaceMut, Kind, gather};
@@ -56,7 +57,7 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<R
     let key = call.key();
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     let now = keyspace.now_ms();
-    let deadline = form.deadline(call.int(2)?, now)?;
+    let deadline = form.deadline(&*keyspace, call.int(2)?, now)?;
     let (condition, fields) = match Condition::of(call.arg(3)) {
         Some(condition) => (condition, named::parse(call.from(4), BAD_COUNT_TO_EXPIRE)?),
         None => (Condition::default(), named::parse(call.from(3), BAD_COUNT_TO_EXPIRE)?),
@@ -88,14 +89,15 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<R
 }
 
 impl Form {
-    /// The deadline that a number means, Unix milliseconds.
-    pub(super) fn deadline(self, number: i64, now: u64) -> Outcome<u64> {
+    /// The deadline that a number means, in log time.
+    pub(super) fn deadline(self, keyspace: &dyn Keyspace, number: i64, now: u64) -> Outcome<u64> {
         let number = u64::try_from(number).map_err(|_| NEGATIVE)?;
         let base = if self.relative { now } else { 0 };
         let deadline = number.checked_mul(self.unit).and_then(|time| time.checked_add(base));
-        deadline
+        let deadline = deadline
             .filter(|deadline| *deadline <= LAST_DEADLINE)
-            .ok_or_else(|| Stop::say(format!("ERR invalid expire time in '{}' command", self.name)))
+            .ok_or_else(|| Stop::say(format!("ERR invalid expire time in '{}' command", self.name)))?;
+        Ok(to_log_time(keyspace, deadline.cast_signed(), !self.relative)?.cast_unsigned().min(LAST_DEADLINE))
     }
 }
 
@@ -135,12 +137,13 @@ pub(super) fn hpttl(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 
 /// `HEXPIRETIME key FIELDS numfields field [field …]`
 pub(super) fn hexpiretime(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    answer(keyspace, call, to_seconds)
+    let unix = to_unix_time(keyspace)?;
+    answer(keyspace, call, |deadline| to_seconds(unix(deadline)))
 }
 
 /// `HPEXPIRETIME key FIELDS numfields field [field …]`
 pub(super) fn hpexpiretime(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    answer(keyspace, call, |deadline| deadline)
+    answer(keyspace, call, to_unix_time(keyspace)?)
 }
 
 fn answer(keyspace: &dyn Keyspace, call: &Call<'_>, number: impl Fn(u64) -> u64) -> Outcome<Reply> {

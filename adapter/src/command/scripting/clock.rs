@@ -9,7 +9,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut, SHARED_STATE};
 
 const KEY: &[u8] = b"script clock";
 
-/// The last time that one run was told, in Unix microseconds.
+/// The last time that one run was told, in microseconds of log time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Clock(Option<u64>);
 
@@ -23,7 +23,8 @@ impl Clock {
                 stored.and_then(|bytes| bytes.first_chunk().copied()).map_or(0, u64::from_le_bytes)
             }
         };
-        Ok(*self.0.insert(keyspace.now_ms().saturating_mul(1000).max(last.saturating_add(1))))
+        let now = *self.0.insert(keyspace.now_ms().saturating_mul(1000).max(last.saturating_add(1)));
+        Ok(now.saturating_add_signed(keyspace.clock_offset()?.saturating_mul(-1000)))
     }
 
     /// Stores the last time, if the run has asked for one.

@@ -101,6 +101,10 @@ where
         fn zset_select(key: &[u8], rank: u64) -> Outcome<Option<(Bytes, f64)>>;
     }
 
+    fn clock_offset(&self) -> Outcome<i64> {
+        self.inner.clock_offset()
+    }
+
     fn metered_version(&self) -> Option<u16> {
         Some(self.version)
     }

@@ -5,6 +5,7 @@ use super::id::{Wanted, parse};
 use super::{Head, Id};
 use crate::Reply;
 use crate::command::arg::{self, is};
+use crate::command::wall_clock::to_unix_time;
 use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
@@ -114,7 +115,7 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         None if options.no_new_stream => return Ok(Reply::Null),
         None => Head::default(),
     };
-    let id = new_id(&head, wanted, keyspace.now_ms())?;
+    let id = new_id(&head, wanted, to_unix_time(&*keyspace)?(keyspace.now_ms()))?;
     if fields.iter().map(|field| field.len()).sum::<usize>() > MOST_BYTES {
         return Err(TOO_LARGE);
     }

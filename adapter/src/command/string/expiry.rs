@@ -1,7 +1,8 @@
 //! The options that give a value a deadline: EX, PX, EXAT, PXAT, and SETEX's and PSETEX's argument.
 
-use crate::command::arg;
+use crate::command::{arg, wall_clock};
 use crate::error::{Outcome, Stop};
+use crate::keyspace::Keyspace;
 
 /// A time as a client gave it, not yet read: Redis reports unknown options before bad times.
 #[derive(Clone, Copy, Debug)]
@@ -23,8 +24,9 @@ impl<'a> Expiry<'a> {
             .map(|(_, seconds, absolute)| Self { text, seconds, absolute })
     }
 
-    /// The deadline, Unix milliseconds. `command` is the name in the error's text.
-    pub(super) fn deadline(&self, now_ms: u64, command: &str) -> Outcome<u64> {
+    /// The deadline, in log time. `command` is the name in the error's text.
+    pub(super) fn deadline(&self, keyspace: &dyn Keyspace, command: &str) -> Outcome<u64> {
+        let now_ms = keyspace.now_ms();
         let number = arg::int(self.text)?;
         let invalid = || Stop::say(format!("ERR invalid expire time in '{command}' command"));
         if number <= 0 {
@@ -34,6 +36,6 @@ impl<'a> Expiry<'a> {
         let base = if self.absolute { 0 } else { i64::try_from(now_ms).map_err(|_| invalid())? };
         let deadline =
             number.checked_mul(unit).and_then(|span| span.checked_add(base)).ok_or_else(invalid)?;
-        Ok(deadline.unsigned_abs())
+        Ok(wall_clock::to_log_time(keyspace, deadline, self.absolute)?.unsigned_abs())
     }
 }

@@ -87,7 +87,7 @@ impl Expiry<'_> {
 pub(super) fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, value) = (call.key(), call.arg(2));
     let options = SetOptions::parse(call.from(3))?;
-    let deadline = options.expiry.map(|expiry| expiry.deadline(keyspace.now_ms(), "set")).transpose()?;
+    let deadline = options.expiry.map(|expiry| expiry.deadline(&*keyspace, "set")).transpose()?;
     if options.condition == Condition::Always && !options.get && !options.keep_deadline {
         // The common form needs to read nothing.
         keyspace.string_put(key, value, deadline)?;
@@ -141,7 +141,7 @@ fn set_with_expiry(
     command: &str,
 ) -> Outcome<Reply> {
     let expiry = Expiry { text: call.arg(2), seconds, absolute: false };
-    let deadline = expiry.deadline(keyspace.now_ms(), command)?;
+    let deadline = expiry.deadline(&*keyspace, command)?;
     keyspace.string_put(call.key(), call.arg(3), Some(deadline))?;
     notify_set(keyspace, call.key(), true);
     Ok(Reply::OK)
@@ -171,7 +171,7 @@ pub(super) fn getex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
     let key = call.key();
     let (Some(meta), value) = value_of(keyspace, key)? else { return Ok(Reply::Null) };
     if let Some(expiry) = expiry {
-        let deadline = expiry.deadline(keyspace.now_ms(), "getex")?;
+        let deadline = expiry.deadline(&*keyspace, "getex")?;
         if deadline <= keyspace.now_ms() {
             keyspace.remove(key)?;
             keyspace.notify(Class::Generic, "del", key);

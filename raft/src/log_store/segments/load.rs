@@ -24,7 +24,8 @@ pub(in crate::log_store) struct Loaded {
     pub(super) spare: Vec<PathBuf>,
 }
 
-/// Finds the segments of the log `data`. With `accepts_losses`, the newest ones may be missing.
+/// Finds the segments of the log `data`. With `accepts_losses`, the newest ones may be missing, and the newest
+/// ends at its first corrupt record.
 pub(in crate::log_store) fn load(
     directory: &Path,
     data: DataId,
@@ -61,8 +62,10 @@ pub(in crate::log_store) fn load(
     if header.has_successor && !accepts_losses {
         return Err(damaged(format!("segment {} is missing", header.sequence + 1)));
     }
-    let (state, mut layout) = scan(&header, &fs::read(&path).map_err(unreadable)?)
-        .map_err(|offset| damaged(format!("{} is damaged at byte {offset}", path.display())))?;
+    let (state, mut layout, corrupt) = scan(&header, &fs::read(&path).map_err(unreadable)?);
+    if let Some(offset) = corrupt.filter(|_| !accepts_losses) {
+        return Err(damaged(format!("{} is damaged at byte {offset}", path.display())));
+    }
 
     let index = Arc::<Index>::default();
     index.lock().start = state.start();
@@ -85,8 +88,8 @@ pub(in crate::log_store) fn load(
 }
 
 /// Reads the newest segment up to its first invalid record. That is a torn write unless a later record says that it was
-/// durable; then its offset is the error.
-fn scan(header: &Header, file: &[u8]) -> Result<(State, Layout), usize> {
+/// durable; then its offset is returned too.
+fn scan(header: &Header, file: &[u8]) -> (State, Layout, Option<usize>) {
     let record_at = |at: usize| Record::decode(header.salt, at as u64, file.get(at..)?);
     let (mut state, mut layout, mut at) = (header.state, Layout::default(), BLOCK);
     while let Some(record) = record_at(at) {
@@ -95,5 +98,5 @@ fn scan(header: &Header, file: &[u8]) -> Result<(State, Layout), usize> {
         (state, at) = (record.state, at + record.room);
     }
     let mut later = (at..file.len()).step_by(ALIGNMENT).filter_map(record_at);
-    if later.any(|record| record.synced > at as u64) { Err(at) } else { Ok((state, layout)) }
+    (state, layout, later.any(|record| record.synced > at as u64).then_some(at))
 }

@@ -12,11 +12,11 @@ use crate::network::path;
 use crate::types::NodeId;
 
 /// How long a node that is to come in has to prove itself.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(2500);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 impl Member {
     /// Has the leader take a change on.
-    async fn ask_for(&self, change: &Change) -> Result<NodeId, ChangeError> {
+    pub(super) async fn ask_for(&self, change: &Change) -> Result<NodeId, ChangeError> {
         let timeout = self.config.load().raft.request_timeout;
         let question = (path::CHANGE, change);
         request::at_leader(&self.leadership, timeout, question, || self.take_on(change)).await
@@ -68,6 +68,14 @@ impl Member {
 
     /// Lets a node in that has no data and no cluster.
     pub(super) async fn let_in(&self, join: Join) -> Result<Joined, ChangeError> {
+        self.check_version(&join)?;
+        let id =
+            self.ask_for(&Change::Add { id: join.id, raft: join.raft, fresh: true, force: false }).await?;
+        tracing::info!(node = self.id, joins = id, "a node joins");
+        Ok(self.joined(id))
+    }
+
+    pub(super) fn check_version(&self, join: &Join) -> Result<(), ChangeError> {
         let version = self.cluster_version();
         if join.newest_version < version {
             return Err(ChangeError::Refused(format!(
@@ -76,13 +84,15 @@ impl Member {
                 join.newest_version
             )));
         }
-        let id =
-            self.ask_for(&Change::Add { id: join.id, raft: join.raft, fresh: true, force: false }).await?;
-        tracing::info!(node = self.id, joins = id, "a node joins");
+        Ok(())
+    }
+
+    /// What the node that has joined under this id is told.
+    pub(super) fn joined(&self, id: NodeId) -> Joined {
         let metrics = self.raft.server_metrics();
         let membership = metrics.borrow().membership_config.membership().clone();
         let members = membership.nodes().map(|(id, peer)| (*id, peer.clone())).collect();
-        Ok(Joined { id, cluster_id: self.cluster_id.clone(), members })
+        Joined { id, cluster_id: self.cluster_id.clone(), members }
     }
 
     pub(super) fn membership_view(&self) -> Option<View> {

@@ -5,22 +5,22 @@ use std::sync::Arc;
 use super::Member;
 use crate::boxed::Boxed;
 use crate::error::ProposeError;
-use crate::failure;
 use crate::health::HealthMonitor;
-use crate::health::alarms::Alarms;
+use crate::health::alarms::{Alarms, Kind};
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::network::message::{
     Announced, Answers, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer,
-    Replicated, StatusReport,
+    Replicated, StatusReport, Witness,
 };
 use crate::network::traffic::Traffic;
+use crate::node::conflict;
 use crate::node::error::StartError;
 use crate::node::rejoin::longer_log;
 use crate::proposer::Waiting;
 use crate::proxies::Proxies;
 use crate::remote_clock::Reading;
-use crate::server::inbound::{Inbound, ShorterLog};
+use crate::server::inbound::{Inbound, OtherHistory, ShorterLog};
 use crate::state_machine::KeepError;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
@@ -46,8 +46,45 @@ impl Inbound for Member {
             return Ok(());
         }
         let how = longer_log(leader.leader_id.node_id, matched, end);
-        failure::fail(StartError::OlderCopy { node: self.id, how }.to_string());
+        self.refuse(StartError::OlderCopy { node: self.id, how });
         Err(ShorterLog)
+    }
+
+    fn check_history(
+        &self,
+        leader: Vote,
+        entries: &mut dyn Iterator<Item = LogId>,
+    ) -> Result<(), OtherHistory> {
+        if self.alarms.is_raised(Kind::Refused) {
+            return Err(OtherHistory);
+        }
+        let applied = self.progress.borrow().applied;
+        let Some(committed) = self.log.committed().max(applied) else { return Ok(()) };
+        // Read after the commit: only a leader from this vote on must have that entry.
+        if leader.leader_id < self.vote().leader_id {
+            return Ok(());
+        }
+        let Some(entry) = Iterator::find(&mut &mut *entries, |entry| conflict::excludes(committed, *entry))
+        else {
+            return Ok(());
+        };
+        let leader = leader.leader_id.node_id;
+        let how =
+            format!("it has committed the entry {committed}, and node {leader}, which leads, has {entry}");
+        self.refuse(StartError::Conflict { node: self.id, how });
+        Err(OtherHistory)
+    }
+
+    fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>> {
+        Box::pin(conflict::witness(&self.log, index))
+    }
+
+    fn hashes(&self, after: &[u64]) -> Vec<Option<u64>> {
+        after.iter().map(|index| self.history.after(*index)).collect()
+    }
+
+    fn rejoin(&self, join: Join, cluster_id: String) -> Boxed<'_, Result<Joined, ChangeError>> {
+        Box::pin(async move { self.let_back_in(join, &cluster_id).await })
     }
 
     fn propose(&self, follower: NodeId, groups: Vec<Forwarded>) -> Boxed<'_, Proposed> {

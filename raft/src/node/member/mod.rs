@@ -16,6 +16,8 @@
 //! | [`report`] | what it says of itself, and asks of the others |
 //! | [`saving`] | a snapshot of all that was applied |
 //! | [`metrics`] | its numbers, for operators |
+//! | [`scrub`] | whether its files are intact |
+//! | [`rejoining`] | how it lets a node replace the member at the same address |
 //! | [`watchdog`] | whether its disk and storage let it lead |
 //! | [`shutdown`] | how it leaves for a while |
 //!
@@ -30,8 +32,10 @@ mod inbound;
 mod introduction;
 mod majority;
 mod metrics;
+mod rejoining;
 mod report;
 mod saving;
+mod scrub;
 mod service;
 mod shutdown;
 mod start;
@@ -70,6 +74,7 @@ use crate::node::measures::LeaderChanges;
 use crate::node::reads::Reads;
 use crate::proposer::Proposer;
 use crate::proxies::Proxies;
+use crate::state_machine::history::History;
 use crate::state_machine::{Digests, Keeper, Progress};
 use crate::types::{NodeId, Raft};
 
@@ -105,6 +110,7 @@ pub(super) struct Member {
     checkpointer: Arc<Checkpointer>,
     keeper: Keeper,
     digests: Arc<Digests>,
+    history: Arc<History>,
     backups: Backups,
     proxies: Arc<Proxies>,
     cluster_map: ClusterMap,

@@ -44,11 +44,12 @@ use crate::node::error::StartError;
 use crate::node::opening::Opened;
 use crate::node::reads::Reads;
 use crate::node::{retention, upkeep};
-use crate::proposer::Proposer;
 use crate::proposer::limits::limits;
+use crate::proposer::{Proposer, Route};
 use crate::proxies::Proxies;
 use crate::server::Server;
 use crate::server::inbound::Inbound;
+use crate::state_machine::history::History;
 use crate::state_machine::{Digests, Keeper, Mark, Progress};
 use crate::types::{NodeId, Raft};
 use crate::watermark::Watermark;
@@ -81,6 +82,7 @@ struct Components {
     checkpointer: Arc<Checkpointer>,
     keeper: Keeper,
     digests: Arc<Digests>,
+    history: Arc<History>,
     proxies: Arc<Proxies>,
     /// Whether the node forms a new cluster.
     is_founder: bool,
@@ -90,7 +92,7 @@ impl Components {
     fn assemble(self) -> Arc<Member> {
         let Self { id, data, beginning, live, adapter, clock, busy, awaited, raft, is_founder, .. } = self;
         let Self { log, peers, lease, health, elections, progress, watermark, commits, matched, .. } = self;
-        let Self { checkpointer, keeper, digests, proxies, alarms, .. } = self;
+        let Self { checkpointer, keeper, digests, history, proxies, alarms, .. } = self;
         let leadership = Leadership::new(id, &raft, peers.clone(), &elections);
         let means = Means {
             raft: raft.clone(),
@@ -168,6 +170,7 @@ impl Components {
             checkpointer,
             keeper,
             digests,
+            history,
             backups,
             proxies,
             cluster_map: ClusterMap::default(),
@@ -210,6 +213,7 @@ impl Member {
         let (awaited, digests, alarms) =
             (state_machine.awaited(), state_machine.digests(), state_machine.alarms());
 
+        let history = state_machine.history();
         let raft_config = Arc::new(openraft_config(config, &cluster_id)?);
         let interval = config.raft.heartbeat_interval;
         let lease = Arc::new(Lease::new(id, &config.raft));
@@ -223,6 +227,7 @@ impl Member {
             (Arc::clone(&watermark), Arc::clone(&commits), Arc::clone(log.durable())),
         );
         let (matched, contact) = (network.matched(), network.contact());
+        let failed_snapshots = network.failed_snapshots();
         let raft = Raft::new(id, raft_config, network, log.clone(), state_machine)
             .await
             .map_err(|error| StartError::Raft(error.to_string()))?;
@@ -260,6 +265,7 @@ impl Member {
             checkpointer,
             keeper,
             digests,
+            history,
             proxies,
             is_founder: matches!(admission, Some(Admission::Form(_))),
         };
@@ -271,7 +277,14 @@ impl Member {
         let fitness = Member::run_watchdog(Arc::downgrade(&member));
         let comparison = Member::keep_compared(Arc::downgrade(&member));
         let majority = Member::watch_majority(Arc::downgrade(&member));
-        member.tasks().extend([spawn(fitness), spawn(majority), spawn(comparison), spawn(rebuilder.run())]);
+        let scrub = Member::keep_scrubbed(Arc::downgrade(&member), failed_snapshots);
+        member.tasks().extend([
+            spawn(scrub),
+            spawn(fitness),
+            spawn(majority),
+            spawn(comparison),
+            spawn(rebuilder.run()),
+        ]);
         // Restored, it has a membership already.
         if let (Some(candidacy), Some(Admission::Form(founders)), None) = (&candidacy, &admission, applied) {
             candidacy.form(&member.raft, founders).await?;
@@ -311,6 +324,13 @@ impl Member {
             self.leadership.clone(),
             move || proposer.route_changed(),
         );
+        let (leadership, storage) = (self.leadership.clone(), Arc::clone(&self.adapter));
+        let may_propose = move || {
+            let version = Mark::of(&storage.applied().position).map_or(0, |mark| mark.version);
+            leadership.route() == Route::Here && version >= crate::version::WITH_SHARED_STATE
+        };
+        let (storage, writes) = (Arc::clone(&self.adapter), Arc::clone(&self.proposer));
+        let offset = upkeep::keep_offset(storage, writes, Arc::clone(&self.clock), may_propose);
         let (mut changes, proposer) = (self.leadership.clone(), Arc::clone(&self.proposer));
         let (leaders, proxies) = (Arc::clone(&self.leader_changes), Arc::clone(&self.proxies));
         let follow = async move {
@@ -330,6 +350,7 @@ impl Member {
             spawn(log),
             spawn(expire),
             spawn(time),
+            spawn(offset),
             spawn(follow),
             spawn(Arc::clone(&self.campaign).run()),
             spawn(Arc::clone(&self.manager).run()),

@@ -23,6 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::enrollment::{self, Enrollment, How};
 use super::error::StartError;
 use super::member::Member;
+use super::replacement;
 use crate::backup::Backups;
 use crate::discovery::{self, NodeDiscovery};
 use crate::error::{ProposeError, ReadError};
@@ -148,8 +149,7 @@ impl Unclustered {
         let task = tokio::spawn(async move {
             // Dropped when the attempt has ended, also by being given up.
             let _end = end;
-            let (adapter, proxies) = (Arc::clone(&node.adapter), Arc::clone(&node.proxies));
-            let start = Member::start(node.config.clone(), enrollment, adapter, listener, proxies);
+            let start = node.start_member(enrollment, listener);
             let member = tokio::select! {
                 member = start => member?,
                 () = node.closing.cancelled() => return Ok(()),
@@ -159,6 +159,50 @@ impl Unclustered {
             Ok(())
         });
         (unclustered, AbortOnDropHandle::new(task))
+    }
+
+    /// Starts the member. An empty node that is refused under its id asks for a new one.
+    async fn start_member(
+        &self,
+        enrollment: Enrollment,
+        listener: TcpListener,
+    ) -> Result<Arc<Member>, StartError> {
+        let unusable = |error: io::Error| StartError::Config(format!("listen.raft: {error}"));
+        let listener = listener.into_std().map_err(unusable)?;
+        let listen = || listener.try_clone().and_then(TcpListener::from_std).map_err(unusable);
+        let start = |enrollment, listener| {
+            let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
+            Member::start(self.config.clone(), enrollment, adapter, listener, proxies)
+        };
+        let refusal = match start(enrollment, listen()?).await {
+            Err(error) if replacement::may_cure(&error) && self.may_rejoin() => error,
+            started => return started,
+        };
+        match replacement::obtain(&self.config, listen()?).await {
+            Ok(joined) => {
+                let enrollment = replacement::start_over(&self.config.load(), joined)?;
+                start(enrollment, listen()?).await
+            }
+            Err(error) => {
+                tracing::warn!(%error, "this node cannot rejoin under a new id");
+                Err(refusal)
+            }
+        }
+    }
+
+    fn may_rejoin(&self) -> bool {
+        self.config.load().cluster.rejoin && self.adapter.applied().position.index == 0
+    }
+
+    /// Asks the seeds for the place of the member at this node's address.
+    async fn rejoin_once(&self) -> Result<(), ChangeError> {
+        let _turn = self.turn.try_lock().map_err(|_| refused("this node is joining a cluster"))?;
+        if self.member.get().is_some() {
+            return Err(ChangeError::AlreadyMember);
+        }
+        let joined = replacement::ask(&self.config).await?;
+        let enrollment = replacement::enroll(&self.config.load(), joined).map_err(not_started)?;
+        self.start_enrolled(enrollment).await
     }
 
     fn new(config: Live, adapter: Arc<dyn Adapter>, listener: Listening, arriving: Option<Arriving>) -> Self {
@@ -208,7 +252,12 @@ impl Unclustered {
         let seeds = self.config.load().cluster.join.clone();
         let _joining = self.joining();
         for round in 0u32.. {
-            match self.join_once(&seeds).await {
+            let mut joined = self.join_once(&seeds).await;
+            // A member may have its id or its address: itself, before it lost its data.
+            if matches!(joined, Err(ChangeError::IdUsed | ChangeError::Refused(_))) && self.may_rejoin() {
+                joined = self.rejoin_once().await.or(joined);
+            }
+            match joined {
                 Ok(()) | Err(ChangeError::AlreadyMember) => return,
                 Err(error) if round.is_multiple_of(NOTICE_EVERY) => {
                     tracing::warn!(?seeds, %error, "no seed has let this node in yet");
@@ -337,6 +386,10 @@ impl Unclustered {
         let directory = self.config.load().node.data_dir.clone();
         enrollment::write(&directory, &enrollment.how).map_err(not_started)?;
         identity::create(&directory, enrollment.id, &enrollment.cluster_id).map_err(not_started)?;
+        self.start_enrolled(enrollment).await
+    }
+
+    async fn start_enrolled(&self, enrollment: Enrollment) -> Result<(), ChangeError> {
         let listener = self.listener.try_clone().and_then(TcpListener::from_std).map_err(not_started)?;
         drop(self.answering.lock().unwrap_or_else(PoisonError::into_inner).take());
         tracing::info!(node = enrollment.id, cluster = enrollment.cluster_id, "this node enters a cluster");

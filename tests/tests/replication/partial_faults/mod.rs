@@ -1,8 +1,13 @@
 //! Faults that leave a node running: a healthy majority keeps serving, and health names the fault.
 
 mod clocks;
+mod corruption;
 mod disks;
+mod histories;
 mod network;
+mod rejoin;
+
+use std::path::PathBuf;
 
 use raft::health::HealthView;
 use tests::ask::{ask, wait_for};
@@ -59,4 +64,36 @@ fn write_large(cluster: &Cluster, index: usize, count: usize) {
     for _ in 0..count {
         redis::cmd("SET").arg("large").arg(&value).exec(&mut connection).unwrap();
     }
+}
+
+fn data_dir(cluster: &Cluster, index: usize) -> PathBuf {
+    cluster.nodes[index].dir.join("data")
+}
+
+/// Waits until a node has taken the vote of its old id under a new one, and has the cluster address it by that.
+fn wait_until_replaced(cluster: &mut Cluster, index: usize) {
+    let (old, other) = (cluster.nodes[index].id, (index + 1) % 3);
+    let mut new = None;
+    wait_for("the replacement", || {
+        let members = cluster.members(other).unwrap_or_default();
+        let is_done = members.len() == 3 && members.iter().all(|member| member.voter && member.id != old);
+        let address = format!(":{}", cluster.nodes[index].port);
+        new =
+            members.iter().find(|member| is_done && member.resp.ends_with(&address)).map(|member| member.id);
+        new.is_some()
+    });
+    cluster.nodes[index].configured_id.get_or_insert(old);
+    cluster.nodes[index].id = new.unwrap();
+}
+
+/// Makes a stopped node a cluster of its own, and starts it.
+fn recover(cluster: &mut Cluster, index: usize) {
+    let serve = cluster.command(index);
+    let mut command = std::process::Command::new(serve.get_program());
+    command.args(["recover", "--unsafe"]).env("RAFT_PROXY_CLUSTER_SECRET", tests::cluster::SECRET);
+    command.args(serve.get_args().filter(|arg| *arg != "serve" && *arg != "--until-stdin-closes"));
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    cluster.launch(index);
+    cluster.leader();
 }

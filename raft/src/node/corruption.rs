@@ -1,0 +1,89 @@
+//! A node whose log or storage is corrupt is rebuilt from its peers.
+//!
+//! It notes the corruption and exits. Its next start asks for a [replacement](super::replacement), before it opens
+//! anything. Only when the other members have committed that does it set its files aside. If they cannot, it may hold
+//! the last copy, and it starts on its files as they are.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use adapter::clock::unix_time;
+use adapter::durable_file;
+use conf::{ClusterConfig, Live, StorageKind};
+use tokio::time::timeout;
+
+use super::error::StartError;
+use super::replacement::{self, CONDEMNED};
+use crate::identity::Identity;
+
+/// How long a start waits for the other members to replace this node.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// How RocksDB, the storage and the log describe corruption. openraft passes their errors on as text only.
+const SIGNS: [&str; 3] = ["Corruption:", " is damaged", "holds damaged data"];
+
+/// Whether an error is about corrupt files, and not about a failure to read them.
+pub(crate) fn is_reported_by(error: &str) -> bool {
+    SIGNS.iter().any(|sign| error.contains(sign))
+}
+
+/// Whether a node with this configuration can be rebuilt. A Kiwi's data cannot be set aside.
+pub(super) fn is_repairable(config: &ClusterConfig) -> bool {
+    config.cluster.enabled && config.cluster.rejoin && config.storage.kind != StorageKind::Kiwi
+}
+
+/// Has the next start try a repair, if the error with which this process ends reports corruption.
+pub fn note_if_corrupt(config: &ClusterConfig, error: &str) {
+    let data_dir = &config.node.data_dir;
+    let is_own = || Identity::load(data_dir).is_ok_and(|found| found.is_some());
+    if is_repairable(config) && is_reported_by(error) && is_own() && !data_dir.join(CONDEMNED).exists() {
+        note(config, &[]);
+    }
+}
+
+/// Has the next start try a repair with the help of the members at these addresses.
+pub(super) fn note(config: &ClusterConfig, members: &[String]) {
+    match durable_file::write(&config.node.data_dir.join(CONDEMNED), members.join("\n").as_bytes()) {
+        Ok(()) => tracing::warn!("the next start rebuilds this node from its peers, if they have a majority"),
+        Err(error) => tracing::error!(%error, "the corruption cannot be noted"),
+    }
+}
+
+/// Replaces a node that has noted corruption, if its peers agree. To be called before its data is opened.
+pub async fn repair(live: &Live, listener: &TcpListener) -> Result<(), StartError> {
+    let config = ClusterConfig::clone(&live.load());
+    let data_dir = &config.node.data_dir;
+    let marker = data_dir.join(CONDEMNED);
+    if !marker.exists() {
+        return Ok(());
+    }
+    let unusable = |error: std::io::Error| StartError::Config(format!("{}: {error}", marker.display()));
+    let answer = if is_repairable(&config) {
+        let listener = listener.try_clone().and_then(tokio::net::TcpListener::from_std).map_err(unusable)?;
+        let answer = timeout(PATIENCE, replacement::obtain(live, listener)).await;
+        answer.map_or_else(
+            |_| Err("they have no leader".to_owned()),
+            |answer| answer.map_err(|error| error.to_string()),
+        )
+    } else {
+        Err("that needs cluster.rejoin and the embedded storage".to_owned())
+    };
+    match answer {
+        Ok(joined) => {
+            let aside = data_dir.join(format!("corrupt-{}-{}", unix_time().as_secs(), joined.id));
+            replacement::vacate(data_dir, &["data"], &aside)?;
+            tracing::warn!(directory = %aside.display(), "the corrupt data is set aside; delete it when it is not needed");
+            replacement::enroll(&config, joined).map(drop)
+        }
+        Err(reason) => {
+            tracing::warn!(
+                reason,
+                "this node cannot be rebuilt from its peers, and starts with the data that it has"
+            );
+            // Without an identity, an earlier start has set some files aside and must be finished.
+            if Identity::read(data_dir)?.is_some() {
+                std::fs::remove_file(&marker).map_err(unusable)?;
+            }
+            Ok(())
+        }
+    }
+}

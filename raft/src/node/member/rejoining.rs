@@ -1,0 +1,68 @@
+//! The members' side of a [replacement](crate::node::replacement).
+
+use tokio::time::Instant;
+
+use super::Member;
+use super::changes::PROBE_TIMEOUT;
+use crate::membership::change::{Change, ChangeError, Join, Joined};
+use crate::types::{NodeId, Peer, TargetRole};
+use crate::version;
+
+/// An id that no member has, so that only a node without a cluster passes a probe for it.
+const NOBODY: NodeId = NodeId::MAX;
+
+impl Member {
+    /// Gives the place of the member at the joining node's address to that node, under a new id. `cluster_id` is the
+    /// cluster that it is configured for, or empty.
+    pub(super) async fn let_back_in(&self, join: Join, cluster_id: &str) -> Result<Joined, ChangeError> {
+        let refused = |why: &str| Err(ChangeError::Refused(why.to_owned()));
+        if !cluster_id.is_empty() && cluster_id != self.cluster_id {
+            return refused("this is another cluster");
+        }
+        if self.leadership.leader().is_none() {
+            return Err(ChangeError::NoLeader);
+        }
+        if !self.config.load().cluster.rejoin || self.cluster_version() < version::WITH_REJOIN {
+            return refused("rejoining needs cluster.rejoin and cluster version 5");
+        }
+        self.check_version(&join)?;
+        let membership = self.leadership.metrics().membership_config.membership().clone();
+        let there: Vec<(&NodeId, &Peer)> =
+            membership.nodes().filter(|(_, peer)| peer.raft == join.raft).collect();
+        let Some(&(&old, peer)) = there.last() else { return refused("no member has this node's address") };
+        // A copy of a member's configuration on another machine must not evict that member.
+        let probed = self.peers.probe(NOBODY, &join.raft, Instant::now() + PROBE_TIMEOUT).await;
+        probed
+            .map_err(|error| ChangeError::Unreachable(format!("the node is not at its address: {error}")))?;
+
+        let (raft, votes) = (join.raft, membership.voter_ids().any(|voter| voter == old));
+        let id = match peer.target {
+            TargetRole::Gone => return refused("the member at this address is being removed"),
+            // An earlier replacement may have acknowledged entries before it lost its data too.
+            _ if there.len() > 1 => {
+                if !votes {
+                    self.change(Change::Remove { id: old, force: false }).await?;
+                }
+                return Err(ChangeError::Busy("an earlier replacement is ending".to_owned()));
+            }
+            TargetRole::Voter if votes => {
+                self.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?
+            }
+            TargetRole::Voter | TargetRole::Learner if !votes => {
+                self.change(Change::Remove { id: old, force: false }).await?;
+                let id = self.ask_for(&Change::Add { id: 0, raft, fresh: true, force: false }).await?;
+                if peer.target == TargetRole::Learner {
+                    self.ask_for(&Change::Demote { id, force: false }).await?;
+                }
+                id
+            }
+            _ => return Err(ChangeError::Busy("the member at this address is being changed".to_owned())),
+        };
+        tracing::warn!(
+            old,
+            new = id,
+            "a member without usable data is replaced by a new node at its address"
+        );
+        Ok(self.joined(id))
+    }
+}

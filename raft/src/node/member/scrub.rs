@@ -1,0 +1,137 @@
+//! The scrub: a member reads all its files now and then, and repairs what is corrupt.
+//!
+//! A corrupt snapshot is made again from the storage. With a corrupt log or storage, the node exits to be
+//! [rebuilt](crate::node::corruption), but only while the other voters are a healthy majority.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout};
+
+use super::Member;
+use crate::failure;
+use crate::health::alarms::Kind;
+use crate::leadership::STATUS_TIMEOUT;
+use crate::log_store::LogReader;
+use crate::majority::is_quorum;
+use crate::membership::transfer::is_fit;
+use crate::network::message::StatusReport;
+use crate::node::corruption;
+use crate::state_machine::Keeper;
+use crate::types::NodeId;
+
+/// The scrub reads at most this much per second.
+const BYTES_PER_SECOND: f64 = (32 << 20) as f64;
+/// It pauses after this many bytes.
+const STEP_BYTES: usize = 1 << 20;
+/// The first scrub begins this long after the start at the latest, so that frequent restarts do not prevent all.
+const FIRST_AFTER: Duration = Duration::from_secs(3600);
+/// How often a pending repair, and the configuration, are checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time between two checks of a snapshot that could not be sent.
+const SUSPICION_INTERVAL: Duration = Duration::from_secs(60);
+
+/// What a scrub has found.
+enum Damage {
+    Snapshot(String),
+    Data(String),
+}
+
+/// Reads the snapshot, and the rest too if `all` or if the snapshot is corrupt. Blocking.
+fn scrub(keeper: &Keeper, log: &LogReader, all: bool) -> Option<Damage> {
+    let mut unpaid = 0;
+    let mut pace = |bytes| {
+        unpaid += bytes;
+        if unpaid >= STEP_BYTES {
+            std::thread::sleep(Duration::from_secs_f64(
+                std::mem::take(&mut unpaid) as f64 / BYTES_PER_SECOND,
+            ));
+        }
+    };
+    let snapshot =
+        keeper.verify_snapshot(&mut pace).map(|error| Damage::Snapshot(format!("the snapshot: {error}")));
+    if !all && snapshot.is_none() {
+        return None;
+    }
+    if let Some(error) = keeper.verify_storage(&mut pace) {
+        return Some(Damage::Data(format!("the storage: {error}")));
+    }
+    let log = log.first_corrupt(&mut pace).filter(|(_, error)| corruption::is_reported_by(error));
+    log.map(|(_, error)| Damage::Data(format!("the log: {error}"))).or(snapshot)
+}
+
+impl Member {
+    /// Runs as long as the member exists. `unsent` is notified when a snapshot could not be sent.
+    pub(super) async fn keep_scrubbed(member: Weak<Self>, unsent: Arc<Notify>) {
+        let (mut last, mut longest, mut suspected) = (Instant::now(), FIRST_AFTER, None::<Instant>);
+        let mut corrupt_data = None;
+        loop {
+            let is_unsent = timeout(CHECK_INTERVAL, unsent.notified()).await.is_ok();
+            let Some(this) = member.upgrade() else { return };
+            let interval = this.config.load().raft.scrub_interval;
+            let is_due = !interval.is_zero() && last.elapsed() >= interval.min(longest);
+            let is_suspect = is_unsent && suspected.is_none_or(|at| at.elapsed() >= SUSPICION_INTERVAL);
+            if is_due || is_suspect {
+                let (keeper, log) = (this.keeper.clone(), this.log.reader());
+                let Ok(found) = spawn_blocking(move || scrub(&keeper, &log, is_due)).await else { return };
+                if is_due {
+                    (last, longest, corrupt_data) = (Instant::now(), Duration::MAX, None);
+                    metrics::counter!("raft_proxy_scrubs_total").increment(1);
+                } else {
+                    suspected = Some(Instant::now());
+                }
+                match found {
+                    Some(Damage::Data(detail)) => corrupt_data = Some(detail),
+                    Some(Damage::Snapshot(detail)) => this.renew_snapshot(&detail).await,
+                    None => {}
+                }
+                this.alarms.set(Kind::Corrupt, corrupt_data.as_ref());
+            }
+            if let Some(detail) = &corrupt_data
+                && this.can_be_rebuilt().await
+            {
+                return this.exit_for_repair(detail).await;
+            }
+        }
+    }
+
+    /// Returns when a corrupt snapshot has been replaced.
+    async fn renew_snapshot(&self, detail: &str) {
+        self.alarms.raise(Kind::Corrupt, detail);
+        let mut made = self.keeper.made();
+        while self.raft.trigger().snapshot().await.is_ok() && !made.has_changed().unwrap_or(true) {
+            if timeout(CHECK_INTERVAL, made.changed()).await.is_ok() {
+                break;
+            }
+        }
+    }
+
+    /// Whether the other voters are a healthy majority. Two corrupt nodes see each other's alarm, and both stay.
+    async fn can_be_rebuilt(&self) -> bool {
+        if !corruption::is_repairable(&self.config.load())
+            || self.cluster_version() < crate::version::WITH_REJOIN
+        {
+            return false;
+        }
+        let is_sound = |report: &StatusReport| {
+            is_fit(&report.status)
+                && report.status.alarms.iter().all(|alarm| alarm.name != Kind::Corrupt.name())
+        };
+        let reports = self.leadership.reports(STATUS_TIMEOUT).await;
+        let sound: Vec<NodeId> =
+            reports.iter().filter(|(_, report)| is_sound(report)).map(|(id, _)| *id).collect();
+        is_quorum(&self.leadership.voters(), &sound)
+    }
+
+    async fn exit_for_repair(&self, detail: &str) {
+        let others = self.leadership.others().into_iter();
+        let members: Vec<String> = others.filter_map(|id| Some(self.leadership.place(id)?.raft)).collect();
+        corruption::note(&self.config.load(), &members);
+        self.resign().await;
+        failure::fail(format!(
+            "this node's files are corrupt; start it again to rebuild it from its peers: {detail}"
+        ));
+    }
+}

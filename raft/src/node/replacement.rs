@@ -1,0 +1,167 @@
+//! A node without usable data rejoins under a new id, with the configuration that it had.
+//!
+//! Under its old id it could undo acknowledged writes. So it asks the members, as a node without a cluster, to replace
+//! the member at its address. They commit that without it; it then joins as a learner and takes over the old vote once
+//! it has caught up. The file `replaces` holds the configured id, which from then on only names the data directory.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use adapter::durable_file;
+use conf::{ClusterConfig, Live};
+use tokio::net::TcpListener;
+use tokio::time::{Instant, sleep};
+
+use super::enrollment::{self, Enrollment, How};
+use super::error::StartError;
+use crate::discovery::{self, NodeDiscovery};
+use crate::identity::{self, EXTENT_FILE, Identity};
+use crate::membership::change::{ChangeError, Join, Joined};
+use crate::network::credentials::Credentials;
+use crate::network::pool::{CallError, Pool};
+use crate::network::traffic::Traffic;
+use crate::network::{gate, path, wire};
+use crate::version;
+
+const FILE: &str = "replaces";
+/// Marks a data directory whose content is to be given up. It holds addresses of members, one per line.
+pub(super) const CONDEMNED: &str = "corrupt";
+/// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
+const MEMBER_FILES: [&str; 6] = ["identity", "log", EXTENT_FILE, "snapshots", "entry", FILE];
+/// How long a seed has to prove itself, and to answer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY: Duration = Duration::from_millis(500);
+/// Every how many rounds the wait is logged.
+const NOTICE_EVERY: u32 = 20;
+
+/// Whether the data directory is that of a node that has replaced the configured one.
+pub(super) fn is_in(config: &ClusterConfig) -> Result<bool, StartError> {
+    let data_dir = &config.node.data_dir;
+    let replaced = match fs::read_to_string(data_dir.join(FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        read => read.map_err(failed(data_dir))?,
+    };
+    Ok(replaced.trim().parse() == Ok(config.own_id()) && Identity::load(data_dir)?.is_some())
+}
+
+/// Whether an error of a start says that the node is empty, and that the members will not take it under its id.
+pub(super) fn may_cure(error: &StartError) -> bool {
+    // A stranger may have asked members that have themselves been replaced.
+    matches!(error, StartError::Wiped { .. } | StartError::Removed { .. } | StartError::Stranger { .. })
+}
+
+/// The addresses of other members, as far as the configuration and the data directory know them.
+pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
+    let (data_dir, own) = (&config.node.data_dir, config.advertised_raft());
+    let noted = fs::read_to_string(data_dir.join(CONDEMNED)).unwrap_or_default();
+    let joined = enrollment::read(data_dir, 0, &own).map(|how| how.places()).unwrap_or_default();
+    let configured = config.cluster.members.iter().map(|member| member.address.clone());
+    let all = noted.lines().map(str::to_owned).chain(configured).chain(config.cluster.join.clone());
+    let mut seeds: Vec<String> = all.chain(joined.into_values()).filter(|seed| *seed != own).collect();
+    seeds.sort_unstable();
+    seeds.dedup();
+    seeds
+}
+
+/// Asks for the place of the member at this node's address, for as long as the cluster only lacks a leader or is busy.
+/// Meanwhile `listener` proves that no member is there.
+pub(super) async fn obtain(live: &Live, listener: TcpListener) -> Result<Joined, ChangeError> {
+    let credentials =
+        Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
+    let asking = async {
+        let mut round = 0_u32;
+        loop {
+            match ask(live).await {
+                Err(error @ (ChangeError::NoLeader | ChangeError::Busy(_) | ChangeError::Unknown)) => {
+                    if round.is_multiple_of(NOTICE_EVERY) {
+                        tracing::warn!(%error, "this node waits to rejoin its cluster under a new id");
+                    }
+                }
+                answer => return answer,
+            }
+            round = round.wrapping_add(1);
+            sleep(RETRY).await;
+        }
+    };
+    tokio::select! {
+        answer = asking => answer,
+        () = gate::run(credentials, listener, |_, _| async {}) => Err(ChangeError::NoCluster),
+    }
+}
+
+/// Asks each seed once. A refusal counts only if no seed says to wait.
+pub(super) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
+    let config = ClusterConfig::clone(&live.load());
+    // With a certificate that names the old id, this claim fails, as any under a new id would.
+    let credentials =
+        Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
+    let join = Join { id: 0, raft: config.advertised_raft(), newest_version: version::newest() };
+    let body = wire::encode(&(join, &config.cluster.id));
+    let mut outcome = ChangeError::Unreachable("no member answers".to_owned());
+    for seed in discovery::find_seeds(&seeds(&config)).await {
+        let pool =
+            Pool::new(0, NodeDiscovery::new(seed, None), credentials.clone(), Arc::new(Traffic::uncounted()));
+        if pool.open_ahead(Instant::now() + CONNECT_TIMEOUT).await.is_err() {
+            continue;
+        }
+        let error = match pool.call(path::REJOIN, body.clone(), Instant::now() + ANSWER_TIMEOUT).await {
+            Ok(answer) => match wire::decode(&answer) {
+                Ok(Ok(joined)) => return Ok(joined),
+                Ok(Err(error)) => error,
+                Err(error) => ChangeError::Refused(error.to_string()),
+            },
+            Err(error @ CallError::Refused { status, .. }) if status.is_client_error() => {
+                ChangeError::Refused(error.to_string())
+            }
+            Err(_) => ChangeError::NoLeader,
+        };
+        if !matches!(outcome, ChangeError::NoLeader | ChangeError::Busy(_) | ChangeError::Unknown) {
+            outcome = error;
+        }
+    }
+    Err(outcome)
+}
+
+/// Moves the files of the old member, and those named in `more`, into the directory `to`. After a crash in between,
+/// the next start asks for the place again.
+pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), StartError> {
+    let (marker, io_error) = (data_dir.join(CONDEMNED), || failed(data_dir));
+    if !marker.exists() {
+        durable_file::write(&marker, b"").map_err(io_error())?;
+    }
+    fs::create_dir_all(to).map_err(io_error())?;
+    for name in MEMBER_FILES.iter().chain(more).filter(|name| data_dir.join(name).exists()) {
+        durable_file::rename(&data_dir.join(name), &to.join(name)).map_err(io_error())?;
+        durable_file::sync_directory(data_dir).map_err(io_error())?;
+    }
+    fs::remove_file(marker).and_then(|()| durable_file::sync_directory(data_dir)).map_err(io_error())
+}
+
+/// Makes a vacant data directory that of the new member.
+pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
+    let (Joined { id, cluster_id, members }, data_dir) = (joined, &config.node.data_dir);
+    let own = config.advertised_raft();
+    let others = members.into_iter().filter(|(other, peer)| *other != id && peer.raft != own).collect();
+    enrollment::write(data_dir, &How::Joined(others))?;
+    durable_file::write(&data_dir.join(FILE), format!("{}\n", config.own_id()).as_bytes())
+        .map_err(failed(data_dir))?;
+    identity::create(data_dir, id, &cluster_id)?;
+    tracing::warn!(configured = config.own_id(), node = id, "this node rejoins its cluster under a new id");
+    Ok(Enrollment { id, cluster_id, how: How::Joining })
+}
+
+/// Removes what a start has created in a data directory that was empty, and enrolls it.
+pub(super) fn start_over(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
+    let data_dir = &config.node.data_dir;
+    let empty = data_dir.join(format!("empty-{}.tmp", joined.id));
+    vacate(data_dir, &[], &empty)?;
+    fs::remove_dir_all(empty).map_err(failed(data_dir))?;
+    enroll(config, joined)
+}
+
+fn failed(data_dir: &Path) -> impl FnOnce(io::Error) -> StartError {
+    move |error| StartError::Config(format!("{}: {error}", data_dir.display()))
+}

@@ -1,0 +1,60 @@
+//! Saves what can be saved of a survivor whose log is corrupt or cut.
+
+use conf::{ClusterConfig, StorageKind};
+use openraft::storage::{RaftLogStorage, RaftStateMachine};
+
+use super::RecoverError;
+use crate::log_store::LogStore;
+use crate::state_machine::{KiwiStateMachine, Mark};
+use crate::types::LogId;
+
+/// Makes a snapshot if the storage has applied entries that the log can no longer supply.
+pub(super) async fn keep_storage(
+    config: &ClusterConfig,
+    cluster_id: &str,
+    log: &LogStore,
+) -> Result<(), RecoverError> {
+    let data_dir = &config.node.data_dir;
+    let name = if config.storage.kind == StorageKind::Kiwi { "index" } else { "data" };
+    let end = log.last_log_id().map_or(0, |last| last.index + 1);
+    let lost_from = log.reader().first_corrupt(|_| {}).map_or(end, |(index, _)| index);
+    if !data_dir.join(name).exists() {
+        return Ok(());
+    }
+    let Ok(adapter) =
+        adapter::open(config).inspect_err(|error| tracing::warn!(%error, "the storage is not used"))
+    else {
+        return Ok(());
+    };
+    let applied = Mark::of(&adapter.applied().position).ok().and_then(|mark| mark.applied);
+    let mut kept = Ok(());
+    if applied.is_some_and(|applied| applied.index >= lost_from) {
+        kept = match KiwiStateMachine::open(adapter.clone(), data_dir, cluster_id, log.reader()).await {
+            Ok(mut machine) => machine.get_snapshot_builder().await.build_once().await,
+            Err(error) => Err(error.to_string()),
+        };
+    }
+    adapter.close().await;
+    kept.map_err(|error| {
+        RecoverError::Entries(format!("it lacks applied entries, and no snapshot can be made: {error}"))
+    })
+}
+
+/// Removes corrupt entries: those that the snapshot holds with all before them, others with all after them.
+pub(super) async fn drop_corrupt(log: &mut LogStore, snapshot: Option<LogId>) -> Result<(), RecoverError> {
+    while let Some((index, error)) = log.reader().first_corrupt(|_| {}) {
+        let removed = match snapshot.filter(|snapshot| snapshot.index >= index) {
+            Some(snapshot) => log.purge(snapshot).await,
+            None => {
+                tracing::warn!(
+                    index,
+                    error,
+                    "the log is corrupt: the entries from this index on are given up"
+                );
+                log.truncate(LogId { index, ..LogId::default() }).await
+            }
+        };
+        removed.map_err(|error| RecoverError::Entries(error.to_string()))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,59 @@
+//! Reads a node's snapshot and storage from disk, to find corruption before anything needs them.
+
+use std::io::{self, Read};
+use std::path::Path;
+
+use adapter::StorageError;
+use adapter::snapshot::survey;
+
+use super::keeper::Keeper;
+use super::{checkpoints, files, stream};
+use crate::node::corruption;
+
+/// Tells its second part how many bytes were read.
+struct Paced<R, P>(R, P);
+
+impl<R: Read, P: FnMut(usize)> Read for Paced<R, P> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).inspect(|bytes| (self.1)(*bytes))
+    }
+}
+
+impl Keeper {
+    /// What is corrupt in the newest snapshot. Blocking.
+    pub(crate) fn verify_snapshot(&self, pace: impl FnMut(usize)) -> Option<String> {
+        let (_, snapshot) = self.shared.files.newest()?;
+        let read = stream::open(&snapshot.path, &self.shared.cluster_id)
+            .and_then(|stream| survey(Paced(stream, pace)));
+        // One that was replaced meanwhile may have lost its files.
+        let is_newest = self.shared.files.newest().is_some_and(|(_, newest)| newest.path == snapshot.path);
+        corrupt(read.err().filter(|_| is_newest)?, &snapshot.path)
+    }
+
+    /// What is corrupt in the files of the embedded engine. They are read through a checkpoint, past its caches.
+    /// Blocking.
+    pub(crate) fn verify_storage(&self, pace: impl FnMut(usize)) -> Option<String> {
+        if !self.shared.can_checkpoint {
+            return None;
+        }
+        let copy = self.shared.files.unfinished_checkpoint();
+        let read = self.shared.adapter.checkpoint(&copy.path).and_then(|_| {
+            let stream = checkpoints::set_cluster_id(&copy.path, &self.shared.cluster_id)
+                .and_then(|()| checkpoints::stream(&copy.path));
+            survey(Paced(stream.map_err(StorageError::engine("open a checkpoint"))?, pace))
+        });
+        corrupt(read.err()?, &copy.path)
+    }
+}
+
+/// The error, unless it only says that the files could not be read now.
+fn corrupt(error: StorageError, path: &Path) -> Option<String> {
+    let text = error.to_string();
+    // The stream of a checkpoint is generated, so only the engine can find it corrupt.
+    let is_file = !files::is_checkpoint(path) && path.is_file();
+    if corruption::is_reported_by(&text) || is_file && matches!(error, StorageError::Malformed { .. }) {
+        return Some(text);
+    }
+    tracing::warn!(%error, "the scrub could not read some files");
+    None
+}

@@ -1,0 +1,185 @@
+//! One flipped bit in a snapshot, a data file or the log.
+
+use std::fs;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use tests::ask::{ask, wait_for};
+use tests::cluster::Cluster;
+use tests::engine::Engine;
+
+use super::{
+    data_dir, get, metric, recover, run, wait_for_alarm, wait_for_no_alarm, wait_until_replaced, write_large,
+};
+
+const SCRUB: [(&str, &str); 1] = [("raft.scrub_interval", "1s")];
+/// A value that is found again in the files of the log.
+const MARKER: &str = "the-value-whose-bit-flips";
+
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
+
+fn flip(path: &Path, at: usize) {
+    let (file, mut byte) = (fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
+    file.read_exact_at(&mut byte, at as u64).unwrap();
+    file.write_all_at(&[byte[0] ^ 4], at as u64).unwrap();
+    file.sync_all().unwrap();
+}
+
+/// Flips a bit in the middle of the largest file with this extension.
+fn flip_largest(directory: &Path, extension: &str) {
+    let size = |path: &PathBuf| fs::metadata(path).map_or(0, |file| file.len() as usize);
+    let found =
+        files(directory).into_iter().filter(|path| path.extension().is_some_and(|it| it == extension));
+    let largest = found.max_by_key(size).unwrap();
+    flip(&largest, size(&largest) / 2);
+}
+
+/// Flips a bit of [`MARKER`] in the segments or the journal.
+fn flip_in_log(cluster: &Cluster, index: usize) {
+    let is_log =
+        |path: &PathBuf| ["/segment-", "/journal-"].iter().any(|name| path.to_string_lossy().contains(name));
+    let found = files(&data_dir(cluster, index).join("log")).into_iter().filter(is_log).find_map(|path| {
+        // The records are at the start of a preallocated file.
+        let mut start = Vec::new();
+        std::io::Read::read_to_end(
+            &mut std::io::Read::take(fs::File::open(&path).unwrap(), 1 << 20),
+            &mut start,
+        )
+        .unwrap();
+        Some((start.windows(MARKER.len()).position(|bytes| bytes == MARKER.as_bytes())?, path))
+    });
+    let (at, path) = found.unwrap();
+    flip(&path, at);
+}
+
+fn write_marker(cluster: &Cluster) {
+    run(cluster, 0, "SET before yes");
+    run(cluster, 0, &format!("SET marked {MARKER}"));
+    (0..5).for_each(|_| run(cluster, 0, "INCR after"));
+    cluster.settle();
+}
+
+/// Restarts a node that exits, as its supervisor would, and checks that it is rebuilt and has kept its old files.
+fn is_rebuilt(cluster: &mut Cluster, index: usize) {
+    assert_eq!(cluster.wait_for_end(index), Some(1));
+    cluster.launch(index);
+    wait_until_replaced(cluster, index);
+    cluster.settle();
+    cluster.assert_equal_digests();
+    let is_aside =
+        |path: &PathBuf| path.to_string_lossy().contains("/corrupt-") && path.ends_with("identity");
+    assert!(fs::read_dir(data_dir(cluster, index)).unwrap().any(|entry| {
+        let identity = entry.unwrap().path().join("identity");
+        identity.exists() && is_aside(&identity)
+    }));
+}
+
+#[test]
+fn the_scrub_finds_a_corrupt_data_file_and_the_node_is_rebuilt() {
+    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &SCRUB);
+    let mut connection = cluster.connect(0);
+    let mut fill = redis::pipe();
+    let noise = tests::seed::noise(400 * 200);
+    noise.chunks(200).enumerate().for_each(|(key, value)| drop(fill.set(key, value)));
+    fill.exec(&mut connection).unwrap();
+    cluster.settle();
+    run(&cluster, 1, "SAVE");
+    flip_largest(&data_dir(&cluster, 1).join("data"), "sst");
+    is_rebuilt(&mut cluster, 1);
+    assert!(cluster.log(1).contains("files are corrupt; start it again"), "{}", cluster.log(1));
+}
+
+#[test]
+fn a_corrupt_log_is_reported_at_once_and_rebuilt_only_when_the_others_are_a_majority() {
+    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &SCRUB);
+    write_marker(&cluster);
+    cluster.kill(2);
+    flip_in_log(&cluster, 1);
+    assert!(wait_for_alarm(&cluster, 0, 1, "corrupt").starts_with("the log"));
+    let scrubs = metric(&cluster, 1, "raft_proxy_scrubs_total");
+    wait_for("another scrub", || metric(&cluster, 1, "raft_proxy_scrubs_total") > scrubs);
+    run(&cluster, cluster.leader(), "SET during yes");
+    cluster.launch(2);
+    is_rebuilt(&mut cluster, 1);
+}
+
+#[test]
+fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
+    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
+    write_marker(&cluster);
+    cluster.kill(1);
+    flip_in_log(&cluster, 1);
+    cluster.launch(1);
+    is_rebuilt(&mut cluster, 1);
+    assert_eq!(get(&cluster, 1, "marked").as_deref(), Some(MARKER));
+}
+
+#[test]
+fn a_corrupt_snapshot_that_cannot_be_sent_is_made_again() {
+    let mut cluster =
+        Cluster::prepare(&[Engine::Embedded; 3], &[("raft.keep_entries", "2")]).with_shipped_config("");
+    // Snapshots are dumps in this version.
+    cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(4));
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    cluster.kill(2);
+    let leader = cluster.leader();
+    let before = cluster.status(leader).unwrap().last_log;
+    write_large(&cluster, leader, 8);
+    cluster.settle();
+    for index in 0..2 {
+        run(&cluster, index, "SAVE");
+        wait_for("the purge", || cluster.status(index).unwrap().purged > before + 1);
+        flip_largest(&data_dir(&cluster, index).join("snapshots"), "snap");
+    }
+    cluster.launch(2);
+    cluster.leader();
+    cluster.settle();
+    cluster.assert_equal_digests();
+    (0..3).for_each(|index| wait_for_no_alarm(&cluster, index));
+    assert!((0..2).any(|index| cluster.log(index).contains("the snapshot: malformed")));
+}
+
+/// `is_flushed`: the storage has what the log loses. `restarts`: the corrupt record is not in the newest file.
+fn recovers_with_a_corrupt_log(version: Option<u16>, is_flushed: bool, restarts: bool) {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
+    cluster.nodes[0].speaks = version;
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    write_marker(&cluster);
+    if is_flushed {
+        cluster.stop(0)
+    } else {
+        cluster.kill(0)
+    }
+    if restarts {
+        cluster.launch_all();
+        run(&cluster, 0, "SET restarted yes");
+        cluster.kill(0);
+    }
+    flip_in_log(&cluster, 0);
+    recover(&mut cluster, 0);
+    assert_eq!(get(&cluster, 0, "before").as_deref(), Some("yes"));
+    assert_eq!(get(&cluster, 0, "after").as_deref(), is_flushed.then_some("5"));
+    assert_eq!(get(&cluster, 0, "restarted").is_some(), restarts && is_flushed);
+    assert_eq!(ask::<u64>(&mut cluster.connect(0), "INCR recovered"), Ok(1));
+    cluster.kill(0);
+    cluster.launch_all();
+    assert_eq!(get(&cluster, 0, "recovered").as_deref(), Some("1"));
+}
+
+#[test]
+fn a_last_survivor_is_recovered_up_to_the_corruption_in_its_log() {
+    recovers_with_a_corrupt_log(Some(4), false, false);
+    recovers_with_a_corrupt_log(None, false, false);
+    recovers_with_a_corrupt_log(None, false, true);
+}
+
+#[test]
+fn a_last_survivor_keeps_what_its_storage_has_beyond_the_corruption() {
+    recovers_with_a_corrupt_log(None, true, false);
+    recovers_with_a_corrupt_log(None, true, true);
+}

@@ -1,0 +1,100 @@
+//! An older copy of a member helps to elect a leader that lacks an acknowledged write.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use tests::cluster::Cluster;
+use tests::engine::Engine;
+
+use super::{data_dir, get, run, wait_for_alarm};
+
+const CONFLICT: &str = "has a history that conflicts with its cluster's";
+
+fn copy(from: &Path, to: &Path) {
+    let _ = fs::remove_dir_all(to);
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+fn three() -> Cluster {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
+    cluster.nodes.iter_mut().for_each(|node| node.link = Some(tests::link::Link::to(node.raft_port)));
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    cluster
+}
+
+/// Returns a cluster in which `k` is `old`, and its stopped node, on which `k` is `new`.
+fn fork() -> (Cluster, usize) {
+    let mut cluster = three();
+    run(&cluster, 0, "SET k old");
+    cluster.settle();
+    let a = cluster.leader();
+    let (b, c, older) = ((a + 1) % 3, (a + 2) % 3, cluster.dir().join("older"));
+    cluster.kill(b);
+    copy(&data_dir(&cluster, b), &older);
+    cluster.launch(b);
+    cluster.leader();
+    cluster.kill(c);
+    run(&cluster, cluster.leader(), "SET k new");
+    cluster.settle();
+    cluster.kill(b);
+    cluster.stop(a);
+    copy(&older, &data_dir(&cluster, b));
+    cluster.launch(b);
+    cluster.launch(c);
+    let leader = cluster.leader();
+    (0..40).for_each(|_| run(&cluster, leader, "INCR n"));
+    cluster.settle();
+    (cluster, a)
+}
+
+/// Checks that a node exits, and does so again when no other is there to tell it why.
+fn stays_refused(cluster: &mut Cluster, index: usize, reason: &str) {
+    assert_eq!(cluster.wait_for_end(index), Some(1));
+    assert!(cluster.log(index).contains(reason), "{}", cluster.log(index));
+    (0..3).filter(|other| *other != index).for_each(|other| cluster.kill(other));
+    let before = cluster.log(index).len();
+    cluster.launch(index);
+    assert_eq!(cluster.wait_for_end(index), Some(1));
+    assert!(cluster.log(index)[before..].contains(reason), "{}", cluster.log(index));
+}
+
+#[test]
+fn a_node_with_another_history_does_not_start_and_keeps_its_data() {
+    let (mut cluster, a) = fork();
+    let (other, before) = ((a + 1) % 3, cluster.log(a).len());
+    cluster.launch(a);
+    assert!(wait_for_alarm(&cluster, other, a, "refused").contains(CONFLICT));
+    assert_eq!(get(&cluster, other, "k").as_deref(), Some("old"));
+    stays_refused(&mut cluster, a, CONFLICT);
+    assert!(!cluster.log(a)[before..].contains("ready for clients"));
+    super::recover(&mut cluster, a);
+    assert_eq!(get(&cluster, a, "k").as_deref(), Some("new"));
+}
+
+#[test]
+fn a_node_with_another_history_that_cannot_ask_stops_when_the_leader_calls() {
+    let (mut cluster, a) = fork();
+    (0..3).filter(|other| *other != a).for_each(|other| cluster.link(other).cut_from(cluster.nodes[a].id));
+    cluster.launch(a);
+    stays_refused(&mut cluster, a, "which leads, has");
+    assert!(cluster.log(a).contains(CONFLICT));
+}
+
+#[test]
+fn an_older_copy_stays_refused_when_the_leader_that_knew_is_gone() {
+    let mut cluster = three();
+    let leader = cluster.leader();
+    let (victim, older) = ((leader + 1) % 3, cluster.dir().join("older"));
+    cluster.stop(victim);
+    copy(&data_dir(&cluster, victim), &older);
+    cluster.launch(victim);
+    cluster.leader();
+    (0..20).for_each(|_| run(&cluster, leader, "INCR n"));
+    cluster.settle();
+    cluster.kill(victim);
+    copy(&older, &data_dir(&cluster, victim));
+    cluster.launch(victim);
+    stays_refused(&mut cluster, victim, "is an older copy");
+}
