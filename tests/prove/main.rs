@@ -40,6 +40,9 @@ struct Arguments {
     /// Seconds after the last fault within which every node must answer
     #[arg(long, default_value_t = 10.0)]
     recovery: f64,
+    /// Seconds within which writes must resume during a fault that spares a majority
+    #[arg(long, default_value_t = 5.0)]
+    progress: f64,
     /// Where journal, histories and logs are left; without it, a directory for the seed under target/prove
     #[arg(long)]
     dir: Option<PathBuf>,
@@ -111,6 +114,7 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
         kinds,
         clients: Clients::default(),
         recovery: Duration::from_secs_f64(arguments.recovery),
+        progress: Some(Duration::from_secs_f64(arguments.progress)),
         dir,
     })
 }

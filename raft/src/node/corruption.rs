@@ -23,7 +23,8 @@ const SIGNS: [&str; 3] = ["Corruption:", " is damaged", "holds damaged data"];
 
 /// Whether an error is about corrupt files, and not about a failure to read them.
 pub(crate) fn is_reported_by(error: &str) -> bool {
-    SIGNS.iter().any(|sign| error.contains(sign))
+    // RocksDB also calls it corruption if it cannot open a file, for example for lack of descriptors.
+    SIGNS.iter().any(|sign| error.contains(sign)) && !error.contains("IO error")
 }
 
 /// Whether a node with this configuration can be rebuilt. A Kiwi's data cannot be set aside.

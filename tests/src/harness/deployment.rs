@@ -21,6 +21,7 @@ use super::process::Process;
 use crate::clock_shim::WallClock;
 use crate::cluster::{SECRET, beside_tests, binary};
 use crate::differential::resp::Frame;
+use crate::disk_fault;
 use crate::engine::Engine;
 use crate::netns::Network;
 use crate::ports;
@@ -57,6 +58,8 @@ pub struct Slot {
     pub disk: PathBuf,
     /// The wall clock of its processes, if it can be moved.
     pub clock: Option<WallClock>,
+    /// Faults of its disk, if they can be injected.
+    pub disk_faults: Option<disk_fault::Disk>,
     /// Who lives here.
     pub node: Option<Node>,
     ports: [u16; 3],
@@ -75,6 +78,10 @@ pub struct Node {
     pub storage: Option<Process>,
     /// One of those who form the cluster; else it waits to join.
     founder: bool,
+    /// The id in its configuration.
+    configured_id: u64,
+    /// Whether its next start may rejoin under a new id.
+    pub rejoins: bool,
 }
 
 /// All slots.
@@ -143,6 +150,14 @@ impl Deployment {
         self.next_id - 1
     }
 
+    /// The node in a slot has rejoined under this id.
+    pub fn rejoined(&mut self, slot: usize, id: u64) -> Result<()> {
+        self.next_id = self.next_id.max(id + 1);
+        let node = self.node(slot)?;
+        (node.id, node.rejoins) = (id, false);
+        Ok(())
+    }
+
     /// Puts a node that waits to join into a slot, without starting it.
     pub fn settle(&mut self, slot: usize, id: u64) {
         self.slots[slot].node = Some(Node::new(id, false));
@@ -209,7 +224,8 @@ impl Deployment {
         let mut command = place.command(&binary());
         command
             .arg("serve")
-            .args(["--node-id", &node.id.to_string()])
+            .args(["--node-id", &node.configured_id.to_string()])
+            .args(["--cluster-rejoin", &node.rejoins.to_string()])
             .arg("--node-data-dir")
             .arg(place.disk.join("data"))
             .args(["--listen-resp", &place.address().to_string()])
@@ -223,6 +239,11 @@ impl Deployment {
                 .map(|slot| format!("{}={}", slot + 1, self.slots[slot].raft_address()))
                 .collect();
             command.args(["--cluster-members", &members.join(",")]);
+        }
+        if node.rejoins && !node.founder {
+            let others = self.members().into_iter().filter(|other| *other != slot);
+            let seeds: Vec<String> = others.map(|other| self.slots[other].raft_address()).collect();
+            command.args(["--cluster-join", &seeds.join(",")]);
         }
         if self.engine.is_kiwi() {
             command.args(["--storage-kind", "kiwi"]);
@@ -356,9 +377,18 @@ impl Slot {
             let clock = shim.clock(dir.join(format!("clock{}", index + 1)));
             (shim.environment(&clock), clock)
         });
-        let (environment, clock) =
+        let (mut environment, clock): (Vec<_>, _) =
             clock.map_or((Vec::new(), None), |(environment, clock)| (environment.into(), Some(clock)));
+        let disk_faults = ground.disk_shim.as_ref().map(|library| {
+            let faults = disk_fault::Disk::new(dir.join(format!("disk-fault{}", index + 1)));
+            for (_, libraries) in environment.iter_mut().filter(|(name, _)| name == "LD_PRELOAD") {
+                *libraries = format!("{libraries}:{}", library.display());
+            }
+            environment.push(faults.variable());
+            faults
+        });
         Ok(Self {
+            disk_faults,
             host: network.map_or_else(|| "127.0.0.1".to_owned(), |network| network.host(index)),
             namespace: network.map(|network| network.name(index)),
             disk,
@@ -397,7 +427,7 @@ impl Slot {
 
 impl Node {
     fn new(id: u64, founder: bool) -> Self {
-        Self { id, sidecar: None, storage: None, founder }
+        Self { id, sidecar: None, storage: None, founder, configured_id: id, rejoins: false }
     }
 }
 

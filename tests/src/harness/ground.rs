@@ -2,7 +2,7 @@
 //!
 //! What is missing makes a run smaller, and is said aloud; where `CI` is set it is an error: there nobody reads.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::failure::{Failure, Result};
 use super::process::run;
@@ -17,6 +17,8 @@ pub struct Ground {
     pub disks: bool,
     /// Clocks that can be moved.
     pub clocks: Option<ClockShim>,
+    /// The library that makes disks slow, stalled or full.
+    pub disk_shim: Option<PathBuf>,
     /// What there is not, and why.
     pub missing: Vec<String>,
 }
@@ -31,11 +33,12 @@ impl Ground {
         let network = is_there("network namespaces", try_network());
         let disks = is_there("small disks", try_disk(dir));
         let clocks = is_there("moved clocks", run("cc", &["--version"]).map(|_| ()));
+        let disk_shim = clocks.then(|| crate::disk_fault::Disk::build_shim(dir));
         let clocks = clocks.then(|| ClockShim::build(dir));
         if !missing.is_empty() && std::env::var_os("CI").is_some() {
             return Err(Failure::Machine(format!("needed where CI is set: {}", missing.join("; "))));
         }
-        Ok(Self { network, disks, clocks, missing })
+        Ok(Self { network, disks, clocks, disk_shim, missing })
     }
 }
 
@@ -53,7 +56,7 @@ fn try_disk(dir: &Path) -> std::result::Result<(), String> {
 
 /// A file system in memory, of a given size. It goes when this is dropped.
 pub struct Disk {
-    path: std::path::PathBuf,
+    path: PathBuf,
 }
 
 impl Disk {

@@ -29,6 +29,7 @@ pub mod history;
 pub mod nemesis;
 pub mod plan;
 pub mod process;
+mod progress;
 pub mod record;
 pub mod runner;
 pub mod workload;

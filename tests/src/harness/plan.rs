@@ -50,15 +50,28 @@ pub enum Kind {
     LoseLog,
     /// The newest file of a member's Raft log is cut to two thirds, and it comes back so.
     CutLog,
+    /// Every write of a node's log takes 450 ms.
+    SlowDisk,
+    /// All reads and writes of a node's data directory block.
+    StalledDisk,
+    /// Writing a snapshot fails on every node for lack of space.
+    NoSnapshotSpace,
+    /// The leader reaches one follower, and so no majority if there are five nodes.
+    OneFollower,
+    /// A member's directory is removed, and it rejoins by itself.
+    LostVolume,
+    /// A bit flips in a member's Raft log while it is down, and it is rebuilt from its peers.
+    BitFlip,
 }
 
 use Kind::{
-    Clock, CutLink, CutLog, FullDisk, Isolate, Kill, KillAll, KillStorage, LoseLog, Membership, OneWay,
-    Pause, RollBack, Slow, Snapshot, Transfer, Wipe, WipeAmidRestart,
+    BitFlip, Clock, CutLink, CutLog, FullDisk, Isolate, Kill, KillAll, KillStorage, LoseLog, LostVolume,
+    Membership, NoSnapshotSpace, OneFollower, OneWay, Pause, RollBack, Slow, SlowDisk, Snapshot, StalledDisk,
+    Transfer, Wipe, WipeAmidRestart,
 };
 
 /// Every kind, with the name that it has on a command line.
-pub const KINDS: [(Kind, &str); 18] = [
+pub const KINDS: [(Kind, &str); 24] = [
     (Kill, "kill"),
     (KillAll, "kill-all"),
     (Pause, "pause"),
@@ -77,6 +90,12 @@ pub const KINDS: [(Kind, &str); 18] = [
     (RollBack, "roll-back"),
     (LoseLog, "lose-log"),
     (CutLog, "cut-log"),
+    (SlowDisk, "slow-disk"),
+    (StalledDisk, "stalled-disk"),
+    (NoSnapshotSpace, "no-snapshot-space"),
+    (OneFollower, "one-follower"),
+    (LostVolume, "lost-volume"),
+    (BitFlip, "bit-flip"),
 ];
 
 impl Kind {
@@ -88,7 +107,9 @@ impl Kind {
     /// Whether this machine and this engine allow it.
     pub fn is_possible(self, ground: &Ground, engine: Engine) -> bool {
         match self {
-            Isolate | OneWay | CutLink | Slow => ground.network,
+            Isolate | OneWay | CutLink | Slow | OneFollower => ground.network,
+            SlowDisk | StalledDisk | NoSnapshotSpace => ground.disk_shim.is_some(),
+            BitFlip => !engine.is_kiwi(),
             Clock => ground.clocks.is_some(),
             FullDisk => ground.disks,
             KillStorage => engine.is_kiwi(),
@@ -100,6 +121,17 @@ impl Kind {
     /// leaves no room for that.
     fn pairs(self) -> bool {
         !matches!(self, KillAll | Wipe | WipeAmidRestart | RollBack | LoseLog | CutLog)
+            && !self.is_self_healing()
+    }
+
+    /// Whether the cluster must notice it and react by itself, which it does only beside a healthy majority.
+    pub fn is_self_healing(self) -> bool {
+        matches!(self, SlowDisk | StalledDisk | NoSnapshotSpace | OneFollower | LostVolume | BitFlip)
+    }
+
+    /// Whether, alone, it leaves a connected majority healthy.
+    pub fn spares_a_majority(self) -> bool {
+        !matches!(self, KillAll | WipeAmidRestart | LoseLog | CutLog)
     }
 }
 

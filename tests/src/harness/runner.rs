@@ -17,10 +17,10 @@ use super::deployment::{Deployment, PATIENCE, ask};
 use super::failure::{Failure, Result};
 use super::ground::Ground;
 use super::history::{Operation, Outcome};
-use super::nemesis;
 use super::plan::{Kind, Plan, Round};
 use super::record::Record;
 use super::workload::{Clients, Histories, Load, collections as collection_clients};
+use super::{nemesis, progress};
 use crate::differential::resp::Frame;
 use crate::engine::Engine;
 
@@ -52,6 +52,8 @@ pub struct Options {
     pub clients: Clients,
     /// Within this time behind the last fault every node must answer writes and reads.
     pub recovery: Duration,
+    /// While one fault spares a majority, no wait for a write may be longer; none for no such check.
+    pub progress: Option<Duration>,
     /// Where journal, histories and logs are left.
     pub dir: PathBuf,
 }
@@ -176,11 +178,17 @@ impl Run {
             fault.begin(deployment)?;
             self.record.say(&format!("{:.3} begun", self.start.elapsed().as_secs_f64()))?;
         }
-        sleep(round.hold);
+        let mut evidence = Vec::new();
+        match (self.options.progress, &round.faults[..]) {
+            (Some(bound), [fault]) if fault.kind.spares_a_majority() => {
+                let pause = progress::watch(deployment, &struck, round.hold, bound)?;
+                evidence.push(format!("meanwhile, writes paused for {:.1} s at most", pause.as_secs_f64()));
+            }
+            _ => sleep(round.hold),
+        }
         faults.iter_mut().try_for_each(|fault| fault.look(deployment))?;
         let may_end: Vec<usize> = faults.iter().filter_map(|fault| fault.may_end()).collect();
         faults.sort_by_key(|fault| fault.ends_last());
-        let mut evidence = Vec::new();
         for mut fault in faults {
             let seen = fault.end(deployment)?;
             self.record.say(&format!("{:.3} ended: {seen}", self.start.elapsed().as_secs_f64()))?;

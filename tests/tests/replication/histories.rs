@@ -30,6 +30,7 @@ fn options(engine: Engine, kinds: Vec<Kind>, dir: &Path) -> Options {
         kinds,
         clients: Clients::default(),
         recovery: Duration::from_secs(10),
+        progress: None,
         dir: dir.to_owned(),
     }
 }
@@ -68,7 +69,8 @@ fn what_clients_are_told_under_faults_alone_and_in_pairs_can_have_been() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let engines = engine::all();
     if engines.contains(&Engine::Embedded) {
-        let kinds = KINDS.iter().map(|(kind, _)| *kind).collect();
+        // `partial_faults` has the others.
+        let kinds = KINDS.iter().map(|(kind, _)| *kind).filter(|kind| !kind.is_self_healing()).collect();
         run(Engine::Embedded, kinds, Duration::from_secs(90));
     }
     if engines.contains(&Engine::StandIn) {

@@ -61,7 +61,7 @@ impl Inbound for Member {
         let applied = self.progress.borrow().applied;
         let Some(committed) = self.log.committed().max(applied) else { return Ok(()) };
         // Read after the commit: only a leader from this vote on must have that entry.
-        if leader.leader_id < self.vote().leader_id {
+        if leader.leader_id < self.vote().leader_id.max(committed.leader_id) {
             return Ok(());
         }
         let Some(entry) = Iterator::find(&mut &mut *entries, |entry| conflict::excludes(committed, *entry))

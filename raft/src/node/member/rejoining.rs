@@ -22,8 +22,8 @@ impl Member {
         if self.leadership.leader().is_none() {
             return Err(ChangeError::NoLeader);
         }
-        if !self.config.load().cluster.rejoin || self.cluster_version() < version::WITH_REJOIN {
-            return refused("rejoining needs cluster.rejoin and cluster version 5");
+        if self.cluster_version() < version::WITH_REJOIN {
+            return refused("rejoining needs cluster version 5");
         }
         self.check_version(&join)?;
         let membership = self.leadership.metrics().membership_config.membership().clone();

@@ -75,7 +75,10 @@ impl Member {
             let is_suspect = is_unsent && suspected.is_none_or(|at| at.elapsed() >= SUSPICION_INTERVAL);
             if is_due || is_suspect {
                 let (keeper, log) = (this.keeper.clone(), this.log.reader());
-                let Ok(found) = spawn_blocking(move || scrub(&keeper, &log, is_due)).await else { return };
+                // Only what a second reading finds too is acted on.
+                let confirmed =
+                    move || scrub(&keeper, &log, is_due).and_then(|_| scrub(&keeper, &log, is_due));
+                let Ok(found) = spawn_blocking(confirmed).await else { return };
                 if is_due {
                     (last, longest, corrupt_data) = (Instant::now(), Duration::MAX, None);
                     metrics::counter!("raft_proxy_scrubs_total").increment(1);

@@ -287,7 +287,13 @@ impl Member {
         ]);
         // Restored, it has a membership already.
         if let (Some(candidacy), Some(Admission::Form(founders)), None) = (&candidacy, &admission, applied) {
-            candidacy.form(&member.raft, founders).await?;
+            let formed = candidacy.form(&member.raft, founders).await;
+            if formed.is_err() {
+                // The process may go on to rejoin under another id.
+                member.tasks().clear();
+                let _ = member.raft.shutdown().await;
+            }
+            formed?;
         }
         if matches!(how, How::Founder(_)) {
             enrollment::forget(&config.node.data_dir)?;

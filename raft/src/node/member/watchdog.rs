@@ -77,12 +77,15 @@ impl Member {
         let (reason, better) = match (stalled, slow) {
             _ if is_unusable => (self.adapter.health().detail, select(&reports, |_| true)),
             (Some(reason), _) => (reason, ahead),
-            (None, Some(reason)) => (reason, faster),
+            (None, Some(reason)) => {
+                faster.retain(|peer| reports.get(peer).is_some_and(|report| is_fit(&report.status)));
+                (reason, faster)
+            }
             (None, None) => return,
         };
         let mut heirs = self.transfer.rank(&reports);
         heirs.retain(|heir| {
-            better.contains(heir) && reports.get(heir).is_some_and(|report| is_fit(&report.status))
+            better.contains(heir) && reports.get(heir).is_some_and(|report| report.status.storage.ok)
         });
         self.yield_leadership(heirs, &reason).await;
     }
@@ -92,7 +95,7 @@ impl Member {
         {
             return;
         }
-        tracing::warn!(reason, "this node hands leadership over: its disk or the storage cannot be used");
+        tracing::warn!(reason, "this node hands leadership over because of its disk or storage");
         let was_yielding = self.yielding.swap(true, Ordering::AcqRel);
         self.hand_over(heirs, Manner::Forced).await;
         if !was_yielding && !self.stopping.load(Ordering::Acquire) {

@@ -19,7 +19,7 @@ use crate::harness::process::run;
 const LOOKS: Duration = Duration::from_secs(2);
 
 /// Ends a node and what is beside it.
-fn kill(deployment: &mut Deployment, slot: usize) -> Result<()> {
+pub(super) fn kill(deployment: &mut Deployment, slot: usize) -> Result<()> {
     deployment.sidecar(slot)?.kill()?;
     if let Some(mut storage) = deployment.node(slot)?.storage.take() {
         storage.kill()?;
@@ -228,7 +228,7 @@ fn copy_dir(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// The file of a log that was written last.
-fn newest_journal(log: &Path) -> Result<PathBuf> {
+pub(super) fn newest_journal(log: &Path) -> Result<PathBuf> {
     let files = fs::read_dir(log)?.flatten().map(|entry| entry.path());
     let journals = files
         .filter(|path| ["/journal-", "/segment-"].iter().any(|name| path.to_string_lossy().contains(name)));

@@ -6,6 +6,8 @@
 //! | [`network`] | links that lose packets, or are slow |
 //! | [`clock`] | wall clocks that jump |
 //! | [`disk`] | full disks |
+//! | [`partial`] | slow and stalled disks, snapshots without space |
+//! | [`rejoin`] | lost volumes and flipped bits, which need no operator |
 //! | [`operator`] | leadership, members and snapshots, as an operator asks for |
 //! | [`storage`] | the Kiwi beside a node |
 //! | [`data`] | directories and logs that are lost, cut or old |
@@ -15,7 +17,9 @@ mod data;
 mod disk;
 mod network;
 mod operator;
+mod partial;
 mod process;
+mod rejoin;
 mod storage;
 
 use super::deployment::Deployment;
@@ -72,6 +76,12 @@ pub fn of(planned: &Planned, deployment: &mut Deployment, struck: &mut Vec<usize
         Kind::RollBack => Box::new(data::Damaged::of(slot, data::Damage::Older)),
         Kind::LoseLog => Box::new(data::Damaged::of(slot, data::Damage::LogRemoved)),
         Kind::CutLog => Box::new(data::Damaged::of(slot, data::Damage::LogCut)),
+        Kind::SlowDisk => Box::new(partial::Impaired::slow(slot)),
+        Kind::StalledDisk => Box::new(partial::Impaired::stalled(slot)),
+        Kind::NoSnapshotSpace => Box::new(partial::Impaired::without_snapshot_space(deployment.members())),
+        Kind::OneFollower => Box::new(network::Cut::leaving_one(slot, &others)),
+        Kind::LostVolume => Box::new(rejoin::Rejoins::wiped(slot)),
+        Kind::BitFlip => Box::new(rejoin::Rejoins::flipped(slot)),
     })
 }
 

@@ -35,6 +35,11 @@ impl Cut {
         Self { lost, beside, works: 0 }
     }
 
+    /// Between one and all others but the first, both ways.
+    pub(super) fn leaving_one(slot: usize, others: &[usize]) -> Self {
+        Self { beside: vec![(slot, others[0])], ..Self::isolating(slot, &others[1..]) }
+    }
+
     /// Between two, both ways.
     pub(super) fn between(one: usize, other: usize) -> Self {
         Self { lost: vec![(one, other), (other, one)], beside: Vec::new(), works: 0 }

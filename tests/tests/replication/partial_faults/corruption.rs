@@ -58,6 +58,8 @@ fn flip_in_log(cluster: &Cluster, index: usize) {
 fn write_marker(cluster: &Cluster) {
     run(cluster, 0, "SET before yes");
     run(cluster, 0, &format!("SET marked {MARKER}"));
+    // The last block of the log is written again from memory, which would undo a flip there.
+    run(cluster, 0, &format!("SET padding {}", "x".repeat(8192)));
     (0..5).for_each(|_| run(cluster, 0, "INCR after"));
     cluster.settle();
 }
@@ -83,7 +85,9 @@ fn the_scrub_finds_a_corrupt_data_file_and_the_node_is_rebuilt() {
     let mut connection = cluster.connect(0);
     let mut fill = redis::pipe();
     let noise = tests::seed::noise(400 * 200);
-    noise.chunks(200).enumerate().for_each(|(key, value)| drop(fill.set(key, value)));
+    for (key, value) in noise.chunks(200).enumerate() {
+        fill.set(key, value);
+    }
     fill.exec(&mut connection).unwrap();
     cluster.settle();
     run(&cluster, 1, "SAVE");

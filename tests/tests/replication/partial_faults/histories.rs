@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 
@@ -80,6 +81,38 @@ fn a_node_with_another_history_that_cannot_ask_stops_when_the_leader_calls() {
     cluster.launch(a);
     stays_refused(&mut cluster, a, "which leads, has");
     assert!(cluster.log(a).contains(CONFLICT));
+}
+
+#[test]
+fn a_node_finds_another_history_with_the_same_log_ids() {
+    let mut cluster = three();
+    let older = [0, 1].map(|index| cluster.dir().join(format!("older-{index}")));
+    super::elect(&cluster, 0);
+    run(&cluster, 0, "SET k old");
+    cluster.settle();
+    (0..3).for_each(|index| cluster.kill(index));
+    (0..2).for_each(|index| copy(&data_dir(&cluster, index), &older[index]));
+    // Only the first node can campaign, so it leads the same term twice.
+    (0..3).for_each(|index| [2, 3].into_iter().for_each(|id| cluster.link(index).cut_from(id)));
+    let write = |cluster: &Cluster, line| wait_for(line, || ask::<()>(&mut cluster.connect(0), line).is_ok());
+    [0, 2].into_iter().for_each(|index| cluster.launch(index));
+    write(&cluster, "SET k new");
+    cluster.settle();
+    cluster.stop(2);
+    cluster.kill(0);
+    for (index, older) in older.iter().enumerate() {
+        copy(older, &data_dir(&cluster, index));
+        cluster.launch(index);
+    }
+    (0..40).for_each(|_| write(&cluster, "INCR n"));
+    let before = cluster.log(2).len();
+    cluster.launch(2);
+    wait_for("the start", || {
+        cluster.log(2)[before..].contains("ready for clients") || cluster.log(2).contains(CONFLICT)
+    });
+    cluster.mend_all();
+    stays_refused(&mut cluster, 2, CONFLICT);
+    println!("{}", std::fs::read_to_string(data_dir(&cluster, 2).join("refused")).unwrap());
 }
 
 #[test]

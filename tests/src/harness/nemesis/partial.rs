@@ -1,0 +1,68 @@
+//! Disks that fail in part while their nodes keep running. The evidence is the alarm that names the fault.
+
+use std::time::Duration;
+
+use super::Fault;
+use crate::disk_fault::{Disk, DiskFault};
+use crate::harness::deployment::Deployment;
+use crate::harness::failure::{Failure, Result};
+
+/// A fault of some files on some nodes.
+pub(super) struct Impaired {
+    slots: Vec<usize>,
+    fault: DiskFault,
+    files: &'static str,
+    /// What the first node must report.
+    alarm: &'static str,
+    seen: String,
+}
+
+impl Impaired {
+    pub(super) fn slow(slot: usize) -> Self {
+        let fault = DiskFault::Slow(Duration::from_millis(450));
+        Self { slots: vec![slot], fault, files: "/data/log/", alarm: "slow-disk", seen: String::new() }
+    }
+
+    pub(super) fn stalled(slot: usize) -> Self {
+        Self { fault: DiskFault::Stalled, files: "/data/", alarm: "stalled-disk", ..Self::slow(slot) }
+    }
+
+    pub(super) fn without_snapshot_space(slots: Vec<usize>) -> Self {
+        let (files, alarm) = ("/data/snapshots/", "snapshot-failed");
+        Self { slots, fault: DiskFault::Full, files, alarm, seen: String::new() }
+    }
+
+    fn each_disk(&self, deployment: &Deployment, change: impl Fn(&Disk)) -> Result<()> {
+        let disks = self.slots.iter().map(|slot| deployment.slots[*slot].disk_faults.as_ref().map(&change));
+        disks.collect::<Option<()>>().ok_or_else(|| Failure::Machine("there is no disk shim".to_owned()))
+    }
+}
+
+impl Fault for Impaired {
+    fn begin(&mut self, deployment: &mut Deployment) -> Result<()> {
+        self.each_disk(deployment, |disk| disk.inject(self.fault, self.files))?;
+        if matches!(self.fault, DiskFault::Full) {
+            self.slots
+                .iter()
+                .try_for_each(|slot| deployment.ask(*slot, "BGSAVE").map(drop))
+                .map_err(Failure::Broken)?;
+        }
+        Ok(())
+    }
+
+    fn look(&mut self, deployment: &mut Deployment) -> Result<()> {
+        deployment.until(&format!("the alarm {}", self.alarm), |deployment| {
+            let alarms = deployment.status(self.slots[0]).map(|status| status.alarms).unwrap_or_default();
+            alarms
+                .iter()
+                .find(|alarm| alarm.name == self.alarm)
+                .map(|alarm| self.seen = alarm.to_string())
+                .is_some()
+        })
+    }
+
+    fn end(&mut self, deployment: &mut Deployment) -> Result<String> {
+        self.each_disk(deployment, Disk::heal)?;
+        Ok(format!("slot {} reported {}", self.slots[0] + 1, self.seen))
+    }
+}
