@@ -29,7 +29,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::change::TransferError;
 use crate::elections::Elections;
 use crate::health::alarms::impair_leading;
-use crate::leadership::Leadership;
+use crate::leadership::{Leadership, STATUS_TIMEOUT};
 use crate::lease::Lease;
 use crate::log_store::LogStore;
 use crate::network::message::StatusReport;
@@ -121,7 +121,14 @@ impl<C: Consensus> Transfer<C> {
 
     /// The other voters, the best successor first.
     pub(crate) async fn heirs(&self) -> Vec<NodeId> {
-        self.rank(&self.leadership.reports(RANKING_TIMEOUT).await)
+        let mut reports = self.leadership.reports(RANKING_TIMEOUT).await;
+        // A fit voter may only have been late.
+        if reports.len() < self.leadership.others().len()
+            && !reports.values().any(|report| is_fit(&report.status))
+        {
+            reports = self.leadership.reports(STATUS_TIMEOUT).await;
+        }
+        self.rank(&reports)
     }
 
     /// The other voters: fit ones first, then by applied index, then by the length of their log.

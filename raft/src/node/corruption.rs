@@ -60,7 +60,7 @@ pub async fn repair(live: &Live, listener: &TcpListener) -> Result<(), StartErro
     let unusable = |error: std::io::Error| StartError::Config(format!("{}: {error}", marker.display()));
     let answer = if is_repairable(&config) {
         let listener = listener.try_clone().and_then(tokio::net::TcpListener::from_std).map_err(unusable)?;
-        let answer = timeout(PATIENCE, replacement::obtain(live, listener)).await;
+        let answer = timeout(PATIENCE, replacement::obtain(live, listener, replacement::RETRIES)).await;
         answer.map_or_else(
             |_| Err("they have no leader".to_owned()),
             |answer| answer.map_err(|error| error.to_string()),

@@ -34,6 +34,8 @@ const MEMBER_FILES: [&str; 6] = ["identity", "log", EXTENT_FILE, "snapshots", "e
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY: Duration = Duration::from_millis(500);
+/// How often a node that knows its secret to be right asks again when it reaches nobody.
+pub(super) const RETRIES: u32 = 2;
 /// Every how many rounds the wait is logged.
 const NOTICE_EVERY: u32 = 20;
 
@@ -67,8 +69,8 @@ pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
 }
 
 /// Asks for the place of the member at this node's address, for as long as the cluster only lacks a leader or is busy.
-/// Meanwhile `listener` proves that no member is there.
-pub(super) async fn obtain(live: &Live, listener: TcpListener) -> Result<Joined, ChangeError> {
+/// Meanwhile `listener` proves that no member is there. If nobody is reached, it tries `retries` more times.
+pub(super) async fn obtain(live: &Live, listener: TcpListener, retries: u32) -> Result<Joined, ChangeError> {
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
     let asking = async {
@@ -80,6 +82,7 @@ pub(super) async fn obtain(live: &Live, listener: TcpListener) -> Result<Joined,
                         tracing::warn!(%error, "this node waits to rejoin its cluster under a new id");
                     }
                 }
+                Err(ChangeError::Unreachable(_)) if round < retries => {}
                 answer => return answer,
             }
             round = round.wrapping_add(1);

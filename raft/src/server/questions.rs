@@ -9,6 +9,7 @@ use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
 use super::{Failure, Server, stopping};
+use crate::health::alarms::Kind;
 use crate::logger::RaftLogger;
 use crate::network::frames::Question;
 use crate::network::gate::Caller;
@@ -35,6 +36,7 @@ impl Server {
                 node.check_history(leader, &mut entries.chain(append.rpc.prev_log_id)).map_err(stopping)?;
                 let end = append.rpc.entries.last().map(|entry| entry.log_id).or(append.rpc.prev_log_id);
                 let committed = append.rpc.leader_commit.min(end);
+                let is_caught_up = committed.is_some() && committed == append.rpc.leader_commit;
                 append.rpc.leader_commit = node.may_apply(append.rpc.leader_commit);
                 let taking = self.elections.taking();
                 let answer = node.raft().append_entries(append.rpc).await.map_err(stopping)?;
@@ -44,6 +46,10 @@ impl Server {
                 if matches!(answer, AppendEntriesResponse::Success) {
                     if let Some(committed) = committed {
                         node.holds_committed(committed);
+                    }
+                    if is_caught_up {
+                        // Another leader may not need the snapshot that failed.
+                        node.alarms().clear(Kind::CatchUpFailed);
                     }
                     // It may have been this node's own, from when it led.
                     node.durable().reaches(last).await;

@@ -178,7 +178,8 @@ impl Unclustered {
             Err(error) if replacement::may_cure(&error) && self.may_rejoin() => error,
             started => return started,
         };
-        match replacement::obtain(&self.config, listen()?).await {
+        let retries = if matches!(refusal, StartError::Stranger { .. }) { 0 } else { replacement::RETRIES };
+        match replacement::obtain(&self.config, listen()?, retries).await {
             Ok(joined) => {
                 let enrollment = replacement::start_over(&self.config.load(), joined)?;
                 start(enrollment, listen()?).await

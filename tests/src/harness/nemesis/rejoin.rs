@@ -54,7 +54,10 @@ impl Fault for Rejoins {
             }
             let table = deployment.table(slot).unwrap_or_default();
             let is_done = table.len() == count && table.iter().all(|member| member.voter && member.id != old);
-            new = table.iter().find(|member| is_done && member.raft == address).map(|member| member.id);
+            new = table
+                .iter()
+                .find(|member| is_done && member.id > old && member.raft == address)
+                .map(|member| member.id);
             new.is_some()
         })?;
         if restarts != usize::from(!self.is_wiped) {

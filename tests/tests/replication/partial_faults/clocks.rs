@@ -67,9 +67,11 @@ fn absolute_times_are_right_again_after_a_start_with_all_clocks_wrong() {
         cluster.wait_for_newest_version();
         run(&cluster, 0, "SET relative v EX 600");
         run(&cluster, 0, "EVAL return(redis.call('TIME')) 0");
-        clocks.iter().for_each(|clock| clock.set_ahead(0));
         if restarts {
             (0..3).for_each(|index| cluster.kill(index));
+        }
+        clocks.iter().for_each(|clock| clock.set_ahead(0));
+        if restarts {
             cluster.launch_all();
         }
         absolute_times_are_right(&cluster);

@@ -71,12 +71,10 @@ fn is_rebuilt(cluster: &mut Cluster, index: usize) {
     wait_until_replaced(cluster, index);
     cluster.settle();
     cluster.assert_equal_digests();
-    let is_aside =
-        |path: &PathBuf| path.to_string_lossy().contains("/corrupt-") && path.ends_with("identity");
-    assert!(fs::read_dir(data_dir(cluster, index)).unwrap().any(|entry| {
-        let identity = entry.unwrap().path().join("identity");
-        identity.exists() && is_aside(&identity)
-    }));
+    let mut entries = fs::read_dir(data_dir(cluster, index)).unwrap().map(Result::unwrap);
+    let aside =
+        entries.find(|entry| entry.file_name().to_string_lossy().starts_with("corrupt-")).unwrap().path();
+    assert!(["identity", "log", "data"].iter().all(|name| aside.join(name).exists()));
 }
 
 #[test]
@@ -163,6 +161,9 @@ fn recovers_with_a_corrupt_log(version: Option<u16>, is_flushed: bool, restarts:
         cluster.launch_all();
         run(&cluster, 0, "SET restarted yes");
         cluster.kill(0);
+    }
+    if !is_flushed {
+        fs::remove_dir_all(data_dir(&cluster, 0).join("data")).unwrap();
     }
     flip_in_log(&cluster, 0);
     recover(&mut cluster, 0);

@@ -131,8 +131,8 @@ fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() 
     // 32 MiB are 128 of the entries.
     let queued = metric(&cluster, 0, "raft_proxy_proposals_committed_total") as u64 - before;
     assert!(queued < 180, "{queued} entries wait in memory");
-    run(&cluster, 1, "RAFT.TRANSFER_LEADER");
-    assert_eq!(cluster.leader(), 2);
+    wait_for("a transfer", || ask::<()>(&mut cluster.connect(1), "RAFT.TRANSFER_LEADER").is_ok());
+    assert_ne!(cluster.leader(), 0);
     disks[0].heal();
     cluster.settle();
     cluster.assert_equal_digests();

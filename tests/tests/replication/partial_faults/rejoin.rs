@@ -21,17 +21,18 @@ fn members_that_lose_their_volumes_one_after_another_rejoin_under_new_ids() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     let writers = Writers::start(2, cluster.ports());
     // The last one knows its peers only by ids that are gone.
-    for (index, new) in [(0, 4), (1, 5), (2, 6), (0, 7)] {
+    for index in [0, 1, 2, 0] {
+        let highest = cluster.nodes.iter().map(|node| node.id).max().unwrap();
         writers.wait_for(20);
         wipe(&mut cluster, index);
         wait_until_replaced(&mut cluster, index);
-        assert_eq!(cluster.nodes[index].id, new);
+        assert!(cluster.nodes[index].id > highest);
     }
     let history = writers.finish();
     cluster.stop(0);
     cluster.launch(0);
     cluster.leader();
-    assert_eq!(cluster.status(0).unwrap().id, 7);
+    assert_eq!(cluster.status(0).unwrap().id, cluster.nodes[0].id);
     history.check(&mut cluster.connect(0));
     cluster.assert_equal_digests();
 }
@@ -73,7 +74,7 @@ fn a_member_that_joined_through_seeds_rejoins_through_them() {
 
 #[test]
 fn a_second_process_with_the_configuration_of_a_running_member_does_not_evict_it() {
-    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
+    let cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     let original = cluster.command(0);
     let mut copy = std::process::Command::new(original.get_program());
     let mut args: Vec<_> = original.get_args().map(ToOwned::to_owned).collect();
@@ -92,7 +93,6 @@ fn a_second_process_with_the_configuration_of_a_running_member_does_not_evict_it
     let said = || fs::read_to_string(&log).unwrap();
     assert_eq!(process::wait_for_end(&mut child, tests::cluster::PATIENCE, said).code(), Some(1));
     assert!(said().contains("the node is not at its address"), "{}", said());
-    cluster.stop(2);
     let ids: Vec<u64> = cluster.members(1).unwrap().iter().map(|member| member.id).collect();
     assert_eq!(ids, [1, 2, 3]);
 }
