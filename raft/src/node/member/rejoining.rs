@@ -1,5 +1,6 @@
 //! The members' side of a [replacement](crate::node::replacement).
 
+use conf::Consistency;
 use tokio::time::Instant;
 
 use super::Member;
@@ -19,7 +20,10 @@ impl Member {
         if !cluster_id.is_empty() && cluster_id != self.cluster_id {
             return refused("this is another cluster");
         }
-        if self.leadership.leader().is_none() {
+        // A refusal is final, so it must not come from a member that lags.
+        if self.leadership.leader().is_none()
+            || self.reads.barrier(Consistency::Linearizable, 0).await.is_err()
+        {
             return Err(ChangeError::NoLeader);
         }
         if self.cluster_version() < version::WITH_REJOIN {
