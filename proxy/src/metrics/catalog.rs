@@ -103,7 +103,7 @@ pub static CATALOG: &[Metric] = &[
     cluster("raft_proxy_log_time_skew_seconds", Gauge, "How far the time in the log, which decides expiry, is ahead of that median."),
     cluster("raft_proxy_diverged_voters", Gauge, "Voters whose applied entries, or whose scripts' writes, differ from this node's."),
     cluster("raft_proxy_alarm", Gauge, "1 while this node has the alarm of this name.").by(&["name"]),
-    cluster("raft_proxy_scrubs_total", Counter, "Completed scrubs of this node's files.").sparse(),
+    cluster("raft_proxy_scrubs_total", Counter, "Completed scrubs of this node's files."),
     // The log
     cluster("raft_proxy_append_log_duration_seconds", Histogram(LATENCY), "From an append to the log to its end, with the fsync."),
     cluster("raft_proxy_commit_log_duration_seconds", Histogram(LATENCY), "From an append to the moment when this node knows it to be committed."),

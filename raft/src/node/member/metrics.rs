@@ -25,6 +25,7 @@ impl Member {
         // Counted where it happens, which may be never.
         metrics::counter!("raft_proxy_proposals_failed_total").increment(0);
         metrics::counter!("raft_proxy_proposals_retried_total").increment(0);
+        metrics::counter!("raft_proxy_scrubs_total").increment(0);
         let pending = self.proposer.pending();
         gauge("raft_proxy_proposals_pending", pending.groups as f64);
         gauge("raft_proxy_proposals_pending_bytes", pending.bytes as f64);
