@@ -2,7 +2,7 @@
 # Installs what is missing on a Debian or Ubuntu machine that has a Rust toolchain and a C compiler.
 #   install-deps.sh build    libclang, for RocksDB's bindings
 #   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, openssl, dnsmasq, ip and tc, Python, Node with npm,
-#                            HAProxy, Sidekiq; the linters; cargo-nextest
+#                            HAProxy, Sidekiq, Prometheus; the linters; cargo-nextest
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 # Does nothing, and needs no network and no root, where everything is there.
 set -euo pipefail
@@ -34,6 +34,7 @@ case $what in
         need_command npm npm
         [ -x /usr/sbin/haproxy ] || packages+=(haproxy)
         ruby -e 'gem "sidekiq"' 2>/dev/null || packages+=(ruby-sidekiq)
+        need_command prometheus prometheus
         need_command rubocop rubocop
         need_command shellcheck shellcheck
         ;;

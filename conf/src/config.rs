@@ -42,6 +42,8 @@ pub struct ClusterConfig {
     pub log: Log,
     /// The audit log.
     pub audit: Audit,
+    /// The metric history.
+    pub metrics: Metrics,
 }
 
 /// `[node]`
@@ -410,6 +412,17 @@ pub struct Audit {
     pub max_file_bytes: u64,
     /// The most files, the one that is written among them.
     pub max_files: u32,
+}
+
+/// `[metrics]`
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Metrics {
+    /// How long samples are kept; zero for no history.
+    pub history_retention: Duration,
+    /// The time between two samples.
+    pub history_interval: Duration,
+    /// The most disk space of the history, bytes.
+    pub history_max_bytes: u64,
 }
 
 impl ClusterConfig {

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::config::{
-    Audit, Cluster, DebugCommands, Durability, FailureReplies, Limits, Listen, Log, LogFormat, Node, Raft,
-    RedisMode, Routing, Storage, StorageKind,
+    Audit, Cluster, DebugCommands, Durability, FailureReplies, Limits, Listen, Log, LogFormat, Metrics, Node,
+    Raft, RedisMode, Routing, Storage, StorageKind,
 };
 use crate::consistency::Consistency;
 use crate::keyspace_events::KeyspaceEvents;
@@ -159,5 +159,15 @@ impl Default for Log {
 impl Default for Audit {
     fn default() -> Self {
         Self { file: None, fsync: false, max_file_bytes: 100 * MIB as u64, max_files: 10 }
+    }
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        Self {
+            history_retention: Duration::from_secs(7 * 86_400),
+            history_interval: Duration::from_secs(10),
+            history_max_bytes: 256 * MIB as u64,
+        }
     }
 }

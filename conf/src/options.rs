@@ -114,6 +114,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "audit",
         "The audit log: who has come in, who was refused, and who has changed what. See docs/security.md.",
     ),
+    ("metrics", "The metric history, which a node with listen.http keeps in its data directory."),
 ];
 
 const fn secs(seconds: u64) -> Duration {
@@ -656,6 +657,18 @@ pub static OPTIONS: &[ConfigOption] = &[
         "The most files of the audit log, the one that is written among them; the oldest goes first.",
         |c| c.audit.max_files.to_string(),
         |c, t| put(&mut c.audit.max_files, value::number(t, 1..=1000).map(|n| n as u32))),
+    option!("metrics" "history_retention", "duration", "0s to 366d; 0s for no history", Text,
+        "How long samples are kept for GET /metrics/history.",
+        |c| value::write_days(c.metrics.history_retention),
+        |c, t| put(&mut c.metrics.history_retention, value::duration(t, Duration::ZERO..=secs(366 * 86_400)))),
+    option!("metrics" "history_interval", "duration", "100ms to 1h", Text,
+        "The time between two samples.",
+        |c| value::write_duration(c.metrics.history_interval),
+        |c, t| put(&mut c.metrics.history_interval, value::duration(t, millis(100)..=secs(3600)))),
+    option!("metrics" "history_max_bytes", "size", "1MiB to 64GiB", Text,
+        "The most disk space of the history; the oldest samples are deleted first.",
+        |c| value::write_size(c.metrics.history_max_bytes),
+        |c, t| put(&mut c.metrics.history_max_bytes, value::size(t, MIB..=64 * GIB))),
 ];
 
 fn put<T>(slot: &mut T, value: Result<T, Expected>) -> Result<(), Expected> {

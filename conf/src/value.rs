@@ -136,6 +136,14 @@ pub fn write_duration(value: Duration) -> String {
     }
 }
 
+/// The same, in days if they are whole. Not for options of earlier releases, which cannot read days after a rollback.
+pub(crate) fn write_days(value: Duration) -> String {
+    match value.as_millis() as u64 {
+        ms if ms > 0 && ms.is_multiple_of(86_400_000) => format!("{}d", ms / 86_400_000),
+        _ => write_duration(value),
+    }
+}
+
 /// Writes a size in the largest unit that keeps it whole.
 pub fn write_size(value: u64) -> String {
     for (unit, name) in [(1u64 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")] {

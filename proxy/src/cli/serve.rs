@@ -251,7 +251,7 @@ async fn serve(
                 http.open(server.shared());
                 let (node, clients) = (handle.status().id, live.load().listen.resp);
                 tracing::info!(node, %clients, "ready for clients");
-                std::future::pending::<()>().await;
+                metrics::history::record(server.shared()).await;
             }
         };
         tokio::select! {

@@ -12,7 +12,7 @@ use super::answer::{Answer, Failure};
 use super::call::{Call, Peer};
 use super::credentials::Login;
 use super::state::State;
-use super::{audited, cluster, credentials, origin, probes, settings};
+use super::{audited, cluster, credentials, history, origin, probes, settings};
 use crate::metrics;
 use crate::shared::Shared;
 
@@ -85,6 +85,13 @@ const ENDPOINTS: &[Endpoint] = &[
         arguments: &[],
         command: &[],
         about: "metrics in Prometheus's text format",
+    },
+    Endpoint {
+        path: "/metrics/history",
+        method: "GET",
+        arguments: &["name", "from", "to", "step"],
+        command: &[],
+        about: "earlier values of one metric on this node",
     },
     Endpoint {
         path: "/config",
@@ -163,6 +170,7 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer
         (_, "/livez") => probes::live(call),
         (_, "/readyz") => probes::ready(state.node.get(), call).await,
         (_, "/metrics") => Ok(scrape(state)),
+        (_, "/metrics/history") => history::query(state, call).await,
         (_, "/config") => settings::config(state),
         ("GET", "/log-level") => settings::log_level(state),
         ("PUT", "/log-level") => settings::set_log_level(node(state)?, call),
@@ -214,10 +222,7 @@ fn index() -> Result<Answer, Failure> {
 fn scrape(state: &State) -> Answer {
     tls::refresh();
     if let Some(shared) = state.node.get() {
-        metrics::publish(&shared.handle);
-        shared.tracking.publish();
-        shared.clients.memory.publish(shared.config.load().limits.max_client_memory);
-        shared.pubsub.here.publish_metrics(shared.clients.subscribers());
+        metrics::refresh(shared);
     }
     Answer::typed(metrics::text::MEDIA_TYPE, metrics::text::render(&state.registry))
 }

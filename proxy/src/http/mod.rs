@@ -10,6 +10,7 @@
 //! | [`audited`] | what the audit log tells of it |
 //! | [`probes`] | `/livez`, `/readyz` |
 //! | [`cluster`] | `/cluster/…` |
+//! | [`history`] | `/metrics/history` |
 //! | [`settings`] | `/config`, `/log-level` |
 //! | [`state`] | what the answers are made from |
 //!
@@ -24,6 +25,7 @@ mod call;
 mod cluster;
 mod credentials;
 mod endpoints;
+mod history;
 mod origin;
 mod probes;
 mod settings;

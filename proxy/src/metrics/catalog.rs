@@ -200,6 +200,11 @@ pub fn find(name: &str) -> Option<&'static Metric> {
     CATALOG.iter().find(|metric| metric.name == name)
 }
 
+/// Whether a metric is shown only once it was counted.
+pub(super) fn is_sparse(name: &str) -> bool {
+    find(name).is_some_and(|metric| metric.sparse)
+}
+
 /// The buckets of a histogram.
 pub fn bounds(name: &str) -> &'static [f64] {
     match find(name).map(|metric| metric.kind) {
@@ -242,7 +247,7 @@ mod tests {
             assert!(name.starts_with("raft_proxy_") || name.starts_with("process_"), "{name}");
             if let Histogram(bounds) = metric.kind {
                 assert!(name.ends_with("_seconds"), "{name}");
-                assert!(bounds.is_sorted(), "{name}");
+                assert!(bounds.is_sorted() && !bounds.is_empty(), "{name}");
             }
             assert_eq!(CATALOG.iter().filter(|other| other.name == name).count(), 1, "{name}");
         }

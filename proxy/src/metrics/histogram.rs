@@ -64,6 +64,14 @@ impl Counts {
         self.buckets.iter().sum()
     }
 
+    /// The buckets as Prometheus has them: each upper bound, and how many values are not above it.
+    pub(super) fn cumulative(&self) -> impl Iterator<Item = (String, u64)> {
+        self.buckets.iter().enumerate().scan(0, |below, (index, count)| {
+            *below += count;
+            Some((self.bounds.get(index).map_or("+Inf".to_owned(), f64::to_string), *below))
+        })
+    }
+
     /// What has come since an earlier moment.
     pub fn since(&self, earlier: &Self) -> Self {
         let before = |index| earlier.buckets.get(index).copied().unwrap_or(0);

@@ -6,6 +6,8 @@
 //! | [`mod@registry`] | the numbers |
 //! | [`histogram`] | one distribution |
 //! | [`latency`] | what took long |
+//! | [`exporter`] | how they reach the Prometheus exporter |
+//! | [`history`] | their history on disk |
 //! | [`text`] | all of it in Prometheus's text format |
 //! | [`performance`] | the line in the log that says how fast the node is |
 //!
@@ -13,7 +15,9 @@
 //! when somebody asks ([`publish`]).
 
 pub mod catalog;
+mod exporter;
 pub mod histogram;
+pub(crate) mod history;
 pub mod latency;
 pub mod performance;
 pub mod registry;
@@ -25,6 +29,7 @@ use adapter::clock::unix_time;
 use adapter::{Fact, FactValue};
 use raft::Handle;
 
+use crate::shared::Shared;
 pub use registry::Registry;
 
 static REGISTRY: OnceLock<Arc<Registry>> = OnceLock::new();
@@ -39,10 +44,20 @@ pub fn install() -> Arc<Registry> {
     let registry = registry();
     if metrics::set_global_recorder(Arc::clone(&registry)).is_err() {
         tracing::debug!("metrics are recorded already");
+    } else if let Err(error) = registry.exporter.start_upkeep() {
+        tracing::error!(%error, "the upkeep of metrics cannot start, so samples use memory until each scrape");
     }
     metrics::gauge!("raft_proxy_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1);
     metrics::gauge!("process_start_time_seconds").set(unix_time().as_secs_f64());
     registry
+}
+
+/// Updates every metric of a server that is looked up rather than counted.
+pub(crate) fn refresh(shared: &Shared) {
+    publish(&shared.handle);
+    shared.tracking.publish();
+    shared.clients.memory.publish(shared.config.load().limits.max_client_memory);
+    shared.pubsub.here.publish_metrics(shared.clients.subscribers());
 }
 
 /// Sets what is looked up rather than counted.

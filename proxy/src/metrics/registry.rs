@@ -11,6 +11,7 @@ use metrics::atomics::AtomicU64;
 use metrics::{Counter, Gauge, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
 use super::catalog;
+use super::exporter::Exporter;
 use super::histogram::{Counts, Histogram};
 use super::latency::{Latency, Watched};
 
@@ -25,12 +26,24 @@ pub enum Cell {
     Histogram(Arc<Histogram>),
 }
 
+impl Cell {
+    /// Whether it is left out of scrapes: a command that was never called is absent, rather than twenty zeros.
+    pub(super) fn is_hidden(&self, key: &Key) -> bool {
+        let is_zero = match self {
+            Self::Counter(value) | Self::Gauge(value) => value.load(Ordering::Relaxed) == 0,
+            Self::Histogram(histogram) => histogram.counts().count() == 0,
+        };
+        is_zero && catalog::is_sparse(key.name())
+    }
+}
+
 /// All of them.
 #[derive(Debug, Default)]
 pub struct Registry {
     cells: RwLock<BTreeMap<Key, Cell>>,
     /// What took long.
     pub latency: Arc<Latency>,
+    pub(super) exporter: Arc<Exporter>,
 }
 
 impl Registry {
@@ -69,7 +82,7 @@ impl Registry {
         }
     }
 
-    /// A distribution, for who reads it too.
+    /// A histogram that only counts into its buckets, for values that occur too often to buffer each in the exporter.
     pub fn histogram(&self, key: &Key) -> Arc<Histogram> {
         let new = || Arc::new(Histogram::new(catalog::bounds(key.name())));
         match self.find_or_add(key, || Cell::Histogram(new())) {
@@ -119,9 +132,10 @@ impl Recorder for Registry {
 
     fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> metrics::Histogram {
         let histogram = self.histogram(key);
-        match Watched::of(key.name(), &histogram, &self.latency) {
+        let own = match Watched::of(key.name(), &histogram, &self.latency) {
             Some(watched) => metrics::Histogram::from_arc(Arc::new(watched)),
             None => metrics::Histogram::from_arc(histogram),
-        }
+        };
+        self.exporter.tee(key, own)
     }
 }

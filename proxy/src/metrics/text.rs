@@ -1,9 +1,10 @@
 //! All metrics in Prometheus's text format, version 0.0.4.
 
-use std::fmt::Write as _;
-use std::sync::atomic::Ordering;
+use std::collections::BTreeMap;
 
 use metrics::Key;
+use metrics_exporter_prometheus::LabelSet;
+use metrics_exporter_prometheus::formatting::{write_help_line, write_metric_line, write_type_line};
 
 use super::catalog;
 use super::histogram::Counts;
@@ -12,82 +13,39 @@ use super::registry::{Cell, Registry};
 /// The format's media type.
 pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Writes all of them.
+/// Writes all of them, ordered by name.
 pub fn render(registry: &Registry) -> String {
-    let mut text = String::with_capacity(32 * 1024);
-    let mut last = String::new();
+    // The exporter takes no ready-made buckets, so such histograms use only its formatting.
+    let mut aggregated = BTreeMap::new();
     for (key, cell) in registry.cells() {
-        let metric = catalog::find(key.name());
-        // A command that was never called is not there, rather than there with twenty zeros.
-        if metric.is_some_and(|metric| metric.sparse) && is_untouched(&cell) {
-            continue;
-        }
-        if key.name() != last {
-            last = key.name().to_owned();
-            let help = metric.map_or("", |metric| metric.help);
-            line(&mut text, format_args!("# HELP {last} {}", help.replace('\\', "\\\\")));
-            line(&mut text, format_args!("# TYPE {last} {}", kind(&cell)));
-        }
-        match cell {
-            Cell::Counter(counter) => {
-                let labels = labels(&key, None);
-                line(&mut text, format_args!("{last}{labels} {}", counter.load(Ordering::Relaxed)));
-            }
-            Cell::Gauge(gauge) => {
-                let (labels, value) = (labels(&key, None), f64::from_bits(gauge.load(Ordering::Relaxed)));
-                line(&mut text, format_args!("{last}{labels} {value}"));
-            }
-            Cell::Histogram(histogram) => distribution(&mut text, &key, &histogram.counts()),
+        if !registry.exporter.update(&key, &cell)
+            && let Cell::Histogram(histogram) = cell
+        {
+            let family = aggregated.entry(key.name().to_owned()).or_insert_with(|| header(key.name()));
+            write_histogram(family, &key, &histogram.counts());
         }
     }
+    let exported = registry.exporter.render();
+    let families = exported.split("\n\n").chain(aggregated.values().map(|family| family.trim_end()));
+    let mut families: Vec<&str> = families.filter(|family| !family.is_empty()).collect();
+    families.sort_unstable();
+    families.join("\n") + "\n"
+}
+
+fn header(name: &str) -> String {
+    let mut text = String::new();
+    write_help_line(&mut text, name, None, None, catalog::find(name).map_or("", |metric| metric.help));
+    write_type_line(&mut text, name, None, None, "histogram");
     text
 }
 
-fn is_untouched(cell: &Cell) -> bool {
-    match cell {
-        Cell::Counter(counter) => counter.load(Ordering::Relaxed) == 0,
-        Cell::Gauge(gauge) => gauge.load(Ordering::Relaxed) == 0,
-        Cell::Histogram(histogram) => histogram.counts().count() == 0,
+fn write_histogram(text: &mut String, key: &Key, counts: &Counts) {
+    let (name, labels) = (key.name(), LabelSet::from_key_and_global(key, &Default::default()));
+    for (bound, count) in counts.cumulative() {
+        write_metric_line(text, name, Some("bucket"), &labels, Some(("le", bound)), count, None);
     }
-}
-
-fn kind(cell: &Cell) -> &'static str {
-    match cell {
-        Cell::Counter(_) => "counter",
-        Cell::Gauge(_) => "gauge",
-        Cell::Histogram(_) => "histogram",
-    }
-}
-
-fn distribution(text: &mut String, key: &Key, counts: &Counts) {
-    let name = key.name();
-    let mut below = 0;
-    for (index, count) in counts.buckets.iter().enumerate() {
-        below += count;
-        let bound = counts.bounds.get(index).map_or("+Inf".to_owned(), f64::to_string);
-        line(text, format_args!("{name}_bucket{} {below}", labels(key, Some(&bound))));
-    }
-    line(text, format_args!("{name}_sum{} {}", labels(key, None), counts.sum));
-    line(text, format_args!("{name}_count{} {below}", labels(key, None)));
-}
-
-/// `{a="x",le="1"}`, or nothing where there is no label.
-fn labels(key: &Key, bound: Option<&str>) -> String {
-    let own = key.labels().map(|label| (label.key(), escaped(label.value())));
-    let all: Vec<String> = own
-        .chain(bound.map(|bound| ("le", bound.to_owned())))
-        .map(|(name, value)| format!("{name}=\"{value}\""))
-        .collect();
-    if all.is_empty() { String::new() } else { format!("{{{}}}", all.join(",")) }
-}
-
-fn escaped(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
-}
-
-fn line(text: &mut String, content: std::fmt::Arguments<'_>) {
-    // Writing to a string cannot fail.
-    let _ = writeln!(text, "{content}");
+    write_metric_line::<&str, _>(text, name, Some("sum"), &labels, None, counts.sum, None);
+    write_metric_line::<&str, _>(text, name, Some("count"), &labels, None, counts.count(), None);
 }
 
 #[cfg(test)]
@@ -120,5 +78,16 @@ mod tests {
         has("raft_proxy_write_duration_seconds_bucket{le=\"+Inf\"} 3");
         has("raft_proxy_write_duration_seconds_sum 200.0002");
         has("raft_proxy_write_duration_seconds_count 3");
+    }
+
+    #[test]
+    fn a_sparse_gauge_that_was_shown_returns_to_zero() {
+        let registry = Registry::default();
+        let failing = with_local_recorder(&registry, || metrics::gauge!("raft_proxy_audit_failing"));
+        assert!(!render(&registry).contains("raft_proxy_audit_failing"));
+        for value in [1, 0] {
+            failing.set(value);
+            assert!(render(&registry).contains(&format!("\nraft_proxy_audit_failing {value}\n")));
+        }
     }
 }

@@ -8,6 +8,7 @@ mod demo;
 mod descriptors;
 mod http;
 mod logs;
+mod monitoring;
 mod newcomer;
 mod protected;
 mod refusals;

@@ -1,0 +1,127 @@
+# For `promtool test rules`: every alert fires for the instance "bad" and not for "good".
+rule_files:
+  - ../../../../examples/monitoring/alerts.yml
+
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="raft-proxy", instance="good"}', values: 1x30}
+      - {series: 'up{job="raft-proxy", instance="bad"}', values: 0x30}
+      - {series: 'raft_proxy_has_leader{job="raft-proxy", instance="good"}', values: 1x30}
+      - {series: 'raft_proxy_has_leader{job="raft-proxy", instance="bad"}', values: 0x30}
+      - {series: 'raft_proxy_has_quorum{job="raft-proxy", instance="good"}', values: 1x30}
+      - {series: 'raft_proxy_has_quorum{job="raft-proxy", instance="bad"}', values: 0x30}
+      - {series: 'raft_proxy_members{job="raft-proxy", instance="good", state="up"}', values: 2x30}
+      - {series: 'raft_proxy_members{job="raft-proxy", instance="good", state="dead"}', values: 1x30}
+      - {series: 'raft_proxy_members{job="raft-proxy", instance="bad", state="unreachable"}', values: 2x30}
+      - {series: 'raft_proxy_diverged_voters{job="raft-proxy", instance="good"}', values: 0x30}
+      - {series: 'raft_proxy_diverged_voters{job="raft-proxy", instance="bad"}', values: 1x30}
+      - {series: 'raft_proxy_leader_changes_seen_total{job="raft-proxy", instance="good"}', values: 1x25 2x4}
+      - {series: 'raft_proxy_leader_changes_seen_total{job="raft-proxy", instance="bad"}', values: 0+1x30}
+      - {series: 'raft_proxy_proposals_failed_total{job="raft-proxy", instance="good"}', values: 7x30}
+      - {series: 'raft_proxy_proposals_failed_total{job="raft-proxy", instance="bad"}', values: 0+5x30}
+      - {series: 'raft_proxy_replication_lag_entries{job="raft-proxy", instance="good", to="2"}', values: 50x30}
+      - {series: 'raft_proxy_replication_lag_entries{job="raft-proxy", instance="bad", to="2"}', values: 20000x30}
+      - {series: 'raft_proxy_disk_wal_fsync_duration_seconds_bucket{job="raft-proxy", instance="good", le="0.1"}', values: 0+100x30}
+      - {series: 'raft_proxy_disk_wal_fsync_duration_seconds_bucket{job="raft-proxy", instance="bad", le="0.1"}', values: 0+50x30}
+      - {series: 'raft_proxy_disk_wal_fsync_duration_seconds_bucket{job="raft-proxy", instance="good", le="1"}', values: 0+100x30}
+      - {series: 'raft_proxy_disk_wal_fsync_duration_seconds_bucket{job="raft-proxy", instance="bad", le="1"}', values: 0+100x30}
+      - {series: 'raft_proxy_disk_wal_fsync_duration_seconds_bucket{job="raft-proxy", instance="good", le="+Inf"}', values: 0+100x30}
+      - {series: 'raft_proxy_disk_wal_fsync_duration_seconds_bucket{job="raft-proxy", instance="bad", le="+Inf"}', values: 0+100x30}
+      - {series: 'raft_proxy_storage_up{job="raft-proxy", instance="good"}', values: 1x30}
+      - {series: 'raft_proxy_storage_up{job="raft-proxy", instance="bad"}', values: 0x30}
+      - {series: 'raft_proxy_storage_pending_changes{job="raft-proxy", instance="good"}', values: 10x30}
+      - {series: 'raft_proxy_storage_pending_changes{job="raft-proxy", instance="bad"}', values: 90x30}
+      - {series: 'raft_proxy_storage_pending_changes_limit{job="raft-proxy", instance="good"}', values: 100x30}
+      - {series: 'raft_proxy_storage_pending_changes_limit{job="raft-proxy", instance="bad"}', values: 100x30}
+      - {series: 'raft_proxy_clock_skew_seconds{job="raft-proxy", instance="good", member="2"}', values: 0.1x30}
+      - {series: 'raft_proxy_clock_skew_seconds{job="raft-proxy", instance="bad", member="3"}', values: -3x30}
+      - {series: 'raft_proxy_rejected_connections_total{job="raft-proxy", instance="good"}', values: 3x30}
+      - {series: 'raft_proxy_rejected_connections_total{job="raft-proxy", instance="bad"}', values: 0+1x30}
+      - {series: 'raft_proxy_tls_certificate_expiry_timestamp_seconds{job="raft-proxy", instance="good", port="raft"}', values: 9000000x30}
+      - {series: 'raft_proxy_tls_certificate_expiry_timestamp_seconds{job="raft-proxy", instance="bad", port="raft"}', values: 600000x30}
+      - {series: 'raft_proxy_audit_failing{job="raft-proxy", instance="good"}', values: 0x30}
+      - {series: 'raft_proxy_audit_failing{job="raft-proxy", instance="bad"}', values: 1x30}
+      - {series: 'raft_proxy_alarm{job="raft-proxy", instance="good", name="corrupt"}', values: 0x30}
+      - {series: 'raft_proxy_alarm{job="raft-proxy", instance="bad", name="corrupt"}', values: 1x30}
+    alert_rule_test:
+      - alertname: KiwiRaftAlarm
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", name: "corrupt", severity: "warning"}
+            exp_annotations: {summary: "bad has the alarm corrupt."}
+      - alertname: KiwiRaftNodeDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "bad cannot be scraped."}
+      - alertname: KiwiRaftNoLeader
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
+            exp_annotations: {summary: "bad knows no leader."}
+      - alertname: KiwiRaftNoQuorum
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
+            exp_annotations: {summary: "bad cannot reach a majority of the voters."}
+      - alertname: KiwiRaftMemberUnhealthy
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", state: "dead", severity: "warning"}
+            exp_annotations: {summary: "A member of raft-proxy is dead."}
+      - alertname: KiwiRaftReplicasDiverged
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
+            exp_annotations: {summary: "bad has applied different entries or data than other voters."}
+      - alertname: KiwiRaftFrequentElections
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "bad saw more than three leader changes in 15 minutes."}
+      - alertname: KiwiRaftWritesFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "Writes on bad keep failing or timing out."}
+      - alertname: KiwiRaftFollowerLagging
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", to: "2", severity: "warning"}
+            exp_annotations: {summary: "Node 2 is more than 10,000 entries behind the leader."}
+      - alertname: KiwiRaftSlowDisk
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "The 99th percentile of fsync on bad exceeds 100 ms."}
+      - alertname: KiwiRaftStorageDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
+            exp_annotations: {summary: "The storage of bad cannot read or write."}
+      - alertname: KiwiRaftKiwiBacklog
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "The Kiwi of bad is not keeping up; writes wait at the limit."}
+      - alertname: KiwiRaftClockSkew
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", member: "3", severity: "warning"}
+            exp_annotations: {summary: "The clock of node 3 is off by more than a second."}
+      - alertname: KiwiRaftClientsRejected
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "bad is rejecting connections."}
+      - alertname: KiwiRaftCertificateExpiring
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", port: "raft", severity: "warning"}
+            exp_annotations: {summary: "The raft certificate of bad expires within two weeks."}
+      - alertname: KiwiRaftAuditLogFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
+            exp_annotations: {summary: "bad cannot write its audit log."}

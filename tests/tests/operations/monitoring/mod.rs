@@ -1,0 +1,4 @@
+//! The metric history, and the shipped alert rules and dashboard.
+
+mod history;
+mod prometheus;
