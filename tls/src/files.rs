@@ -88,10 +88,11 @@ fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     if fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & OTHERS != 0) {
         tracing::warn!(file = %path.display(), "a private key can be read by others: chmod 600");
     }
-    if text.contains("-----BEGIN ENCRYPTED") || text.contains("Proc-Type: 4,ENCRYPTED") {
-        return Err(wrong(path, "the key is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`"));
-    }
+    let is_encrypted = text.contains("-----BEGIN ENCRYPTED") || text.contains("Proc-Type: 4,ENCRYPTED");
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
+        _ if is_encrypted => {
+            wrong(path, "the key is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`")
+        }
         pem::Error::NoItemsFound => wrong(path, "has no private key (-----BEGIN PRIVATE KEY-----)"),
         error => malformed(path, &error),
     })
@@ -139,7 +140,8 @@ fn read(path: &Path) -> Result<String, TlsError> {
             "is DER or PKCS #12, not PEM; convert it with `openssl x509`, `pkey` or `pkcs12`",
         ));
     }
-    let text = String::from_utf8_lossy(&bytes).replace(BOM, "").replace("-----BEGIN ", "\n-----BEGIN ");
+    let text =
+        String::from_utf8_lossy(&bytes).replace(BOM, "").replace("----------BEGIN ", "-----\n-----BEGIN ");
     let lines = text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
     Ok(lines.flat_map(|line| [line, "\n"]).collect())
 }

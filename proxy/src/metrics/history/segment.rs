@@ -62,7 +62,9 @@ pub(super) fn frames(file: impl Read) -> impl Iterator<Item = Frame> {
         let (mut length, mut checksum) = ([0; 4], [0; 8]);
         file.read_exact(&mut length).and_then(|()| file.read_exact(&mut checksum)).ok()?;
         body.clear();
-        file.by_ref().take(u32::from_le_bytes(length).into()).read_to_end(&mut body).ok()?;
-        (xxh3_64(&body) == u64::from_le_bytes(checksum)).then(|| postcard::from_bytes(&body).ok())?
+        let length = u32::from_le_bytes(length);
+        let read = file.by_ref().take(length.into()).read_to_end(&mut body).ok()?;
+        let is_intact = read == length as usize && xxh3_64(&body) == u64::from_le_bytes(checksum);
+        is_intact.then(|| postcard::from_bytes(&body).ok())?
     })
 }

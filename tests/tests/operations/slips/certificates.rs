@@ -63,13 +63,16 @@ fn check_finds_certificates_that_cannot_work() {
 }
 
 #[test]
-fn every_ca_of_a_bundle_from_windows_is_trusted() {
+fn every_ca_of_a_bundle_from_windows_is_trusted_unless_it_is_commented_out() {
     let (certificates, mut bundle) = (Certificates::new(), String::new());
     for name in ["first", "second", "third"] {
         let authority = Authority::new(name).unwrap();
         certificates.write(name, &authority.issue(name, &[], None).unwrap());
         bundle += &format!("\u{feff}{}", authority.issued().certificate.trim_end().replace('\n', "\r\n"));
     }
+    let retired = Authority::new("retired").unwrap();
+    certificates.write("retired", &retired.issue("retired", &[], None).unwrap());
+    bundle += &format!("\n#{}", retired.issued().certificate.replace('\n', "\n#"));
     fs::write(certificates.file("bundle"), bundle).unwrap();
     let mut cluster = Cluster::prepare(&[Embedded], &[]);
     certificates.give(&mut cluster, &[("tls.mode", "allow"), ("tls.ca_file", &certificates.path("bundle"))]);
@@ -77,6 +80,7 @@ fn every_ca_of_a_bundle_from_windows_is_trusted() {
     for name in ["first", "second", "third"] {
         assert_eq!(certificates.redis(cluster.nodes[0].port, Some(name)).ask("PING"), "+PONG", "{name}");
     }
+    assert!(certificates.redis(cluster.nodes[0].port, Some("retired")).try_ask("PING").is_err());
 }
 
 #[test]
