@@ -33,6 +33,14 @@ impl Users {
     pub(super) async fn commit_pending(&self) -> Outcome<()> {
         let _turn = self.committing.lock().await;
         let Some(pending) = self.pending.load_full() else { return Ok(()) };
+        let config = self.config.load_full();
+        if !config.cluster.members.is_empty()
+            && config.cluster.enabled
+            && self.handle.status().id != config.own_id()
+        {
+            // It looked like a founder, but had lost its data and has rejoined under a new id.
+            pending.set_founding(false).map_err(|error| Stop::say(format!("ERR {error}")))?;
+        }
         let catch_up = || async {
             self.handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())
         };

@@ -176,3 +176,18 @@ fn the_acl_file_survives_the_adoption_of_a_kiwis_data() {
     log_in(&cluster, 0, "admin pw").check(&[("GET old", "\"1\"")]);
     assert_closed(&cluster, 0);
 }
+
+#[test]
+fn a_member_that_rejoins_after_losing_its_data_does_not_change_the_users() {
+    let (mut cluster, path) = with_file(3, "listen.acl_file", "");
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    wait_for("a write", || connect(&cluster, 1).ask("SET k v") == "+OK");
+    cluster.settle();
+    cluster.stop(0);
+    fs::remove_dir_all(cluster.nodes[0].dir.join("data")).unwrap();
+    fs::write(path, USERS).unwrap();
+    cluster.launch(0);
+    wait_for_log(&cluster, "run ACL LOAD");
+    wait_for("a write", || connect(&cluster, 1).ask("SET k v") == "+OK");
+}
