@@ -32,6 +32,8 @@ pub(crate) struct Durable {
     upto: watch::Sender<u64>,
     /// When the write began that is under way.
     writing: Mutex<Option<Instant>>,
+    /// When the writer began its present work, which also has writes that no append waits for.
+    working: Mutex<Option<Instant>>,
     /// When the last writes began, and how long they took.
     samples: Mutex<VecDeque<(Instant, Duration)>>,
 }
@@ -49,6 +51,20 @@ impl Durable {
 
     fn writing(&self) -> MutexGuard<'_, Option<Instant>> {
         self.writing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn working(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.working.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that the writer begins a piece of work, or waits for the next.
+    pub(super) fn set_working(&self, is_working: bool) {
+        *self.working() = is_working.then(Instant::now);
+    }
+
+    /// Whether the writer has been busy with one piece of work for so long.
+    pub(crate) fn is_stalled(&self, patience: Duration) -> bool {
+        self.working().is_some_and(|began| began.elapsed() > patience)
     }
 
     /// Writes to the disk.

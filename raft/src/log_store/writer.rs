@@ -112,7 +112,10 @@ struct Thread {
 impl Thread {
     fn run(mut self) {
         loop {
-            match self.next() {
+            self.shared.durable.set_working(false);
+            let next = self.next();
+            self.shared.durable.set_working(true);
+            match next {
                 Ok(Job::Committed) => self.attends = true,
                 Ok(job) => self.write(job),
                 Err(RecvTimeoutError::Timeout) => self.attend_to_committed(),

@@ -45,7 +45,8 @@ impl Member {
 
     async fn check_fitness(&self, wait: Option<Wait>, applied: u64, is_unusable: bool) {
         let log = self.log.durable();
-        let hung = log.hangs(HUNG_WRITE).then(|| format!("a log write has taken more than {HUNG_WRITE:?}"));
+        let hung =
+            log.is_stalled(HUNG_WRITE).then(|| format!("a log write has taken more than {HUNG_WRITE:?}"));
         self.alarms.set(Kind::StalledDisk, hung);
         let wait = wait.filter(|wait| wait.lasted >= STALLED_AFTER);
         let write = log.recent_writes().map(|writes| writes.fastest).filter(|write| *write >= SLOW_WRITE);

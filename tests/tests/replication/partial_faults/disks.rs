@@ -156,6 +156,18 @@ fn a_leader_with_a_slow_disk_hands_over() {
 }
 
 #[test]
+fn a_stall_beside_the_log_entries_raises_an_alarm_too() {
+    let (cluster, disks) = three(&[], None);
+    disks[0].inject(DiskFault::Stalled, "/data/log-extent");
+    wait_for("a write", || ask::<()>(&mut cluster.connect(1), "SET during yes").is_ok());
+    wait_for_alarm(&cluster, 1, 0, "stalled-disk");
+    disks[0].heal();
+    wait_for_no_alarm(&cluster, 0);
+    cluster.settle();
+    cluster.assert_equal_digests();
+}
+
+#[test]
 fn a_command_that_is_long_on_every_node_causes_no_handover() {
     let (cluster, _disks) = three(&[("limits.script_instructions", "1000000000")], None);
     let mut caller = Client::connect(cluster.nodes[0].port);
