@@ -1,6 +1,6 @@
 //! A node whose log or storage is corrupt is rebuilt from its peers.
 //!
-//! It notes the corruption and exits. Its next start asks for a [replacement](super::replacement), before it opens
+//! It notes the corruption and exits. Its next start asks for a new id ([`super::replacement`]), before it opens
 //! anything. Only when the other members have committed that does it set its files aside. If they cannot, it may hold
 //! the last copy, and it starts on its files as they are.
 
