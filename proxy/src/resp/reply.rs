@@ -2,7 +2,8 @@
 //!
 //! Scalars go through redis-protocol's encoders. Headers of aggregates, doubles and `+OK` are written directly:
 //! its maps and sets are hash tables, which would lose the order that Redis's clients see, its doubles are not
-//! written as Redis writes them, and `+OK` is the answer to most writes.
+//! written as Redis writes them, and `+OK` is the answer to most writes. So are bulk strings, for each of which it computes a
+//! logarithm.
 
 use std::borrow::Cow;
 
@@ -90,11 +91,12 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Output) {
 }
 
 fn bulk(bytes: &Bytes, out: &mut Output) {
-    if bytes.len() < LARGE {
-        return frame2(out, &Frame2::BulkString(bytes));
-    }
     header(b'$', bytes.len(), out);
-    out.push(bytes.clone());
+    if bytes.len() < LARGE {
+        out.open().put_slice(bytes);
+    } else {
+        out.push(bytes.clone());
+    }
     out.open().put_slice(b"\r\n");
 }
 
