@@ -270,11 +270,7 @@ pub trait Keyspace {
     fn now_ms(&self) -> u64;
     /// How many milliseconds that time is ahead of the wall clocks.
     fn clock_offset(&self) -> Outcome<i64> {
-        let selected = self.selected();
-        self.select(SHARED_STATE);
-        let offset = self.zset_score(CLOCK_OFFSET, b"");
-        self.select(selected);
-        Ok(offset?.unwrap_or_default() as i64)
+        stored_clock_offset(self)
     }
 
     /// Selects a database: what follows is about its keys.
@@ -531,6 +527,15 @@ pub trait KeyspaceMut: Keyspace {
     /// Removes the records of a stream whose names are in `from..to`. `count` is about how many there are, or were: a
     /// storage may remove few otherwise than many.
     fn stream_remove_range(&mut self, key: &[u8], from: &[u8], to: &[u8], count: u64) -> Outcome<()>;
+}
+
+/// Looks up [`Keyspace::clock_offset`].
+pub(crate) fn stored_clock_offset(keyspace: &(impl Keyspace + ?Sized)) -> Outcome<i64> {
+    let selected = keyspace.selected();
+    keyspace.select(SHARED_STATE);
+    let offset = keyspace.zset_score(CLOCK_OFFSET, b"");
+    keyspace.select(selected);
+    Ok(offset?.unwrap_or_default() as i64)
 }
 
 /// Collects the results of independent reads, making all of them before answering the first that stopped, so

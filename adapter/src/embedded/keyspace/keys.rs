@@ -14,7 +14,9 @@ use crate::embedded::keyspace::typed::RecordValue;
 use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 use crate::error::Outcome;
 use crate::events::{Before, Class, Gathered};
-use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Order, Point};
+use crate::keyspace::{
+    CLOCK_OFFSET, Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Order, Point,
+};
 
 /// Up to so many keys are removed at once when a database is flushed.
 const FEW: u64 = 512;
@@ -80,6 +82,9 @@ impl Txn<'_> {
     /// Everything that follows from the change of a record: events, counts, and the deadline index.
     fn note_change(&mut self, key: &[u8], old: Option<Record>, new: Option<Record>) -> Outcome<()> {
         self.forget_last();
+        if key.ends_with(CLOCK_OFFSET) {
+            self.clock_offset.take();
+        }
         self.tell_of(key, old, new.is_some());
         self.count_weight(key, old.as_ref(), new.as_ref());
         let (before, after) = (old.and_then(|old| old.deadline), new.and_then(|new| new.deadline));
@@ -193,6 +198,7 @@ impl Txn<'_> {
     /// everything if no other has any.
     fn clear_selected(&mut self) -> Outcome<()> {
         self.forget_last();
+        self.clock_offset.take();
         let (number, databases) = (self.selected(), &mut self.source.state.databases);
         let size = databases.size(number);
         self.source.gathered.changed_all(Some(number));
@@ -273,6 +279,7 @@ impl KeyspaceMut for Txn<'_> {
 
     fn undo(&mut self) {
         self.forget_last();
+        self.clock_offset.take();
         self.source.undo();
     }
 
@@ -339,6 +346,7 @@ impl KeyspaceMut for Txn<'_> {
 
     fn clear(&mut self) -> Outcome<()> {
         self.forget_last();
+        self.clock_offset.take();
         self.source.gathered.changed_all(None);
         let sizes = self.source.state.databases.sizes().into_iter();
         let of_clients = sizes.filter(|size| size.database < MOST_DATABASES).map(|size| size.keys);

@@ -16,12 +16,18 @@ use crate::keyspace::ranks::{rank_by_walk, select_by_walk};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
     KeyVisitor, Keyspace, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
-    ScoreStart, ScoreVisitor,
+    ScoreStart, ScoreVisitor, stored_clock_offset,
 };
 
 impl<S: Reader> Keyspace for TypedKeyspace<S> {
     fn now_ms(&self) -> u64 {
         self.now_ms
+    }
+
+    fn clock_offset(&self) -> Outcome<i64> {
+        let offset = self.clock_offset.get().map_or_else(|| stored_clock_offset(self), Ok)?;
+        self.clock_offset.set(Some(offset));
+        Ok(offset)
     }
 
     fn select(&self, database: u8) {

@@ -29,6 +29,8 @@ pub(crate) struct TypedKeyspace<S> {
     last: RefCell<LastRecord>,
     expired: RefCell<Vec<DatabaseKey>>,
     lookups: Cell<Lookups>,
+    /// Every `XADD` asks for it, and its key is usually missing, which no other cache remembers.
+    pub(super) clock_offset: Cell<Option<i64>>,
 }
 
 /// The callback of a scan of values, given the place and the value.
@@ -102,6 +104,7 @@ impl<S> TypedKeyspace<S> {
             last: RefCell::default(),
             expired: RefCell::default(),
             lookups: Cell::default(),
+            clock_offset: Cell::default(),
         }
     }
 

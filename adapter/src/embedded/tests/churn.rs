@@ -357,3 +357,18 @@ fn pops_that_read_ahead_see_what_the_same_run_has_changed() {
         }
     }
 }
+
+#[test]
+fn a_run_sees_the_clock_offset_that_it_has_just_stored() {
+    let node = Node::at(NEW);
+    let mut commands = crate::CommandBuffer::default();
+    for offset in [0, -5000, -9000] {
+        commands.append(&crate::command::wall_clock::set_offset(offset));
+        commands.push(&[b"XADD", b"x", b"*", b"f", b"v"]);
+    }
+    let run =
+        crate::Run { batches: vec![crate::Batch::new(1000, 0, [&commands])], position: super::position(1) };
+    let ids: Vec<Reply> =
+        wait(node.adapter.apply(run)).unwrap().concat().into_iter().skip(1).step_by(2).collect();
+    assert_eq!(ids, [b"1000-0".as_slice(), b"6000-0", b"10000-0"].map(Reply::bulk));
+}
