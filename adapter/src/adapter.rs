@@ -74,6 +74,21 @@ pub struct Health {
     pub bytes: u64,
 }
 
+/// What [`Adapter::detach`] has left behind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Detached {
+    /// The log index of the content.
+    pub index: u64,
+    /// The keys on the storage, all verified.
+    pub keys: u64,
+    /// Those of them that have an expiry time.
+    pub expiring_keys: u64,
+    /// The keys that the storage cannot hold, or not in full.
+    pub exported_keys: u64,
+    /// The file that has those as `RESTORE` commands; none if there are none.
+    pub export_path: Option<std::path::PathBuf>,
+}
+
 /// One thing to know about a storage, for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fact {
@@ -221,6 +236,12 @@ pub trait Adapter: Send + Sync + 'static {
 
     /// Stops the storage's background work, while what that needs still exists. No calls follow.
     async fn close(&self) {}
+
+    /// Gives a storage that is a process of its own back to its user, complete and verified, and stops using it.
+    /// Fails if pending changes have not reached it within `drain_timeout`. The error is a sentence for the operator.
+    async fn detach(&self, _drain_timeout: std::time::Duration) -> Result<Detached, String> {
+        Err("this node's storage is not a Kiwi".to_owned())
+    }
 
     /// A source of data that the storage already has and that belongs to no cluster yet.
     fn import_source(&self) -> Option<Box<dyn ImportSource>> {

@@ -18,7 +18,7 @@ pub trait ImportSource: Send + Sync {
     /// come in their order. Answers how many keys there were.
     async fn read(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError>;
 
-    /// Declares the storage's data this node's, so that it may be emptied and refilled. Only once all of the data is
+    /// Declares the storage's data this node's, so that it may be written to. Only once all of the data is
     /// applied here: that is made durable first. Idempotent.
     async fn hand_over(&self) -> Result<(), ImportError>;
 }

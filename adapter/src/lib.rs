@@ -52,7 +52,9 @@ mod reserved;
 mod storage;
 
 pub use activity::Activity;
-pub use adapter::{Adapter, Fact, FactValue, Health, ReadCall, ReadOutcome, Run, Snapshot, Speculating};
+pub use adapter::{
+    Adapter, Detached, Fact, FactValue, Health, ReadCall, ReadOutcome, Run, Snapshot, Speculating,
+};
 pub use batch::{Batch, CommandBuffer};
 pub use command::{Call, Spec};
 pub use error::{Stop, StorageError};

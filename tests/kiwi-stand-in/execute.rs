@@ -9,6 +9,7 @@ use adapter::{Reply, Spec};
 
 use crate::bend;
 use crate::constants;
+use crate::costs;
 use crate::fault::{Fault, Faults};
 use crate::lossy;
 use crate::options::Settings;
@@ -44,7 +45,12 @@ fn dispatch(store: &mut Store, settings: &Settings, args: &[&[u8]]) -> Outcome<R
     if let Some(reply) = constants::answer(settings, args) {
         return reply;
     }
+    if args[0].eq_ignore_ascii_case(costs::COMMAND) {
+        return Ok(store.costs.report());
+    }
     let spec = resolve(faults, args)?;
+    let len = args.get(1).map(|key| store.meta(key)).transpose()?.flatten().map_or(0, |meta| meta.len);
+    store.costs.add(spec.name, args, len);
     if faults.has(Fault::NoOptions) {
         surface::check_exact_arity(spec.name, args)?;
     }

@@ -42,6 +42,8 @@ pub(crate) enum Fault {
     Expiry,
     /// INCR takes "007", DECRBY of the minimum overflows, INCRBYFLOAT rounds, SETRANGE pads for nothing
     Numbers,
+    /// RANDOMKEY always answers the first key of the first instance that has one
+    FirstKey,
     /// SCAN's cursors are numbers in a memory of 5000; any other is an error
     ScanCursors,
     /// HSCAN's cursors count what was looked at, and any unknown one begins anew; SSCAN's are indices

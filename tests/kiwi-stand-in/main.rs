@@ -15,6 +15,7 @@
 //! | [`batcher`] | storage commands wait for each other and run in any order |
 //! | [`refused`] | writes that were refused and run nevertheless |
 //! | [`execute`] | one storage command, from its name to its reply |
+//! | [`costs`] | the work that a Kiwi would have done |
 //! | [`surface`] | which commands there are, and with how many arguments |
 //! | [`constants`] | INFO and CONFIG GET |
 //! | [`bend`] | the commands that answer or do something else than in Redis |
@@ -27,6 +28,7 @@ mod batcher;
 mod bend;
 mod connection;
 mod constants;
+mod costs;
 mod execute;
 mod fault;
 mod journal;

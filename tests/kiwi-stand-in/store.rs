@@ -16,6 +16,7 @@ use adapter::{Batch, CommandBuffer, Keyspace, KeyspaceMut, Reply, Spec};
 use bytes::Bytes;
 
 use crate::bend::{Cursors, MemberCursors};
+use crate::costs::Costs;
 use crate::fault::{Fault, Faults};
 use crate::journal::Journal;
 use crate::options::Settings;
@@ -34,6 +35,8 @@ pub(crate) struct Store {
     faults: Faults,
     /// How much more than it did the store believes to have removed from sets and sorted sets. Lost in a restart.
     surplus: HashMap<Bytes, (Kind, i64)>,
+    /// The work that a Kiwi would have done.
+    pub(crate) costs: Costs,
     /// The cursors that SCAN has given out.
     pub(crate) cursors: Cursors,
     /// The cursors that HSCAN has given out.
@@ -56,6 +59,7 @@ impl Store {
             instances: settings.instances,
             faults: settings.faults.clone(),
             surplus: HashMap::new(),
+            costs: Costs::default(),
             cursors: Cursors::default(),
             member_cursors: MemberCursors::default(),
         })

@@ -1,5 +1,6 @@
 //! A Kiwi process: the stand-in, or the real one that `KIWI_BIN` names.
 
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -156,6 +157,15 @@ impl Kiwi {
     pub fn connect(&self) -> redis::Connection {
         let client = redis::Client::open(format!("redis://127.0.0.1:{}/", self.port)).unwrap();
         client.get_connection().unwrap()
+    }
+
+    /// One of the stand-in's counters: the calls of a command, or its `:work`. None for a real Kiwi.
+    pub fn cost(&self, name: &str) -> Option<u64> {
+        (self.engine == Engine::StandIn).then(|| {
+            let costs: HashMap<String, u64> =
+                redis::cmd("STAND-IN.COSTS").query(&mut self.connect()).unwrap();
+            costs.get(name).copied().unwrap_or(0)
+        })
     }
 
     /// A connection whose bytes are seen as they come.

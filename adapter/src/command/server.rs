@@ -274,6 +274,13 @@ static RAFT_NODE: &[Spec] = &[
     cluster("add", -4, "O(1)", "Adds a node, which becomes a voter when it has caught up.")
         .syntax("node-id:integer address [FORCE]"),
     cluster("demote", -3, "O(1)", "Makes a voter a learner.").syntax("node-id:integer [FORCE]"),
+    cluster(
+        "detach",
+        -2,
+        "O(N) where N is the size of the data",
+        "Makes this node's Kiwi usable on its own, and stops using it.",
+    )
+    .syntax("[drain-seconds:integer]"),
     Spec::front("help", 2, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",

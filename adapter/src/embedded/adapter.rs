@@ -308,12 +308,17 @@ impl EmbeddedAdapter {
         // the other storage; the values must still be here for that.
         store.confirm(flush_batch, remaining, worker_state)?;
         failpoint::reached("flush-confirmed");
-        for flushed in flushed.chunks(EVICTIONS_PER_BATCH) {
-            let _writer = self.lock_writer();
-            store.evict(flushed)?;
-        }
+        self.evict(store, flushed)?;
         failpoint::reached("flush-evicted");
         Ok(())
+    }
+
+    /// Evicts the flushed values that are still the newest, between runs.
+    pub(crate) fn evict(&self, store: &Store, flushed: &[FlushedValue]) -> Result<(), StorageError> {
+        flushed.chunks(EVICTIONS_PER_BATCH).try_for_each(|flushed| {
+            let _writer = self.lock_writer();
+            store.evict(flushed)
+        })
     }
 
     /// The current generation.

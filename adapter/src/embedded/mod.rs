@@ -39,7 +39,7 @@ pub(crate) mod offload;
 pub(crate) mod reads;
 mod reclaim;
 pub(crate) mod slow_reads;
-mod snapshot;
+pub(crate) mod snapshot;
 mod speculation;
 pub(crate) mod staging;
 mod sweep;

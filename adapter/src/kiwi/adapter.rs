@@ -1,8 +1,8 @@
 //! The adapter: commands run over the index, and run again once the values they were missing have been fetched.
 
-use std::cell::RefCell;
+use std::collections::HashSet;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -12,22 +12,25 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use conf::Storage;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, RwLock, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::client::{Client, SAFE_ARGS, SAFE_BYTES, Target};
 use super::compatibility::Capabilities;
 use super::connection_state::{ConnectionState, LossReport, missing_value_message};
 use super::fetcher::{FetchError, Fetcher};
 use super::import::KiwiImport;
+use super::list_locks::ListLocks;
+use super::read_ahead;
 use super::read_context::ReadContext;
 use super::snapshot_gate::SnapshotGate;
 use super::snapshot_values::SnapshotValues;
 use super::value_cache::ValueCache;
-use super::write_behind::{InlineLimits, Worker};
+use super::write_behind::{Control, DetachRequest, InlineLimits, Worker};
 use crate::Reply;
-use crate::adapter::{Adapter, Fact, Health, ReadCall, ReadOutcome, Run, Snapshot};
+use crate::adapter::{Adapter, Detached, Fact, Health, ReadCall, ReadOutcome, Run, Snapshot};
 use crate::batch::LongArgument;
 use crate::command::adoption::LOADING;
+use crate::command::scripting;
 use crate::embedded::adapter::{applying, blocking};
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::RemoteValue;
@@ -50,6 +53,8 @@ const MISSING_ROUNDS: u32 = 20;
 /// on disk.
 const MAX_PENDING_CHANGES: usize = 10_000_000;
 
+/// At shutdown, the wait for pending changes to reach Kiwi. Service managers usually allow 30 s in all.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// At shutdown, the wait for a request to Kiwi that is in flight.
 const WORKER_SHUTDOWN: Duration = Duration::from_secs(3);
 
@@ -60,8 +65,10 @@ pub struct KiwiAdapter {
     fetcher: Fetcher,
     connection: watch::Receiver<ConnectionState>,
     work: Arc<Notify>,
-    stopping: Arc<AtomicBool>,
-    busy: Arc<AtomicBool>,
+    client: Arc<Client>,
+    control: Arc<Control>,
+    /// Where detaching writes the keys that Kiwi cannot hold.
+    export_path: PathBuf,
     worker_thread: Mutex<Option<JoinHandle<()>>>,
     config: Storage,
     safe_reply: usize,
@@ -97,7 +104,8 @@ impl KiwiAdapter {
     /// Opens the index in its own directory, creating it if needed, and starts connecting to Kiwi. Must be called
     /// on a runtime that outlives the adapter.
     ///
-    /// With `wal`, every applied run is durable in the index when `apply` returns: for use without a Raft log.
+    /// With `wal`, every applied run is durable in the index when `apply` returns, and no value is evicted: for
+    /// use without a Raft log.
     pub fn open(dir: &Path, config: &Storage, wal: bool) -> Result<Self, OpenError> {
         let index = Arc::new(EmbeddedAdapter::open_tracked(dir, config, wal)?);
         let cache = Arc::new(ValueCache::new(config.cache_size));
@@ -110,7 +118,7 @@ impl KiwiAdapter {
         }));
         let (connection, connection_watch) =
             watch::channel(ConnectionState::Down(format!("connecting to {}", config.address)));
-        let lists = Arc::new(RwLock::new(()));
+        let lists = Arc::new(ListLocks::default());
         let fetcher = Fetcher::new(
             Arc::clone(&client),
             Arc::clone(&index),
@@ -119,11 +127,11 @@ impl KiwiAdapter {
             Arc::clone(&lists),
             config.hurry,
         );
-        let busy = Arc::new(AtomicBool::new(false));
-        let (work, stopping) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+        let (work, control) = (Arc::new(Notify::new()), Arc::new(Control::default()));
         let (gate, losses) = (SnapshotGate::default(), LossReport::default());
         let safe_reply = client.safe_reply();
-        let inline = InlineLimits { keep: config.keep_values, reply: safe_reply };
+        let inline =
+            InlineLimits { keep: if wal { usize::MAX } else { config.keep_values }, reply: safe_reply };
         let import = KiwiImport {
             client: Arc::clone(&client),
             index: Arc::clone(&index),
@@ -134,14 +142,15 @@ impl KiwiAdapter {
         let worker = Worker {
             gate: gate.clone(),
             losses: losses.clone(),
-            client,
+            client: Arc::clone(&client),
+            fetcher: fetcher.clone(),
             index: Arc::clone(&index),
             cache: Arc::clone(&cache),
             connection,
             lists,
             work: Arc::clone(&work),
-            stopping: Arc::clone(&stopping),
-            busy: Arc::clone(&busy),
+            control: Arc::clone(&control),
+            is_standalone: wal,
             settle_time: config.settle_time,
             inline,
             runtime: Handle::current(),
@@ -154,8 +163,9 @@ impl KiwiAdapter {
             fetcher,
             connection: connection_watch,
             work,
-            stopping,
-            busy,
+            client,
+            control,
+            export_path: dir.with_file_name("detached.resp"),
             worker_thread: Mutex::new(Some(worker_thread)),
             config: config.clone(),
             safe_reply,
@@ -170,30 +180,33 @@ impl KiwiAdapter {
     /// Whether everything applied so far has been flushed to Kiwi.
     pub fn is_caught_up(&self) -> bool {
         let store = self.index.store();
-        let is_idle = || !self.busy.load(Ordering::Acquire);
+        let is_idle = || !self.control.busy.load(Ordering::Acquire);
         is_idle()
             && !store.has_dirty()
             && is_idle()
             && matches!(store.worker_state(), Ok(WorkerState { refill: None, .. }))
     }
 
-    /// Fetches what a run was missing, for the next attempt. Returns a value that was not found, if any.
-    async fn fetch(&self, context: &mut ReadContext<'_>) -> Result<Option<RemoteValue>, FetchError> {
-        let (needs, contents) = (context.take_needs(), context.take_contents());
+    /// Fetches what an attempt was missing, and what the next is likely to miss. Returns a missing value that was
+    /// not found, if any.
+    async fn fetch(
+        &self,
+        context: &mut ReadContext<'_>,
+        needs: Vec<RemoteValue>,
+        mut ahead: Vec<RemoteValue>,
+    ) -> Result<Option<RemoteValue>, FetchError> {
+        let required: HashSet<&RemoteValue> = needs.iter().collect();
+        ahead.retain(|value| !context.has(value));
+        ahead.extend(needs.iter().cloned());
         let mut missing = None;
-        if !needs.is_empty() {
-            for (need, value) in self.fetcher.fetch(needs).await? {
-                match value {
-                    Some(value) => context.add(need, value),
-                    None => missing = missing.or(Some(need)),
-                }
+        for (need, value) in self.fetcher.fetch_uncached(ahead).await? {
+            match value {
+                Some(value) => context.add(need, value),
+                None if missing.is_none() && required.contains(&need) => missing = Some(need),
+                None => {}
             }
         }
-        for content in &contents {
-            let absent = self.fetcher.fetch_all(content).await?;
-            missing = missing.or(absent);
-        }
-        Ok(missing)
+        Ok(missing.or(self.fetcher.fetch_all(context.take_contents()).await?))
     }
 
     /// Tells the write-behind worker that a value is gone from Kiwi.
@@ -205,15 +218,38 @@ impl KiwiAdapter {
     }
 
     fn snapshot_values(&self) -> SnapshotValues {
-        SnapshotValues {
-            index: Arc::clone(&self.index),
-            fetcher: self.fetcher.clone(),
-            runtime: self.runtime.clone(),
-            progress: self.gate.begin_scan(),
-            losses: self.losses.clone(),
-            store: self.index.store(),
-            prefetched: RefCell::default(),
+        SnapshotValues::begin(&self.index, &self.fetcher, &self.runtime, &self.gate, &self.losses)
+    }
+
+    /// The state of the connection. A Kiwi that has stopped answering is down long before a request times out.
+    fn state(&self) -> ConnectionState {
+        match (self.connection.borrow().clone(), self.client.liveness().hung_for()) {
+            (ConnectionState::Up(_), Some(silence)) => {
+                ConnectionState::Down(format!("it has answered no request for {} s", silence.as_secs()))
+            }
+            (state, _) => state,
         }
+    }
+
+    /// Flushes pending changes while that can still finish in time, and logs what remains.
+    async fn drain(&self) {
+        self.control.draining.store(true, Ordering::Release);
+        self.work.notify_one();
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
+        while !self.is_caught_up() {
+            let resumes = Instant::now() + self.control.paused_for().unwrap_or_default();
+            if self.state().trouble().is_some() || resumes >= deadline {
+                tracing::warn!(
+                    pending_changes = self.pending_changes(),
+                    refilling = self.index.store().worker_state().is_ok_and(|state| state.refill.is_some()),
+                    storage = self.health().detail,
+                    "Kiwi is not up to date; the remaining changes stay in the index and are sent at the next start"
+                );
+                return;
+            }
+            tokio::time::sleep(RETRY / 5).await;
+        }
+        tracing::info!("no change is waiting for Kiwi");
     }
 
     /// Changes not yet on Kiwi; at least one while a flush is in progress.
@@ -227,7 +263,7 @@ impl KiwiAdapter {
 
     /// Gives the request in flight some time to complete, which needs a live runtime.
     fn stop_worker(&self) {
-        self.stopping.store(true, Ordering::Release);
+        self.control.stopping.store(true, Ordering::Release);
         self.work.notify_one();
         let Some(thread) = self.worker_thread.lock().unwrap_or_else(PoisonError::into_inner).take() else {
             return;
@@ -243,7 +279,7 @@ impl KiwiAdapter {
     /// The delay before a run retries. During shutdown it never ends: the run will be replayed from the log, and
     /// the runtime's clock may be gone.
     async fn pause(&self) {
-        if self.stopping.load(Ordering::Acquire) {
+        if self.control.stopping.load(Ordering::Acquire) {
             std::future::pending::<()>().await;
         }
         tokio::time::sleep(RETRY).await;
@@ -256,6 +292,7 @@ impl KiwiAdapter {
     ) -> Result<T, Stop> {
         let mut context = ReadContext::new(&self.cache);
         let mut misses = MissCounter::default();
+        let mut rounds = 0_u32;
         loop {
             let (read, known) = (&read, &mut context);
             let outcome = slow_reads::read(move |attempt| {
@@ -269,7 +306,14 @@ impl KiwiAdapter {
             if let Some(outcome) = outcome.await? {
                 return Ok(outcome);
             }
-            match self.fetch(&mut context).await {
+            // A scan collects its own missing values. Only a script misses them one by one, round after round.
+            let needs = context.take_needs();
+            rounds += 1;
+            let ahead = match &needs[..] {
+                [_] if rounds > 1 => context.read_ahead.around(&self.index.store(), &needs)?,
+                _ => Vec::new(),
+            };
+            match self.fetch(&mut context, needs, ahead).await {
                 Ok(None) => {}
                 Ok(Some(missing)) => {
                     if misses.is_exceeded(missing.clone()).await {
@@ -307,17 +351,25 @@ impl Adapter for KiwiAdapter {
 
     async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
         self.backpressure().await;
+        let _writer = self.control.writer.lock().await;
         let mut context = ReadContext::new(&self.cache);
         context.expect_many();
         let mut misses = MissCounter::default();
+        let mut rounds = 0_u32;
         loop {
             if let Some(replies) = applying(&run, || self.index.apply_with(&run, Some(&context)))? {
                 self.work.notify_one();
                 return Ok(replies);
             }
+            let (store, needs) = (self.index.store(), context.take_needs());
+            let mut ahead = context.read_ahead.around(&store, &needs)?;
+            rounds += 1;
+            if rounds == 2 && run.names(scripting::SCRIPT) {
+                ahead.extend(blocking(|| read_ahead::named_in(&store, &run))?);
+            }
             // A committed run cannot be skipped: wait for Kiwi, or until it is certain that Kiwi has lost the
             // value.
-            match self.fetch(&mut context).await {
+            match self.fetch(&mut context, needs, ahead).await {
                 Ok(None) => {}
                 Ok(Some(missing)) => {
                     if misses.is_exceeded(missing.clone()).await {
@@ -383,6 +435,7 @@ impl Adapter for KiwiAdapter {
     }
 
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
+        let _writer = self.control.writer.lock().await;
         let applied = self.index.install(stream).await?;
         // Whatever was missing has been replaced.
         self.losses.take();
@@ -424,7 +477,22 @@ impl Adapter for KiwiAdapter {
     }
 
     async fn close(&self) {
+        self.drain().await;
         self.stop_worker();
+    }
+
+    async fn detach(&self, drain_timeout: Duration) -> Result<Detached, String> {
+        if let Some(reason) = self.state().trouble() {
+            return Err(reason.to_owned());
+        }
+        let (answer, answered) = oneshot::channel();
+        let request = DetachRequest::new(drain_timeout, self.export_path.clone(), answer);
+        match &mut *self.control.detach() {
+            Some(_) => return Err("another request to detach is waiting".to_owned()),
+            free => *free = Some(request),
+        }
+        self.work.notify_one();
+        answered.await.unwrap_or_else(|_| Err("the node is stopping".to_owned()))
     }
 
     fn import_source(&self) -> Option<Box<dyn ImportSource>> {
@@ -441,20 +509,36 @@ impl Adapter for KiwiAdapter {
 
     fn health(&self) -> Health {
         let bytes = self.index.health().bytes;
-        let (ok, what) = match self.connection.borrow().trouble() {
+        let (ok, what) = match self.state().trouble() {
             None if self.rebuilding.load(Ordering::SeqCst) => {
                 (false, "it has lost data, and the node is being rebuilt".to_owned())
             }
-            None => (true, format!("{} changes to be carried over", self.pending_changes())),
+            None => {
+                let paused = self.control.paused_for().map(|left| {
+                    format!(
+                        ", in {} s: until then an earlier request may still take effect",
+                        left.as_secs() + 1
+                    )
+                });
+                (
+                    true,
+                    format!(
+                        "{} changes to be carried over{}",
+                        self.pending_changes(),
+                        paused.unwrap_or_default()
+                    ),
+                )
+            }
             Some(reason) => (false, self.import.progress.sentence().unwrap_or_else(|| reason.to_owned())),
         };
         Health { ok, detail: format!("Kiwi at {}; {what}", self.config.address), bytes }
     }
 
     fn facts(&self) -> Vec<Fact> {
-        let connection = self.connection.borrow().clone();
+        let connection = self.state();
+        let is_settling = connection.trouble().is_none() && self.control.paused_for().is_some();
         let instances = match connection {
-            ConnectionState::Up(Capabilities { several_instances: true }) => "several",
+            ConnectionState::Up(Capabilities { instances: 2.. }) => "several",
             ConnectionState::Up(_) => "one",
             _ => "unknown",
         };
@@ -463,7 +547,7 @@ impl Adapter for KiwiAdapter {
         let Health { detail, bytes, .. } = self.health();
         vec![
             Fact::text("address", &*self.config.address),
-            Fact::text("state", connection.state()),
+            Fact::text("state", if is_settling { "settling" } else { connection.state() }),
             Fact::text("detail", detail),
             Fact::text("mode", if instances == "unknown" { "unknown" } else { "standalone" }),
             Fact::text("instances", instances),

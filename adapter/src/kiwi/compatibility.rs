@@ -9,19 +9,18 @@ use tokio::task::JoinSet;
 use std::sync::Arc;
 
 use super::client::{Client, Request, RequestError};
+use super::instances;
 use crate::RESERVED;
 use crate::failpoint;
 
 /// Bytes that are not UTF-8, and a line ending.
 const BYTES: &[u8] = b"\x00\xff\xfe\r\n*$";
-/// Key pairs to try. With two instances, the odds that every pair lands on a single one are 1 in 65,536.
-const PAIRS: usize = 16;
 
 /// What the checks found out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Capabilities {
-    /// Whether keys are spread over several RocksDB instances.
-    pub(super) several_instances: bool,
+    /// The number of RocksDB instances that keys are spread over.
+    pub(super) instances: u16,
 }
 
 /// Why a check failed.
@@ -85,7 +84,7 @@ pub(super) async fn probe(client: &Arc<Client>) -> Result<Capabilities, ProbeErr
     while let Some(tried) = trying.join_next().await {
         tried.map_err(|error| ProbeError::Incompatible(error.to_string()))??;
     }
-    Ok(Capabilities { several_instances: several_instances(client).await? })
+    Ok(Capabilities { instances: instances::count(client).await? })
 }
 
 async fn run(client: &Client, checks: Vec<Check>) -> Result<(), ProbeError> {
@@ -190,24 +189,4 @@ fn sorted_sets() -> Vec<Check> {
         check(&[b"DEL", &key], int(1)),
     ]);
     checks
-}
-
-/// Kiwi refuses to move a list element between instances, even when the source list is missing.
-async fn several_instances(client: &Arc<Client>) -> Result<bool, RequestError> {
-    let mut asking = JoinSet::new();
-    for pair in 0..PAIRS {
-        let client = Arc::clone(client);
-        asking.spawn(async move {
-            let (from, to) = (key(&format!("from:{pair}")), key(&format!("to:{pair}")));
-            match client.call(Request::new(&[b"RPOPLPUSH", &from, &to])).await {
-                Err(RequestError::Refused { .. }) => Ok(true),
-                other => other.map(|_| false),
-            }
-        });
-    }
-    let mut several = false;
-    while let Some(asked) = asking.join_next().await {
-        several |= asked.unwrap_or(Ok(false))?;
-    }
-    Ok(several)
 }

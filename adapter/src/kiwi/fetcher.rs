@@ -6,17 +6,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::runtime::Handle;
-use tokio::sync::{RwLock, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
 use super::client::{Client, Request, RequestError, SAFE_ARGS, bulk};
 use super::connection_state::ConnectionState;
+use super::list_locks::ListLocks;
 use super::value_cache::ValueCache;
+use super::write_behind::resolve_pending_op;
 use crate::RESERVED;
-use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::schema::CHUNK;
+use crate::embedded::offload::placement::{ListOp, Placement};
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
+use crate::embedded::{EmbeddedAdapter, blocking};
 use crate::error::StorageError;
 
 /// Kiwi waits 10 ms to batch requests, unless it has this many: then it starts at once.
@@ -26,6 +29,10 @@ const KIWI_BATCH: usize = 100;
 const ROUNDS: usize = 128;
 /// Fetch requests taken into one round at most.
 const MAX_TAKEN: usize = 4096;
+/// Keys whose values are brought back concurrently.
+const KEYS_AT_ONCE: usize = 64;
+/// Values brought back in one batch, while readers and the writer wait.
+const RESTORES_PER_BATCH: usize = 1024;
 
 /// A remote value and its bytes; none if Kiwi has something else there.
 pub(super) type Found = (RemoteValue, Option<Bytes>);
@@ -61,8 +68,7 @@ struct FetchLoop {
     index: Arc<EmbeddedAdapter>,
     connection: watch::Receiver<ConnectionState>,
     cache: Arc<ValueCache>,
-    /// Held for writing while a flush shifts the elements of lists on Kiwi.
-    lists: Arc<RwLock<()>>,
+    lists: Arc<ListLocks>,
     /// Rounds are padded to [`KIWI_BATCH`] requests.
     hurry: bool,
 }
@@ -73,7 +79,7 @@ impl Fetcher {
         index: Arc<EmbeddedAdapter>,
         connection: watch::Receiver<ConnectionState>,
         cache: Arc<ValueCache>,
-        lists: Arc<RwLock<()>>,
+        lists: Arc<ListLocks>,
         hurry: bool,
     ) -> Self {
         let (requests, incoming) = mpsc::unbounded_channel();
@@ -92,25 +98,63 @@ impl Fetcher {
         answered.await.map_err(|_| gone())?
     }
 
-    /// Brings all remote values of a key's content back into the store. Returns one that was not found, if any.
-    pub(super) async fn fetch_all(&self, content: &ContentId) -> Result<Option<RemoteValue>, FetchError> {
-        let Some(family) = content.family() else { return Ok(None) };
+    /// Brings all remote values of these contents back into the store. Returns one that was not found, if any.
+    pub(super) async fn fetch_all(
+        &self,
+        mut contents: Vec<ContentId>,
+    ) -> Result<Option<RemoteValue>, FetchError> {
+        contents.sort_by_key(|content| content.version);
+        contents.dedup();
+        let mut missing = None;
+        for contents in contents.chunks(KEYS_AT_ONCE) {
+            let fetching: JoinSet<_> =
+                contents.iter().map(|content| self.clone().fetch_content(content.clone())).collect();
+            for absent in fetching.join_all().await {
+                missing = missing.or(absent?);
+            }
+        }
+        Ok(missing)
+    }
+
+    async fn fetch_content(self, content: ContentId) -> Result<Option<RemoteValue>, FetchError> {
         let (mut after, mut missing) = (None::<Vec<u8>>, None);
         loop {
             let store = self.fetch_loop.index.store();
-            let remote = store.remote_values_in(content, after.as_deref())?;
+            let remote = blocking(|| store.remote_values_in(&content, after.as_deref()))?;
             let Some(last) = remote.last() else { return Ok(missing) };
             after = Some(last.at.clone());
-            let found = self.fetch(remote.iter().map(|remote| remote.need.clone()).collect()).await?;
-            let first = found.iter().find(|(_, value)| value.is_none()).map(|(need, _)| need.clone());
-            missing = missing.or(first);
-            let values: Vec<_> = remote
-                .into_iter()
-                .zip(found)
-                .filter_map(|(remote, (_, value))| Some((remote.at, remote.need.1, value?)))
-                .collect();
-            store.restore(&content.key, family, &values)?;
+            missing =
+                missing.or(self.restore(remote.into_iter().map(|remote| remote.need).collect()).await?);
         }
+    }
+
+    /// Brings values back into the store. Returns one that was not found, if any.
+    pub(super) async fn restore(&self, needs: Vec<RemoteValue>) -> Result<Option<RemoteValue>, FetchError> {
+        let (mut values, mut missing) = (Vec::new(), None);
+        for (need, value) in self.fetch_uncached(needs).await? {
+            match value {
+                Some(value) => values.push((need, value)),
+                None => missing = missing.or(Some(need)),
+            }
+        }
+        let store = self.fetch_loop.index.store();
+        blocking(|| values.chunks(RESTORES_PER_BATCH).try_for_each(|values| store.restore(values)))?;
+        Ok(missing)
+    }
+
+    /// As [`Self::fetch`], in any order, and without asking Kiwi for cached values.
+    pub(super) async fn fetch_uncached(&self, needs: Vec<RemoteValue>) -> Result<Vec<Found>, FetchError> {
+        let (mut found, mut uncached) = (Vec::new(), Vec::new());
+        for need in needs {
+            match self.fetch_loop.cache.peek(&need.0, need.1) {
+                Some(value) => found.push((need, Some(value))),
+                None => uncached.push(need),
+            }
+        }
+        if !uncached.is_empty() {
+            found.extend(self.fetch(uncached).await?);
+        }
+        Ok(found)
     }
 }
 
@@ -182,14 +226,12 @@ impl FetchLoop {
         self: &Arc<Self>,
         needs: Vec<RemoteValue>,
     ) -> Result<HashMap<ValueId, (ValuePointer, Bytes)>, FetchError> {
-        // List elements are fetched by index, and indices shift while a flush changes the list.
-        let lists = Arc::clone(&self.lists);
-        let _lists_guard = if needs.iter().any(|(id, _)| matches!(id.part, Part::Element(..))) {
-            Some(lists.read().await)
-        } else {
-            None
-        };
-        let queries = self.queries(needs)?;
+        let elements = needs.iter().filter(|(id, _)| matches!(id.part, Part::Element(..)));
+        let mut lists: Vec<&[u8]> = elements.map(|(id, _)| &id.key[..]).collect();
+        lists.dedup();
+        let _locks = self.lists.read(&lists).await;
+        let placements = self.placements(&lists).await?;
+        let queries = self.queries(needs, &placements);
         let fillers = if self.hurry { KIWI_BATCH.saturating_sub(queries.len()) } else { 0 };
         let mut in_flight = JoinSet::new();
         for query in queries {
@@ -218,9 +260,33 @@ impl FetchLoop {
         Ok(found)
     }
 
-    /// The requests for values sorted by [`sort_key`].
-    fn queries(&self, needs: Vec<RemoteValue>) -> Result<Vec<Query>, StorageError> {
+    /// What Kiwi has of these lists, which must be locked. Where a flush may have moved the head, the length tells.
+    async fn placements(&self, lists: &[&[u8]]) -> Result<HashMap<Vec<u8>, Placement>, FetchError> {
         let store = self.index.store();
+        let (mut placements, mut asking) = (HashMap::new(), JoinSet::new());
+        for key in lists.iter().map(|key| key.to_vec()) {
+            let Some(placement) = store.placement(&key)? else { continue };
+            if !matches!(placement.pending_op, Some(ListOp::Trim(1.., _) | ListOp::Push(1.., _))) {
+                placements.insert(key, placement);
+                continue;
+            }
+            let client = Arc::clone(&self.client);
+            asking.spawn(async move {
+                let settled = match client.call(Request::new(&[b"LLEN", &key])).await? {
+                    BytesFrame::Integer(len @ 0..) => resolve_pending_op(placement, len.unsigned_abs()),
+                    _ => None,
+                };
+                Ok::<_, RequestError>(settled.map(|placement| (key, placement)))
+            });
+        }
+        for settled in asking.join_all().await {
+            placements.extend(settled?);
+        }
+        Ok(placements)
+    }
+
+    /// The requests for values sorted by [`sort_key`].
+    fn queries(&self, needs: Vec<RemoteValue>, placements: &HashMap<Vec<u8>, Placement>) -> Vec<Query> {
         let mut queries: Vec<Query> = Vec::new();
         let mut group: Vec<(u64, RemoteValue)> = Vec::new();
         let mut close = |group: &mut Vec<(u64, RemoteValue)>| {
@@ -235,7 +301,7 @@ impl FetchLoop {
                 Part::Piece(_, number) => *number,
                 Part::Element(version, place) => {
                     let placement =
-                        store.placement(&need.0.key)?.filter(|placement| placement.version == *version);
+                        placements.get(&need.0.key[..]).filter(|placement| placement.version == *version);
                     // Not flushed yet, or no longer there: counts as not found.
                     let Some(placement) = placement.filter(|placement| *place >= placement.head) else {
                         continue;
@@ -264,7 +330,7 @@ impl FetchLoop {
             group.push((index, need));
         }
         close(&mut group);
-        Ok(queries)
+        queries
     }
 }
 

@@ -11,10 +11,12 @@
 //! |---|---|
 //! | [`adapter`] | the adapter: applying and reading over the index, fetching missing values |
 //! | [`read_context`], [`value_cache`] | the remote values available to a command, and the cache behind them |
-//! | [`fetcher`] | fetching values, many readers together |
+//! | [`fetcher`], [`read_ahead`] | fetching values, many readers together, and before they are asked for |
+//! | [`list_locks`] | keeping fetches away from lists that a flush shifts |
 //! | [`write_behind`] | the write-behind worker: flushing changes to Kiwi in batches |
 //! | [`snapshot_gate`], [`snapshot_values`] | snapshots: keeping keys unchanged until scanned, and their values |
 //! | [`compatibility`] | what this Kiwi can do, checked on every connect |
+//! | [`instances`] | Kiwi's RocksDB instances |
 //! | [`ownership`] | ownership and fencing markers: whose data Kiwi holds, and how much of it |
 //! | [`import`] | importing the data of a Kiwi that no node owns yet |
 //! | [`client`] | the connection pool, requests, size limits |
@@ -26,7 +28,10 @@ mod compatibility;
 mod connection_state;
 mod fetcher;
 mod import;
+mod instances;
+mod list_locks;
 mod ownership;
+mod read_ahead;
 mod read_context;
 mod snapshot_gate;
 mod snapshot_values;

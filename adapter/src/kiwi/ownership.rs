@@ -5,13 +5,16 @@
 //! restart, it has lost nothing; an older marker, or none, means that it was wiped, restored from a copy, or has
 //! lost its tail.
 
+use std::collections::HashSet;
+
 use redis_protocol::resp2::types::BytesFrame;
 
-use super::client::{Client, Request, RequestError, bulk};
+use super::client::{Client, Request, RequestError, bulk, scanned};
+use super::instances::instance_of;
 use crate::RESERVED;
 use crate::embedded::offload::worker_state::WorkerState;
 
-/// The number of markers: with three instances, the odds that one has none are 1 in 500.
+/// The markers that are always there. Each instance that holds none of them gets another.
 const MARKERS: usize = 16;
 
 /// What the markers say.
@@ -29,15 +32,29 @@ pub(super) enum Ownership {
     Foreign(String),
     /// There is data without any marker.
     Unmarked(String),
-    /// There is data that this node has adopted, and no other marker.
+    /// There is data that this node has adopted and not yet taken over.
     Adopted(String),
+    /// The same, and taking it over has set markers already.
+    HalfAdopted,
 }
 
 fn key(number: usize) -> Vec<u8> {
     [RESERVED, b"mark:", number.to_string().as_bytes()].concat()
 }
 
-/// The key of the marker that names the adopter. It goes with the data, when Kiwi is emptied for the refill.
+/// The keys of all markers for this many instances.
+fn keys(instances: u16) -> Vec<Vec<u8>> {
+    let mut keys: Vec<Vec<u8>> = (0..MARKERS).map(key).collect();
+    if instances == 0 {
+        return keys;
+    }
+    let mut covered: HashSet<u16> = keys.iter().map(|key| instance_of(key, instances)).collect();
+    let missing = usize::from(instances) - covered.len();
+    keys.extend((MARKERS..).map(key).filter(|key| covered.insert(instance_of(key, instances))).take(missing));
+    keys
+}
+
+/// The key of the marker that names the adopter. It is removed before the first flush.
 fn adopted_key() -> Vec<u8> {
     [RESERVED, b"adopted"].concat()
 }
@@ -49,6 +66,11 @@ fn adopter_marker(state: &WorkerState) -> String {
 /// Marks the data as adopted.
 pub(super) async fn set_adopted(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
     client.call(Request::new(&[b"SET", &adopted_key(), adopter_marker(state).as_bytes()])).await.map(drop)
+}
+
+/// Removes that marker.
+pub(super) async fn clear_adopted(client: &Client) -> Result<(), RequestError> {
+    client.call(Request::new(&[b"DEL", &adopted_key()])).await.map(drop)
 }
 
 fn marker(state: &WorkerState) -> String {
@@ -82,8 +104,8 @@ pub(super) async fn set(client: &Client, state: &WorkerState) -> Result<(), Requ
 async fn set_from(client: &Client, state: &WorkerState, first: usize) -> Result<(), RequestError> {
     let value = marker(state);
     let mut request = Request::new(&[b"MSET"]);
-    for number in first..MARKERS {
-        request.push(&key(number));
+    for key in &keys(state.extra.marked_instances)[first..] {
+        request.push(key);
         request.push(value.as_bytes());
     }
     client.call(request).await.map(drop)
@@ -92,16 +114,21 @@ async fn set_from(client: &Client, state: &WorkerState, first: usize) -> Result<
 /// Reads the markers. The flush after the last confirmed one may have arrived too.
 pub(super) async fn read(client: &Client, state: &WorkerState) -> Result<Ownership, RequestError> {
     let mut request = Request::new(&[b"MGET"]);
-    (0..MARKERS).for_each(|number| request.push(&key(number)));
+    keys(state.extra.marked_instances).iter().for_each(|key| request.push(key));
+    request.push(&adopted_key());
     let BytesFrame::Array(values) = client.call(request).await? else {
         return Ok(Ownership::Foreign(format!("{} does not answer MGET as Kiwi does", client.address())));
     };
-    let found: Vec<Option<String>> = values
+    let mut found: Vec<Option<String>> = values
         .into_iter()
         .map(|value| bulk(value).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
         .collect();
+    let is_adopted = found.pop().flatten() == Some(adopter_marker(state));
     if found.iter().all(Option::is_none) {
-        return unmarked(client, state).await;
+        return unmarked(client, is_adopted).await;
+    }
+    if is_adopted {
+        return Ok(Ownership::HalfAdopted);
     }
     for value in &found {
         let Some((owner, sequence)) = value.as_deref().and_then(|value| value.split_once(':')) else {
@@ -134,7 +161,7 @@ pub(super) async fn read(client: &Client, state: &WorkerState) -> Result<Ownersh
 }
 
 /// Classifies a Kiwi without markers.
-async fn unmarked(client: &Client, state: &WorkerState) -> Result<Ownership, RequestError> {
+async fn unmarked(client: &Client, is_adopted: bool) -> Result<Ownership, RequestError> {
     let address = client.address();
     if is_empty(client).await? {
         return Ok(Ownership::Empty);
@@ -143,15 +170,36 @@ async fn unmarked(client: &Client, state: &WorkerState) -> Result<Ownership, Req
         "{address} holds data without this node's mark; give the node an empty Kiwi (FLUSHALL, or another data-dir), or \
          make that data the cluster's: RAFT.CLUSTER INIT ADOPT on this node"
     );
-    let found = client.call(Request::new(&[b"GET", &adopted_key()])).await?;
-    let is_adopted = bulk(found).is_some_and(|found| *found == *adopter_marker(state).as_bytes());
     Ok(if is_adopted { Ownership::Adopted(reason) } else { Ownership::Unmarked(reason) })
 }
 
-/// Whether Kiwi holds no key at all.
+/// Whether Kiwi holds no key at all. `RANDOMKEY` cannot tell: it answers nil for an instance that fails to read.
 async fn is_empty(client: &Client) -> Result<bool, RequestError> {
-    match client.call(Request::new(&[b"RANDOMKEY"])).await? {
-        BytesFrame::Null => Ok(true),
-        reply => Ok(bulk(reply).is_none_or(|key| key.is_empty())),
+    let mut cursor = b"0".to_vec();
+    // Small at first, so that the reply stays small. It grows while Kiwi finds only expired keys.
+    let mut count = 1_u32;
+    loop {
+        let request = Request::new(&[b"SCAN", &cursor, b"COUNT", count.to_string().as_bytes()]);
+        match scanned(client.call(request).await?) {
+            Some((next, keys)) if keys.is_empty() && next == b"0" => return Ok(true),
+            Some((next, keys)) if keys.is_empty() => (cursor, count) = (next, (count * 4).min(256)),
+            _ => return Ok(false),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kiwi::instances::MAX_INSTANCES;
+
+    #[test]
+    fn every_instance_holds_a_marker() {
+        for instances in (1..=64).chain([128, 256, MAX_INSTANCES]) {
+            let covered: HashSet<u16> =
+                keys(instances).iter().map(|key| instance_of(key, instances)).collect();
+            assert_eq!(covered.len(), usize::from(instances));
+        }
+        assert_eq!(keys(3), keys(0));
     }
 }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 
+use super::read_ahead::ReadAhead;
 use super::value_cache::ValueCache;
 use crate::embedded::offload::remote::{ContentId, Readahead, RemoteValue, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
@@ -27,6 +28,7 @@ pub(super) struct ReadContext<'c> {
     needed_bytes: Cell<u64>,
     steps: Cell<usize>,
     max_needs: usize,
+    pub(super) read_ahead: ReadAhead,
 }
 
 impl<'c> ReadContext<'c> {
@@ -39,6 +41,7 @@ impl<'c> ReadContext<'c> {
             needed_bytes: Cell::new(0),
             steps: Cell::new(0),
             max_needs: FIRST_MAX_NEEDS,
+            read_ahead: ReadAhead::default(),
         }
     }
 
@@ -47,7 +50,9 @@ impl<'c> ReadContext<'c> {
         self.max_needs = (self.max_needs * 4).min(MAX_NEEDS);
         self.needed_bytes.set(0);
         self.steps.set(0);
-        self.needs.take()
+        let mut needs = self.needs.take();
+        needs.dedup();
+        needs
     }
 
     /// Takes the contents that the attempt needs in the store as a whole.
@@ -58,6 +63,11 @@ impl<'c> ReadContext<'c> {
     /// Starts at the highest limit: a run of many commands is missing much at once.
     pub(super) fn expect_many(&mut self) {
         self.max_needs = MAX_NEEDS;
+    }
+
+    /// Whether a value has been fetched for this command already.
+    pub(super) fn has(&self, (id, pointer): &RemoteValue) -> bool {
+        self.fetched.get(id).is_some_and(|(known, _)| known == pointer)
     }
 
     pub(super) fn add(&mut self, (id, pointer): RemoteValue, value: Bytes) {

@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 
 use super::connection_state::{LossReport, missing_value_message};
 use super::fetcher::Fetcher;
-use super::snapshot_gate::ScanProgress;
+use super::snapshot_gate::{ScanProgress, SnapshotGate};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::{ContentId, Readahead, RemoteValues, ValueId};
@@ -28,17 +28,36 @@ const RETRY: Duration = Duration::from_millis(200);
 
 /// Remote values for a scan in order: each fetch reads ahead, in this key and those after it. Blocking.
 pub(super) struct SnapshotValues {
-    pub(super) index: Arc<EmbeddedAdapter>,
-    pub(super) fetcher: Fetcher,
-    pub(super) runtime: Handle,
-    pub(super) progress: ScanProgress,
-    pub(super) losses: LossReport,
+    index: Arc<EmbeddedAdapter>,
+    fetcher: Fetcher,
+    runtime: Handle,
+    progress: ScanProgress,
+    losses: LossReport,
     /// The generation being scanned.
-    pub(super) store: Arc<Store>,
-    pub(super) prefetched: RefCell<HashMap<ValueId, (ValuePointer, Bytes)>>,
+    store: Arc<Store>,
+    prefetched: RefCell<HashMap<ValueId, (ValuePointer, Bytes)>>,
 }
 
 impl SnapshotValues {
+    /// Begins a scan of the current generation.
+    pub(super) fn begin(
+        index: &Arc<EmbeddedAdapter>,
+        fetcher: &Fetcher,
+        runtime: &Handle,
+        gate: &SnapshotGate,
+        losses: &LossReport,
+    ) -> Self {
+        Self {
+            index: Arc::clone(index),
+            fetcher: fetcher.clone(),
+            runtime: runtime.clone(),
+            progress: gate.begin_scan(),
+            losses: losses.clone(),
+            store: index.store(),
+            prefetched: RefCell::default(),
+        }
+    }
+
     /// Whether the generation being scanned has been replaced.
     pub(super) fn is_replaced(&self) -> bool {
         !Arc::ptr_eq(&self.store, &self.index.store())

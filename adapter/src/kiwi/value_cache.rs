@@ -36,10 +36,16 @@ impl ValueCache {
     }
 
     pub(super) fn get(&self, id: &ValueId, pointer: ValuePointer) -> Option<Bytes> {
-        let found = self.values.as_ref()?.get(id).filter(|(known, _)| *known == pointer);
+        self.values.as_ref()?;
+        let found = self.peek(id, pointer);
         let counter = if found.is_some() { &self.hits } else { &self.misses };
         counter.fetch_add(1, Ordering::Relaxed);
-        found.map(|(_, value)| value)
+        found
+    }
+
+    /// As [`Self::get`], without counting a hit or a miss.
+    pub(super) fn peek(&self, id: &ValueId, pointer: ValuePointer) -> Option<Bytes> {
+        self.values.as_ref()?.get(id).filter(|(known, _)| *known == pointer).map(|(_, value)| value)
     }
 
     pub(super) fn put(&self, id: ValueId, pointer: ValuePointer, value: Bytes) {

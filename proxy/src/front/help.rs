@@ -190,6 +190,8 @@ pub(super) const RAFT_NODE: &[&str] = &[
     "    Return the node's id and the cluster's.",
     "DEMOTE <id> [FORCE]",
     "    Make a voter a learner.",
+    "DETACH [<seconds>]",
+    "    Make this node's Kiwi usable on its own, and stop using it. Wait so long for pending changes to reach it.",
     "LIST",
     "    Return the members, and how they are.",
     "PROMOTE <id>",

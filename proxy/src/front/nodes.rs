@@ -7,12 +7,16 @@
 //! | `RAFT.NODE REPLACE id new-id addr:port [FORCE]` | the new node's id and the cluster's id, when the one votes and the other is a member no more |
 //! | `RAFT.NODE PROMOTE id` | `OK` when it votes |
 //! | `RAFT.NODE DEMOTE id [FORCE]` | `OK` when it does not vote any more |
+//! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's Kiwi and what was exported, when that Kiwi is usable on its own |
 //! | `RAFT.NODE LIST` | a map for each member: who and where it is, how it is, and the state of its link to each other one |
 //! | `RAFT.TRANSFER_LEADER [id]` | `OK` when it leads |
+
+use std::time::Duration;
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
+use conf::Consistency;
 use raft::handle::{Change, ChangeError};
 use raft::health::HealthView;
 use raft::status::MemberStatus;
@@ -21,11 +25,38 @@ use super::context::Context;
 use super::help;
 use crate::resp_error::RespError;
 
+/// `RAFT.NODE DETACH`
+async fn detach(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
+    let seconds = match rest {
+        [] => 60,
+        [seconds] => arg::parse_i64(seconds)
+            .filter(|seconds| (1..=86_400).contains(seconds))
+            .ok_or(Stop::text("ERR the timeout must be 1 to 86400 seconds"))?,
+        _ => return Err(text::SYNTAX),
+    };
+    let timeout = Duration::from_secs(seconds.unsigned_abs());
+    let handle = &context.shared.handle;
+    // A lagging node would leave acknowledged writes out.
+    let caught_up = handle.read_barrier(Consistency::Linearizable, 0).await;
+    caught_up.map_err(|error| Stop::say(error.text()))?;
+    let detached = handle.adapter().detach(timeout).await;
+    let detached = detached.map_err(|reason| Stop::say(format!("ERR cannot detach: {reason}")))?;
+    let text = |text: &str| Reply::bulk(text.as_bytes());
+    Ok(Reply::Map(vec![
+        (text("index"), Reply::count(detached.index)),
+        (text("keys"), Reply::count(detached.keys)),
+        (text("expiring_keys"), Reply::count(detached.expiring_keys)),
+        (text("exported_keys"), Reply::count(detached.exported_keys)),
+        (text("export_path"), detached.export_path.map_or(Reply::Null, |path| text(&path.to_string_lossy()))),
+    ]))
+}
+
 /// Runs a subcommand of `RAFT.NODE`.
 pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
     let answers_ids = matches!(name, "add" | "replace");
     let change = match (name, &args[2..]) {
         ("help", _) => return Ok(help::reply(help::RAFT_NODE)),
+        ("detach", rest) => return detach(context, rest).await,
         ("list", _) => {
             let handle = &context.shared.handle;
             let (members, health) = (handle.members().await, handle.health_view());

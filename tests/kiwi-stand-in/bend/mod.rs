@@ -49,6 +49,7 @@ static BENDS: &[Bend] = &[
     bend("pexpireat", &Fault::Expiry, expiry::expireat),
     bend("ttl", &Fault::Expiry, expiry::ttl),
     bend("scan", &Fault::ScanCursors, scan::scan),
+    bend("randomkey", &Fault::FirstKey, scan::randomkey),
     bend("hscan", &Fault::MemberCursors, pages::hscan),
     bend("sscan", &Fault::MemberCursors, pages::sscan),
     bend("hset", &Fault::TornWrites, parts::hset),

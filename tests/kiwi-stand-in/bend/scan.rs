@@ -6,6 +6,7 @@ use adapter::Reply;
 use adapter::error::{Outcome, Stop};
 use bytes::Bytes;
 
+use crate::slot;
 use crate::store::Store;
 
 /// How many cursors are remembered.
@@ -53,4 +54,12 @@ pub(super) fn scan(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
         *cursor = store.cursors.remember(cursor.clone()).to_string().into();
     }
     Ok(Reply::Array(parts))
+}
+
+/// The first key of the first instance that has one.
+pub(super) fn randomkey(store: &mut Store, _args: &[&[u8]]) -> Outcome<Reply> {
+    let Reply::Array(keys) = store.run(&[b"keys", b"*"])? else { return Ok(Reply::Null) };
+    let keys = keys.into_iter().filter_map(|key| if let Reply::Bulk(key) = key { Some(key) } else { None });
+    let first = keys.min_by_key(|key| (slot::instance(key, store.instances()), key.clone()));
+    Ok(first.map_or(Reply::Null, Reply::Bulk))
 }

@@ -5,8 +5,10 @@ use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant};
 
 use redis::{Connection, Value, cmd};
+use tests::ask::wait_for;
 use tests::cluster::{Cluster, PATIENCE};
 use tests::engine::{self, Engine};
+use tests::process;
 
 type Bytes = Vec<u8>;
 
@@ -49,6 +51,7 @@ impl Content {
         for key in nasty() {
             content.strings.insert([&b"s:"[..], &key].concat(), key);
         }
+        content.strings.insert(Bytes::new(), b"of the empty key".to_vec());
         content.strings.insert(b"empty".to_vec(), Bytes::new());
         content.strings.insert(b"long".to_vec(), (0..3_000_000_u32).map(|n| (n % 251) as u8).collect());
         let pairs = nasty().into_iter().map(|field| (field.clone(), field.into_iter().rev().collect()));
@@ -63,6 +66,8 @@ impl Content {
         content.zsets.insert(b"zset".to_vec(), nasty().into_iter().zip(scores).collect());
         let scored = numbered("z", 5000).zip((0..).map(|n| f64::from(n) / 3.0));
         content.zsets.insert(b"big zset".to_vec(), scored.collect());
+        let tied = numbered("t", 3000).zip([-0.0, 0.0, 7.5].into_iter().cycle());
+        content.zsets.insert(b"tied zset".to_vec(), tied.collect());
         content.deadlines = ["empty", "list", "zset", "s:plain"].map(|key| key.as_bytes().to_vec()).into();
         content
     }
@@ -264,6 +269,98 @@ fn adopt_all_kinds(engine: Engine) {
     content.strings.insert(b"new".to_vec(), b"one".to_vec());
     assert!(ask(&mut first, &["SET", "new", "one"]).is_ok());
     nodes.check(&content);
+}
+
+/// Strings, and a collection of each type that takes several requests to write.
+fn content_of_several_flushes() -> Content {
+    let mut content = Content::many_strings(5000);
+    content.hashes.insert(b"hash".to_vec(), numbered("f", 3000).zip(numbered("v", 3000)).collect());
+    content.lists.insert(b"list".to_vec(), numbered("e", 5000).collect());
+    content.sets.insert(b"set".to_vec(), numbered("m", 3000).collect());
+    content.deadlines.insert(b"list".to_vec());
+    content
+}
+
+fn assert_whole(content: &Content, kiwi: &mut Connection) {
+    let sample: Vec<&Bytes> = content.strings.keys().step_by(10).collect();
+    let values: Vec<Option<Bytes>> = cmd("MGET").arg(&sample).query(kiwi).unwrap();
+    assert_eq!(values.iter().flatten().count(), sample.len());
+    for (command, len) in [(["HLEN", "hash"], 3000), (["LLEN", "list"], 5000), (["SCARD", "set"], 3000)] {
+        assert_eq!(ask(kiwi, &command), Ok(Value::Int(len)), "{command:?}");
+    }
+}
+
+#[test]
+fn the_adopted_kiwi_is_whole_at_all_times() {
+    engine::on_each_kiwi(|engine| {
+        let mut content = content_of_several_flushes();
+        let nodes = Nodes::start(engine, &content);
+        let (cluster, adopting) = (&nodes.cluster, nodes.adopt());
+        let mut kiwi = cluster.kiwi(0).connect();
+        while !adopting.is_finished() || cluster.backend(0, "pending_changes") != "0" {
+            assert_whole(&content, &mut kiwi);
+        }
+        adopting.join().unwrap().unwrap();
+        assert_whole(&content, &mut kiwi);
+        assert_eq!(cluster.kiwi(0).cost("flushall").unwrap_or(0), 0);
+
+        // Changes build on what Kiwi had.
+        let mut client = cluster.connect(0);
+        for command in [&["LPOP", "list"][..], &["HDEL", "hash", "f000000"], &["SREM", "set", "m000000"]] {
+            ask(&mut client, command).unwrap();
+        }
+        content.lists.get_mut(&b"list"[..]).unwrap().remove(0);
+        content.hashes.get_mut(&b"hash"[..]).unwrap().pop_first();
+        content.sets.get_mut(&b"set"[..]).unwrap().pop_first();
+        nodes.check(&content);
+        assert_eq!(ask(&mut kiwi, &["LINDEX", "list", "0"]), Ok(Value::BulkString(b"e000001".to_vec())));
+        assert_eq!(ask(&mut kiwi, &["PTTL", "list"]), Ok(Value::Int(-1)));
+        assert_eq!(ask(&mut kiwi, &["HLEN", "hash"]), Ok(Value::Int(2999)));
+        assert_eq!(ask(&mut kiwi, &["SCARD", "set"]), Ok(Value::Int(2999)));
+    });
+}
+
+#[test]
+fn a_crash_while_the_adopted_kiwi_is_taken_over_leaves_it_whole() {
+    engine::on_each_kiwi(|engine| {
+        let content = content_of_several_flushes();
+        let mut cluster = Cluster::prepare(&[engine], &engine::ALL_ON_KIWI);
+        cluster.kiwi_mut(0).launch();
+        content.put(&mut cluster.kiwi(0).connect());
+        cluster.nodes[0].stop_at = Some("adoption-placed".to_owned());
+        cluster.launch_all();
+        let mut nodes = Nodes { cluster };
+        let _cut_off = nodes.adopt();
+        for next in [Some("adoption-marked".to_owned()), None] {
+            wait_for("the node stops at its step", || process::hangs(nodes.cluster.pid(0)));
+            nodes.cluster.kill(0);
+            assert_whole(&content, &mut nodes.cluster.kiwi(0).connect());
+            nodes.cluster.nodes[0].stop_at = next;
+            nodes.cluster.launch(0);
+        }
+        wait_for("the data is open", || ask(&mut nodes.cluster.connect(0), &["DBSIZE"]).is_ok());
+        nodes.cluster.settle();
+        content.check(&mut nodes.cluster.connect(0));
+        assert_eq!(nodes.cluster.kiwi(0).cost("flushall").unwrap_or(0), 0);
+    });
+}
+
+#[test]
+fn large_sets_and_sorted_sets_are_adopted_in_few_passes() {
+    const MEMBERS: usize = 25_000;
+    let mut content = Content::default();
+    content.sets.insert(b"set".to_vec(), numbered("m", MEMBERS).collect());
+    content.zsets.insert(b"zset".to_vec(), numbered("z", MEMBERS).zip((0..).map(f64::from)).collect());
+    let mut cluster = Cluster::prepare(&[Engine::StandIn], &[]);
+    cluster.kiwi_mut(0).launch();
+    content.put(&mut cluster.kiwi(0).connect());
+    cluster.launch_all();
+    let nodes = Nodes { cluster };
+    nodes.adopt().join().unwrap().unwrap();
+    content.check(&mut nodes.cluster.connect(0));
+    let work = |name| nodes.cluster.kiwi(0).cost(name).unwrap() as usize;
+    assert!(work("sscan:work") <= 3 * MEMBERS, "{}", work("sscan:work"));
+    assert_eq!(work("zrange:work"), 0);
 }
 
 #[test]

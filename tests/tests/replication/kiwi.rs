@@ -1,5 +1,9 @@
 //! Clusters whose nodes have a Kiwi each, on every row of the table that is one.
 
+mod costs;
+mod detach;
+mod safety;
+
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};

@@ -20,6 +20,9 @@ use crate::embedded::offload::worker_state::WorkerState;
 use crate::error::{Outcome, StorageError};
 use crate::keyspace::{Direction, Flow, Kind};
 
+/// Keys per page: enough for one batch.
+const PAGE_KEYS: usize = 4096;
+
 /// The state of a key in the batch's snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyState {
@@ -42,8 +45,11 @@ pub(crate) enum KeyState {
     },
 }
 
-/// The callback of a scan, given a place and what is stored there, or the place of a key and the key.
+/// The callback of a scan, given a place and what is stored there.
 pub(crate) type Visit<'v> = dyn FnMut(&[u8], &[u8]) -> Result<Flow, StorageError> + 'v;
+
+/// Keys, each after its place, and the place at which the next page starts.
+pub(crate) type KeysPage = (Vec<(Vec<u8>, Vec<u8>)>, Option<Vec<u8>>);
 
 /// A snapshot of the store, and a dirty set that it covers.
 pub(crate) struct FlushBatch<'s> {
@@ -73,6 +79,12 @@ impl<'s> FlushBatch<'s> {
             .map_err(storage_error)
     }
 
+    /// Whether a key has an expiry time.
+    pub(crate) fn has_deadline(&self, key: &[u8]) -> Result<bool, StorageError> {
+        let Some(stored) = self.stored(Family::Meta, &meta_key(key))? else { return Ok(false) };
+        Ok(Record::decode(&stored).map_err(storage_error)?.0.deadline.is_some())
+    }
+
     /// A stored value, still encoded.
     pub(crate) fn stored(&self, family: Family, place: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.store.get(Some(&self.snapshot), family, place, <[u8]>::to_vec).map_err(storage_error)
@@ -89,11 +101,18 @@ impl<'s> FlushBatch<'s> {
         self.walk(family, &KeyRange::new(lower_bound(version, after), version_start(version + 1)), visit)
     }
 
-    /// Visits the keys from a place on, with their places.
-    pub(crate) fn keys(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), StorageError> {
+    /// A page of keys from a place on.
+    pub(crate) fn keys_page(&self, from: &[u8]) -> Result<KeysPage, StorageError> {
+        let (mut keys, mut next) = (Vec::new(), None);
         self.walk(Family::Meta, &KeyRange::from(KeyBuf::from_slice(from)), &mut |place, _| {
-            visit(place, split_meta_key(place).map_err(storage_error)?.1)
-        })
+            if keys.len() >= PAGE_KEYS {
+                next = Some(place.to_vec());
+                return Ok(Flow::Break(()));
+            }
+            keys.push((place.to_vec(), split_meta_key(place).map_err(storage_error)?.1.to_vec()));
+            Ok(Flow::Continue(()))
+        })?;
+        Ok((keys, next))
     }
 
     fn walk(&self, family: Family, range: &KeyRange, visit: &mut Visit<'_>) -> Result<(), StorageError> {

@@ -4,14 +4,13 @@ use bytes::Bytes;
 use rocksdb::Snapshot;
 
 use crate::embedded::db::key_range::{KeyRange, lower_bound};
-use crate::embedded::db::schema::{Family, Record, meta_key, split_meta_key, version_start};
+use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, split_meta_key, version_start};
 use crate::embedded::db::store::Store;
 use crate::embedded::error::storage_error;
 use crate::embedded::keyspace::members::{Row, rows_of};
 use crate::embedded::offload::edits::ValueEdits;
-use crate::embedded::offload::evict::EVICTIONS_PER_BATCH;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
-use crate::embedded::offload::value_ref::{Value, ValuePointer};
+use crate::embedded::offload::value_ref::Value;
 use crate::error::{Outcome, StorageError};
 use crate::keyspace::Direction;
 
@@ -21,6 +20,15 @@ pub(crate) struct RemoteEntry {
     /// Its place in its family.
     pub(crate) at: Vec<u8>,
     pub(crate) need: RemoteValue,
+}
+
+/// A page of the keys that have remote values.
+#[derive(Default)]
+pub(crate) struct RemoteKeys {
+    pub(crate) strings: Vec<RemoteValue>,
+    pub(crate) contents: Vec<ContentId>,
+    /// The place at which the next page starts.
+    pub(crate) next: Option<Vec<u8>>,
 }
 
 /// A search for remote values, with the budget it has left.
@@ -57,15 +65,71 @@ impl Search {
 }
 
 impl Store {
-    /// Remote values of a key's content after a place of it; a few hundred at most.
+    /// Remote values of a key's content after a place of it; as many as one round of fetching takes.
     pub(crate) fn remote_values_in(
         &self,
         content: &ContentId,
         after: Option<&[u8]>,
     ) -> Result<Vec<RemoteEntry>, StorageError> {
-        let mut found = Search::new(EVICTIONS_PER_BATCH, u64::MAX, usize::MAX);
+        let mut found = Search::new(16 * 1024, 4 << 20, usize::MAX);
         self.search(&self.snapshot()?.0, content, after, &mut found)?;
         Ok(found.entries)
+    }
+
+    /// Remote values among the next few places of a key's content. For reading ahead: it ignores buffered changes.
+    pub(crate) fn remote_values_near(
+        &self,
+        content: &ContentId,
+        after: Option<&[u8]>,
+        places: u64,
+        bytes: u64,
+    ) -> Result<Vec<RemoteEntry>, StorageError> {
+        let mut found = Search::new(usize::MAX, bytes, places as usize + 1);
+        self.search(&self.raw_snapshot(), content, after, &mut found)?;
+        Ok(found.entries)
+    }
+
+    /// Remote values among the first few places of each of these keys. It ignores buffered changes too.
+    pub(crate) fn first_remote_values(
+        &self,
+        keys: &[Vec<u8>],
+        places: u64,
+        bytes: u64,
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let (snapshot, mut found) = (self.raw_snapshot(), Search::new(usize::MAX, bytes, 0));
+        for key in keys {
+            found.places = places as usize + 2;
+            if !found.goes_on() {
+                break;
+            }
+            let place = meta_key(key);
+            let record = self.get(Some(&snapshot), Family::Meta, &place, <[u8]>::to_vec);
+            if let Some(record) = record.map_err(storage_error)? {
+                self.search_key(&snapshot, &place, &record, &mut found)?;
+            }
+        }
+        Ok(found.entries.into_iter().map(|entry| entry.need).collect())
+    }
+
+    /// The keys with remote values among the next thousand from a place on.
+    pub(crate) fn remote_keys(&self, from: &[u8]) -> Result<RemoteKeys, StorageError> {
+        let (snapshot, range) = (self.snapshot()?.0, KeyRange::from(KeyBuf::from_slice(from)));
+        let mut cursor = self.cursor(Some(&snapshot), Family::Meta, &range, Direction::Forward)?;
+        let mut page = RemoteKeys::default();
+        for _ in 0..1024 {
+            let Some((at, record)) = cursor.item() else { break };
+            let mut first = Search::new(1, u64::MAX, usize::MAX);
+            self.search_key(&snapshot, at, record, &mut first)?;
+            if let Some(RemoteEntry { need, .. }) = first.entries.pop() {
+                match need.0.in_content() {
+                    Some((content, _)) => page.contents.push(content),
+                    None => page.strings.push(need),
+                }
+            }
+            cursor.advance()?;
+        }
+        page.next = cursor.item().map(|(at, _)| at.to_vec());
+        Ok(page)
     }
 
     /// Remote values that a full scan meets next after this one: at most a few thousand, a few MiB, and within the
@@ -86,22 +150,34 @@ impl Store {
         while let Some((at, record)) = cursor.item()
             && found.goes_on()
         {
-            let (_, key) = split_meta_key(at).map_err(storage_error)?;
-            let (record, value) = Record::decode(record).map_err(storage_error)?;
-            match (value, record.version) {
-                (Value::Remote(pointer), _) => {
-                    let place = ValueId { key: Bytes::copy_from_slice(key), part: Part::String };
-                    found.add(RemoteEntry { at: at.to_vec(), need: (place, pointer) });
-                }
-                (Value::Inline(_), Some(version)) if Record::values(record.kind).is_some() => {
-                    let content = ContentId { key: Bytes::copy_from_slice(key), kind: record.kind, version };
-                    self.search(snapshot, &content, None, &mut found)?;
-                }
-                (Value::Inline(_), _) => {}
-            }
+            self.search_key(snapshot, at, record, &mut found)?;
             cursor.advance()?;
         }
         Ok(found.entries.into_iter().map(|entry| entry.need).collect())
+    }
+
+    /// Searches the key whose record is stored at a place.
+    fn search_key(
+        &self,
+        snapshot: &Snapshot<'_>,
+        at: &[u8],
+        record: &[u8],
+        found: &mut Search,
+    ) -> Result<(), StorageError> {
+        let (_, key) = split_meta_key(at).map_err(storage_error)?;
+        let (record, value) = Record::decode(record).map_err(storage_error)?;
+        match (value, record.version) {
+            (Value::Remote(pointer), _) => {
+                let place = ValueId { key: Bytes::copy_from_slice(key), part: Part::String };
+                found.add(RemoteEntry { at: at.to_vec(), need: (place, pointer) });
+            }
+            (Value::Inline(_), Some(version)) if Record::values(record.kind).is_some() => {
+                let content = ContentId { key: Bytes::copy_from_slice(key), kind: record.kind, version };
+                self.search(snapshot, &content, None, found)?;
+            }
+            (Value::Inline(_), _) => {}
+        }
+        Ok(())
     }
 
     fn search(
@@ -143,19 +219,18 @@ impl Store {
         self.get(Some(snapshot), Family::Meta, &meta_key(&content.key), decode)?.unwrap_or(Ok(None))
     }
 
-    /// Replaces pointers of a key by their values, where they are still stored.
-    pub(crate) fn restore(
-        &self,
-        key: &[u8],
-        family: Family,
-        values: &[(Vec<u8>, ValuePointer, Bytes)],
-    ) -> Result<(), StorageError> {
+    /// Replaces pointers by their values, where they are still stored.
+    pub(crate) fn restore(&self, values: &[(RemoteValue, Bytes)]) -> Result<(), StorageError> {
         let commits = self.lock_commits();
         self.drain_buffer(&commits)?;
         let mut edits = ValueEdits::new(self);
-        for (place, pointer, value) in values {
+        for ((id, pointer), value) in values {
+            let (family, place) = match id.in_content() {
+                Some((content, place)) => (content.family().unwrap_or(Family::Meta), place),
+                None => (Family::Meta, meta_key(&id.key)),
+            };
             let is_it = |found: Value<'_>| found == Value::Remote(*pointer);
-            edits.replace(key, family, place, is_it, Value::Inline(value)).map_err(storage_error)?;
+            edits.replace(&id.key, family, &place, is_it, Value::Inline(value)).map_err(storage_error)?;
         }
         edits.write(&commits)
     }

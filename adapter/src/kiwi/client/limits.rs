@@ -8,3 +8,5 @@ pub(crate) const SAFE_BYTES: usize = 256 * 1024;
 /// on the loopback interface, less than 80 KB on any other.
 pub(crate) const SAFE_REPLY_LOCAL: usize = 512 * 1024;
 pub(crate) const SAFE_REPLY: usize = 48 * 1024;
+/// The largest reply to ask for where Kiwi's work per request does not depend on the size of the reply.
+pub(crate) const LARGE_REPLY_LOCAL: usize = 1536 * 1024;

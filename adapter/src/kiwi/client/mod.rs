@@ -2,6 +2,7 @@
 
 mod error;
 mod limits;
+mod liveness;
 mod pool;
 mod reply;
 mod request;
@@ -9,5 +10,5 @@ mod request;
 pub(super) use error::RequestError;
 pub(super) use limits::{SAFE_ARGS, SAFE_BYTES};
 pub(super) use pool::{Client, Target};
-pub(super) use reply::bulk;
+pub(super) use reply::{bulk, scanned};
 pub(super) use request::{Request, RequestPacker};

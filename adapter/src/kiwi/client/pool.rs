@@ -5,7 +5,7 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -17,7 +17,8 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::error::RequestError;
-use super::limits::{SAFE_REPLY, SAFE_REPLY_LOCAL};
+use super::limits::{LARGE_REPLY_LOCAL, SAFE_REPLY, SAFE_REPLY_LOCAL};
+use super::liveness::Liveness;
 use super::request::Request;
 
 /// Timeout for connecting.
@@ -40,6 +41,7 @@ pub(crate) struct Client {
     target: Target,
     idle: Mutex<Vec<Connection>>,
     permits: Semaphore,
+    liveness: Arc<Liveness>,
 }
 
 struct Connection {
@@ -48,17 +50,31 @@ struct Connection {
 }
 
 impl Client {
+    /// Must be called on a runtime.
     pub(crate) fn new(target: Target) -> Self {
         let permits = Semaphore::new(target.connections);
-        Self { target, idle: Mutex::default(), permits }
+        Self { target, idle: Mutex::default(), permits, liveness: Liveness::start() }
+    }
+
+    /// Whether Kiwi answers at all.
+    pub(crate) fn liveness(&self) -> &Liveness {
+        &self.liveness
     }
 
     /// Bytes of values to ask for in one reply.
     pub(crate) fn safe_reply(&self) -> usize {
+        if self.is_loopback() { SAFE_REPLY_LOCAL } else { SAFE_REPLY }
+    }
+
+    /// The same, for requests that make Kiwi read a whole key.
+    pub(crate) fn large_reply(&self) -> usize {
+        if self.is_loopback() { LARGE_REPLY_LOCAL } else { SAFE_REPLY }
+    }
+
+    fn is_loopback(&self) -> bool {
         let host = self.target.address.rsplit_once(':').map_or("", |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
-        let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        if is_loopback { SAFE_REPLY_LOCAL } else { SAFE_REPLY }
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     }
 
     /// Timeout for one reply.
@@ -75,6 +91,7 @@ impl Client {
     pub(crate) async fn call_all(&self, requests: Vec<Request>) -> Result<Vec<BytesFrame>, RequestError> {
         // The semaphore is never closed.
         let _permit = self.permits.acquire().await;
+        let _waiting = self.liveness.waiting();
         let idle = self.idle().pop();
         let mut connection = match idle {
             Some(connection) => connection,
@@ -82,7 +99,11 @@ impl Client {
         };
         let mut replies = Vec::with_capacity(requests.len());
         for request in requests {
-            replies.push(self.exchange(&mut connection, request).await?);
+            let reply = self.exchange(&mut connection, request).await;
+            if matches!(reply, Ok(_) | Err(RequestError::Refused { .. })) {
+                self.liveness.heard();
+            }
+            replies.push(reply?);
         }
         self.idle().push(connection);
         Ok(replies)
@@ -154,7 +175,8 @@ impl Client {
         }
     }
 
-    fn no_answer(&self, reason: impl ToString) -> RequestError {
+    /// The error for a request whose outcome is unknown.
+    pub(crate) fn no_answer(&self, reason: impl ToString) -> RequestError {
         RequestError::NoAnswer { address: self.target.address.clone(), reason: reason.to_string() }
     }
 }

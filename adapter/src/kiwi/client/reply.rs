@@ -10,3 +10,11 @@ pub(crate) fn bulk(reply: BytesFrame) -> Option<Bytes> {
         _ => None,
     }
 }
+
+/// The cursor and the elements in the reply of a SCAN command.
+pub(crate) fn scanned(reply: BytesFrame) -> Option<(Vec<u8>, Vec<Bytes>)> {
+    let BytesFrame::Array(parts) = reply else { return None };
+    let [cursor, BytesFrame::Array(elements)] = <[BytesFrame; 2]>::try_from(parts).ok()? else { return None };
+    let elements: Option<Vec<Bytes>> = elements.into_iter().map(bulk).collect();
+    Some((bulk(cursor)?.to_vec(), elements?))
+}

@@ -33,6 +33,11 @@ impl Request {
         self.body.put_slice(b"\r\n");
     }
 
+    /// Its size on a scale from 1 to `full`, which is a request at either limit.
+    pub(crate) fn share_of(&self, full: usize) -> usize {
+        (self.args * full / SAFE_ARGS).max(self.payload * full / SAFE_BYTES).clamp(1, full)
+    }
+
     /// The wire form.
     pub(crate) fn encode(self) -> Bytes {
         let mut digits = itoa::Buffer::new();

@@ -2,14 +2,16 @@
 //!
 //! The data is only read until all of it is in the log, applied here, and durable. Then a marker on Kiwi says that
 //! this node has adopted it ([`ImportSource::hand_over`]). From there on the [write-behind
-//! worker](super::write_behind) may empty that Kiwi and refill it from the index; the data comes back with
-//! ownership markers, and without expiry times on Kiwi's side.
+//! worker](super::write_behind) takes that Kiwi over in place: it adds ownership markers, and removes the expiry times
+//! on Kiwi's side.
 
+pub(super) mod fingerprint;
 mod pages;
 mod scan;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use tokio::sync::{Notify, mpsc};
@@ -32,6 +34,9 @@ use scan::{ScannedKey, Scanner};
 const KINDS: [Kind; 5] = [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet];
 /// Keys read concurrently at most.
 const KEYS_AT_ONCE: usize = 128;
+/// How long one call waits for the worker to take Kiwi over, and how often it looks.
+const TAKE_OVER_WAIT: Duration = Duration::from_secs(30);
+const TAKE_OVER_CHECK: Duration = Duration::from_millis(20);
 
 impl From<ProbeError> for ImportError {
     fn from(error: ProbeError) -> Self {
@@ -93,7 +98,7 @@ impl ImportSource for KiwiImport {
                     "{address} is empty: there is nothing to adopt"
                 )));
             }
-            Ownership::Ours => {
+            Ownership::Ours | Ownership::HalfAdopted => {
                 return Err(ImportError::NothingToImport(format!(
                     "{address} is this node's already: there is nothing to adopt"
                 )));
@@ -118,12 +123,20 @@ impl ImportSource for KiwiImport {
     async fn hand_over(&self) -> Result<(), ImportError> {
         let state = self.index.store().worker_state()?;
         let found = ownership::read(&self.client, &state).await?;
-        if !matches!(found, Ownership::Unmarked(_) | Ownership::Adopted(_)) {
-            return Ok(());
+        if matches!(found, Ownership::Unmarked(_)) {
+            self.index.flush().await?;
+            self.request_refill()?;
+            ownership::set_adopted(&self.client, &state).await?;
+            self.work.notify_one();
         }
-        self.index.flush().await?;
-        ownership::set_adopted(&self.client, &state).await?;
-        self.request_refill()?;
+        // Clients must not change the index before the worker has matched it with Kiwi.
+        let deadline = Instant::now() + TAKE_OVER_WAIT;
+        while self.index.store().worker_state()?.awaits_refill() {
+            if Instant::now() >= deadline {
+                return Err(ImportError::Unreachable("it has not been taken over yet".to_owned()));
+            }
+            tokio::time::sleep(TAKE_OVER_CHECK).await;
+        }
         Ok(())
     }
 }

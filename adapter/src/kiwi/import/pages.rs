@@ -3,20 +3,24 @@
 //! Element sizes are unknown beforehand, and Kiwi truncates what exceeds the socket buffer. So pages start small
 //! and grow with the sizes seen. When a page is truncated, the collection is read again from the start in smaller
 //! pages: Kiwi's hash cursors cannot be used twice.
+//!
+//! Sorted sets are read by score, because Kiwi counts up to an index from the start. For each page of a set, Kiwi reads
+//! the whole set and has no other way, so those pages are as large as a reply can be.
 
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::mpsc;
 
-use super::scan::{ReadError, Scanner, changed, import_error, scanned, send, unreadable};
+use super::scan::{ReadError, Scanner, changed, import_error, send, unreadable};
 use crate::command::adoption::Op;
 use crate::import_source::ImportError;
 use crate::keyspace::Kind;
-use crate::kiwi::client::{Request, bulk};
+use crate::kiwi::client::{Request, bulk, scanned};
 
 /// Elements per page, at first and at most.
 const FIRST: u64 = 64;
 const MOST: u64 = 10_000;
+const MOST_OF_SET: u64 = 200_000;
 /// How much smaller pages get after a truncated one.
 const SHRINK: u64 = 8;
 
@@ -28,6 +32,20 @@ struct Page {
     next: Option<u64>,
 }
 
+/// Where a page of a sorted set starts: at a score, after so many members with that score.
+struct ScoreCursor {
+    score: f64,
+    skip: u64,
+}
+
+impl ScoreCursor {
+    fn advance(&mut self, members: &[(Bytes, f64)]) {
+        for (_, score) in members {
+            *self = Self { score: *score, skip: if *score == self.score { self.skip + 1 } else { 1 } };
+        }
+    }
+}
+
 impl Scanner {
     /// Sends all elements of a collection.
     pub(super) async fn collection(
@@ -37,7 +55,7 @@ impl Scanner {
         len: u64,
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ImportError> {
-        let mut most = MOST;
+        let mut most = if kind == Kind::Set { MOST_OF_SET } else { MOST };
         loop {
             match self.pages(kind, key, len, &mut most, pieces).await {
                 Err(ReadError::Truncated) if most > 1 => most = (most / SHRINK).max(1),
@@ -57,16 +75,23 @@ impl Scanner {
     ) -> Result<(), ReadError> {
         send(pieces, Op::New(key.clone())).await.map_err(ReadError::Other)?;
         let (mut count, mut at, mut found) = (FIRST.min(*most), 0, 0);
+        let mut from_score = ScoreCursor { score: f64::NEG_INFINITY, skip: 0 };
         loop {
-            let page = self.page(kind, key, at, count).await;
+            let page = self.page(kind, key, at, &from_score, count).await;
             let Page { parts, next } = page.inspect_err(|_| *most = count)?;
             let bytes: usize = parts.iter().map(|part| part.len() + 8).sum();
             let (elements, piece) = piece(kind, key, parts).map_err(ReadError::Other)?;
             self.note(bytes);
             found += elements;
+            if let Op::Scores(_, members) = &piece {
+                from_score.advance(members);
+            }
             if let Some(each) = (bytes as u64).checked_div(elements) {
                 send(pieces, piece).await.map_err(ReadError::Other)?;
-                count = (self.page_bytes() as u64 / each.max(1)).clamp(1, count * SHRINK).min(*most);
+                let growth = if kind == Kind::Set { SHRINK * SHRINK } else { SHRINK };
+                count = (self.page_bytes(kind == Kind::Set) as u64 / each.max(1))
+                    .clamp(1, count * growth)
+                    .min(*most);
             }
             match next.filter(|_| !is_indexed(kind) || found < len) {
                 // Kiwi restarts a scan when it does not know the cursor.
@@ -78,18 +103,37 @@ impl Scanner {
         }
     }
 
-    async fn page(&self, kind: Kind, key: &Bytes, at: u64, count: u64) -> Result<Page, ReadError> {
+    async fn page(
+        &self,
+        kind: Kind,
+        key: &Bytes,
+        at: u64,
+        from_score: &ScoreCursor,
+        count: u64,
+    ) -> Result<Page, ReadError> {
         let numbers = [at, at + count - 1, count].map(|number| number.to_string());
         let [from, to, size] = numbers.each_ref().map(|number| number.as_bytes());
         let name = match kind {
             Kind::Hash => "HSCAN",
             Kind::Set => "SSCAN",
-            Kind::SortedSet => "ZRANGE",
+            Kind::SortedSet => "ZRANGEBYSCORE",
             Kind::List | Kind::String | Kind::Stream => "LRANGE",
         };
         let request = match kind {
             _ if !is_indexed(kind) => Request::new(&[name.as_bytes(), key, from, b"COUNT", size]),
-            Kind::SortedSet => Request::new(&[name.as_bytes(), key, from, to, b"WITHSCORES"]),
+            Kind::SortedSet => {
+                let (min, skip) = (format!("{:e}", from_score.score), from_score.skip.to_string());
+                Request::new(&[
+                    name.as_bytes(),
+                    key,
+                    min.as_bytes(),
+                    b"+inf",
+                    b"WITHSCORES",
+                    b"LIMIT",
+                    skip.as_bytes(),
+                    size,
+                ])
+            }
             _ => Request::new(&[name.as_bytes(), key, from, to]),
         };
         let reply = self.ask(key, request).await?;
@@ -109,7 +153,7 @@ impl Scanner {
     }
 }
 
-/// Whether pages are read by index. Never ask past the end: Kiwi answers the last element.
+/// Whether pages come without a cursor. Never ask past the end: Kiwi answers the last element.
 const fn is_indexed(kind: Kind) -> bool {
     matches!(kind, Kind::List | Kind::SortedSet)
 }

@@ -17,7 +17,7 @@ use crate::clock::unix_ms;
 use crate::command::adoption::Op;
 use crate::import_source::ImportError;
 use crate::keyspace::Kind;
-use crate::kiwi::client::{Client, Request, RequestError, bulk};
+use crate::kiwi::client::{Client, Request, RequestError, bulk, scanned};
 
 /// A reply that is not complete by then never will be.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,7 +25,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const SCAN_KEYS: usize = 1000;
 /// Kiwi reads a whole string to answer any range of it, so ranges of long strings are larger.
 const LONG_STRING: u64 = 16 << 20;
-const LONG_PIECES: u64 = 3;
 
 /// A key as the scan found it.
 pub(super) struct ScannedKey {
@@ -66,8 +65,8 @@ impl Scanner {
     }
 
     /// Bytes of values to ask for in one reply.
-    pub(super) fn page_bytes(&self) -> usize {
-        self.client.safe_reply()
+    pub(super) fn page_bytes(&self, reads_whole_key: bool) -> usize {
+        if reads_whole_key { self.client.large_reply() } else { self.client.safe_reply() }
     }
 
     /// Sends a request. Kiwi drops what does not fit into the socket buffer, so a truncated reply shows as a
@@ -114,7 +113,10 @@ impl Scanner {
                     });
                 }
                 Err(ReadError::Truncated) if count > 1 => count /= 8.min(count),
-                Err(error) => return Err(import_error(b"", error)),
+                Err(ReadError::Truncated) => {
+                    return Err(ImportError::Unreachable("it does not answer SCAN in time".to_owned()));
+                }
+                Err(ReadError::Other(error)) => return Err(error),
             }
         }
     }
@@ -174,7 +176,7 @@ impl Scanner {
     }
 
     async fn string(&self, key: &Bytes, len: u64, pieces: &mpsc::Sender<Op>) -> Result<(), ImportError> {
-        let page = self.page_bytes() as u64 * if len > LONG_STRING { LONG_PIECES } else { 1 };
+        let page = self.page_bytes(len > LONG_STRING) as u64;
         let mut start = 0;
         loop {
             let end = len.min(start + page);
@@ -252,7 +254,6 @@ pub(super) async fn send(pieces: &mpsc::Sender<Op>, piece: Op) -> Result<(), Imp
 pub(super) fn import_error(key: &[u8], error: ReadError) -> ImportError {
     match error {
         ReadError::Other(error) => error,
-        ReadError::Truncated if key.is_empty() => ImportError::Unreachable("it does not answer SCAN in time".to_owned()),
         ReadError::Truncated => unreadable(
             key,
             "Kiwi does not answer a request for it whole; a single value that is larger than what Kiwi delivers over this \
@@ -268,12 +269,4 @@ pub(super) fn unreadable(key: &[u8], reason: String) -> ImportError {
 
 pub(super) fn changed(key: &[u8]) -> ImportError {
     ImportError::Changed(format!("key '{}' has changed while it was read", key.escape_ascii()))
-}
-
-/// The cursor and the elements in the reply of a SCAN command.
-pub(super) fn scanned(reply: BytesFrame) -> Option<(Vec<u8>, Vec<Bytes>)> {
-    let BytesFrame::Array(parts) = reply else { return None };
-    let [cursor, BytesFrame::Array(elements)] = <[BytesFrame; 2]>::try_from(parts).ok()? else { return None };
-    let elements: Option<Vec<Bytes>> = elements.into_iter().map(bulk).collect();
-    Some((bulk(cursor)?.to_vec(), elements?))
 }

@@ -9,6 +9,9 @@ use crate::kiwi::compatibility::ProbeError;
 pub(super) enum FlushError {
     #[error(transparent)]
     Request(#[from] RequestError),
+    /// A request that cannot change any data has failed.
+    #[error(transparent)]
+    Check(RequestError),
     #[error(transparent)]
     Store(#[from] StorageError),
     /// Everything left to do is behind the snapshot gate.
@@ -25,7 +28,7 @@ pub(super) enum FlushError {
 impl From<ProbeError> for FlushError {
     fn from(error: ProbeError) -> Self {
         match error {
-            ProbeError::Request(failure) => Self::Request(failure),
+            ProbeError::Request(failure) => Self::Check(failure),
             ProbeError::Incompatible(reason) => Self::Refused(reason),
         }
     }

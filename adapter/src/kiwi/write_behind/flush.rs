@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
-use tokio::task::JoinSet;
 
+use super::cooldown::Cooldowns;
 use super::error::FlushError;
 use super::plan::{Plan, Planner, resolve_pending_op};
 use super::worker::Worker;
@@ -14,25 +16,45 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::dirty_log::DirtyParts;
 use crate::embedded::offload::flush_batch::FlushBatch;
 use crate::embedded::offload::placement::Placement;
+use crate::embedded::offload::remote::{RemoteValue, ValueId};
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
+use crate::error::StorageError;
 use crate::failpoint;
-use crate::keyspace::{Flow, Kind, Point};
-use crate::kiwi::client::{Request, RequestError};
+use crate::keyspace::Point;
+use crate::kiwi::client::Request;
+use crate::kiwi::connection_state::missing_value_message;
 use crate::kiwi::ownership;
+
+/// Bytes per second that even a busy Kiwi writes. It may be silent for as long as a flush takes at this rate.
+const SLOWEST_RATE: f64 = (16 << 20) as f64;
+
+/// A batch in which every change was held back by a cooldown.
+pub(super) struct Cooling {
+    /// When the first of them may be sent.
+    pub(super) until: Instant,
+    /// The number of their names.
+    pub(super) names: usize,
+}
+
+/// What lasts from one flush to the next on one connection.
+pub(super) struct Session {
+    /// The number of Kiwi's instances.
+    pub(super) instances: u16,
+    pub(super) cooldowns: Cooldowns,
+}
 
 impl Worker {
     /// Flushes one batch.
-    pub(super) fn flush(&self, store: &Arc<Store>) -> Result<(), FlushError> {
-        let mut state = store.worker_state()?;
-        if !state.in_flight {
-            state.in_flight = true;
-            store.set_worker_state(&state)?;
-        }
-        self.busy.store(true, Ordering::Release);
+    pub(super) fn flush(
+        &self,
+        store: &Arc<Store>,
+        session: &mut Session,
+    ) -> Result<Option<Cooling>, FlushError> {
+        self.control.busy.store(true, Ordering::Release);
         let flushed = store.take_flush_batch().map_err(FlushError::from).and_then(|mut batch| {
-            self.flush_batch(store, &mut batch, &mut state).inspect_err(|_| store.return_batch(&mut batch))
+            self.flush_batch(store, &mut batch, session).inspect_err(|_| store.return_batch(&mut batch))
         });
-        self.busy.store(false, Ordering::Release);
+        self.control.busy.store(false, Ordering::Release);
         flushed
     }
 
@@ -40,53 +62,63 @@ impl Worker {
         &self,
         store: &Store,
         batch: &mut FlushBatch<'_>,
-        state: &mut WorkerState,
-    ) -> Result<(), FlushError> {
+        session: &mut Session,
+    ) -> Result<Option<Cooling>, FlushError> {
+        let state = &mut store.worker_state()?;
         let open_below = self.gate.open_below();
         let cleared = batch.dirty.cleared;
-        if cleared || state.refill.as_ref().is_some_and(|refill| !refill.emptied) {
+        if cleared || state.awaits_refill() {
             if open_below.is_some() {
                 return Err(FlushError::Gated);
             }
+            record_in_flight(store, state)?;
             if cleared {
                 state.refill = None;
             }
             self.empty_kiwi(store, state)?;
         }
         failpoint::reached("flush-cut");
-        let plan = self.plan(batch, state, open_below)?;
-        if plan.pipelines.is_empty() && !plan.remaining.is_empty() {
+        let plan = self.plan(batch, state, open_below, &session.cooldowns)?;
+        let cooling = plan.cooling_until.filter(|_| plan.jobs.is_empty());
+        if plan.jobs.is_empty() && !plan.remaining.is_empty() && cooling.is_none() {
             return Err(FlushError::Gated);
         }
-        if !plan.pending_ops.is_empty() {
-            store.set_placements(&plan.pending_ops)?;
-            store.sync()?;
+        // Changes that are held back go to the end of the dirty log, so that they delay no others.
+        let cooling = cooling.map(|until| Cooling { until, names: plan.remaining.count() });
+        if cooling.is_none() {
+            record_in_flight(store, state)?;
+            if !plan.pending_ops.is_empty() {
+                store.set_placements(&plan.pending_ops)?;
+                store.sync()?;
+            }
+            failpoint::reached("flush-planned");
+            let _working =
+                self.client.liveness().allow(Duration::from_secs_f64(plan.cost() as f64 / SLOWEST_RATE));
+            self.send(plan.jobs)?;
+            failpoint::reached("flush-sent");
+            state.sequence += 1;
+            state.extra.marked_instances = session.instances;
+            if !self.runtime.block_on(ownership::advance(&self.client, state))? {
+                return Err(self.record_loss(store, self.emptied_reason()));
+            }
+            failpoint::reached("flush-marked");
         }
-        failpoint::reached("flush-planned");
-        let has_lists = plan
-            .placements
-            .iter()
-            .any(|(_, placement)| placement.as_ref().is_none_or(|placement| placement.kind == Kind::List));
-        let pipelines = plan.pipelines;
-        let lock = if has_lists { Some(self.runtime.block_on(self.lists.write())) } else { None };
-        self.runtime.block_on(self.send_all(pipelines))?;
-        failpoint::reached("flush-sent");
-        state.sequence += 1;
-        if !self.runtime.block_on(ownership::advance(&self.client, state))? {
-            return Err(self.record_loss(store, self.emptied_reason()));
-        }
-        failpoint::reached("flush-marked");
         store.set_placements(&plan.placements)?;
-        drop(lock);
+        session.cooldowns.record(plan.rewrites);
         for ((id, pointer), value) in plan.values {
             self.cache.put(id, pointer, value);
         }
-        Ok(self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?)
+        state.extra.has_all_values &= plan.flushed.is_empty();
+        self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?;
+        Ok(cooling)
     }
 
     /// Empties Kiwi and marks it as this node's.
     fn empty_kiwi(&self, store: &Store, state: &mut WorkerState) -> Result<(), FlushError> {
+        // Kiwi removes its keys one by one.
+        let working = self.client.liveness().allow(self.client.timeout());
         self.runtime.block_on(self.client.call(Request::new(&[b"FLUSHALL"])))?;
+        drop(working);
         failpoint::reached("kiwi-emptied");
         store.clear_placements()?;
         if let Some(refill) = &mut state.refill {
@@ -102,9 +134,11 @@ impl Worker {
         batch: &FlushBatch<'_>,
         state: &mut WorkerState,
         open_below: Option<Point>,
+        cooldowns: &Cooldowns,
     ) -> Result<Plan, FlushError> {
         let is_gated = |key: &[u8]| open_below.is_some_and(|open_below| place_point(key) >= open_below);
-        let mut planner = Planner::new(batch, self.inline);
+        let fetch = |needs| self.fetch_for_plan(needs);
+        let mut planner = Planner::new(batch, self.inline, cooldowns, &fetch);
         for (key, parts) in &batch.dirty.keys {
             if planner.is_full() || is_gated(key) {
                 planner.defer(key, parts.clone());
@@ -113,17 +147,7 @@ impl Worker {
             }
         }
         if let Some(Refill { emptied: true, from }) = state.refill.clone() {
-            let mut next = None;
-            let mut keys = Vec::new();
-            batch.keys(&from, &mut |place, key| {
-                // Enough for one batch.
-                if keys.len() >= 4096 {
-                    next = Some(place.to_vec());
-                    return Ok(Flow::Break(()));
-                }
-                keys.push((place.to_vec(), key.to_vec()));
-                Ok(Flow::Continue(()))
-            })?;
+            let (keys, mut next) = batch.keys_page(&from)?;
             for (place, key) in keys {
                 if planner.is_full() || is_gated(&key) {
                     next = Some(place);
@@ -157,25 +181,25 @@ impl Worker {
         Ok(Some(settled))
     }
 
-    /// Sends all pipelines concurrently.
-    async fn send_all(&self, pipelines: Vec<Vec<Request>>) -> Result<(), RequestError> {
-        let mut sending = JoinSet::new();
-        for pipeline in pipelines {
-            let client = Arc::clone(&self.client);
-            sending.spawn_on(async move { client.call_all(pipeline).await.map(drop) }, &self.runtime);
-        }
-        let mut result = Ok(());
-        // Wait for all of them, so that nothing of this flush is still being sent after it has failed.
-        while let Some(sent) = sending.join_next().await {
-            let sent = sent.unwrap_or_else(|error| {
-                Err(RequestError::NoAnswer {
-                    address: self.client.address().to_owned(),
-                    reason: error.to_string(),
-                })
-            });
-            result = result.and(sent);
-            failpoint::reached("flush-sending");
-        }
-        result
+    /// Fetches values that a plan sends again. The worker is Kiwi's only writer, so one that is not found is lost.
+    fn fetch_for_plan(&self, needs: Vec<RemoteValue>) -> Result<Vec<(ValueId, Bytes)>, StorageError> {
+        let found = self.runtime.block_on(self.fetcher.fetch_uncached(needs));
+        let found = found.map_err(|error| StorageError::Away(error.to_string()))?;
+        let require = |((id, _), value): (RemoteValue, Option<Bytes>)| match value {
+            Some(value) => Ok((id, value)),
+            None => {
+                self.losses.note(missing_value_message(&id));
+                Err(StorageError::Lost(missing_value_message(&id)))
+            }
+        };
+        found.into_iter().map(require).collect()
     }
+}
+
+/// Records durably that requests are about to be sent. The rest of `state` may be ahead of what is stored.
+fn record_in_flight(store: &Store, state: &mut WorkerState) -> Result<(), StorageError> {
+    if !std::mem::replace(&mut state.in_flight, true) {
+        store.set_worker_state(&WorkerState { in_flight: true, ..store.worker_state()? })?;
+    }
+    Ok(())
 }

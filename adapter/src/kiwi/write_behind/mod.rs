@@ -9,10 +9,18 @@
 //! until Kiwi must have given the request up (`storage.settle_time`). Then the whole batch is sent again. So no
 //! late effect lands on top of newer data.
 
+mod control;
+mod cooldown;
+mod detach;
 mod error;
 mod flush;
 mod plan;
+mod restore;
+mod send;
+mod take_over;
 mod worker;
 
-pub(super) use plan::InlineLimits;
+pub(super) use control::Control;
+pub(super) use detach::DetachRequest;
+pub(super) use plan::{InlineLimits, resolve_pending_op};
 pub(super) use worker::Worker;

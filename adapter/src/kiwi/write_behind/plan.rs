@@ -6,9 +6,14 @@
 mod collections;
 mod lists;
 mod pipeline;
+mod strings;
+
+use std::time::Instant;
 
 use bytes::Bytes;
 
+use super::cooldown::Cooldowns;
+use super::send::Job;
 use crate::RESERVED;
 use crate::embedded::db::names::is_prefixed;
 use crate::embedded::db::schema::{Family, Record};
@@ -22,7 +27,7 @@ use crate::embedded::offload::value_ref::{StoredValue, ValuePointer};
 use crate::error::StorageError;
 use crate::keyspace::Kind;
 use crate::kiwi::client::{Request, RequestPacker};
-pub(super) use lists::resolve_pending_op;
+pub(crate) use lists::resolve_pending_op;
 
 /// Approximate size of a batch, bytes.
 const BATCH_BYTES: usize = 8 << 20;
@@ -36,11 +41,25 @@ pub(crate) struct InlineLimits {
     pub(crate) reply: usize,
 }
 
+impl InlineLimits {
+    /// Whether a field's value or an element of this length is evicted.
+    const fn evicts(self, len: usize) -> bool {
+        self.keep < len && len <= self.reply
+    }
+}
+
+/// Fetches remote values, all of them or none.
+pub(crate) type Fetch<'f> = dyn Fn(Vec<RemoteValue>) -> Result<Vec<(ValueId, Bytes)>, StorageError> + 'f;
+
 /// What one flush does.
 #[derive(Default)]
 pub(crate) struct Plan {
-    /// Requests to be sent in order, per pipeline; pipelines are independent of each other.
-    pub(crate) pipelines: Vec<Vec<Request>>,
+    /// The requests.
+    pub(crate) jobs: Vec<Job>,
+    /// The keys that Kiwi will rewrite as a whole, and the bytes that it writes for each.
+    pub(crate) rewrites: Vec<(Vec<u8>, u64)>,
+    /// When the first change that is held back by a cooldown may be sent.
+    pub(crate) cooling_until: Option<Instant>,
     /// Placements with the list operations about to be sent.
     pub(crate) pending_ops: Vec<(Vec<u8>, Option<Placement>)>,
     /// Placements after the flush.
@@ -55,20 +74,36 @@ pub(crate) struct Plan {
     names: usize,
 }
 
+impl Plan {
+    /// Approximately the bytes that Kiwi will write.
+    pub(crate) fn cost(&self) -> u64 {
+        self.bytes as u64 + self.rewrites.iter().map(|(_, bytes)| bytes).sum::<u64>()
+    }
+}
+
 /// Builds the plan of a flush batch.
 pub(crate) struct Planner<'c, 's> {
     batch: &'c FlushBatch<'s>,
     inline: InlineLimits,
+    cooldowns: &'c Cooldowns,
+    fetch: &'c Fetch<'c>,
     plan: Plan,
     sets: RequestPacker,
     deletes: RequestPacker,
 }
 
 impl<'c, 's> Planner<'c, 's> {
-    pub(crate) fn new(batch: &'c FlushBatch<'s>, inline: InlineLimits) -> Self {
+    pub(crate) fn new(
+        batch: &'c FlushBatch<'s>,
+        inline: InlineLimits,
+        cooldowns: &'c Cooldowns,
+        fetch: &'c Fetch<'c>,
+    ) -> Self {
         Self {
             batch,
             inline,
+            cooldowns,
+            fetch,
             plan: Plan::default(),
             sets: RequestPacker::new(&[b"MSET"]),
             deletes: RequestPacker::new(&[b"DEL"]),
@@ -85,9 +120,16 @@ impl<'c, 's> Planner<'c, 's> {
         self.plan.remaining.keys.entry(key.to_vec()).or_default().extend(parts);
     }
 
+    /// Whether a request that makes Kiwi rewrite this key has to wait.
+    fn is_cooling(&mut self, key: &[u8]) -> bool {
+        let until = self.cooldowns.until(key);
+        self.plan.cooling_until = self.plan.cooling_until.into_iter().chain(until).min();
+        until.is_some()
+    }
+
     pub(crate) fn finish(mut self) -> Plan {
         for request in self.sets.finish().into_iter().chain(self.deletes.finish()) {
-            self.plan.pipelines.push(vec![request]);
+            self.plan.jobs.push(Job::ordered(vec![request]));
         }
         self.plan
     }
@@ -129,6 +171,7 @@ impl<'c, 's> Planner<'c, 's> {
                     }
                     (Kind::List, placement) => self.add_list(&content, placement, parts),
                     (_, None) => self.add_content(&content, None),
+                    (Kind::String, Some(Placement { upto: None, .. })) => self.add_pieces(&content, parts),
                     (_, Some(placement)) => self.add_parts(&content, &placement, parts),
                 }
             }
@@ -146,9 +189,8 @@ impl<'c, 's> Planner<'c, 's> {
     fn add_short(&mut self, key: &[u8], value: Vec<u8>, replaces: bool) {
         if replaces {
             // Kiwi's MSET does not replace other types.
-            self.plan
-                .pipelines
-                .push(vec![Request::new(&[b"DEL", key]), Request::new(&[b"SET", key, &value])]);
+            let requests = vec![Request::new(&[b"DEL", key]), Request::new(&[b"SET", key, &value])];
+            self.plan.jobs.push(Job::ordered(requests));
             self.plan.placements.push((key.to_vec(), None));
         } else {
             self.sets.push(&[key, &value]);

@@ -5,6 +5,7 @@
 //! `health`, `digest --all`); 64 the command line is wrong.
 
 mod call;
+mod detach;
 mod digest;
 mod health;
 mod members;
@@ -106,6 +107,10 @@ pub(super) fn command() -> Command {
                         .help("Raise it to the newest that all nodes know; there is no way back"),
                 ),
         )
+        .subcommand(
+            Command::new("detach")
+                .about("Make a node's Kiwi usable on its own, and stop using it; stop all writers first"),
+        )
         .subcommand(Command::new("leave").about("Have a node leave its cluster"))
         .subcommand(
             Command::new("add")
@@ -173,6 +178,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             )
         }
         "version" => version::run(&call),
+        "detach" => detach::run(&call),
         "leave" => call.change(&["RAFT.CLUSTER", "LEAVE"], "the node has left its cluster"),
         "add" => add(&call, &["RAFT.NODE", "ADD", &id, call.text("node")]),
         "remove" => {

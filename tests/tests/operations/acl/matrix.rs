@@ -39,6 +39,7 @@ const VERBS: &[(&str, &str)] = &[
     ("replace 9 8 127.0.0.1:1", "RAFT.NODE REPLACE"),
     ("promote 9", "RAFT.NODE PROMOTE"),
     ("demote 9", "RAFT.NODE DEMOTE"),
+    ("detach", "RAFT.NODE DETACH"),
     ("transfer 9", "RAFT.TRANSFER_LEADER"),
     ("user add app", "ACL USERS"),
     ("user list", "ACL LIST"),

@@ -1,4 +1,4 @@
-//! Long strings, hashes, sets and sorted sets: all of the content, or only the dirty parts.
+//! Whole long strings, and hashes, sets and sorted sets: all of the content, or only the dirty parts.
 
 use std::ops::ControlFlow;
 
@@ -14,8 +14,6 @@ use crate::error::StorageError;
 use crate::keyspace::Kind;
 use crate::kiwi::client::Request;
 
-/// Strings longer than this stay inline: Kiwi reads a whole string to answer any range of it.
-const LONG_STRING: u64 = 16 << 20;
 /// Bytes of one key's new content per batch.
 const NEW_CONTENT_BYTES: usize = 4 << 20;
 /// What infinite scores are clamped to: Kiwi refuses them.
@@ -30,7 +28,6 @@ impl Planner<'_, '_> {
     ) -> Result<(), StorageError> {
         let mut pipeline = Pipeline::new(content);
         if upto.is_none() {
-            pipeline.is_new = true;
             pipeline.requests.push(Request::new(&[b"DEL", content.key]));
         }
         // A string is written in one go: Kiwi would rewrite all of it for every part.
@@ -59,7 +56,7 @@ impl Planner<'_, '_> {
             self.put(&mut pipeline, place, Some(&stored))?;
         }
         self.plan.bytes += bytes;
-        self.plan.pipelines.extend(pipeline.finish());
+        self.plan.jobs.extend(pipeline.finish());
         let upto = if complete { None } else { last };
         if upto.is_some() {
             self.defer(content.key, DirtyParts::new());
@@ -90,17 +87,18 @@ impl Planner<'_, '_> {
         for (changed, place) in parts {
             if self.is_full() {
                 remaining.insert((changed, place));
-            } else if changed == family
-                && family.version_of(&place) == Some(content.version)
-                && is_there(&place)
-            {
+            } else if changed == family && family.version_of(&place) == Some(content.version) {
                 let stored = content.row(self.batch, &place)?;
+                // A removal is always sent: an adopted Kiwi has content beyond what was flushed.
+                if stored.is_some() && !is_there(&place) {
+                    continue;
+                }
                 self.plan.names += 1;
                 self.plan.bytes += place.len() + stored.as_ref().map_or(0, Vec::len);
                 self.put(&mut pipeline, place, stored.as_deref())?;
             }
         }
-        self.plan.pipelines.extend(pipeline.finish());
+        self.plan.jobs.extend(pipeline.finish());
         if !remaining.is_empty() {
             self.defer(content.key, remaining);
         }
@@ -125,10 +123,7 @@ impl Planner<'_, '_> {
                 };
                 let number = split_place_key(&place).map_err(storage_error)?;
                 pipeline.write_piece(number * CHUNK, &value);
-                if content.len <= LONG_STRING {
-                    let part = Part::Piece(content.version, number);
-                    self.mark_flushed(content.key, part, Family::Chunks, place, value);
-                }
+                self.mark_piece_flushed(content, number, place, value);
             }
             Kind::Hash => {
                 let field = split_member_key(&place).map_err(storage_error)?.1.to_vec();
@@ -148,18 +143,18 @@ impl Planner<'_, '_> {
             Kind::Set => {
                 let member = split_member_key(&place).map_err(storage_error)?.1;
                 match stored {
-                    None => pipeline.remove_one(member),
-                    Some(_) => pipeline.put_one(&[member], member),
+                    None => pipeline.removes.push(&[member]),
+                    Some(_) => pipeline.add_to_set(member),
                 }
             }
             Kind::SortedSet => {
                 let member = split_member_key(&place).map_err(storage_error)?.1;
                 match stored {
-                    None => pipeline.remove_one(member),
+                    None => pipeline.removes.push(&[member]),
                     Some(stored) => {
                         let score = decode_score(stored).map_err(storage_error)?;
                         let score = format_f64(score.clamp(-INFINITE_SCORE, INFINITE_SCORE));
-                        pipeline.put_one(&[score.as_bytes(), member], member);
+                        pipeline.puts.push(&[score.as_bytes(), member]);
                     }
                 }
             }

@@ -4,38 +4,53 @@
 //! pushes, never both; the operation is recorded first ([`ListOp`]), and the list's length afterwards tells how
 //! much of it was done.
 
-use super::{Content, Planner, storage_error};
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+
+use super::{Content, InlineLimits, Planner, storage_error};
 use crate::embedded::db::schema::{Family, place_key, split_place_key};
 use crate::embedded::offload::dirty_log::DirtyParts;
+use crate::embedded::offload::evict::{EVICTIONS_PER_BATCH, FlushedValue};
+use crate::embedded::offload::flush_batch::{FlushBatch, KeyState};
 use crate::embedded::offload::placement::{ListOp, Placement};
 use crate::embedded::offload::remote::Part;
-use crate::embedded::offload::value_ref::StoredValue;
+use crate::embedded::offload::value_ref::{StoredValue, ValuePointer};
 use crate::error::StorageError;
 use crate::keyspace::Kind;
-use crate::kiwi::client::{Request, RequestPacker};
+use crate::kiwi::client::{Request, RequestPacker, SAFE_BYTES};
+use crate::kiwi::write_behind::send::Job;
 
 /// Elements pushed to a list, and elements replaced in it, per flush.
 const MAX_ELEMENTS: u64 = 2000;
+/// What Kiwi writes for each element of a list that it rewrites, besides the value, bytes.
+const ELEMENT_COST: u64 = 256;
 
 impl Planner<'_, '_> {
     pub(super) fn add_list(
         &mut self,
         content: &Content<'_>,
         placement: Option<Placement>,
-        parts: DirtyParts,
+        mut parts: DirtyParts,
     ) -> Result<(), StorageError> {
         let (first, past_end) = (content.head, content.head + content.len);
         let overlaps = |placement: &Placement| {
             placement.head.max(first) < (placement.head + placement.len).min(past_end)
         };
-        let Some(placement) = placement.filter(overlaps) else { return self.begin_list(content, parts) };
+        let Some(placement) = placement.filter(overlaps) else { return self.begin_list(content) };
         let (placed_first, placed_end) = (placement.head, placement.head + placement.len);
         let (low, high) = (placed_first.max(first), placed_end.min(past_end));
+        // Other elements are gone, or will be pushed as they are by then.
+        parts.retain(|(family, place)| {
+            *family == Family::Elements
+                && split_place_key(place).is_ok_and(|number| (low..high).contains(&number))
+        });
         let kept = Placement { head: low, len: high - low, pending_op: None, ..placement.clone() };
         if (low, high) != (placed_first, placed_end) {
             let (start, end) = (low - placed_first, high - placed_first - 1);
             let pending_op = ListOp::Trim(low - placed_first, placed_end - high);
-            self.plan.pipelines.push(vec![trim(content.key, start, end)]);
+            let shifts = (start > 0).then(|| content.key.to_vec());
+            self.plan.jobs.push(Job { shifts, ..Job::ordered(vec![trim(content.key, start, end)]) });
             self.plan
                 .pending_ops
                 .push((content.key.to_vec(), Some(Placement { pending_op: Some(pending_op), ..placement })));
@@ -50,15 +65,15 @@ impl Planner<'_, '_> {
     }
 
     /// A list that Kiwi has nothing of yet.
-    fn begin_list(&mut self, content: &Content<'_>, parts: DirtyParts) -> Result<(), StorageError> {
+    fn begin_list(&mut self, content: &Content<'_>) -> Result<(), StorageError> {
         let mut pushes = RequestPacker::new(&[b"RPUSH", content.key]);
         let end = content.head + content.len.min(MAX_ELEMENTS);
         let pushed = self.push_elements(content, content.head..end, &mut pushes)?;
         let mut pipeline = vec![Request::new(&[b"DEL", content.key])];
         pipeline.extend(pushes.finish());
-        self.plan.pipelines.push(pipeline);
+        self.plan.jobs.push(Job::ordered(pipeline));
         if pushed < content.len {
-            self.defer(content.key, parts);
+            self.defer(content.key, DirtyParts::new());
         }
         let placement = Placement {
             version: content.version,
@@ -81,6 +96,16 @@ impl Planner<'_, '_> {
     ) -> Result<(), StorageError> {
         let (placed_first, placed_end) = (placement.head, placement.head + placement.len);
         let (first, past_end) = (content.head, content.head + content.len);
+        let (head_count, head_bytes) = self.measure(content, (first..placed_first).rev())?;
+        // A full request is not held back: the backlog would only grow.
+        let is_full = head_count == MAX_ELEMENTS || head_bytes >= SAFE_BYTES as u64;
+        if head_count > 0 && !is_full && self.is_cooling(content.key) {
+            self.defer(content.key, parts);
+            return Ok(());
+        }
+        if let Some(average) = head_bytes.checked_div(head_count) {
+            self.plan.rewrites.push((content.key.to_vec(), placement.len * (ELEMENT_COST + average)));
+        }
         let mut pipeline = Vec::new();
         // One request per end; with more, the length could not tell what was done.
         let mut heads = RequestPacker::new(&[b"LPUSH", content.key]);
@@ -91,7 +116,8 @@ impl Planner<'_, '_> {
         let to = past_end.min(placed_end + MAX_ELEMENTS);
         let tailed = self.push_elements(content, placed_end..to, &mut tails)?;
         pipeline.extend(tails.finish().into_iter().take(1));
-        self.plan.pipelines.push(pipeline);
+        let shifts = (headed > 0).then(|| content.key.to_vec());
+        self.plan.jobs.push(Job { shifts, ..Job::ordered(pipeline) });
         let pending_op = Some(ListOp::Push(headed, tailed));
         self.plan
             .pending_ops
@@ -107,6 +133,47 @@ impl Planner<'_, '_> {
             self.defer(content.key, parts);
         }
         Ok(())
+    }
+
+    /// The number and the bytes of these elements, up to a full request.
+    fn measure(
+        &self,
+        content: &Content<'_>,
+        places: impl Iterator<Item = u64>,
+    ) -> Result<(u64, u64), StorageError> {
+        let (mut count, mut bytes) = (0, 0);
+        for number in places {
+            if count == MAX_ELEMENTS || bytes >= SAFE_BYTES as u64 {
+                break;
+            }
+            count += 1;
+            bytes += self.element(&place_key(content.version, number))?.len() as u64;
+        }
+        Ok((count, bytes))
+    }
+
+    /// Passes on, in chunks, the elements to evict of a list that Kiwi has in full.
+    pub(crate) fn placed_elements(
+        batch: &FlushBatch<'_>,
+        inline: InlineLimits,
+        key: &[u8],
+        evict: &mut dyn FnMut(&[FlushedValue]) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let KeyState::Content { version, .. } = batch.key_state(key)? else { return Ok(()) };
+        let (key, family, mut values) = (Bytes::copy_from_slice(key), Family::Elements, Vec::new());
+        batch.scan(family, version, None, &mut |place, stored| {
+            if let StoredValue::Inline(value) = StoredValue::decode(stored)?
+                && inline.evicts(value.len())
+            {
+                let pointer = ValuePointer::of(&value);
+                values.push(FlushedValue { key: key.clone(), family, place: place.to_vec(), pointer });
+            }
+            if values.len() == EVICTIONS_PER_BATCH {
+                evict(&std::mem::take(&mut values))?;
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        evict(&values)
     }
 
     /// Adds elements to a request while it has room. Returns how many were added.
@@ -180,7 +247,7 @@ impl Planner<'_, '_> {
             let index = (number - placement.head).to_string();
             let request = Request::new(&[b"LSET", content.key, index.as_bytes(), &value]);
             self.plan.bytes += value.len();
-            self.plan.pipelines.push(vec![request]);
+            self.plan.jobs.push(Job::ordered(vec![request]));
             self.mark_element_flushed(content, number, place, value);
             set += 1;
         }

@@ -2,13 +2,12 @@
 //!
 //! Fields are set by `HMSET`, which Kiwi writes in one go; `HSET` writes field by field and takes twice as long.
 
+use std::collections::HashMap;
+
 use super::Content;
 use crate::keyspace::Kind;
 use crate::kiwi::client::{Request, RequestPacker};
-
-/// Pipelines for one collection. Kiwi takes 1,000 fields in 18 ms from one pipeline, most of it waiting, and in 6
-/// ms from eight; more make no difference.
-const PARALLEL_PIPELINES: usize = 8;
+use crate::kiwi::write_behind::send::Job;
 
 /// The requests for one key.
 pub(super) struct Pipeline<'a> {
@@ -16,9 +15,11 @@ pub(super) struct Pipeline<'a> {
     pub(super) requests: Vec<Request>,
     pub(super) puts: RequestPacker,
     pub(super) removes: RequestPacker,
-    /// Kiwi has nothing of it yet.
-    pub(super) is_new: bool,
-    /// Adjacent pieces of a string, joined: their offset and their bytes.
+    /// Set members that look like an earlier one: the second of each kind, the third, and so on.
+    lookalikes: Vec<RequestPacker>,
+    /// How many set members have had each lossy text.
+    texts: HashMap<String, usize>,
+    /// The pieces of a string, joined: their offset and their bytes.
     pending_write: Option<(u64, Vec<u8>)>,
 }
 
@@ -32,37 +33,42 @@ impl<'a> Pipeline<'a> {
         };
         let (puts, removes) =
             (RequestPacker::new(&[put, content.key]), RequestPacker::new(&[remove, content.key]));
-        Self { content, requests: Vec::new(), puts, removes, is_new: false, pending_write: None }
-    }
-
-    /// Kiwi confuses members that are not UTF-8 when they come in one request.
-    pub(super) fn put_one(&mut self, args: &[&[u8]], member: &[u8]) {
-        add_member(&mut self.puts, args, member);
-    }
-
-    pub(super) fn remove_one(&mut self, member: &[u8]) {
-        add_member(&mut self.removes, &[member], member);
-    }
-
-    /// Writes a piece of a string.
-    pub(super) fn write_piece(&mut self, offset: u64, value: &[u8]) {
-        match &mut self.pending_write {
-            Some((start, bytes)) if *start + bytes.len() as u64 == offset => bytes.extend_from_slice(value),
-            // Gaps in a new string are zeros.
-            Some((start, bytes)) if self.is_new => {
-                bytes.resize((offset - *start) as usize, 0);
-                bytes.extend_from_slice(value);
-            }
-            _ => {
-                self.end_pending_write();
-                self.pending_write = Some((offset, value.to_vec()));
-            }
+        Self {
+            content,
+            requests: Vec::new(),
+            puts,
+            removes,
+            lookalikes: Vec::new(),
+            texts: HashMap::new(),
+            pending_write: None,
         }
+    }
+
+    /// Of the members of one `SADD` that are equal as lossy UTF-8, Kiwi stores only the first.
+    pub(super) fn add_to_set(&mut self, member: &[u8]) {
+        let text = String::from_utf8_lossy(member);
+        if !text.contains(char::REPLACEMENT_CHARACTER) {
+            return self.puts.push(&[member]);
+        }
+        let count = self.texts.entry(text.into_owned()).or_default();
+        *count += 1;
+        let Some(layer) = count.checked_sub(2) else { return self.puts.push(&[member]) };
+        if layer == self.lookalikes.len() {
+            self.lookalikes.push(RequestPacker::new(&[b"SADD", self.content.key]));
+        }
+        self.lookalikes[layer].push(&[member]);
+    }
+
+    /// Adds the next piece of a whole string. Gaps are zeros.
+    pub(super) fn write_piece(&mut self, offset: u64, value: &[u8]) {
+        let (start, bytes) = self.pending_write.get_or_insert((offset, Vec::new()));
+        bytes.resize((offset - *start) as usize, 0);
+        bytes.extend_from_slice(value);
     }
 
     fn end_pending_write(&mut self) {
         if let Some((start, bytes)) = self.pending_write.take() {
-            if self.is_new && start == 0 {
+            if start == 0 {
                 self.requests.push(Request::new(&[b"SET", self.content.key, &bytes]));
                 return;
             }
@@ -71,30 +77,15 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// The requests, in pipelines. Changes of members of a collection that Kiwi already has need no order: each
-    /// member is in one request only.
-    pub(super) fn finish(mut self) -> Vec<Vec<Request>> {
+    /// The requests, if there are any. Changes of members need no order: each member is in one request only.
+    pub(super) fn finish(mut self) -> Option<Job> {
         self.end_pending_write();
-        let members = self.removes.finish().into_iter().chain(self.puts.finish());
-        if !self.requests.is_empty() {
-            self.requests.extend(members);
-            return vec![self.requests];
+        let members = [self.removes, self.puts].into_iter().chain(self.lookalikes);
+        let (mut ordered, mut unordered): (_, Vec<_>) =
+            (self.requests, members.flat_map(RequestPacker::finish).collect());
+        if unordered.len() == 1 {
+            ordered.append(&mut unordered);
         }
-        let mut pipelines = vec![Vec::new(); PARALLEL_PIPELINES];
-        members
-            .enumerate()
-            .for_each(|(number, request)| pipelines[number % PARALLEL_PIPELINES].push(request));
-        pipelines.retain(|pipeline| !pipeline.is_empty());
-        pipelines
-    }
-}
-
-fn add_member(requests: &mut RequestPacker, args: &[&[u8]], member: &[u8]) {
-    if std::str::from_utf8(member).is_ok() {
-        requests.push(args);
-    } else {
-        requests.close();
-        requests.push(args);
-        requests.close();
+        (!ordered.is_empty() || !unordered.is_empty()).then_some(Job { shifts: None, ordered, unordered })
     }
 }

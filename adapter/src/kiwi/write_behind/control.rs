@@ -1,0 +1,49 @@
+//! What the adapter and the write-behind worker tell each other.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::detach::DetachRequest;
+
+/// The state that the worker shares with the adapter.
+#[derive(Default)]
+pub(crate) struct Control {
+    /// The worker must exit.
+    pub(crate) stopping: AtomicBool,
+    /// The process is about to exit: no change is held back.
+    pub(crate) draining: AtomicBool,
+    /// A flush is in progress.
+    pub(crate) busy: AtomicBool,
+    /// Held while the index is changed by a run or replaced by a snapshot.
+    pub(crate) writer: tokio::sync::Mutex<()>,
+    paused_until: Mutex<Option<Instant>>,
+    detach: Mutex<Option<DetachRequest>>,
+}
+
+impl Control {
+    /// How long flushing is still paused because an earlier request may yet take effect.
+    pub(crate) fn paused_for(&self) -> Option<Duration> {
+        let until = (*self.paused_until())?;
+        Some(until.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero())
+    }
+
+    /// Whether flushing was paused and has not resumed since.
+    pub(super) fn is_unsettled(&self) -> bool {
+        self.paused_until().is_some()
+    }
+
+    /// Pauses flushing from now on, or with none, resumes it.
+    pub(super) fn pause(&self, time: Option<Duration>) {
+        *self.paused_until() = time.map(|time| Instant::now() + time);
+    }
+
+    /// The request to detach that waits for the worker.
+    pub(crate) fn detach(&self) -> MutexGuard<'_, Option<DetachRequest>> {
+        self.detach.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn paused_until(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,32 @@
+//! `ctl detach`: makes a node's Kiwi usable on its own.
+
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+
+use super::call::{Call, plain};
+use crate::cli::client::Client;
+use crate::cli::failure::Failure;
+
+/// `--timeout` bounds only the drain. Verifying takes as long as reading all data.
+const LONGEST: Duration = Duration::from_secs(7 * 86_400);
+
+pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
+    // A node that does not answer at all must fail within the usual time.
+    call.ask(&["PING"])?;
+    let mut client = Client::connect(call.address, &call.login, LONGEST)?;
+    let reply = plain(&client.call(&["RAFT.NODE", "DETACH", &call.patience.as_secs().to_string()])?);
+    let pairs = reply.as_array().into_iter().flat_map(|items| items.chunks_exact(2));
+    let fields: Map<String, Value> =
+        pairs.filter_map(|pair| Some((pair[0].as_str()?.to_owned(), pair[1].clone()))).collect();
+    let fields = Value::Object(fields);
+    let mut text = format!(
+        "Kiwi is detached at index {}: {} keys verified, {} with an expiry time",
+        fields["index"], fields["keys"], fields["expiring_keys"]
+    );
+    if let Some(path) = fields["export_path"].as_str() {
+        let count = &fields["exported_keys"];
+        text += &format!("\n{count} keys that Kiwi cannot hold in full are in {path} on that node");
+    }
+    call.show(&text, fields)
+}

@@ -1,0 +1,172 @@
+//! What commands cost Kiwi, counted by the stand-in. On a real Kiwi, only the results are checked.
+
+use std::collections::BTreeSet;
+
+use redis::{Connection, cmd};
+use tests::ask::ask;
+use tests::cluster::Cluster;
+use tests::engine::{self, ALL_ON_KIWI};
+
+fn on_each(test: impl Fn(&Cluster, &mut Connection)) {
+    engine::on_each_kiwi(|engine| {
+        let cluster = Cluster::start_with(&[engine], &ALL_ON_KIWI);
+        cluster.settle();
+        test(&cluster, &mut cluster.connect(0));
+    });
+}
+
+/// Checks how much a counter grows until everything that `work` does is flushed.
+fn assert_costs_at_most(cluster: &Cluster, counter: &str, most: u64, work: impl FnOnce()) {
+    cluster.settle();
+    let before = cluster.kiwi(0).cost(counter);
+    work();
+    cluster.settle();
+    if let Some((after, before)) = cluster.kiwi(0).cost(counter).zip(before) {
+        assert!(after - before <= most, "{counter}: {}", after - before);
+    }
+}
+
+#[test]
+fn binary_members_share_requests_unless_they_look_alike() {
+    on_each(|cluster, client| {
+        let noise = tests::seed::noise(16 * 1000);
+        let mut members: BTreeSet<Vec<u8>> = noise.chunks(16).map(<[u8]>::to_vec).collect();
+        members.extend([&b"\xff"[..], b"\xfe", b"\xfd", "\u{fffd}".as_bytes()].map(<[u8]>::to_vec));
+        assert_costs_at_most(cluster, "sadd", 10, || {
+            cmd("SADD").arg("set").arg(&members).exec(client).unwrap()
+        });
+        let mut kiwi = cluster.kiwi(0).connect();
+        let (_, found): (u64, BTreeSet<Vec<u8>>) = ask(&mut kiwi, "SSCAN set 0 COUNT 2000").unwrap();
+        assert!(found == members);
+
+        let scored: Vec<_> = members.iter().map(|member| (1, member)).collect();
+        assert_costs_at_most(cluster, "zadd", 2, || {
+            cmd("ZADD").arg("zset").arg(&scored).exec(client).unwrap()
+        });
+        assert_eq!(ask::<usize>(&mut kiwi, "ZCARD zset").unwrap(), members.len());
+        members.pop_first();
+        assert_costs_at_most(cluster, "srem", 2, || {
+            cmd("SREM").arg("set").arg(&members).exec(client).unwrap()
+        });
+        assert_costs_at_most(cluster, "zrem", 2, || {
+            cmd("ZREM").arg("zset").arg(&members).exec(client).unwrap()
+        });
+        assert_eq!(ask::<usize>(&mut kiwi, "SCARD set").unwrap(), 1);
+        assert_eq!(ask::<usize>(&mut kiwi, "ZCARD zset").unwrap(), 1);
+    });
+}
+
+#[test]
+fn scripts_fetch_their_values_in_few_rounds() {
+    on_each(|cluster, client| {
+        let numbers: Vec<u64> = (0..2000).collect();
+        cmd("RPUSH").arg("list").arg(&numbers).exec(client).unwrap();
+        let pairs: Vec<_> = (0..500).map(|number| (number, number)).collect();
+        cmd("HSET").arg("hash").arg(&pairs).exec(client).unwrap();
+        cmd("MSET").arg(&pairs).exec(client).unwrap();
+        // Each script fails at its first missing value, so no attempt reveals a second one.
+        let mut sum = |count: u64, call: &str, keys: &[u64]| -> u64 {
+            let script = format!("local s = 0 for i = 1, {count} do s = s + redis.call({call}) end return s");
+            cmd("EVAL").arg(script).arg(keys.len()).arg(keys).query(client).unwrap()
+        };
+        let of = |range: std::ops::Range<u64>| range.sum::<u64>();
+        assert_costs_at_most(cluster, "lrange", 10, || {
+            assert_eq!(sum(500, "'LPOP', 'list'", &[]), of(0..500))
+        });
+        assert_costs_at_most(cluster, "lrange", 10, || {
+            assert_eq!(sum(500, "'RPOP', 'list'", &[]), of(1500..2000))
+        });
+        assert_costs_at_most(cluster, "hmget", 10, || {
+            assert_eq!(sum(500, "'HGET', 'hash', i - 1", &[]), of(0..500))
+        });
+        // The worker's check of its markers is an MGET too.
+        assert_costs_at_most(cluster, "mget", 60, || {
+            assert_eq!(sum(500, "'GET', KEYS[i]", &numbers[..500]), of(0..500))
+        });
+    });
+}
+
+#[test]
+fn renaming_a_large_hash_fetches_it_in_large_requests() {
+    on_each(|cluster, client| {
+        let pairs: Vec<_> = (0..10_000).map(|number| (number, number)).collect();
+        cmd("HSET").arg("from").arg(&pairs).exec(client).unwrap();
+        assert_costs_at_most(cluster, "hmget", 6, || ask(client, "RENAME from to").unwrap());
+        let mut found: Vec<(i32, i32)> = ask(client, "HGETALL to").unwrap();
+        found.sort_unstable();
+        assert!(found == pairs);
+    });
+}
+
+#[test]
+fn pushes_onto_a_long_list_are_coalesced() {
+    on_each(|cluster, client| {
+        let mut expected: Vec<u64> = (0..20_000).collect();
+        cmd("RPUSH").arg("list").arg(&expected).exec(client).unwrap();
+        cluster.settle();
+        let (began, before) = (std::time::Instant::now(), cluster.kiwi(0).cost("lpush"));
+        let mut kiwi = cluster.kiwi(0).connect();
+        for number in 0..20 {
+            cmd("LPUSH").arg("list").arg(number).exec(client).unwrap();
+            expected.insert(0, number);
+            // Other keys are not held back, and each push has a flush of its own.
+            cmd("SET").arg("other").arg(number).exec(client).unwrap();
+            tests::ask::wait_for("a flush", || {
+                ask::<Option<u64>>(&mut kiwi, "GET other").unwrap() == Some(number)
+            });
+        }
+        assert!(ask::<Vec<u64>>(client, "LRANGE list 0 -1").unwrap() == expected);
+        cluster.settle();
+        if let Some((after, before)) = cluster.kiwi(0).cost("lpush").zip(before) {
+            assert!(
+                after - before <= 1 + began.elapsed().as_secs(),
+                "{} in {:?}",
+                after - before,
+                began.elapsed()
+            );
+        }
+        assert!(ask::<Vec<u64>>(&mut kiwi, "LRANGE list 0 -1").unwrap() == expected);
+    });
+}
+
+#[test]
+fn pushed_elements_are_sent_once() {
+    engine::on_each_kiwi(|engine| {
+        // Short elements stay in the index.
+        let cluster = Cluster::start(&[engine]);
+        let (mut client, numbers) = (cluster.connect(0), (0..500).collect::<Vec<u64>>());
+        cmd("RPUSH").arg("list").arg("first").exec(&mut client).unwrap();
+        assert_costs_at_most(&cluster, "lset", 1, || {
+            redis::pipe()
+                .atomic()
+                .rpush("list", &numbers)
+                .lset("list", 0, 7)
+                .lset("list", 1, 8)
+                .exec(&mut client)
+                .unwrap();
+        });
+        assert_eq!(ask::<Vec<u64>>(&mut cluster.kiwi(0).connect(), "LRANGE list 0 2").unwrap(), [7, 8, 1]);
+    });
+}
+
+#[test]
+fn scattered_bits_rewrite_a_bitmap_once() {
+    const BYTES: usize = 1 << 20;
+    on_each(|cluster, client| {
+        // The second half is a gap.
+        let mut expected = tests::seed::noise(BYTES / 2);
+        cmd("SET").arg("bitmap").arg(&expected).exec(client).unwrap();
+        cmd("SETRANGE").arg("bitmap").arg(BYTES - 1).arg("x").exec(client).unwrap();
+        expected.resize(BYTES, 0);
+        expected[BYTES - 1] = b'x';
+        let mut bits = redis::pipe();
+        for byte in (0..30).map(|number| number * 33_333) {
+            bits.cmd("SETBIT").arg("bitmap").arg(byte * 8).arg(u8::from(expected[byte] < 0x80));
+            expected[byte] ^= 0x80;
+        }
+        assert_costs_at_most(cluster, "setrange:work", BYTES as u64, || bits.atomic().exec(client).unwrap());
+        for connection in [client, &mut cluster.kiwi(0).connect()] {
+            assert!(ask::<Vec<u8>>(connection, "GET bitmap").unwrap() == expected);
+        }
+    });
+}

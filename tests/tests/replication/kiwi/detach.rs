@@ -1,0 +1,157 @@
+//! `raft-proxy ctl detach` leaves a Kiwi that is usable on its own.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::process::{Command, Output};
+
+use nix::sys::signal::Signal;
+use tests::ask::{ask, wait_for};
+use tests::cluster::{Cluster, binary};
+use tests::engine::{self, ALL_ON_KIWI, Engine};
+use tests::process;
+
+fn detach(port: u16) -> Output {
+    Command::new(binary())
+        .args(["ctl", "detach", "--json", "--addr", &format!("127.0.0.1:{port}")])
+        .output()
+        .unwrap()
+}
+
+fn error_of(output: &Output) -> String {
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+fn start(engine: Engine, lines: &[&str]) -> Cluster {
+    let cluster = Cluster::start_with(&[engine], &ALL_ON_KIWI);
+    cluster.wait_for_newest_version();
+    cluster.settle();
+    let mut client = cluster.connect(0);
+    for line in lines {
+        ask::<redis::Value>(&mut client, line).unwrap();
+    }
+    cluster
+}
+
+#[test]
+fn a_detached_kiwi_has_plain_names_and_expiry_times_and_the_rest_is_exported() {
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = start(
+            engine,
+            &[
+                "SET string of-database-1 EX 5000",
+                "SWAPDB 0 1",
+                "SET string value EX 1000",
+                "SETRANGE long 100000 end",
+                "RPUSH list a b c",
+                "EXPIRE list 2000",
+                "SADD set a b",
+                "ZADD zset 0.1 a 1700000000001 b",
+                "ZADD infinite +inf a",
+                "HSET hash a 1 b 2",
+                "HEXPIRE hash 3000 FIELDS 1 a",
+                "XADD stream 1-1 field value",
+                "SCRIPT LOAD return(1)",
+            ],
+        );
+        let output = detach(cluster.nodes[0].port);
+        assert!(output.status.success(), "{output:?}\n{}", cluster.log(0));
+        let summary: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!([&summary["keys"], &summary["expiring_keys"], &summary["exported_keys"]], [7, 2, 4]);
+        assert_eq!(cluster.backend(0, "state"), "refused");
+
+        let mut kiwi = cluster.kiwi(0).connect();
+        let keys: BTreeSet<String> = ask(&mut kiwi, "KEYS *").unwrap();
+        assert_eq!(
+            keys,
+            ["string", "long", "list", "set", "zset", "infinite", "hash"].map(str::to_owned).into()
+        );
+        assert_eq!(ask::<String>(&mut kiwi, "GET string").unwrap(), "value");
+        assert!((900..=1000).contains(&ask::<i64>(&mut kiwi, "TTL string").unwrap()));
+        assert!((1900..=2000).contains(&ask::<i64>(&mut kiwi, "TTL list").unwrap()));
+        assert_eq!(ask::<i64>(&mut kiwi, "TTL set").unwrap(), -1);
+
+        let mut other = Cluster::prepare_beside_others(&[Engine::Embedded], &[]);
+        other.launch_all();
+        other.wait_for_newest_version();
+        let mut pipe = std::net::TcpStream::connect(("127.0.0.1", other.nodes[0].port)).unwrap();
+        pipe.write_all(&std::fs::read(summary["export_path"].as_str().unwrap()).unwrap()).unwrap();
+        pipe.write_all(b"SELECT 0\r\nSET loaded yes\r\n").unwrap();
+        let mut client = other.connect(0);
+        wait_for("the export is loaded", || ask(&mut client, "EXISTS loaded").unwrap());
+        assert_eq!(ask::<u64>(&mut client, "XLEN stream").unwrap(), 1);
+        assert_eq!(ask::<String>(&mut client, "ZSCORE infinite a").unwrap(), "inf");
+        assert!((2900..=3000).contains(&ask::<Vec<i64>>(&mut client, "HTTL hash FIELDS 1 a").unwrap()[0]));
+        let () = ask(&mut client, "SELECT 1").unwrap();
+        assert_eq!(ask::<String>(&mut client, "GET string").unwrap(), "of-database-1");
+        assert!((4900..=5000).contains(&ask::<i64>(&mut client, "TTL string").unwrap()));
+        assert!(error_of(&detach(other.nodes[0].port)).contains("not a Kiwi"));
+
+        // The node never claims that Kiwi again, not even an empty one.
+        let () = ask(&mut kiwi, "FLUSHALL").unwrap();
+        cluster.kill(0);
+        cluster.launch(0);
+        cluster.wait_for_storage(0, "it was detached");
+        assert_eq!(ask::<Vec<String>>(&mut kiwi, "KEYS *").unwrap(), [""; 0]);
+    });
+}
+
+#[test]
+fn a_kiwi_whose_content_differs_is_not_detached() {
+    engine::on_each_kiwi(|engine| {
+        let cluster = start(engine, &["SADD set a b", "SET k v EX 1000"]);
+        cluster.settle();
+        let mut kiwi = cluster.kiwi(0).connect();
+        let () = ask(&mut kiwi, "SREM set b").unwrap();
+        let () = ask(&mut kiwi, "SADD set c").unwrap();
+        assert!(error_of(&detach(cluster.nodes[0].port)).contains("content differs"));
+        assert_eq!(cluster.backend(0, "state"), "up");
+        assert_eq!(ask::<i64>(&mut kiwi, "TTL k").unwrap(), -1);
+    });
+}
+
+#[test]
+fn a_write_during_the_verification_fails_the_detach() {
+    let cluster = start(Engine::StandIn, &["SET k v"]);
+    cluster.settle();
+    // Enough keys that the verification is still running when Kiwi is paused.
+    let pairs: Vec<_> = (0..5000).map(|number| (number, number)).collect();
+    redis::cmd("MSET").arg(&pairs).exec(&mut cluster.connect(0)).unwrap();
+    cluster.settle();
+    let port = cluster.nodes[0].port;
+    let detaching = std::thread::spawn(move || detach(port));
+    while cluster.kiwi(0).cost("pttl") == Some(0) {
+        assert!(!detaching.is_finished());
+    }
+    cluster.kiwi(0).signal(Signal::SIGSTOP);
+    let () = ask(&mut cluster.connect(0), "SET late v").unwrap();
+    cluster.kiwi(0).signal(Signal::SIGCONT);
+    assert!(error_of(&detaching.join().unwrap()).contains("stop all writers"));
+    cluster.settle();
+    assert_eq!(ask::<String>(&mut cluster.kiwi(0).connect(), "GET late").unwrap(), "v");
+}
+
+#[test]
+fn after_a_crash_while_detaching_the_node_rebuilds_its_kiwi() {
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = start(engine, &["SET k v EX 1000"]);
+        cluster.stop(0);
+        cluster.nodes[0].stop_at = Some("detach-expiring".to_owned());
+        cluster.launch(0);
+        cluster.nodes[0].stop_at = None;
+        cluster.leader();
+        cluster.settle();
+        let port = cluster.nodes[0].port;
+        let detaching = std::thread::spawn(move || detach(port));
+        wait_for("the node stops at its step", || process::hangs(cluster.pid(0)));
+        cluster.kill(0);
+        error_of(&detaching.join().unwrap());
+        cluster.launch(0);
+        wait_for("a rebuild", || cluster.log(0).contains("the storage has been rebuilt"));
+        cluster.settle();
+        let mut kiwi = cluster.kiwi(0).connect();
+        assert_eq!(ask::<i64>(&mut kiwi, "TTL k").unwrap(), -1);
+        assert!(detach(port).status.success());
+        assert!(ask::<i64>(&mut kiwi, "TTL k").unwrap() > 0);
+    });
+}
