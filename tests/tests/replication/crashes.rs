@@ -223,11 +223,14 @@ fn a_crash_behind_a_flush_and_a_rename_loses_nothing() {
             let () = ask(&mut cluster.connect(0), "SET old value").unwrap();
             cluster.settle();
             cluster.kill(0);
+            // No flush may reach the step before the writes are answered.
+            cluster.kiwi(0).signal(Signal::SIGSTOP);
             cluster.nodes[0].stop_at = Some(step.to_owned());
             cluster.launch(0);
             cluster.nodes[0].stop_at = None;
             cluster.leader();
             flush_and_rename(&mut cluster.connect(0), step);
+            cluster.kiwi(0).signal(Signal::SIGCONT);
             assert!(stops(&cluster, 0), "{step} was not reached\n{}", cluster.log(0));
             cluster.kill(0);
             cluster.launch(0);
