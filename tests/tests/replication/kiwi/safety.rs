@@ -199,6 +199,14 @@ fn start_with_long_settle_time(engine: Engine) -> Cluster {
     cluster
 }
 
+/// The worker checks the markers once a second, and records in between that it is idle.
+fn wait_until_idle(cluster: &Cluster) {
+    cluster.wait_for_newest_version();
+    cluster.settle();
+    let checks = cluster.kiwi(0).cost("mget").unwrap();
+    wait_for("the worker is idle", || cluster.kiwi(0).cost("mget").unwrap() >= checks + 2);
+}
+
 fn assert_flushing_resumes(cluster: &Cluster) {
     cluster.leader();
     let () = ask(&mut cluster.connect(0), "SET k after").unwrap();
@@ -209,20 +217,19 @@ fn assert_flushing_resumes(cluster: &Cluster) {
 #[test]
 fn flushing_pauses_after_a_crash_only_if_requests_were_in_flight() {
     let mut cluster = start_with_long_settle_time(Engine::StandIn);
-    // The worker checks the markers once a second, and records in between that it is idle.
-    let checks = cluster.kiwi(0).cost("mget").unwrap();
-    wait_for("the worker is idle", || cluster.kiwi(0).cost("mget").unwrap() >= checks + 2);
+    wait_until_idle(&cluster);
     cluster.kill(0);
     cluster.launch(0);
     assert_flushing_resumes(&cluster);
 
     cluster.stop(0);
+    cluster.kiwi(0).signal(Signal::SIGSTOP);
     cluster.nodes[0].stop_at = Some("flush-sent".to_owned());
     cluster.launch(0);
     cluster.nodes[0].stop_at = None;
     cluster.leader();
-    let mut writer = tests::raw::Client::connect(cluster.nodes[0].port);
-    writer.say("SET k during");
+    let () = ask(&mut cluster.connect(0), "SET k during").unwrap();
+    cluster.kiwi(0).signal(Signal::SIGCONT);
     wait_for("a flush is under way", || tests::process::hangs(cluster.pid(0)));
     cluster.kill(0);
     cluster.launch(0);
@@ -235,7 +242,7 @@ fn a_failed_check_of_an_idle_kiwi_does_not_pause_flushing() {
     cluster.kiwi_mut(0).options = ["--unavailable-for", "3"].map(str::to_owned).to_vec();
     cluster.nodes[0].set("storage.settle_time", "1h");
     cluster.launch_all();
-    cluster.settle();
+    wait_until_idle(&cluster);
     cluster.kiwi(0).signal(Signal::SIGUSR2);
     wait_for("a check has failed", || cluster.log(0).contains("Storage unavailable"));
     assert_flushing_resumes(&cluster);
