@@ -12,8 +12,8 @@ use crate::cli::failure::Failure;
 const LONGEST: Duration = Duration::from_secs(7 * 86_400);
 
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
-    // A node that does not answer at all must fail within the usual time.
-    call.ask(&["PING"])?;
+    // A node that cannot be reached must fail within the usual time.
+    call.client()?;
     let mut client = Client::connect(call.address, &call.login, LONGEST)?;
     let reply = plain(&client.call(&["RAFT.NODE", "DETACH", &call.patience.as_secs().to_string()])?);
     let pairs = reply.as_array().into_iter().flat_map(|items| items.chunks_exact(2));
