@@ -24,8 +24,8 @@ pub fn reached(step: &str) {
     let Some((_, left)) = stop_at.as_ref().filter(|(wanted, _)| wanted == step) else { return };
     if left.fetch_sub(1, Ordering::Relaxed) == 1 {
         tracing::warn!(step, "this process stops itself");
-        let stopped =
-            std::process::Command::new("kill").args(["-STOP", &std::process::id().to_string()]).status();
+        // Sent to this thread, which would otherwise run on until another one takes the signal.
+        let stopped = nix::sys::signal::raise(nix::sys::signal::Signal::SIGSTOP);
         tracing::warn!(step, ?stopped, "this process goes on");
     }
 }
