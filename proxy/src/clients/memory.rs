@@ -24,6 +24,8 @@ use crate::available_memory::available;
 
 /// A change of what a client holds that is worth telling the others.
 pub(super) const STEP: usize = 16 * 1024;
+/// A lower bound counts as this, as in Redis: otherwise no client could stay connected to correct it.
+const LEAST_BOUND: usize = 128 * 1024;
 /// How often a line tells of clients that were closed.
 const EVICTIONS_EVERY: Duration = Duration::from_secs(1);
 
@@ -79,7 +81,7 @@ impl ClientMemory {
 
     /// A bound in bytes; `usize::MAX` for none.
     pub fn bytes(&self, bound: MemoryBound) -> usize {
-        bound.bytes(self.available).map_or(usize::MAX, |bytes| bytes as usize)
+        bound.bytes(self.available).map_or(usize::MAX, |bytes| LEAST_BOUND.max(bytes as usize))
     }
 
     /// Counts what a connection holds. `moving`: commands of it run, or its client
