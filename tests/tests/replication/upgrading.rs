@@ -199,7 +199,7 @@ fn write_collections(cluster: &Cluster, index: usize) {
 fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization() {
     let previous = std::env::var_os("PREVIOUS_BIN").map(std::path::PathBuf::from);
     let speaks = previous.is_none().then_some(NEWEST - 1);
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
+    let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);
     for node in &mut cluster.nodes {
         (node.program, node.speaks) = (previous.clone(), speaks);
     }
@@ -215,7 +215,8 @@ fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization()
         ask::<()>(&mut connection, script).unwrap();
         ask::<u64>(&mut connection, "LINDEX l -1").unwrap()
     };
-    for (index, is_upgrade) in [(0, true), (1, true), (0, false), (0, true), (2, true)] {
+    for (index, is_upgrade) in [(0, true), (1, true), (0, false), (1, false), (0, true), (1, true), (2, true)]
+    {
         cluster.nodes[index].program = previous.clone().filter(|_| !is_upgrade);
         replace_program(&mut cluster, index, speaks.filter(|_| !is_upgrade));
         writers.wait_for(200);
