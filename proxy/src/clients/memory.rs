@@ -183,9 +183,10 @@ mod tests {
 
     #[test]
     fn a_share_is_of_what_the_process_may_have() {
-        let memory = ClientMemory { available: 1000, ..ClientMemory::default() };
-        assert_eq!(memory.bytes(MemoryBound::Percent(25)), 250);
-        assert_eq!(memory.bytes(MemoryBound::Bytes(7)), 7);
+        let memory = ClientMemory { available: 1_000_000, ..ClientMemory::default() };
+        assert_eq!(memory.bytes(MemoryBound::Percent(25)), 250_000);
+        assert_eq!(memory.bytes(MemoryBound::Bytes(700_000)), 700_000);
+        assert_eq!(memory.bytes(MemoryBound::Bytes(7)), LEAST_BOUND);
         assert_eq!(memory.bytes(MemoryBound::Unbounded), usize::MAX);
     }
 }
