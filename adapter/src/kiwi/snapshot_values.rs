@@ -2,7 +2,7 @@
 //!
 //! The index is pinned by a RocksDB snapshot. Values on Kiwi are fetched when the scan reaches them, many at a
 //! time; until the scan has passed a key, nothing of that key is changed on Kiwi
-//! ([`SnapshotGate`](super::snapshot_gate::SnapshotGate)).
+//! ([`SnapshotGate`]).
 
 use std::cell::RefCell;
 use std::collections::HashMap;
