@@ -13,12 +13,11 @@ use std::ops::Range;
 use rocksdb::WriteBatch;
 
 use crate::batch::{Batch, LongArgument};
-use crate::embedded::db::schema::{CHUNK, Family, place_key, take_u64, version_range, version_start};
+use crate::embedded::db::schema::{CHUNK, Family, place_key, take_u64};
 use crate::embedded::db::state::{STAGED_KEY, State};
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::value_ref::Value;
 use crate::error::StorageError;
-use crate::keyspace::Direction;
 
 /// The long arguments of the upload that is arriving.
 #[derive(Debug, Default)]
@@ -203,12 +202,7 @@ impl Store {
     pub(crate) fn drop_staged(&self, versions: &[u64]) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
         for version in versions {
-            let range = version_range(*version);
-            for family in Family::VERSIONED {
-                if self.cursor(None, family, &range, Direction::Forward)?.item().is_some() {
-                    self.delete_range(&mut batch, family, &range.lower, &version_start(version + 1))?;
-                }
-            }
+            self.delete_versions(&mut batch, *version..version + 1)?;
         }
         self.put_all(&mut batch, Family::State, [(STAGED_KEY, None)].into_iter())?;
         self.write(batch)

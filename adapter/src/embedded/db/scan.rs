@@ -154,14 +154,19 @@ impl Merge<'_> {
             Direction::Backward => compare(right, left),
         };
         loop {
-            if self.stored.take_if(|cursor| cursor.item().is_none()).is_some_and(|ended| ended.has_given_up())
-            {
-                return Err(Stop::Pending);
-            }
             // Of equal keys, `min_by` returns the first: the newest.
             let heads = self.layers.iter().filter_map(|layer| layer.current);
             let above = heads.min_by(|one, other| order(one.0.bytes(), other.0.bytes()));
             let below = self.stored.as_ref().and_then(Cursor::item);
+            if below.is_none()
+                && let Some(ended) = &self.stored
+            {
+                if ended.has_given_up() {
+                    return Err(Stop::Pending);
+                }
+                self.stored = None;
+                continue;
+            }
             let (first, key, value) = match (above, below) {
                 (None, None) => return Ok(None),
                 (None, Some((key, value))) => (Ordering::Greater, key, Some(value)),

@@ -1,5 +1,6 @@
 //! One RocksDB instance: opening, reading, writing, flushing.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock};
@@ -197,13 +198,24 @@ impl Store {
     /// Removes content that a run spilled but never committed.
     pub(crate) fn drop_unfinished(&self, from: u64) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
+        self.delete_versions(&mut batch, from..u64::MAX)?;
+        if batch.is_empty() { Ok(()) } else { self.write(batch) }
+    }
+
+    /// Deletes the content of some versions, with a range tombstone only in the families that have any.
+    pub(crate) fn delete_versions(
+        &self,
+        batch: &mut WriteBatch,
+        versions: Range<u64>,
+    ) -> Result<(), StorageError> {
+        let (lower, upper) = (version_start(versions.start), version_start(versions.end));
+        let range = KeyRange::new(lower.clone(), upper.clone());
         for family in Family::VERSIONED {
-            let range = KeyRange::from(version_start(from));
             if self.cursor(None, family, &range, Direction::Forward)?.item().is_some() {
-                self.delete_range(&mut batch, family, &range.lower, &version_start(u64::MAX))?;
+                self.delete_range(batch, family, &lower, &upper)?;
             }
         }
-        if batch.is_empty() { Ok(()) } else { self.write(batch) }
+        Ok(())
     }
 
     /// The state as of the last commit.

@@ -446,17 +446,17 @@ impl KeyspaceMut for Txn<'_> {
 
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
         let key = &*self.name(key)?;
-        self.put_record(key, name, Some(record))
+        self.put_record(key, name, Some(record), false)
     }
 
     fn stream_insert(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
         let key = &*self.name(key)?;
-        self.insert_record(key, name, record)
+        self.put_record(key, name, Some(record), true)
     }
 
     fn stream_remove(&mut self, key: &[u8], name: &[u8]) -> Outcome<()> {
         let key = &*self.name(key)?;
-        self.put_record(key, name, None)
+        self.put_record(key, name, None, false)
     }
 
     fn stream_remove_range(&mut self, key: &[u8], from: &[u8], to: &[u8], count: u64) -> Outcome<()> {

@@ -16,11 +16,17 @@ impl Txn<'_> {
         self.save(key, old, Some(new), NO_VALUE)
     }
 
-    /// Sets a record of a stream, or removes it.
-    pub(crate) fn put_record(&mut self, key: &[u8], name: &[u8], value: Option<&[u8]>) -> Outcome<()> {
+    /// Sets a record of a stream, or removes it. `is_new`: it is known not to exist.
+    pub(crate) fn put_record(
+        &mut self,
+        key: &[u8],
+        name: &[u8],
+        value: Option<&[u8]>,
+        is_new: bool,
+    ) -> Outcome<()> {
         let Some((old, version)) = self.existing(key)? else { return Ok(()) };
         let (place, size) = (record_key(version, name), |value: &[u8]| (name.len() + value.len()) as u64);
-        let before = self.source.get(Family::Elements, &place, size)?;
+        let before = if is_new { None } else { self.source.get(Family::Elements, &place, size)? };
         match value {
             Some(value) => self.source.write(Family::Elements, &place, value.to_vec(), before.is_none())?,
             None if before.is_some() => self.source.delete(Family::Elements, place)?,
@@ -28,15 +34,6 @@ impl Txn<'_> {
         }
         let mut new = old;
         new.count_bytes(before, value.map(size));
-        self.resize(key, old, new.bytes)
-    }
-
-    /// Adds a record that the stream does not have.
-    pub(crate) fn insert_record(&mut self, key: &[u8], name: &[u8], value: &[u8]) -> Outcome<()> {
-        let Some((old, version)) = self.existing(key)? else { return Ok(()) };
-        self.source.insert(Family::Elements, record_key(version, name), value.to_vec())?;
-        let mut new = old;
-        new.count_bytes(None, Some((name.len() + value.len()) as u64));
         self.resize(key, old, new.bytes)
     }
 
