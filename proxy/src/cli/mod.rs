@@ -1,5 +1,5 @@
 //! The command line: `serve`, `check`, `config reference`, `status`, `ctl`, `backup`, `restore`, `recover`,
-//! `reset-access`, `snapshot inspect`, `cert`, `demo`.
+//! `reset-access`, `snapshot inspect`, `cert`, `generate`, `demo`.
 //!
 //! Exit codes: 0 done; 1 it went wrong; 2 what was looked at is not well; 64 the command line or the configuration is
 //! wrong (`EX_USAGE`), and nothing was bound or written.
@@ -15,6 +15,7 @@ mod demo;
 mod exposed;
 mod failure;
 mod flags;
+mod generate;
 mod inspect;
 mod preflight;
 mod private;
@@ -27,6 +28,7 @@ mod settings;
 mod status;
 mod stop;
 mod stream;
+mod supervisor;
 
 use std::process::ExitCode;
 
@@ -100,6 +102,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("ctl", args)) => ctl::run(args),
         Some(("backup", args)) => backup::run(args),
         Some(("cert", args)) => cert::run(args),
+        Some(("generate", args)) => generate::run(args, command()),
         Some(("recover", args)) => recover::run(args),
         Some(("reset-access", args)) => reset_access::run(args),
         Some(("restore", args)) => restore::run(args),
@@ -188,6 +191,7 @@ fn command() -> Command {
                 ),
         ))
         .subcommand(cert::command())
+        .subcommand(generate::command())
         .subcommand(reset_access::command())
         .subcommand(settings::add(
             Command::new("recover")

@@ -24,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::failure::Failure;
 use super::preflight::Preflight;
-use super::{private, reload, settings, stop};
+use super::{private, reload, settings, stop, supervisor};
 use crate::audit::{Audit, Event, Kind, Outcome};
 use crate::available_memory::available;
 use crate::descriptors::Descriptors;
@@ -238,6 +238,7 @@ async fn serve(
     let mut arrived = Ok(());
     let (here, mut is_here) = watch::channel(false);
     let stop = async {
+        supervisor::listening();
         let arriving = async {
             match arrival {
                 Some(arrival) => arrival.await,
@@ -248,6 +249,7 @@ async fn serve(
             arrived = arriving.await.map_err(Failure::because("cannot start the node"));
             if arrived.is_ok() {
                 here.send_replace(true);
+                supervisor::started();
                 http.open(server.shared());
                 let (node, clients) = (handle.status().id, live.load().listen.resp);
                 tracing::info!(node, %clients, "ready for clients");
@@ -263,6 +265,7 @@ async fn serve(
             }, if until_stdin_closes => {}
             () = serving => {}
         }
+        supervisor::stopping();
     };
     // A write in flight has until its deadline.
     server.run_with_sentinel(resp, sentinel, stop, DRAIN.max(config.raft.request_timeout)).await;

@@ -7,6 +7,7 @@ mod ctl;
 mod demo;
 mod descriptors;
 mod http;
+mod install;
 mod logs;
 mod monitoring;
 mod newcomer;
