@@ -7,10 +7,13 @@ export CARGO_TARGET_DIR ?= $(HOME)/.cache/kiwi-raft/target
 PYTHON_ENV ?= $(HOME)/.cache/kiwi-raft/python
 NODE_ENV_DIR ?= $(HOME)/.cache/kiwi-raft/node
 
-# Tests link a prebuilt RocksDB where one is available. The product always has the bundled one.
+# The product links the RocksDB that ROCKSDB selects. Tests link a prebuilt one where one is available.
+CARGO = scripts/with-rocksdb cargo
 TEST_CARGO = scripts/test-env cargo
 RUN_TESTS = PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules scripts/test-env scripts/run-tests
 
+PREFIX ?= /usr/local
+DIST ?= dist
 DEMO ?= --nodes 3 --port 6400
 BENCH ?=
 PROVE ?=
@@ -29,6 +32,8 @@ help:
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
 	@echo 'make bench   performance targets, and a comparison with Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
 	@echo 'make build   the binary: $$CARGO_TARGET_DIR/release/raft-proxy'
+	@echo 'make install  the binary, man pages, completions and a systemd unit (PREFIX=~/.local, ROCKSDB=conda-forge)'
+	@echo 'make dist    a tarball, a Debian package, a wheel and an OCI image in dist/; `make dist-test` tests them'
 	@echo 'make deny    licences and advisories of the dependencies (needs cargo-deny)'
 
 deps-build:
@@ -42,12 +47,39 @@ deps-bench:
 
 # The second command compiles nothing. It records where RocksDB is, for scripts/test-env.
 build: deps-build
-	cargo build --release --locked --package raft-proxy
-	@cargo build --release --locked --package raft-proxy --quiet --message-format json | \
+	$(CARGO) build --release --locked --package raft-proxy
+	@$(CARGO) build --release --locked --package raft-proxy --quiet --message-format json | \
 	  sed -n '/"build-script-executed".*#librocksdb-sys@/s/.*"out_dir":"\([^"]*\)".*/\1/p' > $(CARGO_TARGET_DIR)/rocksdb-dir
 
 demo: build
 	@$(CARGO_TARGET_DIR)/release/raft-proxy demo $(DEMO)
+
+# With BINARY=PATH, these take that binary instead of building one.
+.PHONY: install uninstall dist dist-test lint-packaging
+PACKAGED = $(or $(BINARY),$(CARGO_TARGET_DIR)/release/raft-proxy)
+
+install: $(if $(BINARY),,build)
+	@scripts/install-deps.sh install
+	@python3 -B packaging/install.py --binary "$(PACKAGED)" --prefix "$(PREFIX)" --destdir "$(DESTDIR)"
+
+uninstall:
+	@python3 -B packaging/install.py --remove --prefix "$(PREFIX)" --destdir "$(DESTDIR)"
+
+dist: $(if $(BINARY),,build)
+	@scripts/install-deps.sh dist
+	@python3 -B packaging/dist.py "$(PACKAGED)" "$(DIST)"
+
+# Installs every artifact in private namespaces, which need root.
+dist-test: dist
+	@scripts/install-deps.sh dist-test
+	$(if $(filter 0,$(shell id -u)),,sudo --preserve-env) env HOME="$(HOME)" PATH="$$PATH" BINARY="$(PACKAGED)" DIST="$(DIST)" \
+	  unshare --mount --pid --fork --kill-child --mount-proc python3 -B -m unittest discover -v -s packaging/tests $(TESTS)
+
+lint: lint-packaging
+lint-packaging: python
+	shellcheck scripts/with-rocksdb packaging/debian/postinst packaging/debian/prerm packaging/debian/postrm
+	$(PYTHON_ENV)/bin/ruff check --no-cache packaging
+	$(PYTHON_ENV)/bin/mypy --strict --cache-dir /dev/null packaging
 
 # What the tours and the programs of tests/apps import. Made anew when the list there is not what was installed.
 python: deps-test
@@ -116,7 +148,7 @@ fuzz: deps-build
 bench: export RAFT_PROXY_BIN ?= $(CARGO_TARGET_DIR)/release/raft-proxy
 bench: export NODE_PATH = $(NODE_ENV_DIR)/node_modules
 bench: build deps-bench node
-	cargo build --release --locked --package tests --bin bench --bin kiwi-stand-in
+	$(CARGO) build --release --locked --package tests --bin bench --bin kiwi-stand-in
 	$(if $(BENCH),,$(CARGO_TARGET_DIR)/release/bench --targets all)
 	$(CARGO_TARGET_DIR)/release/bench $(BENCH)
 

@@ -4,6 +4,7 @@
 #   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, openssl, dnsmasq, ip and tc, Python, Node with npm,
 #                            HAProxy, Sidekiq, Prometheus; the linters; cargo-nextest
 #   install-deps.sh bench    also the peers of the benchmark: etcd
+#   install-deps.sh install, dist, dist-test    what the make target of that name needs, apart from the build
 # Does nothing, and needs no network and no root, where everything is there.
 set -euo pipefail
 
@@ -22,6 +23,24 @@ need_command c++ g++
 need_libclang
 case $what in
     build) ;;
+    install | dist)
+        need_command python3 python3
+        need_command patchelf patchelf
+        if [ "$what" = dist ]; then
+            need_command dpkg-shlibdeps dpkg-dev
+            [ -e /etc/ssl/certs/ca-certificates.crt ] || packages+=(ca-certificates)
+        fi
+        ;;
+    dist-test)
+        need_command redis-cli redis-tools
+        need_command ip iproute2
+        need_command man man-db
+        need_command pkg-config pkg-config
+        need_command skopeo skopeo
+        need_command umoci umoci
+        need_command systemd-analyze systemd
+        python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
+        ;;
     test | bench)
         need_command redis-server redis-server
         need_command redis-cli redis-tools
