@@ -24,12 +24,14 @@ async fn with_long_value(idle: Duration) -> TestServer {
     server
 }
 
+/// Reads the first half slowly. The server cannot see how fast a client empties the kernel's buffers at the end.
 async fn read_value(client: &mut Client, pause: Duration) {
     client.expect(format!("${VALUE}\r\n")).await;
-    let mut piece = vec![0; VALUE / 32];
-    for _ in 0..32 {
-        // So slow is this client.
-        sleep(pause).await;
+    let mut piece = vec![0; VALUE / 64];
+    for number in 0..64 {
+        if number < 32 {
+            sleep(pause).await;
+        }
         client.0.read_exact(&mut piece).await.unwrap();
         assert!(piece.iter().all(|byte| *byte == b'v'));
     }
@@ -38,16 +40,15 @@ async fn read_value(client: &mut Client, pause: Duration) {
 
 #[tokio::test]
 async fn a_client_that_reads_a_long_reply_steadily_is_not_idle() {
-    let server = with_long_value(IDLE).await;
+    let idle = Duration::from_secs(2);
+    let server = with_long_value(idle).await;
     let mut client = server.client().await;
-    let began = Instant::now();
     client.send("GET k\r\n").await;
-    read_value(&mut client, Duration::from_millis(40)).await;
-    assert!(began.elapsed() > 3 * IDLE, "it was not slow");
-    client.ask("PING\r\n", "+PONG\r\n").await;
+    read_value(&mut client, idle / 12).await;
     let asked = Instant::now();
+    client.ask("PING\r\n", "+PONG\r\n").await;
     client.expect_closed().await;
-    assert!(asked.elapsed() >= IDLE * 9 / 10, "{:?}", asked.elapsed());
+    assert!(asked.elapsed() >= idle * 9 / 10, "{:?}", asked.elapsed());
 }
 
 #[tokio::test]

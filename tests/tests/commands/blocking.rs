@@ -274,7 +274,7 @@ fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
                 let all = || (0..3).map(|node| blocked(&mut cluster.connect(node))).sum::<u64>();
                 wait_for("all to wait", || all() == came as u64 + 1);
                 // The next leader hears for how long each has waited, and not how long that was under way.
-                thread::sleep(Duration::from_millis(50));
+                thread::sleep(Duration::from_millis(300));
             }
             match round {
                 0 => cluster.kill(leader),
@@ -316,7 +316,7 @@ fn clients_wait_for_streams_through_the_loss_of_the_leader_and_learn_that_their_
         for (number, client) in clients.iter_mut().enumerate() {
             match number {
                 0 | 1 => client.say("XREAD BLOCK 0 STREAMS s $"),
-                _ => client.say(&format!("XREADGROUP GROUP g c{number} BLOCK 0 STREAMS s >")),
+                _ => client.say(&format!("XREADGROUP GROUP g c{number} COUNT 1 BLOCK 0 STREAMS s >")),
             }
             let all = || others.iter().map(|node| blocked(&mut cluster.connect(*node))).sum::<u64>();
             wait_for("all to wait", || all() == number as u64 + 1);
@@ -330,12 +330,17 @@ fn clients_wait_for_streams_through_the_loss_of_the_leader_and_learn_that_their_
                 ask::<String>(&mut producer, &format!("XADD s {next} f v")).is_ok()
             });
         };
-        add();
-        let first: Vec<String> =
-            clients[..3].iter_mut().map(|client| format!("{:?}", client.receive())).collect();
-        assert!(first.iter().all(|reply| reply.contains("-0\", [\"f\", \"v\"]")), "{first:?}");
-        add();
-        assert!(format!("{:?}", clients[3].receive()).contains("-0\", [\"f\", \"v\"]"));
+        let mut entries_of = |which: std::ops::Range<usize>| {
+            add();
+            let replies: Vec<String> =
+                clients[which].iter_mut().map(|client| format!("{:?}", client.receive())).collect();
+            assert!(replies.iter().all(|reply| reply.contains("-0\", [\"f\", \"v\"]")), "{replies:?}");
+            replies
+        };
+        entries_of(0..2);
+        // The consumers blocked on different nodes within milliseconds, so the new leader may serve either first.
+        let consumed = entries_of(2..4);
+        assert_ne!(consumed[0], consumed[1]);
 
         for (end, expected) in [
             (

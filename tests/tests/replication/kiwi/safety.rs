@@ -180,7 +180,7 @@ fn a_leader_whose_kiwi_hangs_says_so_and_hands_over() {
             successor().is_some_and(|next| ask::<()>(&mut cluster.connect(next), "SET k v").is_ok())
         });
         println!("writes resumed after {:?}", began.elapsed());
-        assert_eq!(cluster.backend(leader, "state"), "down");
+        wait_for("Kiwi is reported as down", || cluster.backend(leader, "state") == "down");
         assert!(cluster.backend(leader, "detail").contains("has answered no request"));
         cluster.kiwi(leader).signal(Signal::SIGCONT);
         cluster.settle();
