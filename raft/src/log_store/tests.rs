@@ -87,7 +87,9 @@ fn journal(data_dir: &Path) -> (PathBuf, Vec<u8>, usize) {
 }
 
 fn disk_usage(data_dir: &Path) -> u64 {
-    std::fs::read_dir(data_dir.join("log")).unwrap().map(|file| file.unwrap().metadata().unwrap().len()).sum()
+    let files = std::fs::read_dir(data_dir.join("log")).unwrap();
+    // A purge may remove a file after it is listed.
+    files.map(|file| file.unwrap().metadata().map_or(0, |file| file.len())).sum()
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! The sidecar, its Kiwi, or both are killed at every step of carrying values over, of a snapshot, of an installation,
 //! under everything that must not be done twice.
 
+use std::io::Write;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -87,7 +89,7 @@ fn crash(cluster: &mut Cluster, index: usize, step: &str, lossy: bool, victim: V
         cluster.nodes[index].stop_at = Some(step.to_owned());
         cluster.launch(index);
         cluster.nodes[index].stop_at = None;
-        stops(cluster, index)
+        stops(cluster, index, step)
     });
     assert!(is_reached, "{step} was not reached\n{}", cluster.log(index));
     if !matches!(victim, Victim::Kiwi) {
@@ -231,7 +233,7 @@ fn a_crash_behind_a_flush_and_a_rename_loses_nothing() {
             cluster.leader();
             flush_and_rename(&mut cluster.connect(0), step);
             cluster.kiwi(0).signal(Signal::SIGCONT);
-            assert!(stops(&cluster, 0), "{step} was not reached\n{}", cluster.log(0));
+            assert!(stops(&cluster, 0, step), "{step} was not reached\n{}", cluster.log(0));
             cluster.kill(0);
             cluster.launch(0);
             cluster.leader();
@@ -280,12 +282,19 @@ fn wait_until_filled(cluster: &Cluster, index: usize) {
     }
 }
 
-/// Waits for a while until the node stops itself.
-fn stops(cluster: &Cluster, index: usize) -> bool {
+/// Waits for a while until the node stops itself. Snapshots are requested: the write rate may be too low to cause them.
+fn stops(cluster: &Cluster, index: usize, step: &str) -> bool {
     let deadline = Instant::now() + PATIENCE / 2;
+    let mut requested = Instant::now();
     while Instant::now() < deadline {
         if process::hangs(cluster.pid(index)) {
             return true;
+        }
+        if step.starts_with("snapshot-") && requested.elapsed() > Duration::from_secs(1) {
+            requested = Instant::now();
+            // The node may not listen yet, or stop before it answers.
+            let _ = TcpStream::connect(("127.0.0.1", cluster.nodes[index].port))
+                .and_then(|mut stream| stream.write_all(b"BGSAVE\r\n"));
         }
         std::thread::sleep(Duration::from_millis(10));
     }

@@ -54,6 +54,22 @@ fn refused(cluster: &Cluster, index: usize) -> String {
     text
 }
 
+/// Starts node 1 beside node 2. Whichever asks the other first is refused, with its own reason; neither serves.
+fn one_of_two_is_refused(cluster: &mut Cluster, reasons: [&str; 2]) {
+    let before = [0, 1].map(|index| cluster.log(index).len());
+    cluster.launch(0);
+    let says = |index: usize, text: &str| cluster.log(index)[before[index]..].contains(text);
+    let mut refused = None;
+    wait_for("one of two is refused", || {
+        refused = (0..2).find(|index| says(*index, reasons[*index]));
+        refused.is_some()
+    });
+    assert!(!says(0, "ready for clients") && !says(1, "ready for clients"));
+    let refused = refused.unwrap();
+    assert_eq!(cluster.wait_for_end(refused), Some(1));
+    cluster.kill_unless_refused(1 - refused, reasons[1 - refused]);
+}
+
 /// Waits until a node has said this in its log.
 fn wait_for_line(cluster: &Cluster, index: usize, text: &str) {
     let deadline = Instant::now() + PATIENCE;
@@ -435,11 +451,14 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
         fs::remove_dir_all(data(&cluster, index)).unwrap();
     }
     restore(&cluster, 0, &second);
+    fs::remove_file(cluster.log_path(1)).unwrap();
     cluster.launch(1);
     wait_for_line(&cluster, 1, "it waits for every member");
-    let said = refused(&cluster, 0);
-    assert!(said.contains("this node was restored from a backup, and it was not"), "{said}");
-    cluster.kill_unless_refused(1, refusal);
+    let reasons = [
+        "this node was restored from a backup, and it was not",
+        "it was restored from a backup, and this node was not",
+    ];
+    one_of_two_is_refused(&mut cluster, reasons);
     // All from one.
     for index in 0..3 {
         let _ = fs::remove_dir_all(data(&cluster, index));
@@ -468,10 +487,11 @@ fn members_with_one_cluster_id_and_different_lists_of_members_form_no_cluster() 
     cluster.launch(1);
     cluster.nodes[2].founder = true;
     wait_for_line(&cluster, 1, "it waits for every member");
-    let said = refused(&cluster, 0);
-    assert!(said.contains("its cluster.members are {1, 2}, and this node's are {1, 2, 3}"), "{said}");
-    assert!(!cluster.log(1).contains("ready for clients"), "{}", cluster.log(1));
-    cluster.kill_unless_refused(1, "its cluster.members are");
+    let reasons = [
+        "its cluster.members are {1, 2}, and this node's are {1, 2, 3}",
+        "its cluster.members are {1, 2, 3}, and this node's are {1, 2}",
+    ];
+    one_of_two_is_refused(&mut cluster, reasons);
 }
 
 #[test]
