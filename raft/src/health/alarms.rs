@@ -33,6 +33,7 @@ pub(crate) enum Kind {
     SlowDisk,
     StalledDisk,
     StalledStorage,
+    StorageDown,
     ClockSkew,
     Corrupt,
     Diverged,
@@ -40,12 +41,13 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
         Self::StalledDisk,
         Self::StalledStorage,
+        Self::StorageDown,
         Self::ClockSkew,
         Self::Corrupt,
         Self::Diverged,
@@ -59,6 +61,7 @@ impl Kind {
             Self::SlowDisk => "slow-disk",
             Self::StalledDisk => "stalled-disk",
             Self::StalledStorage => "stalled-storage",
+            Self::StorageDown => "storage-down",
             Self::ClockSkew => "clock-skew",
             Self::Corrupt => "corrupt",
             Self::Diverged => "diverged",

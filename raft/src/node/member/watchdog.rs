@@ -24,6 +24,8 @@ const PATIENCE: Duration = Duration::from_millis(400);
 const HUNG_WRITE: Duration = Duration::from_secs(5);
 /// A leader hands over when its storage has been unusable at this many checks in a row.
 const UNUSABLE_CHECKS: u32 = 2;
+/// Any node raises an alarm after this many. A Kiwi that starts beside its node is ready sooner.
+const DOWN_CHECKS: u32 = 6;
 
 type Reports = BTreeMap<NodeId, StatusReport>;
 
@@ -37,9 +39,11 @@ impl Member {
             let applied = applied_index(&member.progress.borrow());
             let committed = member.log.committed().map_or(0, |committed| committed.index);
             wait = Wait::next(wait, applied, committed, INTERVAL);
+            let storage = member.adapter.health();
+            unusable = if storage.ok { 0 } else { unusable + 1 };
+            member.alarms.set(Kind::StorageDown, (unusable >= DOWN_CHECKS).then_some(storage.detail));
             let leads = member.leadership.route() == Route::Here;
-            unusable = if leads && !member.adapter.health().ok { unusable + 1 } else { 0 };
-            member.check_fitness(wait, applied, unusable >= UNUSABLE_CHECKS).await;
+            member.check_fitness(wait, applied, leads && unusable >= UNUSABLE_CHECKS).await;
         }
     }
 

@@ -182,7 +182,13 @@ fn a_leader_whose_kiwi_hangs_says_so_and_hands_over() {
         println!("writes resumed after {:?}", began.elapsed());
         wait_for("Kiwi is reported as down", || cluster.backend(leader, "state") == "down");
         assert!(cluster.backend(leader, "detail").contains("has answered no request"));
+        let is_alarmed = || {
+            let alarms = cluster.status(leader).map(|status| status.alarms).unwrap_or_default();
+            alarms.iter().any(|alarm| alarm.name == "storage-down")
+        };
+        wait_for("the alarm", is_alarmed);
         cluster.kiwi(leader).signal(Signal::SIGCONT);
+        wait_for("the alarm to clear", || !is_alarmed());
         cluster.settle();
         assert_eq!(ask::<Vec<String>>(&mut cluster.connect(leader), "LRANGE list 0 -1").unwrap(), ["b"]);
         cluster.assert_equal_digests();
