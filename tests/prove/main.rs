@@ -26,7 +26,7 @@ struct Arguments {
     #[arg(long, default_value = "embedded")]
     engine: String,
     /// How many nodes
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=7))]
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(3..=7))]
     nodes: u8,
     /// The kinds of faults; without it, all of them
     #[arg(long, value_delimiter = ',')]

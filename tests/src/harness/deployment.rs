@@ -38,10 +38,12 @@ const POLL: Duration = Duration::from_millis(50);
 const SPARE_SLOTS: usize = 2;
 /// The size of a node's disk.
 const DISK_SIZE: &str = "256m";
+/// How much the log grows between two snapshots.
+pub(super) const SNAPSHOT_LOG_BYTES: &str = "1MiB";
 /// Snapshots and purges of the log within seconds, and a Kiwi that is not waited for longer than it needs.
 const SETTINGS: [(&str, &str); 6] = [
     ("raft.lease_reads", "true"),
-    ("raft.snapshot_log_bytes", "1MiB"),
+    ("raft.snapshot_log_bytes", SNAPSHOT_LOG_BYTES),
     ("raft.keep_entries", "50"),
     ("raft.follower_log_bytes", "4MiB"),
     ("log.performance_interval", "0s"),
@@ -62,7 +64,7 @@ pub struct Slot {
     pub disk_faults: Option<disk_fault::Disk>,
     /// Who lives here.
     pub node: Option<Node>,
-    ports: [u16; 3],
+    ports: [u16; 4],
     log: PathBuf,
     environment: Vec<(String, String)>,
     _mounted: Option<Disk>,
@@ -230,6 +232,7 @@ impl Deployment {
             .arg(place.disk.join("data"))
             .args(["--listen-resp", &place.address().to_string()])
             .args(["--listen-raft", &place.raft_address()])
+            .args(["--listen-http", &place.http_address()])
             .env("RAFT_PROXY_CLUSTER_SECRET", SECRET)
             .env("RAFT_PROXY_LISTEN_PASSWORD", SECRET)
             .envs(place.environment.iter().map(|(name, value)| (name, value)))
@@ -394,7 +397,7 @@ impl Slot {
             disk,
             clock,
             node: None,
-            ports: if network.is_some() { [6400, 6500, 6600] } else { [0; 3].map(|_| ports::free()) },
+            ports: if network.is_some() { [6400, 6500, 6600, 6700] } else { [0; 4].map(|_| ports::free()) },
             log: dir.join(format!("node{}.log", index + 1)),
             environment,
             _mounted: mounted,
@@ -410,6 +413,11 @@ impl Slot {
     /// Where nodes connect.
     pub fn raft_address(&self) -> String {
         format!("{}:{}", self.host, self.ports[1])
+    }
+
+    /// Where operators send HTTP requests.
+    pub fn http_address(&self) -> String {
+        format!("{}:{}", self.host, self.ports[3])
     }
 
     /// A program in this slot's namespace.

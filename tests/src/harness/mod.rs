@@ -32,4 +32,5 @@ pub mod process;
 mod progress;
 pub mod record;
 pub mod runner;
+mod symptom;
 pub mod workload;

@@ -62,16 +62,24 @@ pub enum Kind {
     LostVolume,
     /// A bit flips in a member's Raft log while it is down, and it is rebuilt from its peers.
     BitFlip,
+    /// Random links lose every packet, in one direction or both, but a majority stays fully connected.
+    LinkMatrix,
+    /// `kill -9` of a node when the log holds 100 MiB that no snapshot has.
+    LargeLog,
+    /// All reads and writes of a node's storage block, while its log works.
+    StalledApply,
+    /// SIGSTOP of the Kiwi beside a node.
+    HungStorage,
 }
 
 use Kind::{
-    BitFlip, Clock, CutLink, CutLog, FullDisk, Isolate, Kill, KillAll, KillStorage, LoseLog, LostVolume,
-    Membership, NoSnapshotSpace, OneFollower, OneWay, Pause, RollBack, Slow, SlowDisk, Snapshot, StalledDisk,
-    Transfer, Wipe, WipeAmidRestart,
+    BitFlip, Clock, CutLink, CutLog, FullDisk, HungStorage, Isolate, Kill, KillAll, KillStorage, LargeLog,
+    LinkMatrix, LoseLog, LostVolume, Membership, NoSnapshotSpace, OneFollower, OneWay, Pause, RollBack, Slow,
+    SlowDisk, Snapshot, StalledApply, StalledDisk, Transfer, Wipe, WipeAmidRestart,
 };
 
 /// Every kind, with the name that it has on a command line.
-pub const KINDS: [(Kind, &str); 24] = [
+pub const KINDS: [(Kind, &str); 28] = [
     (Kill, "kill"),
     (KillAll, "kill-all"),
     (Pause, "pause"),
@@ -96,6 +104,10 @@ pub const KINDS: [(Kind, &str); 24] = [
     (OneFollower, "one-follower"),
     (LostVolume, "lost-volume"),
     (BitFlip, "bit-flip"),
+    (LinkMatrix, "link-matrix"),
+    (LargeLog, "large-log"),
+    (StalledApply, "stalled-apply"),
+    (HungStorage, "hung-storage"),
 ];
 
 impl Kind {
@@ -107,12 +119,13 @@ impl Kind {
     /// Whether this machine and this engine allow it.
     pub fn is_possible(self, ground: &Ground, engine: Engine) -> bool {
         match self {
-            Isolate | OneWay | CutLink | Slow | OneFollower => ground.network,
+            Isolate | OneWay | CutLink | Slow | OneFollower | LinkMatrix => ground.network,
             SlowDisk | StalledDisk | NoSnapshotSpace => ground.disk_shim.is_some(),
+            StalledApply => ground.disk_shim.is_some() && !engine.is_kiwi(),
             BitFlip => !engine.is_kiwi(),
             Clock => ground.clocks.is_some(),
             FullDisk => ground.disks,
-            KillStorage => engine.is_kiwi(),
+            KillStorage | HungStorage => engine.is_kiwi(),
             _ => true,
         }
     }
@@ -127,6 +140,7 @@ impl Kind {
     /// Whether the cluster must notice it and react by itself, which it does only beside a healthy majority.
     pub fn is_self_healing(self) -> bool {
         matches!(self, SlowDisk | StalledDisk | NoSnapshotSpace | OneFollower | LostVolume | BitFlip)
+            || matches!(self, LinkMatrix | LargeLog | StalledApply | HungStorage)
     }
 
     /// Whether, alone, it leaves a connected majority healthy.

@@ -19,6 +19,7 @@ use super::ground::Ground;
 use super::history::{Operation, Outcome};
 use super::plan::{Kind, Plan, Round};
 use super::record::Record;
+use super::symptom::Symptom;
 use super::workload::{Clients, Histories, Load, collections as collection_clients};
 use super::{nemesis, progress};
 use crate::differential::resp::Frame;
@@ -52,7 +53,8 @@ pub struct Options {
     pub clients: Clients,
     /// Within this time behind the last fault every node must answer writes and reads.
     pub recovery: Duration,
-    /// While one fault spares a majority, no wait for a write may be longer; none for no such check.
+    /// While one fault spares a majority, no wait for a write may be longer, and health must name the fault.
+    /// None for no such checks.
     pub progress: Option<Duration>,
     /// Where journal, histories and logs are left.
     pub dir: PathBuf,
@@ -183,6 +185,8 @@ impl Run {
             (Some(bound), [fault]) if fault.kind.spares_a_majority() => {
                 let pause = progress::watch(deployment, &struck, round.hold, bound)?;
                 evidence.push(format!("meanwhile, writes paused for {:.1} s at most", pause.as_secs_f64()));
+                let symptom = Symptom::of(fault.kind).map(|symptom| symptom.wait(deployment, &struck));
+                evidence.extend(symptom.transpose()?);
             }
             _ => sleep(round.hold),
         }

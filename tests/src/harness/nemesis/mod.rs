@@ -8,6 +8,7 @@
 //! | [`disk`] | full disks |
 //! | [`partial`] | slow and stalled disks, snapshots without space |
 //! | [`rejoin`] | lost volumes and flipped bits, which need no operator |
+//! | [`large_log`] | a crash with a long log |
 //! | [`operator`] | leadership, members and snapshots, as an operator asks for |
 //! | [`storage`] | the Kiwi beside a node |
 //! | [`data`] | directories and logs that are lost, cut or old |
@@ -15,6 +16,7 @@
 mod clock;
 mod data;
 mod disk;
+mod large_log;
 mod network;
 mod operator;
 mod partial;
@@ -82,6 +84,14 @@ pub fn of(planned: &Planned, deployment: &mut Deployment, struck: &mut Vec<usize
         Kind::OneFollower => Box::new(network::Cut::leaving_one(slot, &others)),
         Kind::LostVolume => Box::new(rejoin::Rejoins::wiped(slot)),
         Kind::BitFlip => Box::new(rejoin::Rejoins::flipped(slot)),
+        Kind::LinkMatrix => {
+            let (minority, cut) = network::Cut::matrix(slot, others, lot);
+            struck.extend(minority);
+            Box::new(cut)
+        }
+        Kind::LargeLog => Box::new(large_log::Crash::of(slot)),
+        Kind::StalledApply => Box::new(partial::StalledApply::of(slot)),
+        Kind::HungStorage => Box::new(storage::Hang::of(slot)),
     })
 }
 

@@ -1,5 +1,9 @@
 //! Links that lose packets, without a reset or any other sign, and links that are slow.
 
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
+
 use super::Fault;
 use crate::harness::deployment::Deployment;
 use crate::harness::failure::{Failure, Result};
@@ -38,6 +42,25 @@ impl Cut {
     /// Between one and all others but the first, both ways.
     pub(super) fn leaving_one(slot: usize, others: &[usize]) -> Self {
         Self { beside: vec![(slot, others[0])], ..Self::isolating(slot, &others[1..]) }
+    }
+
+    /// Random directions from and to a minority that includes `slot`. Also returns the rest of that minority.
+    pub(super) fn matrix(slot: usize, mut others: Vec<usize>, lot: u64) -> (Vec<usize>, Self) {
+        let mut lots = StdRng::seed_from_u64(lot);
+        others.shuffle(&mut lots);
+        let (minority, majority) = others.split_at((others.len() / 2).saturating_sub(1));
+        let nodes = [&[slot], minority, majority].concat();
+        let (mut lost, is_symmetric) = (Vec::new(), lots.random());
+        for (place, &one) in nodes[..=minority.len()].iter().enumerate() {
+            for &other in &nodes[place + 1..] {
+                // At least one direction is lost.
+                let out = lost.is_empty() || lots.random();
+                let back = if is_symmetric { out } else { lots.random() };
+                lost.extend(out.then_some((one, other)).into_iter().chain(back.then_some((other, one))));
+            }
+        }
+        let beside = majority.windows(2).map(|two| (two[0], two[1])).collect();
+        (minority.to_vec(), Self { lost, beside, works: 0 })
     }
 
     /// Between two, both ways.

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
+
 use super::Fault;
 use crate::disk_fault::{Disk, DiskFault};
-use crate::harness::deployment::Deployment;
+use crate::harness::deployment::{Deployment, PATIENCE};
 use crate::harness::failure::{Failure, Result};
 
 /// A fault of some files on some nodes.
@@ -64,5 +66,50 @@ impl Fault for Impaired {
     fn end(&mut self, deployment: &mut Deployment) -> Result<String> {
         self.each_disk(deployment, Disk::heal)?;
         Ok(format!("slot {} reported {}", self.slots[0] + 1, self.seen))
+    }
+}
+
+/// A storage that blocks while its node's log works.
+pub(super) struct StalledApply(Impaired);
+
+impl StalledApply {
+    pub(super) fn of(slot: usize) -> Self {
+        Self(Impaired { files: "/data/data/", alarm: "stalled-storage", ..Impaired::stalled(slot) })
+    }
+
+    /// Restarts the node in its role, so that it must read the key `cold` from its disk.
+    fn make_cold(slot: usize, deployment: &mut Deployment) -> Result<()> {
+        let leads = deployment.wait_for_leader()? == slot;
+        // The value fills a block of its own, which no other read brings into the cache.
+        deployment.ask(slot, &format!("SET cold {}", "x".repeat(16 << 10))).map_err(Failure::Broken)?;
+        deployment.ask(slot, "STRLEN cold").map_err(Failure::Broken)?;
+        deployment.signal(slot, Signal::SIGTERM)?;
+        deployment.sidecar(slot)?.wait(PATIENCE);
+        deployment.launch(slot)?;
+        deployment
+            .until("a restarted node to serve", |deployment| deployment.ask(slot, "GET warm").is_ok())?;
+        if leads {
+            deployment.operate(&format!("RAFT.TRANSFER_LEADER {}", deployment.id(slot)), None)?;
+        }
+        Ok(())
+    }
+}
+
+impl Fault for StalledApply {
+    fn begin(&mut self, deployment: &mut Deployment) -> Result<()> {
+        let slot = self.0.slots[0];
+        Self::make_cold(slot, deployment)?;
+        self.0.begin(deployment)?;
+        // This node cannot answer it.
+        let _ = deployment.ask_within(slot, "GETSET cold read", Duration::from_millis(200));
+        Ok(())
+    }
+
+    fn look(&mut self, deployment: &mut Deployment) -> Result<()> {
+        self.0.look(deployment)
+    }
+
+    fn end(&mut self, deployment: &mut Deployment) -> Result<String> {
+        self.0.end(deployment)
     }
 }
