@@ -6,6 +6,7 @@
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/kiwi-raft/target
 PYTHON_ENV ?= $(HOME)/.cache/kiwi-raft/python
 NODE_ENV_DIR ?= $(HOME)/.cache/kiwi-raft/node
+CONSOLE_ENV ?= $(HOME)/.cache/kiwi-raft/console
 
 # The product links the RocksDB that ROCKSDB selects. Tests link a prebuilt one where one is available.
 CARGO = scripts/with-rocksdb cargo
@@ -27,6 +28,7 @@ help:
 	@echo 'make demo    a cluster of three nodes on this machine (DEMO="--nodes 5 --port 7000";'
 	@echo '             on Kiwis: DEMO="--backend kiwi --kiwi-bin PATH")'
 	@echo 'make test    format, lints, documentation, all tests'
+	@echo 'make test-console  the web console in Chromium, through a leader kill (SCREENSHOTS=DIR)'
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
 	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
@@ -94,6 +96,31 @@ node: deps-test
 	  cp tests/apps/package.json tests/apps/package-lock.json $(NODE_ENV_DIR) && \
 	  npm ci --prefix $(NODE_ENV_DIR) --loglevel=error --ignore-scripts --no-audit --no-fund && \
 	  cp tests/apps/package-lock.json $(NODE_ENV_DIR)/installed.json; }
+
+.PHONY: console-tools lint-console test-console
+
+console-tools: deps-test
+	@cmp -s tests/console/package-lock.json $(CONSOLE_ENV)/installed.json || { \
+	  mkdir -p $(CONSOLE_ENV) && rm -f $(CONSOLE_ENV)/installed.json && \
+	  cp tests/console/package.json tests/console/package-lock.json $(CONSOLE_ENV) && \
+	  npm ci --prefix $(CONSOLE_ENV) --loglevel=error --ignore-scripts --no-audit --no-fund && \
+	  cp tests/console/package-lock.json $(CONSOLE_ENV)/installed.json; }
+
+# The files in proxy/console/vendor must be those of the pinned npm package.
+lint: lint-console
+lint-console test-console: export NODE_PATH = $(CONSOLE_ENV)/node_modules
+lint-console: console-tools
+	for file in LICENSE dist/uPlot.iife.min.js dist/uPlot.min.css; do \
+	  cmp $(NODE_PATH)/uplot/$$file proxy/console/vendor/$${file#dist/} || exit 1; \
+	done
+	$(NODE_PATH)/.bin/eslint --config tests/console/eslint.config.cjs proxy/console tests/console
+	$(NODE_PATH)/.bin/tsc --project tests/console --baseUrl $(NODE_PATH) --typeRoots $(NODE_PATH)/@types
+	node --test tests/console/logic.test.mjs
+
+test-console: console-tools
+	@scripts/install-deps.sh console
+	$(TEST_CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in
+	BIN_DIR=$(CARGO_TARGET_DIR)/release node --test tests/console/browser.test.mjs
 
 lint: python node
 	cargo fmt --all --check

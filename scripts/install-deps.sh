@@ -5,6 +5,7 @@
 #                            HAProxy, Sidekiq, Prometheus; the linters; cargo-nextest
 #   install-deps.sh bench    also the peers of the benchmark: etcd
 #   install-deps.sh install, dist, dist-test    what the make target of that name needs, apart from the build
+#   install-deps.sh console  Chromium, for the console's test
 # Does nothing, and needs no network and no root, where everything is there.
 set -euo pipefail
 
@@ -41,6 +42,7 @@ case $what in
         need_command systemd-analyze systemd
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
         ;;
+    console) need_command chromium chromium ;;
     test | bench)
         need_command redis-server redis-server
         need_command redis-cli redis-tools

@@ -3,6 +3,7 @@
 //! Each node is the same `raft-proxy serve` that an operator would run, with its own `cluster.conf`, data and log
 //! under the demo's directory, so that what is seen here can be taken along.
 
+mod console;
 mod directory;
 mod kiwis;
 mod process;
@@ -53,6 +54,8 @@ struct Demo {
     nodes: Vec<DemoNode>,
     /// The Kiwi of each node, if that is the storage. They end behind the nodes.
     kiwis: Vec<Kiwi>,
+    /// The HTTP port of each node.
+    consoles: Vec<u16>,
     /// How the nodes are asked how they are.
     login: Login,
     /// Where the certificates are, if there are any.
@@ -76,14 +79,15 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         (_, Some(_)) => return Err(Failure::Usage("--kiwi-bin goes with --backend kiwi".to_owned())),
     };
     let stop = stop::flag()?;
-    check_ports(count, port, program.is_some())?;
+    let consoles = console::ports(count, port, &check_ports(count, port, program.is_some())?)?;
     let certificates = args.get_flag("tls").then(|| make_certificates(home.path(), count)).transpose()?;
-    write_configs(home.path(), count, port, &backend, certificates.as_deref())?;
+    write_configs(home.path(), &consoles, port, &backend, certificates.as_deref())?;
     let login = certificates.as_deref().map(|dir| Login::by(&authority_file(dir))).transpose()?;
     let mut demo = Demo {
         dir: home.path().to_owned(),
         nodes: Vec::new(),
         kiwis: Vec::new(),
+        consoles,
         login: login.unwrap_or_default(),
         certificates,
     };
@@ -157,6 +161,8 @@ impl Demo {
             .as_deref()
             .map(|dir| format!(" --tls --cacert {}", authority_file(dir).display()));
         let tls = tls.unwrap_or_default();
+        let consoles: Vec<String> = self.consoles.iter().copied().map(console::url).collect();
+        println!("Each node serves the console:\n  {}", consoles.join("\n  "));
         println!("Try:");
         println!("  redis-cli{tls} -p {first} SET greeting hello");
         println!("  redis-cli{tls} -p {last} GET greeting");
@@ -171,22 +177,25 @@ impl Demo {
     }
 }
 
-fn check_ports(count: u16, port: u16, with_kiwis: bool) -> Result<(), Failure> {
+/// The ports for clients, Raft and Kiwis, if all are free.
+fn check_ports(count: u16, port: u16, with_kiwis: bool) -> Result<Vec<u16>, Failure> {
+    let mut ports = Vec::new();
     let kiwis = with_kiwis.then_some(kiwis::PORT_OFFSET);
     for offset in [Some(0), Some(RAFT_PORT_OFFSET), kiwis].into_iter().flatten() {
         for port in port + offset..port + offset + count {
             TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
                 Failure::Usage(format!("port {port}: {error}; choose others with --port"))
             })?;
+            ports.push(port);
         }
     }
-    Ok(())
+    Ok(ports)
 }
 
 /// Writes each node's `cluster.conf`. The directory of an earlier demo keeps its secret, and its data.
 fn write_configs(
     dir: &Path,
-    count: u16,
+    consoles: &[u16],
     port: u16,
     backend: &str,
     certificates: Option<&Path>,
@@ -203,14 +212,16 @@ fn write_configs(
             secret
         }
     };
+    let nodes = || (1..).zip(consoles);
     let members: Vec<String> =
-        (1..=count).map(|id| format!("\"{id}=127.0.0.1:{}\"", port + RAFT_PORT_OFFSET + id - 1)).collect();
-    for id in 1..=count {
+        nodes().map(|(id, _)| format!("\"{id}=127.0.0.1:{}\"", port + RAFT_PORT_OFFSET + id - 1)).collect();
+    for (id, console) in nodes() {
         let node = node_dir(dir, id);
         private::make_directory(&node)?;
         let text = format!(
             "[node]\nid = {id}\ndata_dir = {:?}\n\n[listen]\nresp = \"127.0.0.1:{}\"\nraft = \"127.0.0.1:{}\"\n\
-             failure_replies = \"retryable\"\n\n\
+             http = \"127.0.0.1:{console}\"\nfailure_replies = \"retryable\"\n\n\
+             [metrics]\nhistory_interval = \"1s\"\n\n\
              [cluster]\nsecret = {secret:?}\nmembers = [{}]\n\n[storage]\nkind = {backend:?}\n{}",
             node.join("data").display().to_string(),
             port + id - 1,

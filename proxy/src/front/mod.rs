@@ -18,7 +18,7 @@ mod diagnostics;
 mod handshake;
 mod help;
 pub(crate) mod in_log;
-mod info;
+pub(crate) mod info;
 mod login;
 mod migrate;
 mod nodes;

@@ -2,10 +2,18 @@
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{
+    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE,
+    X_CONTENT_TYPE_OPTIONS,
+};
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 use serde_json::json;
+
+/// A page from here runs only this node's scripts, talks only to this node, cannot turn text into markup, and cannot
+/// be framed.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+    base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
 /// An answer.
 #[derive(Debug)]
@@ -49,6 +57,8 @@ impl Answer {
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(self.media_type));
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         if let Some((name, value)) = self.header {
             headers.insert(name, value);
         }
@@ -78,6 +88,11 @@ impl Failure {
         let header = (WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"raft-proxy\""));
         let reason = "a change needs listen.password, as Basic or Bearer credentials".to_owned();
         Self { status: StatusCode::UNAUTHORIZED, reason, header: Some(header) }
+    }
+
+    /// The same without `WWW-Authenticate`, at which a browser would open its own password dialog.
+    pub(super) fn without_challenge(self) -> Self {
+        Self { header: self.header.filter(|(name, _)| name != WWW_AUTHENTICATE), ..self }
     }
 
     /// The status, and the sentence.

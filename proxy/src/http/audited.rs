@@ -32,6 +32,16 @@ pub(super) async fn refused(shared: &Shared, call: &Call, login: &Login, failure
     note(shared, call, kind, Outcome::Failed(reason)).await;
 }
 
+/// Records the credentials that the console has sent, if any.
+pub(super) async fn signed_in(shared: &Shared, call: &Call, login: &Login) {
+    let (user, outcome) = match login {
+        Login::None => return,
+        Login::Wrong => (UNKNOWN.to_owned(), Outcome::Failed("wrong user name or password")),
+        Login::User(_) | Login::Certified(_) => (login.name(), Outcome::Done),
+    };
+    note(shared, call, (Kind::Login, &user), outcome).await;
+}
+
 async fn note(shared: &Shared, call: &Call, (kind, user): (Kind, &str), outcome: Outcome<'_>) {
     if shared.audit.is_on() {
         let event = Event { kind, user, address: Some(call.peer.address), what: &call.line(), outcome };

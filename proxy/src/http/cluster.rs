@@ -1,4 +1,4 @@
-//! `/cluster/…`: what `RAFT.STATUS` and the health monitor say, and `RAFT.NODE ADD`, `REPLACE` and `REMOVE`, as JSON.
+//! `/cluster/…`: what `RAFT.STATUS` and the health monitor say, and `RAFT.NODE` and `RAFT.TRANSFER_LEADER`, as JSON.
 
 use hyper::StatusCode;
 use raft::handle::{Change, ChangeError};
@@ -44,6 +44,13 @@ struct NewMember {
     force: bool,
 }
 
+/// The body of a change that concerns one member.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Target {
+    id: u64,
+}
+
 /// What a change of the members answers.
 #[derive(Serialize)]
 struct Changed {
@@ -87,9 +94,32 @@ pub(super) async fn add_member(shared: &Shared, call: &Call) -> Result<Answer, F
 }
 
 pub(super) async fn remove_member(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+    changed(shared, Change::Remove { id: member_id(call)?, force: call.switch("force")? }).await
+}
+
+pub(super) async fn promote(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+    let Target { id } = call.json()?;
+    changed(shared, Change::Promote { id }).await
+}
+
+pub(super) async fn demote(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+    changed(shared, Change::Demote { id: member_id(call)?, force: call.switch("force")? }).await
+}
+
+pub(super) async fn transfer(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+    let Target { id } = call.json()?;
+    let id = shared.handle.transfer_leadership(Some(id)).await.map_err(refused)?;
+    Answer::json(&Changed { id, cluster_id: shared.handle.status().cluster_id })
+}
+
+/// Whether the request is a `POST /cluster/members` that also removes a member.
+pub(super) fn is_replacement(call: &Call) -> bool {
+    call.json::<NewMember>().is_ok_and(|member| member.replaces.is_some())
+}
+
+fn member_id(call: &Call) -> Result<u64, Failure> {
     let id = call.argument("id").and_then(|id| id.parse().ok());
-    let id = id.ok_or_else(|| Failure::bad("id must be the number of a member"))?;
-    changed(shared, Change::Remove { id, force: call.switch("force")? }).await
+    id.ok_or_else(|| Failure::bad("id must be the number of a member"))
 }
 
 async fn changed(shared: &Shared, change: Change) -> Result<Answer, Failure> {

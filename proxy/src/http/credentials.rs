@@ -41,11 +41,16 @@ impl Login {
     }
 }
 
-/// Who sends a request. Who has given wrong passwords lately waits before the next is looked at.
+/// The sender of a change.
 pub(super) async fn login(shared: &Shared, call: &Call) -> Login {
-    let (config, address) = (shared.config.load_full(), call.peer.address.ip());
     // Who may change something is asked of the others. If they do not answer, what is known here counts.
     let _ = shared.users.learn().await;
+    identify(shared, call).await
+}
+
+/// The sender of a request, by the users that this node knows. Recent wrong passwords from its address delay this.
+pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
+    let (config, address) = (shared.config.load_full(), call.peer.address.ip());
     let Some(header) = call.authorization() else { return certified(shared, &config, call).await };
     shared.guesses.wait(address).await;
     let Ok(users) = shared.users.now().await else { return Login::Wrong };
@@ -95,11 +100,30 @@ pub(super) fn check(shared: &Shared, call: &Call, login: &Login, command: &[&str
     if protection::denies_changes(shared.users.is_open(&config), call.peer.address, at(&config)) {
         return Err(Failure::new(StatusCode::FORBIDDEN, protection::CHANGES_DENIED));
     }
-    let user = match login {
-        Login::None | Login::Wrong if shared.users.is_open(&config) => return Ok(()),
-        Login::None | Login::Wrong => return Err(Failure::unauthorized()),
-        Login::User(user) | Login::Certified(user) => user,
-    };
+    let user = user(shared, login).ok_or_else(Failure::unauthorized)?;
+    permits(&user, command)
+}
+
+/// The user whose permissions apply. Without valid credentials, that is `default` if it needs no password.
+pub(super) fn user(shared: &Shared, login: &Login) -> Option<Arc<User>> {
+    match login {
+        Login::None | Login::Wrong => shared.users.anonymous(&shared.config.load()),
+        Login::User(user) | Login::Certified(user) => Some(Arc::clone(user)),
+    }
+}
+
+/// Refuses access to data while a restarted node may not know the current permissions.
+pub(super) fn confirmed(shared: &Shared) -> Result<(), Failure> {
+    let reason = "this node has not confirmed the users with the cluster since it started";
+    shared
+        .users
+        .has_caught_up()
+        .then_some(())
+        .ok_or_else(|| Failure::new(StatusCode::SERVICE_UNAVAILABLE, reason))
+}
+
+/// Refuses a user whose ACL rules do not allow a command.
+pub(super) fn permits(user: &User, command: &[&str]) -> Result<(), Failure> {
     let args: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
     let Some(found) = named(&args) else { return Err(Failure::unauthorized()) };
     user.check((found.spec, found.parent, &args)).map_err(|stop| match stop {

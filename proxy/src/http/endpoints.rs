@@ -12,7 +12,7 @@ use super::answer::{Answer, Failure};
 use super::call::{Call, Peer};
 use super::credentials::Login;
 use super::state::State;
-use super::{audited, cluster, credentials, history, origin, probes, settings};
+use super::{audited, cluster, console, credentials, history, origin, probes, settings};
 use crate::metrics;
 use crate::shared::Shared;
 
@@ -73,6 +73,34 @@ const ENDPOINTS: &[Endpoint] = &[
         about: "removes a member",
     },
     Endpoint {
+        path: "/cluster/voters",
+        method: "POST",
+        arguments: &[],
+        command: &["RAFT.NODE", "PROMOTE"],
+        about: "promotes a learner",
+    },
+    Endpoint {
+        path: "/cluster/voters",
+        method: "DELETE",
+        arguments: &["id", "force"],
+        command: &["RAFT.NODE", "DEMOTE"],
+        about: "demotes a voter",
+    },
+    Endpoint {
+        path: "/cluster/leader",
+        method: "PUT",
+        arguments: &[],
+        command: &["RAFT.TRANSFER_LEADER"],
+        about: "transfers leadership",
+    },
+    Endpoint {
+        path: "/cluster/events",
+        method: "GET",
+        arguments: &[],
+        command: &[],
+        about: "the elections, alarms and membership changes that this node has observed",
+    },
+    Endpoint {
         path: "/cluster/health",
         method: "GET",
         arguments: &[],
@@ -114,11 +142,23 @@ const ENDPOINTS: &[Endpoint] = &[
         command: &["CONFIG", "SET"],
         about: "changes what is logged",
     },
+    Endpoint { path: "/ui", method: "GET", arguments: &[], command: &[], about: "the web console" },
+    Endpoint {
+        path: "/ui/state",
+        method: "GET",
+        arguments: &["slow_log"],
+        command: &[],
+        about: "what the console shows to the request's user",
+    },
 ];
 
 /// Answers a request, whatever it is.
 pub(super) async fn answer(state: &State, peer: Peer, request: Request<Incoming>) -> Response<Full<Bytes>> {
     let answered = match Call::read(peer, request).await {
+        // A script that sends this header asks for the password itself.
+        Ok(call) if call.headers.contains_key("x-requested-with") => {
+            route(state, &call).await.map_err(Failure::without_challenge)
+        }
         Ok(call) => route(state, &call).await,
         Err(failure) => Err(failure),
     };
@@ -161,7 +201,9 @@ async fn route(state: &State, call: &Call) -> Result<Answer, Failure> {
 /// Refuses who may not change anything, and what a web page may have sent.
 fn admit_change(shared: &Shared, endpoint: &Endpoint, call: &Call, login: &Login) -> Result<(), Failure> {
     origin::check(&shared.config.load(), call, matches!(login, Login::User(_)))?;
-    credentials::check(shared, call, login, endpoint.command)
+    let is_replacement = endpoint.command == ["RAFT.NODE", "ADD"] && cluster::is_replacement(call);
+    let command = if is_replacement { &["RAFT.NODE", "REPLACE"] } else { endpoint.command };
+    credentials::check(shared, call, login, command)
 }
 
 async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer, Failure> {
@@ -179,7 +221,13 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer
         ("POST", "/cluster/members") => cluster::add_member(node(state)?, call).await,
         ("DELETE", "/cluster/members") => cluster::remove_member(node(state)?, call).await,
         (_, "/cluster/health") => cluster::health(node(state)?),
-        (_, other) => Err(Failure::new(StatusCode::NOT_FOUND, format!("there is nothing at {other}"))),
+        ("POST", "/cluster/voters") => cluster::promote(node(state)?, call).await,
+        ("DELETE", "/cluster/voters") => cluster::demote(node(state)?, call).await,
+        (_, "/cluster/leader") => cluster::transfer(node(state)?, call).await,
+        (_, "/cluster/events") => node(state).and_then(|_| state.timeline.answer()),
+        (_, "/ui/state") => console::view::answer(node(state)?, &state.timeline, call).await,
+        (_, other) => console::assets::find(&call.path)
+            .ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("there is nothing at {other}"))),
     }
 }
 
@@ -187,7 +235,8 @@ fn find(call: &Call) -> Result<&'static Endpoint, Failure> {
     // With and without a slash at the end, as people type it.
     let path = &call.path;
     let path = if path.len() > 1 { path.trim_end_matches('/') } else { path };
-    let there = || ENDPOINTS.iter().filter(|endpoint| endpoint.path == path);
+    let listed = if console::assets::contains(path) { "/ui" } else { path };
+    let there = || ENDPOINTS.iter().filter(|endpoint| endpoint.path == listed);
     if let Some(found) = there().find(|endpoint| endpoint.method == call.method.as_str()) {
         return Ok(found);
     }

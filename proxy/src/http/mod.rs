@@ -10,6 +10,8 @@
 //! | [`audited`] | what the audit log tells of it |
 //! | [`probes`] | `/livez`, `/readyz` |
 //! | [`cluster`] | `/cluster/…` |
+//! | [`timeline`] | `/cluster/events` |
+//! | [`console`] | `/ui` |
 //! | [`history`] | `/metrics/history` |
 //! | [`settings`] | `/config`, `/log-level` |
 //! | [`state`] | what the answers are made from |
@@ -23,6 +25,7 @@ mod answer;
 mod audited;
 mod call;
 mod cluster;
+mod console;
 mod credentials;
 mod endpoints;
 mod history;
@@ -30,6 +33,7 @@ mod origin;
 mod probes;
 mod settings;
 mod state;
+mod timeline;
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -43,6 +47,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use raft::listener::{Accepted, Limits, Listener, Slot};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -50,6 +55,7 @@ use crate::metrics::Registry;
 use crate::shared::Shared;
 use call::Peer;
 use state::State;
+use timeline::Timeline;
 
 /// A request's head must be here in this time, and a connection may be idle as long.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -63,6 +69,7 @@ pub struct Http {
     state: State,
     tls: tls::Port,
     limits: Limits,
+    opened: Notify,
 }
 
 impl Http {
@@ -76,16 +83,28 @@ impl Http {
             // A client of HTTP connects anew where its connection is gone.
             patience: Duration::ZERO,
         };
-        Arc::new(Self { state: State { config, registry, node: OnceLock::new() }, tls, limits })
+        let state = State { config, registry, node: OnceLock::new(), timeline: Timeline::default() };
+        Arc::new(Self { state, tls, limits, opened: Notify::new() })
     }
 
     /// Puts the node behind it. Only the first one counts.
     pub fn open(&self, node: Arc<Shared>) {
         let _ = self.state.node.set(node);
+        self.opened.notify_one();
     }
 
     /// Serves until it is dropped; the connections end with it.
     pub async fn run(self: Arc<Self>, listener: TcpListener) {
+        let record = async {
+            self.opened.notified().await;
+            if let Some(node) = self.state.node.get() {
+                self.state.timeline.record(node).await;
+            }
+        };
+        tokio::join!(Arc::clone(&self).accept(listener), record);
+    }
+
+    async fn accept(self: Arc<Self>, listener: TcpListener) {
         let listener = Listener::new("http", listener);
         let mut serving = JoinSet::new();
         loop {

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use conf::Live;
 
+use super::timeline::Timeline;
 use crate::metrics::Registry;
 use crate::shared::Shared;
 
@@ -15,4 +16,6 @@ pub(super) struct State {
     pub(super) registry: Arc<Registry>,
     /// The node, once there is one.
     pub(super) node: OnceLock<Arc<Shared>>,
+    /// What the node has observed.
+    pub(super) timeline: Timeline,
 }

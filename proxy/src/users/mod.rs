@@ -281,6 +281,12 @@ impl Users {
         self.table.load().is_open(config)
     }
 
+    /// The user `default`, if everybody is that user without a password, as far as this node has looked.
+    pub(crate) fn anonymous(&self, config: &ClusterConfig) -> Option<Arc<User>> {
+        let table = self.table.load();
+        table.find(config, DEFAULT).filter(|_| table.is_open(config))
+    }
+
     /// Whether this node has known since its start what the cluster says of its users.
     pub(crate) fn has_caught_up(&self) -> bool {
         self.has_caught_up.load(Ordering::Acquire)

@@ -3,6 +3,7 @@
 mod acl;
 mod audit;
 mod client_memory;
+mod console;
 mod ctl;
 mod demo;
 mod descriptors;

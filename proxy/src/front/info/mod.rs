@@ -92,15 +92,22 @@ async fn write_section(context: &Context<'_>, section: &str, text: &mut String) 
     let shared = context.shared;
     match section {
         "server" => server::server(shared, context.mode(), text),
+        "sentinel" => lines(
+            text,
+            &[("sentinel_masters", &1), ("sentinel_tilt", &0), ("master0", &sentinel::summary(context))],
+        ),
+        _ => write_node_section(shared, section, text).await,
+    }
+}
+
+/// Writes a section that is the same for every client.
+pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mut String) {
+    match section {
         "clients" => {
             // A client that is counted as blocked is served by the next push, on any node.
             shared.blocked.registered().await;
             server::clients(shared, text);
         }
-        "sentinel" => lines(
-            text,
-            &[("sentinel_masters", &1), ("sentinel_tilt", &0), ("master0", &sentinel::summary(context))],
-        ),
         "memory" => memory::write(shared, scripts(shared).await, text),
         "persistence" => {
             let is_loading = is_starting(shared) || is_loading(shared).await;

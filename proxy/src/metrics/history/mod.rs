@@ -27,7 +27,8 @@ use store::Store;
 /// The histogram whose buckets are left out: it has 26 for each command.
 const WITHOUT_BUCKETS: &str = "raft_proxy_command_duration_seconds";
 
-fn directory(config: &ClusterConfig) -> PathBuf {
+/// Where the history is kept.
+pub(crate) fn directory(config: &ClusterConfig) -> PathBuf {
     config.node.data_dir.join("metrics")
 }
 

@@ -1,0 +1,91 @@
+// The JSON that the node sends, and types that several modules share. Only the type checker reads this file.
+
+declare const uPlot: typeof import('uplot');
+
+type Tone = 'good' | 'warn' | 'bad' | 'neutral' | 'info';
+type Child = Node | string | false | null | undefined | Child[];
+
+interface NodeStatus {
+  id: number;
+  cluster_id: string;
+  role: string;
+  term: number;
+  leader: number | null;
+  applied: number;
+  snapshot: number;
+  storage: { ok: boolean; detail: string; bytes: number };
+  storage_kind: string;
+  program: string;
+  uptime_seconds: number;
+}
+
+interface Member {
+  id: number;
+  voter: boolean;
+  raft: string;
+  resp: string;
+  /** Null if the member did not answer. */
+  node: NodeStatus | null;
+}
+
+interface Health {
+  quorum: boolean;
+  members: { id: number; state: string; alarms: { name: string; detail: string }[] }[];
+  links: { from: number; to: number; state: string; round_trip_us: number | null; fault: string | null }[];
+}
+
+interface Cluster {
+  time_ms: number;
+  node: NodeStatus;
+  members: Member[];
+  health: Health;
+  events_revision: string;
+  /** Null if the history is off. */
+  history_interval_seconds: number | null;
+  storage: Record<string, string>;
+  backup: Record<string, string>;
+}
+
+interface SlowLog {
+  threshold_us: number;
+  total: number;
+  entries: { id: number; time_ms: number; duration_us: number; arguments: string[]; address: string; client: string }[];
+}
+
+/** `GET /ui/state` for a user who is signed in. */
+interface View {
+  user: { name: string; method: 'password' | 'certificate' | 'none' };
+  /** The reason for each command that the user may not run. */
+  denied: Record<string, string>;
+  cluster: Cluster | null;
+  slow_log: SlowLog | null;
+}
+
+interface ClusterEvent {
+  time_ms: number;
+  event: string;
+  member?: number;
+  term?: number;
+  voter?: boolean;
+  state?: string;
+  name?: string;
+  detail?: string;
+}
+
+interface HistorySeries {
+  labels: Record<string, string>;
+  /** Unix seconds and value. */
+  values: [number, number][];
+}
+
+/** All that a page is rendered from. */
+interface Model {
+  view: View;
+  events: ClusterEvent[];
+  /** Why the view is out of date, and when it was received; null while it is current. */
+  stale: { reason: string; since: number } | null;
+  /** The seconds that the charts cover. */
+  range: number;
+  /** The group of events that the timeline shows. */
+  filter: string;
+}

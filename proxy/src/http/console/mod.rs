@@ -1,0 +1,9 @@
+//! The web console at `/ui`. Its page is in `proxy/console`.
+//!
+//! | module | what it says |
+//! |---|---|
+//! | [`assets`] | the embedded files |
+//! | [`view`] | `/ui/state`: what one user may see and do |
+
+pub(super) mod assets;
+pub(super) mod view;

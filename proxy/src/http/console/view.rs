@@ -1,0 +1,153 @@
+//! `/ui/state`: all that the console polls, as far as its user may see it.
+//!
+//! The status is 200 for every user. Each part needs the permission for the command that shows the same, and is null
+//! without it.
+
+use std::fmt::Write as _;
+
+use adapter::clock::unix_ms;
+use hyper::StatusCode;
+use serde_json::{Map, Value, json};
+
+use crate::front::info;
+use crate::http::answer::{Answer, Failure};
+use crate::http::call::Call;
+use crate::http::credentials::{self, Login};
+use crate::http::timeline::Timeline;
+use crate::http::{audited, origin};
+use crate::shared::Shared;
+use crate::slow_log::Entry;
+
+/// The most entries of the slow log in an answer.
+const SLOW_ENTRIES: usize = 128;
+
+const INFO: &[&str] = &["INFO"];
+const SLOW_LOG: &[&str] = &["SLOWLOG", "GET"];
+/// The commands behind the console's buttons.
+const ACTIONS: [&[&str]; 6] = [
+    &["RAFT.TRANSFER_LEADER"],
+    &["RAFT.NODE", "ADD"],
+    &["RAFT.NODE", "REPLACE"],
+    &["RAFT.NODE", "REMOVE"],
+    &["RAFT.NODE", "PROMOTE"],
+    &["RAFT.NODE", "DEMOTE"],
+];
+
+pub(in crate::http) async fn answer(
+    shared: &Shared,
+    timeline: &Timeline,
+    call: &Call,
+) -> Result<Answer, Failure> {
+    let (config, wants_slow_log) = (shared.config.load_full(), call.switch("slow_log")?);
+    // Unlike a change, this does not wait for the cluster: the console must work without a quorum.
+    let confirmed = credentials::confirmed(shared);
+    if shared.users.now().await.is_err() {
+        return Err(Failure::new(StatusCode::SERVICE_UNAVAILABLE, "this node's storage is not ready"));
+    }
+    let login = credentials::identify(shared, call).await;
+    audited::signed_in(shared, call, &login).await;
+    let user = if matches!(login, Login::Wrong) { None } else { credentials::user(shared, &login) };
+    let Some(user) = user else {
+        return Answer::json(&json!({ "user": null }));
+    };
+
+    // The slow log holds keys and values, so it is guarded like a change, also against DNS rebinding.
+    let guarded = |command: &[&str]| {
+        origin::check(&config, call, matches!(login, Login::User(_)))?;
+        credentials::check(shared, call, &login, command)
+    };
+    let slow_log = guarded(SLOW_LOG).and(confirmed);
+    let info = credentials::permits(&user, INFO);
+    let checks = [(INFO, &info), (SLOW_LOG, &slow_log)].map(|(command, check)| denial(command, check));
+    let actions = ACTIONS.map(|command| denial(command, &guarded(command)));
+    let denied: Map<String, Value> = checks.into_iter().chain(actions).flatten().collect();
+
+    let cluster = if info.is_ok() { Some(cluster(shared, timeline).await) } else { None };
+    let slow_log = (wants_slow_log && slow_log.is_ok()).then(|| {
+        let entries: Vec<Value> = shared.slow_log.newest(SLOW_ENTRIES).iter().map(|entry| slow(entry)).collect();
+        json!({ "threshold_us": config.log.slow_command_us, "total": shared.slow_log.len(), "entries": entries })
+    });
+    let method = match login {
+        Login::User(_) => "password",
+        Login::Certified(_) => "certificate",
+        Login::None | Login::Wrong => "none",
+    };
+    Answer::json(&json!({
+        "user": { "name": printable(&user.name), "method": method },
+        "denied": denied,
+        "cluster": cluster,
+        "slow_log": slow_log,
+    }))
+}
+
+/// A command and why it is refused, if it is.
+fn denial(command: &[&str], check: &Result<(), Failure>) -> Option<(String, Value)> {
+    check.as_ref().err().map(|failure| (command.join(" "), failure.why().1.into()))
+}
+
+async fn cluster(shared: &Shared, timeline: &Timeline) -> Value {
+    // First, because it can take a second.
+    let members = shared.members().await;
+    let config = shared.config.load_full();
+    let history = (!config.metrics.history_retention.is_zero()).then_some(config.metrics.history_interval);
+    json!({
+        "time_ms": unix_ms(),
+        "node": shared.handle.status(),
+        "members": members,
+        "health": shared.handle.health_view(),
+        "events_revision": timeline.revision(),
+        "history_interval_seconds": history.map(|interval| interval.as_secs_f64()),
+        "storage": section(shared, "storage").await,
+        "backup": section(shared, "backup").await,
+    })
+}
+
+/// The fields of a section of `INFO`.
+async fn section(shared: &Shared, name: &str) -> Map<String, Value> {
+    let mut text = String::new();
+    info::write_node_section(shared, name, &mut text).await;
+    let fields = text.lines().filter_map(|line| line.split_once(':'));
+    fields.map(|(name, value)| (name.to_owned(), value.into())).collect()
+}
+
+fn slow(entry: &Entry) -> Value {
+    json!({
+        "id": entry.id,
+        "time_ms": entry.at * 1000,
+        "duration_us": u64::try_from(entry.took.as_micros()).unwrap_or(u64::MAX),
+        "arguments": entry.args.iter().map(|argument| printable(argument)).collect::<Vec<_>>(),
+        "address": entry.address,
+        "client": printable(&entry.name),
+    })
+}
+
+/// Bytes as unambiguous text: backslashes, invalid UTF-8, and control and invisible characters are escaped.
+fn printable(bytes: &[u8]) -> String {
+    const QUOTES: [char; 2] = ['"', '\''];
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        for piece in chunk.valid().split_inclusive(QUOTES) {
+            let (plain, quote) = piece.split_at(piece.trim_end_matches(QUOTES).len());
+            text.extend(plain.escape_debug().chain(quote.chars()));
+        }
+        for byte in chunk.invalid() {
+            // Writing to a string cannot fail.
+            let _ = write!(text, "\\x{byte:02x}");
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_kept_and_everything_invisible_is_escaped() {
+        for kept in ["", "<b>\"a\"</b> O'Neil ''", "grüße 键 नमस्ते"] {
+            assert_eq!(printable(kept.as_bytes()), kept);
+        }
+        assert_eq!(printable(b"a\r\n\xff\\xff"), r"a\r\n\xff\\xff");
+        assert_eq!(printable("a\u{202e}b\u{200b}".as_bytes()), r"a\u{202e}b\u{200b}");
+    }
+}

@@ -1,0 +1,158 @@
+//! `/cluster/events`: the elections, alarms and changes of members that this node has observed.
+//!
+//! | module | what it says |
+//! |---|---|
+//! | [`event`] | the events, and how they are detected |
+//! | [`mod@file`] | how they survive a restart |
+
+mod event;
+mod file;
+
+use std::path::Path;
+use std::time::Duration;
+
+use adapter::clock::unix_ms;
+use raft::proxies::LeaderPlace;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::answer::{Answer, Failure};
+use crate::metrics::history;
+use crate::shared::Shared;
+use event::{Event, Observer};
+
+/// The most entries that are kept.
+const MAX_ENTRIES: usize = 1000;
+/// How often the health view is observed. A change of the leader is observed at once.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Entry {
+    /// Unix milliseconds.
+    time_ms: u64,
+    #[serde(flatten)]
+    event: Event,
+}
+
+/// The entries, oldest first.
+#[derive(Default)]
+pub(super) struct Timeline(watch::Sender<Vec<Entry>>);
+
+impl Timeline {
+    /// The answer to `GET /cluster/events`.
+    pub(super) fn answer(&self) -> Result<Answer, Failure> {
+        Answer::json(&serde_json::json!({ "events": *self.0.borrow() }))
+    }
+
+    /// Changes when an entry is added, so that the console need not fetch them all to find out.
+    pub(super) fn revision(&self) -> String {
+        let entries = self.0.borrow();
+        format!("{}-{}", entries.len(), entries.last().map_or(0, |entry| entry.time_ms))
+    }
+
+    /// Records the events of a node. Never returns.
+    pub(super) async fn record(&self, shared: &Shared) {
+        let config = shared.config.load_full();
+        let (directory, retention) = (history::directory(&config), config.metrics.history_retention);
+        // A stalled disk must not delay the observation of the alarm that it causes.
+        let keep = async {
+            if !retention.is_zero() {
+                self.keep(&directory).await;
+            }
+        };
+        tokio::join!(self.observe(shared, retention), keep);
+    }
+
+    async fn observe(&self, shared: &Shared, retention: Duration) {
+        let (mut leaders, mut observer) = (shared.handle.proxies().leader(), Observer::default());
+        let is_clustered = shared.is_clustered();
+        self.add(vec![Event::Started], retention);
+        loop {
+            let (view, leader) = (shared.handle.health_view(), *leaders.borrow_and_update());
+            let member = match leader.place {
+                LeaderPlace::Here if is_clustered => Some(view.node),
+                LeaderPlace::Member(member) => Some(member),
+                LeaderPlace::Here | LeaderPlace::Nowhere => None,
+            };
+            self.add(observer.observe(member.map(|member| (member, leader.term)), view), retention);
+            tokio::select! {
+                Ok(()) = leaders.changed() => {}
+                () = sleep(INTERVAL) => {}
+            }
+        }
+    }
+
+    /// Appends events, and drops what exceeds the bounds. Without a retention, only their number is bounded.
+    fn add(&self, events: Vec<Event>, retention: Duration) {
+        let time_ms = unix_ms();
+        let oldest =
+            if retention.is_zero() { 0 } else { time_ms.saturating_sub(retention.as_millis() as u64) };
+        self.0.send_if_modified(|entries| {
+            let (before, is_news) = (entries.len(), !events.is_empty());
+            entries.extend(events.into_iter().map(|event| Entry { time_ms, event }));
+            entries.retain(|entry| entry.time_ms >= oldest);
+            entries.drain(..entries.len().saturating_sub(MAX_ENTRIES));
+            is_news || entries.len() != before
+        });
+    }
+
+    /// Loads the entries of earlier runs, and then writes the file after each change.
+    async fn keep(&self, directory: &Path) {
+        let path = directory.to_owned();
+        // A blocking task fails only while the runtime shuts down.
+        let Ok(earlier) = spawn_blocking(move || file::read(&path)).await else { return };
+        self.0.send_modify(|entries| drop(entries.splice(..0, earlier)));
+        let (mut changes, mut was_failing) = (self.0.subscribe(), false);
+        loop {
+            let (path, entries) = (directory.to_owned(), changes.borrow_and_update().clone());
+            let Ok(written) = spawn_blocking(move || file::write(&path, &entries)).await else { return };
+            if let Err(error) = &written
+                && !was_failing
+            {
+                tracing::warn!(%error, "the event timeline cannot be written");
+            }
+            was_failing = written.is_err();
+            // `self` holds the sender, so the channel stays open.
+            let _ = changes.changed().await;
+        }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+mod tests {
+    use super::*;
+
+    fn events(entries: &[Entry]) -> Vec<Event> {
+        entries.iter().map(|entry| entry.event.clone()).collect()
+    }
+
+    #[test]
+    fn the_timeline_is_bounded_by_count_and_by_age() {
+        let (timeline, day) = (Timeline::default(), Duration::from_secs(86_400));
+        let elections =
+            |terms: std::ops::Range<u64>| terms.map(|term| Event::Leader { member: 1, term }).collect();
+        timeline.add(elections(0..1200), day);
+        assert_eq!(events(&timeline.0.borrow()), elections(200..1200));
+        timeline.0.send_modify(|entries| entries[..990].iter_mut().for_each(|entry| entry.time_ms = 1));
+        timeline.add(Vec::new(), Duration::ZERO);
+        assert_eq!(timeline.0.borrow().len(), MAX_ENTRIES);
+        timeline.add(Vec::new(), day);
+        assert_eq!(events(&timeline.0.borrow()), elections(1190..1200));
+    }
+
+    #[test]
+    fn a_damaged_or_unknown_line_costs_only_itself() {
+        let directory = tempfile::tempdir().unwrap();
+        let written = [Event::Started, Event::Leader { member: 2, term: 7 }];
+        file::write(directory.path(), &written.clone().map(|event| Entry { time_ms: 5, event })).unwrap();
+        let path = directory.path().join("events.jsonl");
+        let whole = std::fs::read(&path).unwrap();
+        let damaged =
+            [&b"\xff\0\n{\"time_ms\":1,\"event\":\"later\"}\n"[..], &whole, b"{\"time_ms\":"].concat();
+        std::fs::write(&path, damaged).unwrap();
+        assert_eq!(events(&file::read(directory.path())), written);
+    }
+}

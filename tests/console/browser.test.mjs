@@ -1,0 +1,327 @@
+// The console in Chromium, against a real cluster. The tests run in order, on one cluster.
+//   CHROMIUM=PATH     the browser; `chromium` in PATH by default
+//   SCREENSHOTS=DIR   saves a picture of each state
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { after, afterEach, before, describe, it } from 'node:test';
+
+import { Demo, PATIENCE_MS, waitFor } from './demo.mjs';
+
+/** @typedef {import('playwright-core').Page} Page */
+
+// Unlike `import`, `require` searches NODE_PATH.
+/** @type {import('playwright-core')} */
+const { chromium } = createRequire(import.meta.url)('playwright-core');
+
+const FLAGS = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
+const PAGES = ['Overview', 'Metrics', 'Timeline', 'Slow log', 'Storage'];
+const MARKUP = '<img/src=x/onerror=alert(1)>';
+
+const demo = new Demo();
+/** @type {import('playwright-core').Browser} */
+let browser;
+/** Exceptions, dialogs, violations of the policy, and requests to other servers. @type {string[]} */
+const faults = [];
+
+/**
+ * @param {number} id
+ * @param {import('playwright-core').BrowserContextOptions} options
+ */
+async function open(id, options = {}) {
+  const [page, url] = [await browser.newPage({ viewport: { width: 1280, height: 900 }, ...options }), demo.node(id).url];
+  page.setDefaultTimeout(PATIENCE_MS);
+  page.on('pageerror', (error) => faults.push(String(error.stack)));
+  page.on('dialog', (dialog) => faults.push(`a dialog: ${dialog.message()}`));
+  page.on('console', (message) => /Content Security Policy|Trusted/.test(message.text()) && faults.push(message.text()));
+  page.on('request', (request) => request.url().startsWith(`${new URL(url).origin}/`) || faults.push(request.url()));
+  await page.goto(url);
+  return page;
+}
+
+/** @type {(page: Page, name: string) => Promise<unknown>} */
+const shoot = async (page, name) =>
+  process.env.SCREENSHOTS && page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}.png`), fullPage: true });
+/** @type {(page: Page, name: string) => Promise<void>} */
+const go = async (page, name) => {
+  await page.getByRole('navigation').getByRole('link', { name }).click();
+  await page.getByRole('heading', { name, level: 1 }).waitFor();
+};
+/** @type {(page: Page, name: string) => import('playwright-core').Locator} */
+const card = (page, name) => page.getByRole('region', { name, exact: true });
+/** @type {(page: Page, id: number) => import('playwright-core').Locator} */
+const row = (page, id) => card(page, 'Members').getByRole('row').filter({ hasText: `Node ${id}` });
+/** @type {(page: Page, name: string) => import('playwright-core').Locator} */
+const button = (page, name) => page.getByRole('button', { name, exact: true });
+/** @type {(page: Page, title: string) => Promise<void>} */
+const verdict = (page, title) => card(page, 'Summary').getByRole('heading', { name: title }).waitFor();
+/** @type {(page: Page, name: string) => Promise<void>} */
+const confirm = (page, name) => page.getByRole('dialog').getByRole('button', { name }).click();
+/** @type {(place: import('playwright-core').Locator, text: string | RegExp) => Promise<void>} */
+const shows = (place, text) => place.filter({ hasText: text }).first().waitFor();
+/** @param {number} id */
+const others = (id) => [1, 2, 3].filter((other) => other !== id);
+
+/** @type {(page: Page, user: string, password: string) => Promise<void>} */
+async function signIn(page, user, password) {
+  await page.getByLabel('User').fill(user);
+  await page.getByLabel('Password').fill(password);
+  await page.keyboard.press('Enter');
+}
+
+describe('the console', () => {
+  before(async () => {
+    const found = (process.env.PATH ?? '').split(':').map((dir) => join(dir, 'chromium')).find(existsSync);
+    browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? found ?? assert.fail('chromium is not in PATH'), args: FLAGS });
+    await demo.start({});
+  });
+
+  afterEach(async () => {
+    await Promise.all(browser.contexts().map((context) => context.close()));
+    assert.deepEqual(faults.splice(0), []);
+  });
+
+  after(async () => {
+    await browser?.close();
+    await demo.stop();
+  });
+
+  it('shows members, links, throughput and latency', async () => {
+    const page = await open(1);
+    await verdict(page, 'Healthy');
+    await shows(card(page, 'Summary'), /Voters up3 of 3Tolerates 1 failure/);
+    for (const id of [1, 2, 3]) await shows(row(page, id), `127.0.0.1:${demo.node(id).port}`);
+    await waitFor('six links', async () => (await card(page, 'Links').getByRole('cell', { name: /\d [µm]s/ }).count()) === 6);
+    const load = demo.spawn('redis-cli', ['-p', `${demo.node(1).port}`, '-r', '-1', '-i', '0.01', 'INCR', 'counter']);
+    load.stdout.resume();
+    await shows(card(page, 'Throughput'), /Commands [\d.]*[1-9]/);
+    await shows(card(page, 'Write latency'), /p50 [\d.]+ [µm]?sp99 [\d.]+ [µm]?s/);
+    await shoot(page, 'overview');
+    await card(page, 'Throughput').getByRole('group').press('ArrowLeft');
+    await card(page, 'Throughput').locator('time').waitFor();
+    await go(page, 'Metrics');
+    await shows(card(page, 'Read latency'), 'No activity in this period');
+    await shoot(page, 'metrics');
+    await Promise.all([page.waitForResponse(/history.*step=4032/), button(page, '7 d').click()]);
+    load.kill();
+  });
+
+  it('shows keys and client names in the slow log as text', async () => {
+    await demo.redis(1, 'CONFIG', 'SET', 'slowlog-log-slower-than', '0', 'slowlog-max-len', '8');
+    demo.spawn('redis-cli', ['-p', `${demo.node(1).port}`]).stdin.end(`CLIENT SETNAME ${MARKUP}\nGET "<script>alert(2)</script>\\xff\\n"\n`);
+    const page = await open(1);
+    await go(page, 'Slow log');
+    await shows(page.getByRole('row').filter({ hasText: MARKUP }), 'GET <script>alert(2)</script>\\xff\\n');
+    assert.equal(await page.locator('table img, table script').count(), 0);
+    await shoot(page, 'slow-log');
+  });
+
+  it("shows Kiwi's backlog grow and drain", async () => {
+    const leader = await demo.leader(1);
+    const [id] = others(leader);
+    const page = await open(id);
+    await go(page, 'Storage');
+    process.kill(demo.node(id).kiwiPid, 'SIGSTOP');
+    try {
+      await demo.redis(leader, 'SET', 'greeting', 'hello');
+      await shows(card(page, 'Kiwi'), /ConnectionDownBacklog[1-9]/);
+      await shoot(page, 'storage');
+    } finally {
+      process.kill(demo.node(id).kiwiPid, 'SIGCONT');
+    }
+    await shows(card(page, 'Kiwi'), /ConnectionUpBacklog0 of/);
+  });
+
+  it('shows an alarm, and keeps it in the timeline', async () => {
+    const [page, snapshots] = [await open(1), join(demo.dir, 'node2', 'data', 'snapshots')];
+    renameSync(snapshots, `${snapshots}.away`);
+    writeFileSync(snapshots, 'in the way');
+    await demo.redis(2, 'SET', 'greeting', 'again');
+    await demo.redis(2, 'BGSAVE');
+    await shows(row(page, 2), 'snapshot-failed');
+    await verdict(page, 'Degraded');
+    await shoot(page, 'alarm');
+    rmSync(snapshots);
+    renameSync(`${snapshots}.away`, snapshots);
+    await go(page, 'Timeline');
+    await button(page, 'Alarms').click();
+    await shows(card(page, 'Events'), /Node 2 cleared the alarm snapshot-failed.*Node 2 raised the alarm snapshot-failed/);
+    assert.doesNotMatch(await card(page, 'Events').innerText(), /is the leader/);
+  });
+
+  it('transfers leadership by keyboard, and only after confirmation', async () => {
+    const page = await open(1);
+    await verdict(page, 'Healthy');
+    /** @type {string[]} */
+    const changes = [];
+    page.on('request', (request) => request.method() === 'GET' || changes.push(`${request.method()} ${request.postData()}`));
+    const [id] = others(await demo.leader(1));
+    await button(page, `Make leader: node ${id}`).focus();
+    await page.keyboard.press('Enter');
+    await shows(page.getByRole('dialog'), `Make node ${id} the leader?`);
+    await page.keyboard.press('Escape');
+    // The focus returns to the button, and survives updates of the page.
+    for (let polls = 0; polls < 2; polls++) await page.waitForResponse(/state/);
+    assert.deepEqual(changes, []);
+    for (const key of ['Enter', 'Tab', 'Enter']) await page.keyboard.press(key);
+    await shows(page.getByRole('status'), `Node ${id} is now the leader.`);
+    await shows(card(page, 'Recent events'), `Node ${id} is the leader`);
+    assert.deepEqual(changes, [`PUT {"id":${id}}`]);
+  });
+
+  it('follows a leader kill, a lost quorum and the recovery', async () => {
+    const leader = await demo.leader(1);
+    const [survivor, third] = others(leader);
+    const [page, orphan] = [await open(survivor, { colorScheme: 'dark' }), await open(leader)];
+    await Promise.all([verdict(page, 'Healthy'), verdict(orphan, 'Healthy')]);
+
+    process.kill(demo.node(leader).pid, 'SIGKILL');
+    await shows(row(page, leader), 'Dead');
+    await shows(card(page, 'Summary'), new RegExp(`Degraded.*LeaderNode [${survivor}${third}].*2 of 3Tolerates no failure`));
+    await shows(card(page, 'Links'), 'Downrefused');
+    await shows(orphan.getByRole('alert'), 'Out of date');
+    await verdict(orphan, 'Unknown');
+    assert.equal(await card(orphan, 'Members').getByRole('button', { disabled: false }).count(), 0);
+    await shoot(page, 'leader-killed');
+    await shoot(orphan, 'stale');
+
+    process.kill(demo.node(third).pid, 'SIGKILL');
+    await verdict(page, 'No quorum');
+    assert.equal(await card(page, 'Members').getByRole('button', { disabled: false }).count(), 0);
+    await shoot(page, 'no-quorum');
+    await go(page, 'Timeline');
+    await shows(page.getByRole('alert'), 'No quorum');
+    await shows(card(page, 'Events'), new RegExp(`lost its quorum.*Node ${leader} is dead`));
+
+    demo.restart(leader);
+    demo.restart(third);
+    await verdict(orphan, 'Healthy');
+    await shows(card(page, 'Events'), 'regained its quorum');
+    await shoot(page, 'timeline');
+    await go(orphan, 'Timeline');
+    await shows(card(orphan, 'Events'), /This node started.*is the leader.*This node started/);
+  });
+
+  it('adds, demotes, promotes and removes a member', async () => {
+    await demo.startOther(4, []);
+    const page = await open(1);
+    await button(page, 'Add node').click();
+    await page.getByLabel('Raft address').fill('nowhere');
+    await confirm(page, 'Add node');
+    await shows(page.getByRole('dialog').getByRole('alert'), 'must be a host and a port');
+    await shoot(page, 'add');
+    await page.getByLabel('Raft address').fill(demo.raft(4));
+    await page.getByLabel('Node id').fill('4');
+    await confirm(page, 'Add node');
+    await shows(row(page, 4), 'Learner');
+    await demo.redis(4, 'RAFT.CLUSTER', 'JOIN', demo.raft(1));
+    await shows(card(page, 'Summary'), /Healthy.*4 of 4/);
+
+    await button(page, 'Demote: node 4').click();
+    await confirm(page, 'Demote');
+    await shows(row(page, 4), 'Learner');
+    await button(page, 'Promote: node 4').click();
+    await confirm(page, 'Promote');
+    await shows(card(page, 'Summary'), '4 of 4');
+
+    await button(page, 'Remove: node 4').click();
+    await shows(page.getByRole('dialog'), 'With 3 voters left');
+    await page.getByLabel('Type 4 to confirm').fill('3');
+    await confirm(page, 'Remove node');
+    assert.equal(await page.locator('dialog input:invalid').count(), 1);
+    await page.getByLabel('Type 4 to confirm').fill('4');
+    await shoot(page, 'remove');
+    await confirm(page, 'Remove node');
+    await row(page, 4).waitFor({ state: 'detached' });
+    assert.equal((await demo.get(1, '/cluster/status')).members, 3);
+  });
+
+  it('fits a narrow window, and remembers the theme', async () => {
+    await demo.redis(1, 'CONFIG', 'SET', 'slowlog-log-slower-than', '0');
+    await demo.redis(1, 'GET', 'long'.repeat(40));
+    const page = await open(1, { viewport: { width: 360, height: 740 } });
+    for (const name of PAGES) {
+      await go(page, name);
+      await page.getByText(/^Loading/).first().waitFor({ state: 'detached' });
+      assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360, name);
+      await shoot(page, `narrow-${name.toLowerCase().replace(' ', '-')}`);
+    }
+    await button(page, 'Theme: auto').click();
+    await button(page, 'Theme: light').click();
+    await page.reload();
+    await button(page, 'Theme: dark').waitFor();
+    assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
+  });
+
+  it('says so when a node is standalone, starting, or keeps no history', async () => {
+    await demo.startOther(5, ['--cluster-enabled', 'false', '--metrics-history-retention', '0s']);
+    const page = await open(5);
+    await verdict(page, 'Standalone');
+    await shows(card(page, 'Throughput'), 'The history is off');
+    assert.equal(await card(page, 'Members').getByRole('button').count(), 0);
+    await shoot(page, 'standalone');
+    await go(page, 'Storage');
+    await shows(card(page, 'Backups'), 'No scheduled backups');
+
+    await demo.startOther(6, ['--cluster-members', `6=${demo.raft(6)},7=${demo.raft(7)}`]);
+    await shows((await open(6)).getByRole('alert'), 'This node is starting');
+  });
+
+  it('gives a page of another origin neither data nor changes', async () => {
+    const server = createServer((_, response) => response.setHeader('Content-Type', 'text/html').end('<p>Another site</p>'));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const [page, { url }] = [await browser.newPage(), demo.node(1)];
+      await page.goto(`http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}`);
+      assert.equal(await page.evaluate((url) => fetch(`${url}/state?slow_log`).then(() => 'read', () => 'blocked'), url), 'blocked');
+      const [response] = await Promise.all([
+        page.waitForResponse(/voters/),
+        page.evaluate((url) => void fetch(new URL('/cluster/voters', url), { method: 'POST', mode: 'no-cors', body: '{"id":1}' }).catch(() => {}), url),
+      ]);
+      assert.equal(response.status(), 403);
+      await Promise.all([
+        page.waitForEvent('console', (message) => message.text().includes('frame-ancestors')),
+        page.evaluate((src) => document.body.append(Object.assign(document.createElement('iframe'), { src })), url),
+      ]);
+    } finally {
+      server.close();
+    }
+  });
+
+  it('asks for a password, and shows each user only what the ACL allows', async () => {
+    const page = await open(1);
+    await verdict(page, 'Healthy');
+    await demo.redis(1, 'ACL', 'SETUSER', MARKUP, 'on', '>pässword', '+@read', '+info', '~*');
+    await demo.redis(1, 'ACL', 'SETUSER', 'blind', 'on', '>password', '+get', '~*');
+    await demo.redis(1, 'ACL', 'SETUSER', 'default', 'resetpass', '>secret');
+    await signIn(page, '', 'wrong');
+    await shows(page.getByRole('alert'), 'Wrong user name or password');
+    assert.equal(await page.locator('#app').innerText(), '');
+    await shoot(page, 'sign-in');
+
+    await signIn(page, MARKUP, 'pässword');
+    await shows(card(page, 'Members'), 'Read-only');
+    await shows(page.getByRole('banner'), MARKUP);
+    assert.equal(await card(page, 'Members').getByRole('button').count(), 0);
+    await shoot(page, 'read-only');
+    await go(page, 'Slow log');
+    await shows(card(page, 'Slow commands'), /Not permitted.*slowlog\|get/);
+
+    await button(page, 'Sign out').click();
+    await signIn(page, 'blind', 'password');
+    await go(page, 'Overview');
+    await shows(page.getByRole('main'), /Not permitted.*'info'/);
+    await demo.redis(1, '--no-auth-warning', '-a', 'secret', 'ACL', 'DELUSER', 'blind');
+    await shows(page.getByRole('alert'), 'Sign in again');
+
+    await signIn(page, 'default', 'secret');
+    await button(page, 'Demote: node 3').click();
+    await confirm(page, 'Demote');
+    await shows(row(page, 3), 'Learner');
+    assert.equal(await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, document.cookie])), '[{},{},""]');
+  });
+});

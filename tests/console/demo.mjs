@@ -1,0 +1,151 @@
+// Runs `raft-proxy demo` on stand-ins for Kiwi. `BIN_DIR` holds both programs.
+
+import assert from 'node:assert/strict';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+
+export const PATIENCE_MS = 60_000;
+
+/** @param {string} name */
+const program = (name) => join(process.env.BIN_DIR ?? assert.fail('BIN_DIR is not set'), name);
+
+/**
+ * @template T
+ * @param {string} what
+ * @param {() => Promise<T>} look
+ * @returns {Promise<NonNullable<T>>} The first result that is not falsy.
+ */
+export async function waitFor(what, look) {
+  for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; await sleep(100)) {
+    const found = await look();
+    if (found) return found;
+  }
+  return assert.fail(`timed out waiting for: ${what}`);
+}
+
+/** @param {number} port */
+function isFree(port) {
+  return new Promise((resolve) => {
+    const server = createServer().on('error', () => resolve(false));
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+  });
+}
+
+/** A client port for seven nodes, whose Kiwi and Raft ports are free too. */
+async function freePort() {
+  for (let port = 7100; ; port += 10) {
+    const needed = [0, 1000, 10_000].flatMap((offset) => [0, 1, 2, 3, 4, 5, 6].map((node) => port + offset + node));
+    if ((await Promise.all(needed.map(isFree))).every(Boolean)) return port;
+  }
+}
+
+export class Demo {
+  dir = mkdtempSync(join(tmpdir(), 'raft-proxy-console-'));
+  /** @type {Map<number, {port: number, pid: number, kiwiPid: number, url: string}>} */
+  #nodes = new Map();
+  /** @type {import('node:child_process').ChildProcess[]} */
+  #children = [];
+  #environment = { ...process.env };
+
+  /**
+   * @param {string} command
+   * @param {string[]} args
+   */
+  spawn(command, args) {
+    const child = spawn(command, args, { env: this.#environment, stdio: ['pipe', 'pipe', 'pipe'] });
+    child.stderr.resume();
+    this.#children.push(child);
+    return child;
+  }
+
+  /** @param {Record<string, string>} options Environment variables for the nodes. */
+  async start(options) {
+    Object.assign(this.#environment, options);
+    const args = ['--port', `${await freePort()}`, '--dir', this.dir, '--backend', 'kiwi', '--kiwi-bin', program('kiwi-stand-in')];
+    const { stdout, stderr } = this.spawn(program('raft-proxy'), ['demo', ...args]);
+    let said = '';
+    stderr.on('data', (text) => (said += text));
+    for await (const line of createInterface(stdout)) {
+      said += `${line}\n`;
+      if (line.includes('Ctrl-C')) break;
+    }
+    stdout.resume();
+    const urls = said.match(/http:\S+/g) ?? [];
+    for (const [, id, port, pid, kiwiPid] of said.matchAll(/node (\d) +\S+:(\d+) +\w+ +pid (\d+).* pid (\d+)/g)) {
+      this.#nodes.set(+id, { port: +port, pid: +pid, kiwiPid: +kiwiPid, url: urls[+id - 1] });
+    }
+    assert.ok(this.#nodes.size === 3 && urls.length === 3, `the demo said: ${said}`);
+  }
+
+  /** @param {number} id */
+  node(id) {
+    return this.#nodes.get(id) ?? assert.fail(`there is no node ${id}`);
+  }
+
+  /** @param {number} id */
+  restart(id) {
+    const config = join(this.dir, `node${id}`, 'cluster.conf');
+    this.node(id).pid = this.spawn(program('raft-proxy'), ['serve', '--until-stdin-closes', '--config', config]).pid ?? assert.fail();
+  }
+
+  /** @param {number} id */
+  raft(id) {
+    return `127.0.0.1:${this.node(1).port + 10_000 + id - 1}`;
+  }
+
+  /**
+   * Starts a node that is not in the demo's cluster, and waits until it listens.
+   * @param {number} id From 4 to 7.
+   * @param {string[]} flags
+   */
+  async startOther(id, flags) {
+    const port = this.node(1).port + id - 1;
+    const http = `127.0.0.1:${port + 1000}`;
+    this.#environment = { ...process.env, RAFT_PROXY_CLUSTER_SECRET: readFileSync(join(this.dir, 'secret'), 'utf8') };
+    const { pid = NaN } = this.spawn(program('raft-proxy'), [
+      'serve', '--until-stdin-closes', '--node-id', `${id}`, '--node-data-dir', join(this.dir, `other${id}`),
+      '--listen-resp', `127.0.0.1:${port}`, '--listen-raft', this.raft(id), '--listen-http', http, ...flags,
+    ]);
+    this.#nodes.set(id, { port, pid, kiwiPid: NaN, url: `http://${http}/ui` });
+    await waitFor(`node ${id}`, () => this.redis(id, 'INFO', 'server').catch(() => null));
+  }
+
+  /**
+   * Runs redis-cli, which fails on an error reply.
+   * @param {number} id
+   * @param {...string} args
+   */
+  async redis(id, ...args) {
+    return (await promisify(execFile)('redis-cli', ['-e', '-p', `${this.node(id).port}`, ...args])).stdout.trim();
+  }
+
+  /**
+   * @param {number} id
+   * @param {string} path
+   */
+  async get(id, path) {
+    return (await fetch(new URL(path, this.node(id).url))).json();
+  }
+
+  /**
+   * @param {number} id The node that is asked.
+   * @returns {Promise<number>}
+   */
+  leader(id) {
+    return waitFor('a leader', async () => (await this.get(id, '/cluster/status')).leader);
+  }
+
+  async stop() {
+    for (const child of this.#children.reverse()) {
+      if (child.exitCode === null && child.signalCode === null && child.kill()) await once(child, 'exit');
+    }
+    rmSync(this.dir, { recursive: true });
+  }
+}

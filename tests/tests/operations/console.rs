@@ -1,0 +1,163 @@
+//! What the console asks of a node: its files, its view for each user, the timeline and the changes. The page itself is
+//! tested in a browser by `make test-console`.
+
+use std::fs;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use tests::ask::{ask, wait_for};
+use tests::cluster::Cluster;
+use tests::engine::Engine::Embedded;
+use tests::http::{self, Answer};
+
+fn start(nodes: usize, settings: &[(&str, &str)]) -> Cluster {
+    let mut cluster = Cluster::prepare(&vec![Embedded; nodes], settings).with_http();
+    cluster.launch_all();
+    (0..nodes).for_each(|index| wait_until_ready(&cluster, index));
+    cluster
+}
+
+fn wait_until_ready(cluster: &Cluster, index: usize) {
+    wait_for("readiness", || {
+        http::try_get(cluster.http(index), "/readyz").is_ok_and(|ready| ready.status == 200)
+    });
+}
+
+/// A request as the console sends it for `user:password`.
+fn call_as(address: &str, login: &str, (method, path): (&str, &str), body: &str) -> Answer {
+    let login = format!("Basic {}", STANDARD.encode(login));
+    http::call(address, method, path, &[("Authorization", &login), ("X-Requested-With", "console")], body)
+}
+
+/// Whether a node's timeline has these events in this order, each with at least the given fields.
+fn has_events(cluster: &Cluster, index: usize, wanted: &[Value]) -> bool {
+    let timeline = http::get(cluster.http(index), "/cluster/events").json();
+    let mut events = timeline["events"].as_array().unwrap().iter();
+    wanted.iter().all(|wanted| {
+        events.any(|event| wanted.as_object().unwrap().iter().all(|(field, value)| event[field] == *value))
+    })
+}
+
+#[test]
+fn every_file_is_served_under_a_strict_policy_even_before_the_node_has_a_cluster() {
+    let mut cluster = Cluster::prepare(&[Embedded; 3], &[]).with_http();
+    cluster.launch(0);
+    let address = cluster.http(0);
+    wait_for("the listener", || http::try_get(address, "/livez").is_ok());
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proxy/console");
+    let files =
+        [source.clone(), source.join("vendor")].into_iter().flat_map(|dir| fs::read_dir(dir).unwrap());
+    for file in
+        files.map(|file| file.unwrap().path()).filter(|file| file.is_file() && !file.ends_with("types.d.ts"))
+    {
+        let path = format!("/ui/{}", file.strip_prefix(&source).unwrap().display());
+        assert!(http::get(address, &path).body == fs::read_to_string(&file).unwrap(), "{path}");
+    }
+    for path in ["/ui", "/ui/"] {
+        let page = http::get(address, path);
+        assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
+        let policy = page.header("content-security-policy").unwrap();
+        for rule in
+            ["default-src 'none'", "script-src 'self';", "frame-ancestors 'none'", "trusted-types 'none'"]
+        {
+            assert!(policy.contains(rule), "{policy}");
+        }
+    }
+    for (path, status) in [("/ui/nothing.mjs", 404), ("/ui/../Cargo.toml", 404), ("/ui/state", 503)] {
+        assert_eq!(http::get(address, path).status, status, "{path}");
+    }
+    assert_eq!(http::call(address, "POST", "/ui/main.mjs", &[], "").status, 405);
+}
+
+#[test]
+fn each_user_sees_and_changes_only_what_the_acl_allows() {
+    let directory = tempfile::tempdir().unwrap();
+    let audit = directory.path().join("audit.log");
+    let cluster = start(1, &[("log.slow_command_us", "0"), ("audit.file", audit.to_str().unwrap())]);
+    let (address, mut client) = (cluster.http(0), cluster.connect(0));
+    for line in [
+        "SET private-key private-value",
+        "ACL SETUSER admin on >pw +@all ~*",
+        "ACL SETUSER reader on >pw +@read +info ~*",
+        "ACL SETUSER adder on >pw +raft.node|add",
+    ] {
+        ask::<()>(&mut client, line).unwrap();
+    }
+    let state = ("GET", "/ui/state?slow_log");
+    let anonymous = |headers: &[(&str, &str)]| http::call(address, state.0, state.1, headers, "");
+    let has_data = |answer: &Answer| answer.body.contains("private-");
+    wait_for("the slow log", || has_data(&anonymous(&[])));
+    // Without a password, a page that has rebound its name to this node must not read keys.
+    for header in
+        [("Host", "other.example"), ("Origin", "http://other.example"), ("Sec-Fetch-Site", "same-site")]
+    {
+        let answer = anonymous(&[header]);
+        assert!(!has_data(&answer) && answer.json()["denied"]["SLOWLOG GET"].is_string(), "{answer:?}");
+    }
+
+    // The rules of `default` apply even while it needs no password.
+    ask::<()>(&mut client, "ACL SETUSER default -slowlog -raft.transfer_leader").unwrap();
+    assert!(!has_data(&anonymous(&[])));
+    assert_eq!(http::call(address, "PUT", "/cluster/leader", &[], r#"{"id": 1}"#).status, 403);
+
+    ask::<()>(&mut client, "ACL SETUSER default resetpass >secret").unwrap();
+    for answer in [anonymous(&[]), call_as(address, "admin:wrong", state, "")] {
+        assert_eq!(answer.json(), json!({ "user": null }));
+    }
+    let admin = call_as(address, "admin:pw", state, "");
+    assert!(has_data(&admin) && admin.json()["denied"] == json!({}), "{admin:?}");
+    let reader = call_as(address, "reader:pw", state, "").json();
+    assert_eq!(reader["user"], json!({ "name": "reader", "method": "password" }));
+    assert_eq!((&reader["cluster"]["node"]["id"], &reader["slow_log"]), (&json!(1), &Value::Null));
+    assert_eq!(reader["denied"].as_object().unwrap().len(), 7, "{reader}");
+    assert_eq!(call_as(address, "adder:pw", state, "").json()["cluster"], Value::Null);
+
+    for (login, request, body, status) in [
+        ("reader:pw", ("PUT", "/cluster/leader"), r#"{"id": 9}"#, 403),
+        ("admin:pw", ("PUT", "/cluster/leader"), r#"{"id": 9}"#, 404),
+        ("admin:wrong", ("PUT", "/cluster/leader"), r#"{"id": 9}"#, 401),
+        ("reader:pw", ("DELETE", "/cluster/voters?id=1"), "", 403),
+        ("admin:pw", ("DELETE", "/cluster/voters?id=1"), "", 409),
+        ("admin:pw", ("POST", "/cluster/voters"), r#"{"id": 9}"#, 404),
+        ("adder:pw", ("POST", "/cluster/members"), r#"{"raft": "nowhere"}"#, 400),
+        ("adder:pw", ("POST", "/cluster/members"), r#"{"raft": "nowhere", "replaces": 1}"#, 403),
+    ] {
+        let answer = call_as(address, login, request, body);
+        assert_eq!((answer.status, answer.header("www-authenticate")), (status, None), "{login} {request:?}");
+    }
+    wait_for("the sign-in in the audit log", || {
+        let lines = fs::read_to_string(&audit).unwrap();
+        lines
+            .lines()
+            .any(|line| line.contains(r#""event":"login","user":"reader""#) && line.contains("/ui/state"))
+    });
+}
+
+#[test]
+fn the_timeline_records_a_leader_kill_and_survives_a_restart() {
+    let mut cluster = start(3, &[]);
+    let old = cluster.leader();
+    let watcher = (old + 1) % 3;
+    let elected = json!({ "event": "leader" });
+    let file = cluster.nodes[old].dir.join("data/metrics/events.jsonl");
+    wait_for("the stored election", || {
+        fs::read_to_string(&file).is_ok_and(|text| text.contains(r#""leader""#))
+    });
+    cluster.kill(old);
+    wait_for("the next leader's election", || {
+        cluster.status(watcher).is_some_and(|now| {
+            let event = json!({ "event": "leader", "member": now.leader, "term": now.term });
+            now.leader != Some(cluster.nodes[old].id) && has_events(&cluster, watcher, &[event])
+        })
+    });
+    let state = |state: &str| json!({ "event": "member_state", "member": old + 1, "state": state });
+    wait_for("the death", || has_events(&cluster, watcher, &[state("dead")]));
+    cluster.launch(old);
+    wait_until_ready(&cluster, old);
+    wait_for("the return", || has_events(&cluster, watcher, &[state("dead"), state("up")]));
+    let started = json!({ "event": "started" });
+    let both_runs = [started.clone(), elected.clone(), started, elected];
+    wait_for("both runs", || has_events(&cluster, old, &both_runs));
+}
