@@ -169,6 +169,9 @@ fn encryption(loaded: &Loaded) -> Result<(), ConfigError> {
 
 fn membership(loaded: &Loaded) -> Result<(), ConfigError> {
     let cluster = &loaded.config.cluster;
+    if cluster.size > 0 {
+        sized(loaded)?;
+    }
     if cluster.members.is_empty() {
         return alone(loaded);
     }
@@ -208,6 +211,32 @@ fn membership(loaded: &Loaded) -> Result<(), ConfigError> {
             "cluster.secret",
             "must be set, equal on all members: without it anybody who reaches listen.raft could write",
         ));
+    }
+    Ok(())
+}
+
+/// Nodes that form a cluster from `cluster.join` and `cluster.size`.
+fn sized(loaded: &Loaded) -> Result<(), ConfigError> {
+    let cluster = &loaded.config.cluster;
+    if !cluster.members.is_empty() {
+        return Err(loaded.error("cluster.size", "is for cluster.join; remove it or cluster.members"));
+    }
+    if cluster.join.is_empty() {
+        return Err(
+            loaded.error("cluster.size", "needs cluster.join: the nodes' addresses, or a DNS name for them")
+        );
+    }
+    if loaded.config.node.id != 0 {
+        return Err(loaded.error("node.id", "must not be set with cluster.size, which assigns the ids"));
+    }
+    let is_resolved = match &cluster.join[..] {
+        [only] => only.parse::<SocketAddr>().is_err(),
+        seeds => seeds.iter().any(|seed| seed.starts_with('_')),
+    };
+    let listed = cluster.join.iter().collect::<HashSet<_>>().len();
+    if !is_resolved && listed != cluster.size {
+        let reason = format!("is {}, but cluster.join lists {listed}; list every node once", cluster.size);
+        return Err(loaded.error("cluster.size", reason));
     }
     Ok(())
 }

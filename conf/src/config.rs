@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::consistency::Consistency;
@@ -154,6 +155,9 @@ pub struct Advertise {
     pub raft: Option<String>,
     /// `host:port` of the Sentinel listener.
     pub sentinel: Option<String>,
+    /// The address of `cluster.join` that the node has found to be its own. Not an option: it is set once at run time,
+    /// for all clones of this configuration.
+    pub discovered: Arc<OnceLock<String>>,
 }
 
 /// `[cluster]`
@@ -171,6 +175,8 @@ pub struct Cluster {
     pub members: Vec<Member>,
     /// Nodes of a cluster that this one is to join, `host:port` of their Raft listeners.
     pub join: Vec<String>,
+    /// How many nodes `join` stands for, if they are to form the cluster themselves; otherwise zero.
+    pub size: usize,
     /// Whether a member whose data is lost or corrupt rejoins under a new id by itself.
     pub rejoin: bool,
     /// What a client is told whose command is another node's.
@@ -439,7 +445,8 @@ impl ClusterConfig {
     pub fn advertised_raft(&self) -> String {
         let own = || self.cluster.members.iter().find(|member| member.id == self.own_id());
         let set = self.advertise.raft.clone().or_else(|| own().map(|member| member.address.clone()));
-        set.unwrap_or_else(|| self.listen.raft.to_string())
+        set.or_else(|| self.advertise.discovered.get().cloned())
+            .unwrap_or_else(|| self.listen.raft.to_string())
     }
 
     /// The level of reads of clients that name none.

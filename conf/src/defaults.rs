@@ -59,6 +59,7 @@ impl Default for Cluster {
             other_secret: String::new(),
             members: Vec::new(),
             join: Vec::new(),
+            size: 0,
             rejoin: true,
             routing: Routing::Auto,
         }

@@ -7,6 +7,8 @@
 //!
 //! Seeds, which only have to be members, may also be found by the SRV records of a service.
 
+pub(crate) mod roll;
+
 use std::cmp::Reverse;
 use std::io;
 use std::net::SocketAddr;

@@ -18,6 +18,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let config = loaded.config;
     let mode = match config.cluster.members.len() {
         _ if !config.cluster.enabled => "stand-alone".to_owned(),
+        0 if config.cluster.size > 0 => format!("a cluster of {}", config.cluster.size),
         0 if config.cluster.join.is_empty() => "no cluster yet".to_owned(),
         0 => "a cluster that it joins".to_owned(),
         1 => "a cluster of one".to_owned(),
@@ -28,11 +29,11 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         ([], _) => "can be used, but may not do what you mean",
         _ => "can be used, but is not safe",
     };
-    println!(
-        "The configuration {verdict}: node {} of {mode}, clients on {}.",
-        config.own_id().max(1),
-        config.listen.resp
-    );
+    let node = match config.cluster.size {
+        0 => format!("node {}", config.own_id().max(1)),
+        _ => "a node".to_owned(),
+    };
+    println!("The configuration {verdict}: {node} of {mode}, clients on {}.", config.listen.resp);
     for warning in dangers.iter().chain(&warnings) {
         println!("Warning: {warning}.");
     }

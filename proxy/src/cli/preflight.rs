@@ -32,7 +32,8 @@ impl Preflight {
         let config = &loaded.config;
         let has_data = config.node.data_dir.join("identity").try_exists().unwrap_or(true);
         let is_new = !has_data || Pending::is_founding(&config.node.data_dir);
-        let is_founder = !config.cluster.enabled || !config.cluster.members.is_empty();
+        let is_founder =
+            !config.cluster.enabled || !config.cluster.members.is_empty() || config.cluster.size > 0;
         let mut found = Self {
             is_new,
             is_founder: is_new && is_founder,
@@ -41,8 +42,11 @@ impl Preflight {
             certificates: certificates(loaded)?,
             users: Vec::new(),
         };
-        for objection in slips::objections(loaded) {
-            found.object(found.is_founder, objection)?;
+        let objections = slips::objections(loaded);
+        // A member that has lost its volume looks like a founder, and must still be able to rejoin.
+        let refuse = found.is_founder && !objections.is_empty() && !finds_cluster(config);
+        for objection in objections {
+            found.object(refuse, objection)?;
         }
         if !config.cluster.enabled && config.storage.kind == StorageKind::Memory {
             // Its users are gone after every stop, so it takes them from the file again.
@@ -91,6 +95,12 @@ impl Preflight {
         self.users = users.into_values().collect();
         Ok(())
     }
+}
+
+/// Whether the cluster of this configuration is running already.
+fn finds_cluster(config: &ClusterConfig) -> bool {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    config.cluster.enabled && runtime.is_ok_and(|runtime| runtime.block_on(raft::node::finds_cluster(config)))
 }
 
 fn is_open(user: &User) -> bool {

@@ -204,6 +204,11 @@ async fn serve(
             .map_err(Failure::because("cannot start the node"))?;
     }
     raft::node::claim_data_dir(&config).map_err(Failure::because("cannot start the node"))?;
+    if config.cluster.enabled {
+        raft::node::retire_if_removed(reloader.live())
+            .await
+            .map_err(Failure::because("cannot start the node"))?;
+    }
     if is_of_a_node {
         private::close_directory(&config.node.data_dir);
     }

@@ -42,7 +42,8 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
 async fn init(context: &Context<'_>, id: Option<String>) -> Outcome<Reply> {
     let shared = context.shared;
     let status = shared.handle.status();
-    let is_new = status.cluster_id.is_empty() && status.role != Role::Standalone;
+    let is_manual = shared.reloader.live().load().cluster.size == 0;
+    let is_new = is_manual && status.cluster_id.is_empty() && status.role != Role::Standalone;
     if let Some(objection) = shared.reloader.objection().filter(|_| is_new) {
         return Err(Stop::say(format!("ERR {objection}")));
     }

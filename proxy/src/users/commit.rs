@@ -34,11 +34,14 @@ impl Users {
         let _turn = self.committing.lock().await;
         let Some(pending) = self.pending.load_full() else { return Ok(()) };
         let config = self.config.load_full();
-        if !config.cluster.members.is_empty()
-            && config.cluster.enabled
-            && self.handle.status().id != config.own_id()
-        {
-            // It looked like a founder, but had lost its data and has rejoined under a new id.
+        let has_joined = if config.cluster.size > 0 {
+            !raft::node::has_founded(&config.node.data_dir)
+                .map_err(|error| Stop::say(format!("ERR {error}")))?
+        } else {
+            !config.cluster.members.is_empty() && self.handle.status().id != config.own_id()
+        };
+        if config.cluster.enabled && has_joined {
+            // It looked like a founder, but has joined an existing cluster.
             pending.set_founding(false).map_err(|error| Stop::say(format!("ERR {error}")))?;
         }
         let catch_up = || async {

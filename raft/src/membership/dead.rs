@@ -1,5 +1,7 @@
 //! Voters that have been silent for long, where they are to be removed by themselves. Off by default: a node that is
 //! away for maintenance comes back, and one that was removed does not.
+//!
+//! With `cluster.size`, this is how a cluster shrinks: it keeps that many voters, and those that `cluster.join` lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -17,6 +19,15 @@ const LOOK: Duration = Duration::from_secs(1);
 pub(crate) struct Dead {
     config: Live,
     silent: Mutex<Silent>,
+}
+
+/// What `cluster.size` adds to a look. Empty without it.
+#[derive(Default)]
+pub(super) struct Declared {
+    /// Members that are never removed.
+    pub(super) listed: BTreeSet<NodeId>,
+    /// Learners that are to become voters. A dead one is removed even if listed, since it blocks all other changes.
+    pub(super) joining: BTreeSet<NodeId>,
 }
 
 #[derive(Default)]
@@ -52,24 +63,40 @@ impl Dead {
 
     /// Takes down who answers now; a voter that is to be removed, if there is one, and that leaves enough voters and a
     /// majority that answers.
-    pub(super) fn look(&self, voters: &BTreeSet<NodeId>, alive: &BTreeSet<NodeId>) -> Option<NodeId> {
-        self.look_at(Instant::now(), voters, alive)
+    pub(super) fn look(
+        &self,
+        voters: &BTreeSet<NodeId>,
+        alive: &BTreeSet<NodeId>,
+        declared: &Declared,
+    ) -> Option<NodeId> {
+        self.look_at(Instant::now(), voters, alive, declared)
     }
 
-    fn look_at(&self, now: Instant, voters: &BTreeSet<NodeId>, alive: &BTreeSet<NodeId>) -> Option<NodeId> {
+    fn look_at(
+        &self,
+        now: Instant,
+        voters: &BTreeSet<NodeId>,
+        alive: &BTreeSet<NodeId>,
+        declared: &Declared,
+    ) -> Option<NodeId> {
         let (after, min_voters) = {
             let config = self.config.load();
-            (config.raft.remove_dead_after, config.raft.remove_dead_min_voters)
+            (config.raft.remove_dead_after, config.raft.remove_dead_min_voters.max(config.cluster.size))
         };
         let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
-        silent.since.retain(|id, _| voters.contains(id) && !alive.contains(id));
-        for id in voters.difference(alive) {
+        let watched = voters | &declared.joining;
+        silent.since.retain(|id, _| watched.contains(id) && !alive.contains(id));
+        for id in watched.difference(alive) {
             silent.since.entry(*id).or_insert(now);
+        }
+        let mut dead = silent.since.iter().filter(|(_, since)| now - **since >= after).map(|(id, _)| *id);
+        if let Some(joining) = dead.clone().find(|id| declared.joining.contains(id)) {
+            return Some(joining);
         }
         if voters.len() <= min_voters || plan::quorum(voters, alive).is_err() {
             return None;
         }
-        let dead = silent.since.iter().find(|(_, since)| now - **since >= after).map(|(id, _)| *id)?;
+        let dead = dead.find(|id| !declared.listed.contains(id))?;
         let left: BTreeSet<NodeId> = voters.iter().copied().filter(|id| *id != dead).collect();
         plan::quorum(&left, alive).is_ok().then_some(dead)
     }
@@ -98,8 +125,8 @@ mod tests {
         let later = start + Duration::from_secs(10);
         let after_ten = |min, voters: &[NodeId], alive: &[NodeId]| {
             let dead = Dead::new(after_ten_seconds(min));
-            assert_eq!(dead.look_at(start, &ids(voters), &ids(alive)), None);
-            dead.look_at(later, &ids(voters), &ids(alive))
+            assert_eq!(dead.look_at(start, &ids(voters), &ids(alive), &Declared::default()), None);
+            dead.look_at(later, &ids(voters), &ids(alive), &Declared::default())
         };
         assert_eq!(after_ten(3, &[1, 2, 3, 4], &[1, 2, 3]), Some(4));
         assert_eq!(after_ten(4, &[1, 2, 3, 4], &[1, 2, 3]), None);
@@ -109,11 +136,29 @@ mod tests {
     }
 
     #[test]
+    fn a_declared_size_keeps_listed_voters_and_drops_a_dead_newcomer() {
+        let after_ten = |size, alive: &[NodeId], listed: &[NodeId], joining: &[NodeId]| {
+            let mut config = ClusterConfig::clone(&after_ten_seconds(3).load());
+            config.cluster.size = size;
+            let (dead, start) = (Dead::new(Live::new(config)), Instant::now());
+            let declared = Declared { listed: ids(listed), joining: ids(joining) };
+            let look = |at| dead.look_at(at, &ids(&[1, 2, 3, 4, 5]), &ids(alive), &declared);
+            assert_eq!(look(start), None);
+            look(start + Duration::from_secs(10))
+        };
+        assert_eq!(after_ten(5, &[1, 2, 3], &[], &[]), None);
+        assert_eq!(after_ten(4, &[2, 3, 4], &[1, 2, 3, 4], &[]), Some(5));
+        assert_eq!(after_ten(4, &[2, 3, 4, 5], &[1, 2, 3, 4], &[]), None);
+        assert_eq!(after_ten(6, &[2, 3, 4, 5], &[1, 6], &[6]), Some(6));
+        assert_eq!(after_ten(6, &[2, 3, 4, 5, 6], &[1, 6], &[6]), None);
+    }
+
+    #[test]
     fn one_answer_begins_the_time_anew() {
         let dead = Dead::new(after_ten_seconds(3));
         let (start, voters) = (Instant::now(), ids(&[1, 2, 3, 4]));
         let at = |seconds, alive: &[NodeId]| {
-            dead.look_at(start + Duration::from_secs(seconds), &voters, &ids(alive))
+            dead.look_at(start + Duration::from_secs(seconds), &voters, &ids(alive), &Declared::default())
         };
         assert_eq!(at(0, &[1, 2, 3]), None);
         assert_eq!(at(9, &[1, 2, 3, 4]), None);

@@ -13,10 +13,11 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::change::{Change, ChangeError, View};
-use super::dead::Dead;
+use super::dead::{Dead, Declared};
 use super::plan::{self, Action};
 use super::transfer::{Manner, Transfer};
 use crate::consensus::RaftConsensus;
+use crate::discovery::roll::Roll;
 use crate::leadership::Leadership;
 use crate::proposer::Route;
 use crate::state_machine::{Mark, Progress};
@@ -332,8 +333,25 @@ impl ConfigChangeManager {
         let members = self.members();
         let alive = self.leadership.alive().await;
         let is_busy = plan::pending(&members).is_some();
-        let found = self.dead.look(&plan::voters(&members), &alive);
-        found.filter(|_| !is_busy)
+        let declared = self.declared(&members, &alive).await;
+        let found = self.dead.look(&plan::voters(&members), &alive, &declared);
+        found.filter(|id| !is_busy || declared.joining.contains(id))
+    }
+
+    async fn declared(&self, members: &Membership<NodeId, Peer>, alive: &BTreeSet<NodeId>) -> Declared {
+        let (config, voters) = (self.config.load_full(), plan::voters(members));
+        if config.cluster.size == 0 {
+            return Declared::default();
+        }
+        let may_shrink = voters.len() > config.cluster.size && !voters.is_subset(alive);
+        let roll = if may_shrink { Roll::resolve(&config).await.addresses } else { Vec::new() };
+        let listed = members.nodes().filter(|(_, peer)| roll.contains(&peer.raft));
+        let joining =
+            members.nodes().filter(|(id, peer)| peer.target == TargetRole::Voter && !voters.contains(id));
+        Declared {
+            listed: listed.map(|(id, _)| *id).collect(),
+            joining: joining.map(|(id, _)| *id).collect(),
+        }
     }
 }
 

@@ -349,10 +349,15 @@ impl Pool {
     /// Whether a node is there that could be this member: that one itself, or one that knows the secret and belongs
     /// to no cluster yet.
     pub(crate) async fn probe(&self, deadline: Instant) -> Result<(), CallError> {
+        let met = self.greet(deadline).await?;
+        if met.verdict == Verdict::NoCluster { Ok(()) } else { self.recognize(&met) }
+    }
+
+    /// Does the handshake and nothing more. Returns who is there.
+    pub(crate) async fn greet(&self, deadline: Instant) -> Result<Met, CallError> {
         let stage = Stage::default();
         let met = timeout_at(deadline, self.meet(&stage)).await;
-        let (_, _, met) = met.unwrap_or_else(|_| Err(self.late(&stage)))?;
-        if met.verdict == Verdict::NoCluster { Ok(()) } else { self.recognize(&met) }
+        Ok(met.unwrap_or_else(|_| Err(self.late(&stage)))?.2)
     }
 
     /// Whether somebody who knows the secret is the member, and wants to speak to this node.

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | not empty | any | is one of the founders, or has been one |
 //! | empty | has an identity | is a member of that cluster |
-//! | empty | has none | is alone: it waits for `RAFT.CLUSTER INIT` or `JOIN` |
+//! | empty | has none | is alone: it waits for `RAFT.CLUSTER INIT` or `JOIN`, or goes by `cluster.join` |
 //!
 //! A replacement ([`super::replacement`]) goes by its identity, whatever id and members the configuration has.
 //!
@@ -19,13 +19,15 @@ use conf::ClusterConfig;
 
 use super::error::StartError;
 use super::{bootstrap, divergence, refusal, replacement};
-use crate::identity::{Identity, IdentityError, STANDALONE};
+use crate::identity::{self, Identity, IdentityError, STANDALONE};
+use crate::membership::change::Joined;
 use crate::types::{Members, NodeId, Peer};
 use adapter::durable_file;
 
 const FILE: &str = "entry";
 const FOUNDER: &str = "founder";
 const JOINED: &str = "joined";
+const DISCOVERED: &str = "discovered";
 
 /// What a node is enrolled as: its id, its cluster, and how it came there.
 #[derive(Debug)]
@@ -40,6 +42,8 @@ pub(crate) struct Enrollment {
 pub(crate) enum How {
     /// With the others of `cluster.members`.
     Configured(Members),
+    /// With the others that `cluster.join` stood for; see [`super::assembly`].
+    Discovered(Members),
     /// By `RAFT.CLUSTER INIT`.
     Founder(Members),
     /// It is being let in right now.
@@ -54,7 +58,7 @@ impl How {
     /// The members that form the cluster, or have formed it, as the configuration says.
     pub(super) fn members(&self) -> Option<&Members> {
         match self {
-            Self::Configured(members) | Self::Founder(members) => Some(members),
+            Self::Configured(members) | Self::Discovered(members) | Self::Founder(members) => Some(members),
             Self::Joined(_) | Self::Joining | Self::Known => None,
         }
     }
@@ -62,9 +66,10 @@ impl How {
     /// Where the members are, as far as that is known without the log.
     pub(super) fn places(&self) -> HashMap<NodeId, String> {
         match self {
-            Self::Configured(members) | Self::Founder(members) | Self::Joined(members) => {
-                members.iter().map(|(id, peer)| (*id, peer.raft.clone())).collect()
-            }
+            Self::Configured(members)
+            | Self::Discovered(members)
+            | Self::Founder(members)
+            | Self::Joined(members) => members.iter().map(|(id, peer)| (*id, peer.raft.clone())).collect(),
             Self::Joining | Self::Known => HashMap::new(),
         }
     }
@@ -98,6 +103,14 @@ pub(crate) fn find(config: &ClusterConfig) -> Result<Option<Enrollment>, StartEr
 /// The members, with this node among them; without any in the configuration, this node alone.
 pub(crate) fn members(config: &ClusterConfig) -> Result<Members, StartError> {
     let at = |raft: String| Peer { raft, ..Peer::default() };
+    if config.cluster.size > 1 {
+        // Each restored node would be a cluster of its own.
+        return Err(StartError::Config(
+            "cluster.size is set: restore on one node only, with --cluster-size 0. Start the other nodes empty, and \
+             they join it"
+                .to_owned(),
+        ));
+    }
     if config.cluster.members.is_empty() {
         return Ok(Members::from([(config.own_id().max(1), at(config.advertised_raft()))]));
     }
@@ -153,17 +166,32 @@ fn identity(config: &ClusterConfig, members: &Members) -> Result<Identity, Start
 
 /// Writes down how a node comes in, durably.
 pub(crate) fn write(directory: &Path, how: &How) -> Result<(), StartError> {
+    let lines = |members: &Members| -> String {
+        members.iter().map(|(id, peer)| format!("{id}={}\n", peer.raft)).collect()
+    };
     let text = match how {
         How::Founder(_) => format!("{FOUNDER}\n"),
-        How::Joined(members) => {
-            let line = |(id, peer): (&NodeId, &Peer)| format!("{id}={}\n", peer.raft);
-            format!("{JOINED}\n{}", members.iter().map(line).collect::<String>())
-        }
+        How::Joined(members) => format!("{JOINED}\n{}", lines(members)),
+        How::Discovered(members) => format!("{DISCOVERED}\n{}", lines(members)),
         How::Configured(_) | How::Joining | How::Known => return Ok(()),
     };
     std::fs::create_dir_all(directory).map_err(|error| failed(directory, &error))?;
     let path = directory.join(FILE);
     durable_file::write(&path, text.as_bytes()).map_err(|error| failed(&path, &error))
+}
+
+/// Makes a vacant data directory that of a node that a cluster has admitted.
+pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
+    let (Joined { id, cluster_id, members }, own) = (joined, config.advertised_raft());
+    let others = members.into_iter().filter(|(other, peer)| *other != id && peer.raft != own).collect();
+    write(&config.node.data_dir, &How::Joined(others))?;
+    identity::create(&config.node.data_dir, id, &cluster_id)?;
+    Ok(Enrollment { id, cluster_id, how: How::Joining })
+}
+
+/// Whether the node with this data directory is one of those that formed their cluster by `cluster.size`.
+pub fn has_founded(directory: &Path) -> Result<bool, StartError> {
+    Ok(matches!(read(directory, 0, "")?, How::Discovered(_)))
 }
 
 /// A founder has formed its cluster: its log says so from now on.
@@ -186,14 +214,14 @@ pub(super) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<How, Star
     let mut lines = text.lines();
     match lines.next() {
         Some(FOUNDER) => Ok(How::Founder(Members::from([(id, at(raft))]))),
-        Some(JOINED) => {
+        Some(kind @ (JOINED | DISCOVERED)) => {
             let member = |line: &str| {
                 let (id, raft) = line.split_once('=')?;
                 Some((id.parse().ok()?, at(raft)))
             };
             let members: Option<Members> = lines.map(member).collect();
             members
-                .map(How::Joined)
+                .map(if kind == JOINED { How::Joined } else { How::Discovered })
                 .ok_or_else(|| StartError::Config(format!("{} is damaged", path.display())))
         }
         _ => Err(StartError::Config(format!("{} is damaged", path.display()))),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`unclustered`] | a node without a cluster, or on its way into it, until it is a member |
 //! | [`enrollment`] | what a node has to do with a cluster when it starts |
+//! | [`assembly`] | how nodes with one identical configuration become one cluster |
 //! | [`opening`] | its data, opened and found to belong together |
 //! | [`bootstrap`] | how a node whose log is empty comes into its cluster |
 //! | [`rejoin`] | what the others know of a node that comes back with its log |
@@ -28,6 +29,7 @@
 //! its data and asks the others, and then is a [`member`] for as long as it runs. The parts of a member know nothing of
 //! each other but what [`member`] hands them.
 
+mod assembly;
 mod backlog;
 mod bootstrap;
 pub(crate) mod campaign;
@@ -57,8 +59,10 @@ use conf::Live;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
+pub use self::assembly::removal::retire_if_removed;
+pub use self::assembly::survey::finds_cluster;
 pub use self::corruption::{note_if_corrupt, repair};
-pub use self::enrollment::claim_data_dir;
+pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
 use self::unclustered::Unclustered;
 use crate::boxed::Boxed;

@@ -89,7 +89,7 @@ impl Opened {
         };
         match how {
             _ if !self.is_empty() => Ok(None),
-            How::Configured(members) | How::Founder(members) => {
+            How::Configured(members) | How::Discovered(members) | How::Founder(members) => {
                 ask(members, self.beginning(how).unwrap_or_default(), true)
             }
             How::Joined(members) => ask(members, Beginning::default(), false),

@@ -14,10 +14,11 @@ use conf::{ClusterConfig, Live};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
-use super::enrollment::{self, Enrollment, How};
+use super::enrollment::{self, Enrollment};
 use super::error::StartError;
+use crate::discovery::roll::Roll;
 use crate::discovery::{self, NodeDiscovery};
-use crate::identity::{self, EXTENT_FILE, Identity};
+use crate::identity::{EXTENT_FILE, Identity};
 use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
 use crate::network::pool::{CallError, Pool};
@@ -29,7 +30,7 @@ const FILE: &str = "replaces";
 /// Marks a data directory whose content is to be given up. It holds addresses of members, one per line.
 pub(super) const CONDEMNED: &str = "corrupt";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
-const MEMBER_FILES: [&str; 6] = ["identity", "log", EXTENT_FILE, "snapshots", "entry", FILE];
+pub(super) const MEMBER_FILES: [&str; 6] = ["identity", "log", EXTENT_FILE, "snapshots", "entry", FILE];
 /// How long a seed has to prove itself, and to answer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -101,10 +102,15 @@ pub(super) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
     // With a certificate that names the old id, this claim fails, as any under a new id would.
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
+    // First, since it may find this node's address.
+    let seeds = match config.cluster.size {
+        0 => discovery::find_seeds(&seeds(&config)).await,
+        _ => Roll::resolve(&config).await.others(),
+    };
     let join = Join { id: 0, raft: config.advertised_raft(), newest_version: version::newest() };
     let body = wire::encode(&(join, &config.cluster.id));
     let mut outcome = ChangeError::Unreachable("no member answers".to_owned());
-    for seed in discovery::find_seeds(&seeds(&config)).await {
+    for seed in seeds {
         let pool =
             Pool::new(0, NodeDiscovery::new(seed, None), credentials.clone(), Arc::new(Traffic::uncounted()));
         if pool.open_ahead(Instant::now() + CONNECT_TIMEOUT).await.is_err() {
@@ -145,26 +151,28 @@ pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), St
 
 /// Makes a vacant data directory that of the new member.
 pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
-    let (Joined { id, cluster_id, members }, data_dir) = (joined, &config.node.data_dir);
-    let own = config.advertised_raft();
-    let others = members.into_iter().filter(|(other, peer)| *other != id && peer.raft != own).collect();
-    enrollment::write(data_dir, &How::Joined(others))?;
+    let (id, data_dir) = (joined.id, &config.node.data_dir);
+    fs::create_dir_all(data_dir).map_err(failed(data_dir))?;
     durable_file::write(&data_dir.join(FILE), format!("{}\n", config.own_id()).as_bytes())
         .map_err(failed(data_dir))?;
-    identity::create(data_dir, id, &cluster_id)?;
+    let enrollment = enrollment::enroll(config, joined)?;
     tracing::warn!(configured = config.own_id(), node = id, "this node rejoins its cluster under a new id");
-    Ok(Enrollment { id, cluster_id, how: How::Joining })
+    Ok(enrollment)
 }
 
 /// Removes what a start has created in a data directory that was empty, and enrolls it.
 pub(super) fn start_over(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
-    let data_dir = &config.node.data_dir;
-    let empty = data_dir.join(format!("empty-{}.tmp", joined.id));
-    vacate(data_dir, &[], &empty)?;
-    fs::remove_dir_all(empty).map_err(failed(data_dir))?;
+    clear(&config.node.data_dir)?;
     enroll(config, joined)
 }
 
-fn failed(data_dir: &Path) -> impl FnOnce(io::Error) -> StartError {
+/// Removes what a start has created in a data directory that was empty.
+pub(super) fn clear(data_dir: &Path) -> Result<(), StartError> {
+    let empty = data_dir.join(format!("empty-{:08x}.tmp", rand::random::<u32>()));
+    vacate(data_dir, &[], &empty)?;
+    fs::remove_dir_all(empty).map_err(failed(data_dir))
+}
+
+pub(super) fn failed(data_dir: &Path) -> impl FnOnce(io::Error) -> StartError {
     move |error| StartError::Config(format!("{}: {error}", data_dir.display()))
 }

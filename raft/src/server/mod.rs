@@ -183,7 +183,7 @@ impl Server {
         };
         let (head, body) = request.into_parts();
         let sender = caller.node;
-        if !caller.joins {
+        if !caller.joins && sender != 0 {
             node.traffic(sender).received(body.size_hint().lower());
         }
         if let Some(question) = Question::at(head.uri.path()) {

@@ -52,7 +52,7 @@ const WELCOME: &str = "welcome";
 #[derive(Debug)]
 pub(crate) struct Met {
     pub(crate) verdict: Verdict,
-    /// Its id; 0 if it has none yet.
+    /// Its id. Without one, 0 or its consent to found a cluster; see [`crate::node`].
     pub(crate) node: NodeId,
     /// Its cluster; empty if it belongs to none.
     pub(crate) cluster: String,

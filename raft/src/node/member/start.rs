@@ -35,6 +35,7 @@ use crate::network::credentials::Credentials;
 use crate::network::matched::Matched;
 use crate::network::message::Beginning;
 use crate::network::peers::Peers;
+use crate::node::assembly::removal;
 use crate::node::backlog::Backlog;
 use crate::node::bootstrap::Admission;
 use crate::node::campaign::Campaign;
@@ -285,6 +286,11 @@ impl Member {
             spawn(comparison),
             spawn(rebuilder.run()),
         ]);
+        if config.cluster.size > 0 {
+            let leadership = member.leadership.clone();
+            let has_leader = move || leadership.leader().is_some();
+            member.tasks().push(spawn(removal::watch(member.config.clone(), id, cluster_id, has_leader)));
+        }
         // Restored, it has a membership already.
         if let (Some(candidacy), Some(Admission::Form(founders)), None) = (&candidacy, &admission, applied) {
             let formed = candidacy.form(&member.raft, founders).await;

@@ -4,6 +4,7 @@
 //!
 //! It answers clients from the first moment on: what it is, and at once that it cannot serve.
 
+mod assemble;
 mod service;
 
 use std::io;
@@ -119,11 +120,15 @@ impl Unclustered {
         let listener = listener.into_std().map_err(|error| StartError::Config(error.to_string()))?;
         let unclustered = Arc::new(Self::new(config, adapter, Listening::new(listener), None));
         unclustered.answer_callers().map_err(|error| StartError::Config(error.to_string()))?;
-        tracing::info!("this node belongs to no cluster: it waits for RAFT.CLUSTER INIT or JOIN");
-        if !unclustered.config.load().cluster.join.is_empty() {
-            let seeking = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&unclustered).seek()));
-            *unclustered.seeking.lock().unwrap_or_else(PoisonError::into_inner) = Some(seeking);
-        }
+        let (config, node) = (unclustered.config.load_full(), Arc::clone(&unclustered));
+        let seeking = if config.cluster.size > 0 {
+            Some(tokio::spawn(node.assemble()))
+        } else {
+            tracing::info!("this node belongs to no cluster: it waits for RAFT.CLUSTER INIT or JOIN");
+            (!config.cluster.join.is_empty()).then(|| tokio::spawn(node.seek()))
+        };
+        *unclustered.seeking.lock().unwrap_or_else(PoisonError::into_inner) =
+            seeking.map(AbortOnDropHandle::new);
         Ok(unclustered)
     }
 
@@ -136,7 +141,7 @@ impl Unclustered {
     ) -> (Arc<Self>, AbortOnDropHandle<Result<(), StartError>>) {
         let (end, ended) = watch::channel(());
         let members = enrollment.how.places();
-        let voter = matches!(enrollment.how, How::Configured(_) | How::Founder(_));
+        let voter = matches!(enrollment.how, How::Configured(_) | How::Discovered(_) | How::Founder(_));
         let known = members.into_iter().filter(|(id, _)| *id != enrollment.id).map(|(id, raft)| {
             MemberStatus { id, voter, raft, resp: String::new(), connected_ms: 0, node: None }
         });
@@ -186,6 +191,10 @@ impl Unclustered {
             }
             Err(error) => {
                 tracing::warn!(%error, "this node cannot rejoin under a new id");
+                if self.config.load().cluster.size > 0 {
+                    // Its next start is that of a new node, which joins whatever cluster is there.
+                    replacement::clear(&self.config.load().node.data_dir)?;
+                }
                 Err(refusal)
             }
         }
@@ -238,8 +247,12 @@ impl Unclustered {
 
     /// Answers callers that this node belongs to no cluster, until it does.
     fn answer_callers(&self) -> std::io::Result<()> {
-        let config = self.config.load();
-        let credentials = Credentials::of(&self.config, config.node.id, "").map_err(std::io::Error::other)?;
+        self.answer_callers_as(self.config.load().node.id)
+    }
+
+    /// The same, with this in the handshake in place of its id.
+    fn answer_callers_as(&self, node: NodeId) -> std::io::Result<()> {
+        let credentials = Credentials::of(&self.config, node, "").map_err(std::io::Error::other)?;
         let listener = self.listener.try_clone().and_then(TcpListener::from_std)?;
         // It lets nobody in.
         let answering = gate::run(credentials, listener, |_, _| async {});
@@ -270,8 +283,13 @@ impl Unclustered {
     }
 
     async fn init(&self, cluster_id: Option<String>) -> Result<String, ChangeError> {
-        if self.arriving.is_some() {
+        if self.arriving.is_some() || self.member.get().is_some() {
             return Err(ChangeError::AlreadyMember);
+        }
+        if self.config.load().cluster.size > 0 {
+            return Err(refused(
+                "cluster.size is set, so the nodes of cluster.join form the cluster themselves",
+            ));
         }
         let _turn = self.turn.try_lock().map_err(|_| refused("this node is joining a cluster"))?;
         let config = ClusterConfig::clone(&self.config.load());

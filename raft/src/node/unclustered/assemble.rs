@@ -1,0 +1,105 @@
+//! Carries out the steps of [`crate::node::assembly`], until the node is a member.
+
+use std::sync::{Arc, PoisonError};
+
+use conf::ClusterConfig;
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+
+use super::{RETRY, Unclustered};
+use crate::discovery::roll::Roll;
+use crate::membership::change::{ChangeError, Joined};
+use crate::node::assembly::survey::survey;
+use crate::node::assembly::{self, Step, removal};
+use crate::node::enrollment::{self, Enrollment, How};
+use crate::node::error::StartError;
+use crate::node::replacement;
+use crate::{failure, identity};
+
+/// Every how many rounds an unchanged reason to wait is logged again.
+const NOTICE_EVERY: u32 = 60;
+
+impl Unclustered {
+    /// Forms or joins the cluster. An error that waiting cannot cure ends the process.
+    pub(super) async fn assemble(self: Arc<Self>) {
+        let (_joining, _turn) = (self.joining(), self.turn.lock().await);
+        let entered = async {
+            let enrollment = self.obtain_enrollment().await?;
+            tracing::info!(
+                node = enrollment.id,
+                cluster = enrollment.cluster_id,
+                "this node enters a cluster"
+            );
+            let listener = self.listener.try_clone().and_then(TcpListener::from_std).map_err(unusable)?;
+            drop(self.answering.lock().unwrap_or_else(PoisonError::into_inner).take());
+            self.start_member(enrollment, listener).await
+        };
+        match entered.await {
+            // The turn is held, so nobody else has set it.
+            Ok(member) => drop(self.member.set(member)),
+            Err(error) => failure::fail(format!("this node cannot enter its cluster: {error}")),
+        }
+    }
+
+    async fn obtain_enrollment(&self) -> Result<Enrollment, StartError> {
+        let data_dir = self.config.load().node.data_dir.clone();
+        let is_retired = removal::is_retired(&data_dir);
+        if !is_retired && self.adapter.applied().position.index > 0 {
+            return Err(StartError::Lost);
+        }
+        let (mut offered, mut logged, mut round) = (0, String::new(), 0_u32);
+        loop {
+            let config = self.config.load_full();
+            let roll = Roll::resolve(&config).await;
+            let own = roll.own.as_ref().ok().filter(|_| !is_retired);
+            let consent = own.map_or(0, |own| assembly::consent(&config, &roll, *own));
+            if consent != offered {
+                self.answer_callers_as(consent).map_err(unusable)?;
+                offered = consent;
+            }
+            let seen = survey(&self.config, roll.others(), 0).await;
+            let reason = match assembly::decide(&config, &roll, &seen, !is_retired) {
+                Step::Found { id, cluster } => {
+                    let configured = Some(config.cluster.id.clone()).filter(|id| !id.is_empty());
+                    let cluster_id =
+                        cluster.or(configured).unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
+                    let how = How::Discovered(assembly::founders(&roll));
+                    enrollment::write(&data_dir, &how)?;
+                    identity::create(&data_dir, id, &cluster_id)?;
+                    adapter::failpoint::reached("founder-enrolled");
+                    return Ok(Enrollment { id, cluster_id, how });
+                }
+                Step::Join(members) => match self.admission(&config, &members).await {
+                    Ok(joined) => {
+                        if is_retired {
+                            removal::discard(&data_dir, &*self.adapter).await?;
+                        }
+                        return enrollment::enroll(&config, joined);
+                    }
+                    Err(error) => format!("the cluster has not let it in: {error}"),
+                },
+                Step::Wait(reason) => reason,
+            };
+            if reason != logged || round.is_multiple_of(NOTICE_EVERY) {
+                tracing::info!(reason, "this node waits for its cluster");
+                logged = reason;
+            }
+            round = round.wrapping_add(1);
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Asks to be added or, if a member has this node's address, to replace it.
+    async fn admission(&self, config: &ClusterConfig, members: &[String]) -> Result<Joined, ChangeError> {
+        match self.ask(members).await {
+            Err(ChangeError::IdUsed | ChangeError::Refused(_)) if config.cluster.rejoin => {
+                replacement::ask(&self.config).await
+            }
+            answer => answer,
+        }
+    }
+}
+
+fn unusable(error: std::io::Error) -> StartError {
+    StartError::Config(format!("listen.raft: {error}"))
+}
