@@ -31,6 +31,7 @@ help:
 	@echo 'make test-console  the web console in Chromium, through a leader kill (SCREENSHOTS=DIR)'
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
 	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
+	@echo 'make kubernetes  the Helm chart on a real API server, and the Compose example (needs micromamba)'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
 	@echo 'make bench   performance targets, and a comparison with Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
 	@echo 'make build   the binary: $$CARGO_TARGET_DIR/release/raft-proxy'
@@ -178,6 +179,25 @@ bench: build deps-bench node
 	$(CARGO) build --release --locked --package tests --bin bench --bin kiwi-stand-in
 	$(if $(BENCH),,$(CARGO_TARGET_DIR)/release/bench --targets all)
 	$(CARGO_TARGET_DIR)/release/bench $(BENCH)
+
+# The Helm chart on a real API server, and the Compose example. It needs root, for namespaces. Kiwi is the stand-in,
+# unless KIWI_BIN is set.
+.PHONY: kubernetes lint-kubernetes
+KUBERNETES_TOOLS ?= $(HOME)/.cache/kiwi-raft/kubernetes
+kubernetes:
+	@scripts/install-deps.sh kubernetes
+	@[ -x $(KUBERNETES_TOOLS)/bin/helm ] || micromamba create --yes --quiet --prefix $(KUBERNETES_TOOLS) \
+	  --override-channels --channel conda-forge kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose
+	$(if $(RAFT_PROXY_BIN),,$(TEST_CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in)
+	$(if $(filter 0,$(shell id -u)),,sudo) env TOOLS=$(KUBERNETES_TOOLS)/bin \
+	  RAFT_PROXY_BIN=$(or $(RAFT_PROXY_BIN),$(CARGO_TARGET_DIR)/release/raft-proxy) \
+	  KIWI_BIN=$(or $(KIWI_BIN),$(CARGO_TARGET_DIR)/release/kiwi-stand-in) tests/kubernetes/run $(TESTS)
+
+lint: lint-kubernetes
+lint-kubernetes: python
+	shellcheck tests/kubernetes/run
+	$(PYTHON_ENV)/bin/ruff check --no-cache tests/kubernetes
+	$(PYTHON_ENV)/bin/mypy --strict --cache-dir /dev/null tests/kubernetes
 
 deny:
 	cargo deny check

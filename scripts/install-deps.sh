@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs what is missing on a Debian or Ubuntu machine that has a Rust toolchain and a C compiler.
 #   install-deps.sh build    libclang, for RocksDB's bindings
+#   install-deps.sh kubernetes  also what runs pods as processes: bubblewrap, ip, openssl, Python, redis-cli
 #   install-deps.sh test     also what the tests start: redis-server, redis-cli, curl, openssl, dnsmasq, ip and tc, Python, Node with npm,
 #                            HAProxy, Sidekiq, Prometheus; the linters; cargo-nextest
 #   install-deps.sh bench    also the peers of the benchmark: etcd
@@ -58,6 +59,13 @@ case $what in
         need_command prometheus prometheus
         need_command rubocop rubocop
         need_command shellcheck shellcheck
+        ;;
+    kubernetes)
+        need_command bwrap bubblewrap
+        need_command ip iproute2
+        need_command openssl openssl
+        need_command python3 python3
+        need_command redis-cli redis-tools
         ;;
     *)
         echo "install-deps.sh: unknown part '$what'" >&2

@@ -1,15 +1,21 @@
 # Three nodes, each a Kiwi and its sidecar, on one machine. Set the two images, the secret and the password, in the
 # environment or in a file named .env beside this one; `head -c 24 /dev/urandom | base64` makes good ones:
-#   KIWI_IMAGE=...        an image with /usr/local/bin/kiwi and bash
-#   RAFT_PROXY_IMAGE=...  an image with /usr/local/bin/raft-proxy
+#   KIWI_IMAGE=...        an image with /usr/local/bin/kiwi, bash and sleep
+#   RAFT_PROXY_IMAGE=...  the image that `make dist` builds, or another with raft-proxy on its PATH
 #   CLUSTER_SECRET=...    16 characters or more
-#   CLIENT_PASSWORD=...   what clients AUTH with: to a container they come from another machine, and without a password
-#                         only its own is served (protected mode)
+#   CLIENT_PASSWORD=...   required, because every client of a container is remote
 # Clients: 127.0.0.1:6401, 6402, 6403.
 name: three-kiwi-nodes
 
-x-kiwi: &kiwi
+# Holds the network of a Kiwi and its sidecar, as a pod does. They share a loopback, and either can restart alone.
+x-node: &node
   image: ${KIWI_IMAGE:?set KIWI_IMAGE to an image with a Kiwi}
+  entrypoint: ["sleep", "infinity"]
+  init: true
+  restart: unless-stopped
+
+x-kiwi: &kiwi
+  image: ${KIWI_IMAGE}
   entrypoint: ["/usr/local/bin/kiwi", "--config", "/etc/kiwi.conf"]
   configs: [{ source: kiwi, target: /etc/kiwi.conf }]
   restart: unless-stopped
@@ -23,13 +29,13 @@ x-kiwi: &kiwi
 
 x-proxy: &proxy
   image: ${RAFT_PROXY_IMAGE:?set RAFT_PROXY_IMAGE to an image with raft-proxy}
-  entrypoint: ["/usr/local/bin/raft-proxy", "serve"]
+  entrypoint: ["raft-proxy", "serve"]
   restart: unless-stopped
   stop_grace_period: 30s
   ulimits: { nofile: 65536 }
   # Healthy while some node leads. It finds the password in the environment.
   healthcheck:
-    test: ["CMD", "/usr/local/bin/raft-proxy", "status", "--addr", "127.0.0.1:6400"]
+    test: ["CMD", "raft-proxy", "status", "--addr", "127.0.0.1:6400"]
     interval: 5s
     timeout: 3s
     start_period: 30s
@@ -41,60 +47,49 @@ x-settings: &settings
   RAFT_PROXY_LISTEN_PASSWORD: ${CLIENT_PASSWORD:?set CLIENT_PASSWORD to what clients AUTH with}
   RAFT_PROXY_LISTEN_FAILURE_REPLIES: retryable
   RAFT_PROXY_CLUSTER_SECRET: ${CLUSTER_SECRET:?set CLUSTER_SECRET to 16 characters or more}
-  RAFT_PROXY_CLUSTER_MEMBERS: 1=proxy1:16400,2=proxy2:16400,3=proxy3:16400
+  RAFT_PROXY_CLUSTER_JOIN: proxy1:16400,proxy2:16400,proxy3:16400
+  RAFT_PROXY_CLUSTER_SIZE: "3"
   RAFT_PROXY_STORAGE_KIND: kiwi
+  RAFT_PROXY_STORAGE_ADDRESS: 127.0.0.1:7379
 
+# A sidecar depends on its Kiwi, so that it stops first and can still flush.
 services:
-  kiwi1: { <<: *kiwi, networks: [node1], volumes: ["kiwi1:/var/lib/kiwi"] }
-  kiwi2: { <<: *kiwi, networks: [node2], volumes: ["kiwi2:/var/lib/kiwi"] }
-  kiwi3: { <<: *kiwi, networks: [node3], volumes: ["kiwi3:/var/lib/kiwi"] }
+  node1: { <<: *node, networks: { cluster: { aliases: [proxy1] } }, ports: ["127.0.0.1:6401:6400"] }
+  kiwi1: { <<: *kiwi, network_mode: "service:node1", volumes: ["kiwi1:/var/lib/kiwi"] }
   proxy1:
     <<: *proxy
-    networks: [cluster, node1]
-    ports: ["127.0.0.1:6401:6400"]
+    network_mode: service:node1
+    depends_on: [kiwi1]
     volumes: ["proxy1:/var/lib/raft-proxy"]
-    environment:
-      <<: *settings
-      RAFT_PROXY_NODE_ID: "1"
-      RAFT_PROXY_STORAGE_ADDRESS: kiwi1:7379
-      RAFT_PROXY_ADVERTISE_RESP: 127.0.0.1:6401
-      RAFT_PROXY_ADVERTISE_RAFT: proxy1:16400
+    environment: { <<: *settings, RAFT_PROXY_ADVERTISE_RESP: "127.0.0.1:6401" }
+
+  node2: { <<: *node, networks: { cluster: { aliases: [proxy2] } }, ports: ["127.0.0.1:6402:6400"] }
+  kiwi2: { <<: *kiwi, network_mode: "service:node2", volumes: ["kiwi2:/var/lib/kiwi"] }
   proxy2:
     <<: *proxy
-    networks: [cluster, node2]
-    ports: ["127.0.0.1:6402:6400"]
+    network_mode: service:node2
+    depends_on: [kiwi2]
     volumes: ["proxy2:/var/lib/raft-proxy"]
-    environment:
-      <<: *settings
-      RAFT_PROXY_NODE_ID: "2"
-      RAFT_PROXY_STORAGE_ADDRESS: kiwi2:7379
-      RAFT_PROXY_ADVERTISE_RESP: 127.0.0.1:6402
-      RAFT_PROXY_ADVERTISE_RAFT: proxy2:16400
+    environment: { <<: *settings, RAFT_PROXY_ADVERTISE_RESP: "127.0.0.1:6402" }
+
+  node3: { <<: *node, networks: { cluster: { aliases: [proxy3] } }, ports: ["127.0.0.1:6403:6400"] }
+  kiwi3: { <<: *kiwi, network_mode: "service:node3", volumes: ["kiwi3:/var/lib/kiwi"] }
   proxy3:
     <<: *proxy
-    networks: [cluster, node3]
-    ports: ["127.0.0.1:6403:6400"]
+    network_mode: service:node3
+    depends_on: [kiwi3]
     volumes: ["proxy3:/var/lib/raft-proxy"]
-    environment:
-      <<: *settings
-      RAFT_PROXY_NODE_ID: "3"
-      RAFT_PROXY_STORAGE_ADDRESS: kiwi3:7379
-      RAFT_PROXY_ADVERTISE_RESP: 127.0.0.1:6403
-      RAFT_PROXY_ADVERTISE_RAFT: proxy3:16400
+    environment: { <<: *settings, RAFT_PROXY_ADVERTISE_RESP: "127.0.0.1:6403" }
 
-# A Kiwi is reached by its own sidecar alone.
 networks:
   cluster:
-  node1: { internal: true }
-  node2: { internal: true }
-  node3: { internal: true }
 
 volumes: { kiwi1: , kiwi2: , kiwi3: , proxy1: , proxy2: , proxy3: }
 
 configs:
   kiwi:
     content: |
-      binding 0.0.0.0
+      binding 127.0.0.1
       port 7379
       data-dir /var/lib/kiwi/db
       log-dir /var/lib/kiwi/logs

@@ -1,0 +1,180 @@
+"""Installs the chart against a real API server, and runs its pods."""
+
+import os
+import shlex
+import socket
+import ssl
+import sys
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+from control_plane import ControlPlane
+from release import CHART, NAME, Release, Writer
+from sandbox import KIWI_IMAGE, PROXY_IMAGE, redis, run, wait_for
+
+KIWI = ["kiwi.enabled=true", f"kiwi.image.repository={KIWI_IMAGE}", "kiwi.image.tag=test"]
+
+
+class Rendering(unittest.TestCase):
+    def test_the_chart_passes_lint(self) -> None:
+        for values in ([], [*KIWI, "tls.enabled=true", "priorityClassName=high", "podLabels.team=data"]):
+            run("helm", "lint", "--strict", CHART, "--set", ",".join([f"image.repository={PROXY_IMAGE}", *values]))
+
+    def test_the_chart_has_the_version_of_the_binary(self) -> None:
+        version = run(os.environ["RAFT_PROXY_BIN"], "--version").split()[1]
+        rendered = run("helm", "template", CHART, "--set", f"image.repository={PROXY_IMAGE}")
+        self.assertIn(f'image: "{PROXY_IMAGE}:{version}"', rendered)
+
+    def test_bad_values_are_explained(self) -> None:
+        for value, message in [
+            ("image.repository=", "image.repository must be set"),
+            ("kiwi.enabled=true", "kiwi.image.repository and kiwi.image.tag"),
+            ("replicaCount=0", "replicaCount"),
+            ("replicas=5", "replicas"),
+            ("config.cluster.size=5", "config.cluster.size is set by the chart"),
+            ("config.listen.password=x", "use auth.existingSecret"),
+            (",".join([*KIWI, "kiwi.config.binding=0.0.0.0"]), "kiwi.config.binding is set by the chart"),
+        ]:
+            with self.subTest(value), self.assertRaises(RuntimeError) as refusal:
+                run("helm", "template", CHART, "--set", f"image.repository={PROXY_IMAGE},{value}")
+            self.assertIn(message, str(refusal.exception).partition(" failed: ")[2])
+
+
+class Installed(unittest.TestCase):
+    api: ControlPlane
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        directory = tempfile.TemporaryDirectory()
+        cls.addClassCleanup(directory.cleanup)
+        cls.api = ControlPlane(Path(directory.name))
+        cls.addClassCleanup(cls.api.close)
+
+    def prepare(self, namespace: str) -> Release:
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.directory, self.has_passed = Path(directory.name), False
+        self.release = Release(self.api, namespace, self.directory)
+        self.addCleanup(self.show_logs_of_a_failure)
+        self.addCleanup(self.release.kubelet.close)
+        return self.release
+
+    def show_logs_of_a_failure(self) -> None:
+        if not self.has_passed:
+            print(*self.release.kubelet.incidents, sep="\n", file=sys.stderr)
+            for log in sorted(self.directory.glob("*.log")):
+                print(f"--- {log.name}", *log.read_text().splitlines()[-40:], sep="\n", file=sys.stderr)
+
+    def start_writer(self) -> Writer:
+        writer = Writer(self.release)
+        self.addCleanup(writer.stop)
+        wait_for("a write", lambda: writer.keys)
+        return writer
+
+    def finish(self, writer: Writer) -> None:
+        """Checks that every pod has every acknowledged write, and that no container has crashed."""
+        writer.stop()
+        for address in self.release.ready():
+            self.assertEqual(self.release.ask(address, "EXISTS", *writer.keys), str(len(writer.keys)))
+        self.assertEqual(self.release.kubelet.incidents, [])
+        self.has_passed = True
+
+    def scale_up_down_and_up(self) -> dict[str, int]:
+        release, pods = self.release, self.release.kubelet.pods
+        three, uids = release.settle(3), {name: pod.uid for name, pod in pods.items()}
+        release.upgrade("replicaCount=5")
+        first, volume = release.settle(5), pods[f"{NAME}-4"].volumes["data"]
+        with self.assertRaisesRegex(RuntimeError, "from 5 to 2 would lose the majority"):
+            release.upgrade("replicaCount=2")
+        release.upgrade("replicaCount=3")
+        self.assertEqual(release.settle(3), three)
+        self.assertTrue((volume / "node/identity").exists())
+        release.upgrade("replicaCount=5")
+        second = release.settle(5)
+        self.assertEqual(pods[f"{NAME}-4"].volumes["data"], volume)
+        self.assertEqual(set(first.values()) & set(second.values()), set(three.values()))
+        self.assertEqual({name: pods[name].uid for name in uids}, uids, "scaling restarts no pod")
+        return second
+
+    def lose_volume(self, ordinal: int, ids: dict[str, int]) -> None:
+        release, name = self.release, f"{NAME}-{ordinal}"
+        old = release.kubelet.pods[name]
+        release.kubectl("delete", "pvc", f"data-{name}", "--wait=false")
+        release.kubectl("delete", "pod", name)
+        wait_for("a new pod", lambda: release.kubelet.pods[name] is not old)
+        now = release.settle(len(ids))
+        self.assertNotEqual(release.kubelet.pods[name].volumes["data"], old.volumes["data"])
+        self.assertEqual([pod for pod in ids if now[pod] != ids[pod]], [name])
+
+    def run_command_of(self, notes: str) -> None:
+        command = shlex.split(next(line for line in notes.splitlines() if " exec " in line).partition(" -- ")[2])
+        done = self.release.kubelet.pods[f"{NAME}-0"].containers["raft-proxy"].execute(command)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn(f"{NAME}-2.", done.stdout)
+
+    def test_embedded_engine(self) -> None:
+        release = self.prepare("embedded")
+        notes = release.install("config.limits.max_clients=2000", "config.log.max_file_bytes=20000000")
+        release.password = release.kubelet.secret(f"{NAME}-auth")["password"]
+        release.settle(3)
+        self.run_command_of(notes)
+        address = release.ready()[0]
+        self.assertIn("NOAUTH", redis(address, 6400, "", "SET", "k", "v"))
+        self.assertEqual(release.ask(address, "CONFIG", "GET", "maxclients").split(), ["maxclients", "2000"])
+        writer = self.start_writer()
+        ids = self.scale_up_down_and_up()
+
+        # A rolling restart, in which one pod stays away for several times `remove_dead_after`.
+        before = {pod.uid for pod in release.kubelet.pods.values()}
+        release.kubelet.unschedulable.add(f"{NAME}-4")
+        release.upgrade("config.limits.max_clients=3000")
+        wait_for("the first pod to stop", lambda: not release.kubelet.pods[f"{NAME}-4"].containers["raft-proxy"].runs())
+        time.sleep(10)
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"{NAME}-0"}}
+        evict = f"{release.kubelet.core}/pods/{NAME}-0/eviction?dryRun=All"
+        self.assertEqual(self.api.request("POST", evict, eviction)[0], 429)
+        release.kubelet.unschedulable.clear()
+        self.assertEqual(release.settle(5), ids)
+        self.assertFalse(before & {pod.uid for pod in release.kubelet.pods.values()})
+        wait_for("the budget to allow an eviction", lambda: self.api.request("POST", evict, eviction)[0] == 201)
+
+        self.lose_volume(0, ids)
+
+        # All pods stop, and return with other addresses and secrets.
+        writer.stop()
+        ids = release.settle(5)
+        self.api.tool("helm", "uninstall", "db", "--namespace", release.namespace)
+        wait_for("the pods to stop", lambda: not release.kubectl("get", "pods", "--output=name"))
+        release.install("replicaCount=5")
+        release.password = release.kubelet.secret(f"{NAME}-auth")["password"]
+        self.assertEqual(release.settle(5), ids)
+        self.finish(writer)
+
+    def test_kiwi_with_tls_and_an_existing_secret(self) -> None:
+        release = self.prepare("kiwi")
+        release.password = os.urandom(16).hex()
+        keys = [f"--from-literal=password={release.password}", f"--from-literal=cluster-secret={os.urandom(16).hex()}"]
+        release.kubectl("create", "secret", "generic", "own", *keys)
+        notes = release.install(*KIWI, "tls.enabled=true", "auth.existingSecret=own")
+        authority = self.directory / "ca.crt"
+        authority.write_text(release.kubelet.secret(f"{NAME}-tls")["ca.crt"])
+        release.client_options = ["--tls", "--cacert", str(authority)]
+        release.settle(3)
+        self.run_command_of(notes)
+        address = release.ready()[0]
+        self.assertNotEqual(redis(address, 6400, release.password, "PING"), "PONG")
+        self.assertIn("Connection refused", redis(address, 7379, "", "PING"))
+        with socket.create_connection((address, 6400)) as plain:
+            ssl.create_default_context(cafile=authority).wrap_socket(plain, server_hostname=f"{NAME}.kiwi.svc").close()
+        with self.assertRaisesRegex(RuntimeError, "kiwi.enabled cannot change"):
+            release.upgrade("kiwi.enabled=false")
+
+        writer = self.start_writer()
+        self.lose_volume(1, self.scale_up_down_and_up())
+        writer.stop()
+        for pod in release.kubelet.pods.values():
+            exists = ["ip", "netns", "exec", pod.network.name, "redis-cli", "-p", "7379", "EXISTS", *writer.keys]
+            wait_for(f"every key on the Kiwi of {pod.name}", lambda: run(*exists).strip() == str(len(writer.keys)))  # noqa: B023
+        self.finish(writer)
