@@ -30,6 +30,7 @@ help:
 	@echo 'make test    format, lints, documentation, all tests'
 	@echo 'make test-console  the web console in Chromium, through a leader kill (SCREENSHOTS=DIR)'
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
+	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
 	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
 	@echo 'make kubernetes  the Helm chart on a real API server, and the Compose example (needs micromamba)'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
@@ -148,6 +149,14 @@ failover: export FAULTS ?= 200
 failover: export ENGINES ?= embedded
 failover: python node
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
+
+# Scheduled backups against a SeaweedFS that the tests start on loopback. Installing it needs micromamba.
+SEAWEEDFS ?= $(HOME)/.cache/kiwi-raft/seaweedfs
+.PHONY: test-s3
+test-s3: export WEED = $(SEAWEEDFS)/bin/weed
+test-s3: deps-test
+	@[ -x $(WEED) ] || micromamba create --yes --quiet --prefix $(SEAWEEDFS) --channel conda-forge seaweedfs
+	$(RUN_TESTS) --run-ignored all -E 'test(/^backup::scheduled::s3::/)'
 
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
 proof: deps-test

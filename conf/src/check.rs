@@ -22,6 +22,7 @@ pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
     placeholders(loaded)?;
     encryption(loaded)?;
     files(loaded)?;
+    crate::backup::check(loaded)?;
     if loaded.config.cluster.enabled { membership(loaded) } else { Ok(()) }
 }
 

@@ -45,6 +45,8 @@ pub struct ClusterConfig {
     pub audit: Audit,
     /// The metric history.
     pub metrics: Metrics,
+    /// Scheduled backups.
+    pub backup: crate::backup::Backup,
 }
 
 /// `[node]`

@@ -5,6 +5,7 @@
 //! | [`output_limits`], [`keyspace_events`] | options that Redis has, in its words |
 //! | [`redis_parameters`] | parameters of Redis that no option stands for |
 //! | [`member`], [`memory_bound`], [`consistency`], [`tls`] | values that are more than a number or a text |
+//! | [`backup`] | the options of scheduled backups |
 //! | [`config`], [`defaults`] | the finished configuration that the rest of the system is given |
 //! | [`options`] | every option, declared once: unit, default, range, one sentence |
 //! | [`value`], [`expected`] | how the text of a value is read and written, and why one is refused |
@@ -22,6 +23,7 @@
 //!
 //! Nothing here opens a socket or writes a file.
 
+pub mod backup;
 pub mod change;
 pub mod check;
 pub mod config;

@@ -118,6 +118,29 @@ groups:
         annotations:
           summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within two weeks."
 
+      - alert: KiwiRaftBackupOverdue
+        expr: (time() - max by (job) (raft_proxy_backup_last_success_timestamp_seconds + 1.5 * raft_proxy_backup_interval_seconds)) * max by (job) (raft_proxy_backup_enabled) > 0
+        for: 30m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The scheduled backup of {{ $labels.job }} is overdue."
+
+      - alert: KiwiRaftBackupFailing
+        expr: max by (job) (raft_proxy_backup_failing) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Backups of {{ $labels.job }} keep failing; INFO backup has the error."
+
+      - alert: KiwiRaftLogArchiveLagging
+        expr: min by (job) (raft_proxy_backup_log_lag_seconds) > 900
+        labels:
+          severity: warning
+        annotations:
+          summary: "The log archive of {{ $labels.job }} is more than 15 minutes behind."
+
       - alert: KiwiRaftAuditLogFailing
         expr: raft_proxy_audit_failing == 1
         for: 1m

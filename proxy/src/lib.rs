@@ -33,6 +33,7 @@
 //! | [`shared_state`] | reads the proxies' own replicated state |
 //! | [`shedding`] | disconnects waiting clients of a node without a majority |
 //! | [`audit`] | the audit log: who has come in, who was refused, who has changed what |
+//! | [`backup`] | scheduled backups and the log archive |
 //! | [`age`] | files that are encrypted with a passphrase |
 //! | [`protection`] | protected mode: who is served while no password is set |
 //! | [`stalls`] | detects that the process was paused |
@@ -47,6 +48,7 @@ pub mod adoption;
 mod age;
 pub mod audit;
 mod available_memory;
+mod backup;
 mod blocked;
 mod caches;
 pub mod cli;

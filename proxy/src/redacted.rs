@@ -7,7 +7,7 @@ use adapter::command::arg;
 const REDACTED: &[u8] = b"(redacted)";
 
 /// What the names of options have that hold secrets.
-const SECRETS: &[&str] = &["pass", "auth", "secret"];
+const SECRETS: &[&str] = &["pass", "auth", "secret", "access_key"];
 
 /// The ACL rules that are single words.
 const ACL_KEYWORDS: &[&str] = &[

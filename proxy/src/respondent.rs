@@ -7,6 +7,7 @@
 //! | 3 | Pub/Sub, after a log index |
 //! | 4 | cluster-wide settings have changed at a log index |
 //! | 5 | the address of the Sentinel listener |
+//! | 6 | the status of scheduled backups |
 //!
 //! A question about anything else, or one that is malformed, is answered with nothing.
 
@@ -35,6 +36,8 @@ pub(crate) enum Topic {
     Settings = 4,
     /// [`crate::front::sentinel`]
     Sentinel = 5,
+    /// [`crate::backup::status`]
+    Backup = 6,
 }
 
 /// A question about something.
@@ -56,14 +59,15 @@ pub(crate) struct Responder {
     pub(crate) in_log: Weak<LogLink>,
     pub(crate) settings: Weak<ClusterSettings>,
     pub(crate) sentinel_address: Bytes,
+    pub(crate) backups: Arc<crate::backup::status::Status>,
 }
 
 impl Responder {
     async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
-        use Topic::{Blocked, PubSub, PubSubAfter, Sentinel, Settings};
+        use Topic::{Backup, Blocked, PubSub, PubSubAfter, Sentinel, Settings};
         let code = question.try_get_u8().ok()?;
         Some(
-            match [PubSub, Blocked, PubSubAfter, Settings, Sentinel]
+            match [PubSub, Blocked, PubSubAfter, Settings, Sentinel, Backup]
                 .into_iter()
                 .find(|topic| *topic as u8 == code)?
             {
@@ -78,6 +82,7 @@ impl Responder {
                     Bytes::new()
                 }
                 Sentinel => self.sentinel_address,
+                Backup => self.backups.encode()?,
             },
         )
     }

@@ -44,6 +44,8 @@ pub struct Session {
     pub snapshots: Vec<Hold>,
     /// How recent its reads are.
     pub consistency: Consistency,
+    /// The client has chosen that level with `RAFT.CONSISTENCY`.
+    pub(crate) has_chosen_consistency: bool,
     /// No write of this connection, and nothing that it has read, stands behind this index of the log.
     pub seen: u64,
     /// The index of its last write that was acknowledged; 0 for none.
@@ -90,6 +92,7 @@ impl Session {
             closing: false,
             snapshots: Vec::new(),
             consistency: config.default_consistency(),
+            has_chosen_consistency: false,
             seen: 0,
             written: 0,
             watched: Watched::default(),

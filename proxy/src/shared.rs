@@ -14,6 +14,7 @@ use tokio::sync::Mutex;
 
 use crate::adoption::Adoption;
 use crate::audit::Audit;
+use crate::backup;
 use crate::blocked::Blocked;
 use crate::clients::Clients;
 use crate::cluster_settings::ClusterSettings;
@@ -48,6 +49,8 @@ pub struct Shared {
     pub reloader: Arc<Reloader>,
     /// The part of it that is set for the whole cluster.
     pub(crate) settings: Arc<ClusterSettings>,
+    /// The state of scheduled backups.
+    pub(crate) backups: Arc<backup::status::Status>,
     /// What Sentinel clients have been told.
     pub(crate) sentinel: Sentinel,
     /// Who has come in, who was refused, and who has changed what.
@@ -116,7 +119,9 @@ impl Shared {
         handle.adapter().listeners().add(Arc::new(events));
         let (users, blocked) = (Users::new(handle.clone(), config.clone()), Blocked::new(handle.clone()));
         let settings = ClusterSettings::new(handle.clone(), Arc::clone(&reloader));
+        let backups = Arc::new(backup::status::Status::new(&config.load()));
         let responder = Responder {
+            backups: Arc::clone(&backups),
             subscriptions,
             heard: Arc::default(),
             in_log: Arc::downgrade(&pubsub.in_log),
@@ -143,6 +148,7 @@ impl Shared {
             config: config.clone(),
             reloader,
             settings,
+            backups,
             sentinel: Sentinel::default(),
             audit,
             guesses: Guesses::default(),

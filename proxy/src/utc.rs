@@ -12,6 +12,23 @@ pub(crate) fn rfc3339(ms: u64) -> String {
     format!("{date}T{time}Z")
 }
 
+/// The same without separators, for file names: `20260131T235959.123Z`.
+pub(crate) fn compact(ms: u64) -> String {
+    rfc3339(ms).replace(['-', ':'], "")
+}
+
+/// Reads what [`compact`] writes.
+pub(crate) fn parse_compact(text: &str) -> Option<u64> {
+    let time = chrono::NaiveDateTime::parse_from_str(text, "%Y%m%dT%H%M%S%.3fZ").ok()?;
+    time.and_utc().timestamp_millis().try_into().ok()
+}
+
+/// Reads a time of RFC 3339 in any zone, or what [`readable`] writes, as Unix milliseconds.
+pub(crate) fn parse_rfc3339(text: &str) -> Option<u64> {
+    let time = chrono::DateTime::parse_from_rfc3339(&text.trim().replace(" UTC", "Z")).ok()?;
+    time.timestamp_millis().try_into().ok()
+}
+
 fn parts(ms: u64) -> (String, String) {
     let (days, ms) = (ms / 86_400_000, ms % 86_400_000);
     let (year, month, day) = date(days);

@@ -35,6 +35,7 @@
 //! | [`membership`] | who belongs to the cluster and who leads it, as operators change it |
 //! | [`node`] | a member of a cluster, put together |
 //! | [`backup`] | a snapshot as a backup |
+//! | [`by_directory`] | a part of a running node, found by its data directory |
 //! | [`restore`] | data directories from a backup |
 //! | [`recover`] | a cluster of one, from a node of a cluster that has lost its majority for good |
 //! | [`standalone`] | the same storage without a cluster |
@@ -59,6 +60,7 @@ pub mod backup;
 mod beat;
 mod boot_clock;
 pub mod boxed;
+mod by_directory;
 pub mod checkpoint;
 pub mod codec;
 mod committed;

@@ -1,6 +1,7 @@
 //! The head of an encrypted file: its key, wrapped with a key that is made from the passphrase.
 
 use std::io::{BufRead, Read};
+use std::sync::PoisonError;
 
 use aws_lc_rs::aead::{Aad, Nonce};
 use aws_lc_rs::hmac;
@@ -21,6 +22,9 @@ const MAX_LINE: u64 = 256;
 
 /// The key of a file.
 pub(super) type FileKey = [u8; 16];
+
+/// The salt, the work and the result of the last run of scrypt.
+pub(super) type Stretched = (Vec<u8>, u32, [u8; 32]);
 
 /// A new key, and the head that holds it.
 pub(super) fn make(passphrase: &Passphrase) -> Result<(Vec<u8>, FileKey), AgeError> {
@@ -77,12 +81,18 @@ fn mac_key(key: &FileKey) -> Result<hmac::Key, AgeError> {
 }
 
 /// Makes a key from a passphrase, at a cost.
-fn stretch(Passphrase(text): &Passphrase, salt: &[u8], work: u32) -> Result<[u8; 32], AgeError> {
+fn stretch(Passphrase(text, last): &Passphrase, salt: &[u8], work: u32) -> Result<[u8; 32], AgeError> {
     let salt = [b"age-encryption.org/v1/scrypt", salt].concat();
+    // Held meanwhile, so that the memory of scrypt is needed only once.
+    let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, _, key)) = last.as_ref().filter(|last| last.0 == salt && last.1 == work) {
+        return Ok(*key);
+    }
     let params =
         u8::try_from(work).ok().and_then(|work| Params::new(work, 8, 1).ok()).ok_or(AgeError::Key)?;
     let mut key = [0; 32];
     scrypt(text, &salt, &params, &mut key).map_err(|_| AgeError::Key)?;
+    *last = Some((salt, work, key));
     Ok(key)
 }
 

@@ -23,6 +23,7 @@ mod payload;
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
 use aws_lc_rs::aead::{CHACHA20_POLY1305, LessSafeKey, UnboundKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};
@@ -74,7 +75,7 @@ impl From<AgeError> for io::Error {
 
 /// What somebody has to know who opens a file.
 #[derive(Clone)]
-pub(crate) struct Passphrase(Vec<u8>);
+pub(crate) struct Passphrase(Vec<u8>, Arc<Mutex<Option<header::Stretched>>>);
 
 impl Passphrase {
     /// Reads it from a file: everything but the end of the last line.
@@ -86,7 +87,7 @@ impl Passphrase {
         }
         let end = text.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n')).map_or(0, |last| last + 1);
         text.truncate(end);
-        if text.is_empty() { Err(AgeError::NoPassphrase) } else { Ok(Self(text)) }
+        if text.is_empty() { Err(AgeError::NoPassphrase) } else { Ok(Self(text, Arc::default())) }
     }
 
     /// Whether an editor has put one in front. It stays, since existing backups are encrypted with it.
@@ -130,13 +131,30 @@ impl<W: Write> Write for Output<W> {
 }
 
 /// Encrypts what is written to the answer, if a passphrase is given.
-pub(crate) fn seal<W: Write>(mut output: W, passphrase: Option<&Passphrase>) -> Result<Output<W>, AgeError> {
+pub(crate) fn seal<W: Write>(output: W, passphrase: Option<&Passphrase>) -> Result<Output<W>, AgeError> {
     let Some(passphrase) = passphrase else { return Ok(Output::Plain(output)) };
-    let (head, key) = header::make(passphrase)?;
-    let nonce: [u8; 16] = rand::random();
-    output.write_all(&head)?;
-    output.write_all(&nonce)?;
-    Ok(Output::Sealed(Sealed::new(output, payload_key(&key, &nonce)?)))
+    SharedKey::new(passphrase)?.seal(output)
+}
+
+/// A file key with its head. Files that share one cost a single run of scrypt; each still has its own payload key,
+/// which is derived from a random nonce.
+pub(crate) struct SharedKey {
+    head: Vec<u8>,
+    key: header::FileKey,
+}
+
+impl SharedKey {
+    pub(crate) fn new(passphrase: &Passphrase) -> Result<Self, AgeError> {
+        header::make(passphrase).map(|(head, key)| Self { head, key })
+    }
+
+    /// Encrypts what is written to the result.
+    pub(crate) fn seal<W: Write>(&self, mut output: W) -> Result<Output<W>, AgeError> {
+        let nonce: [u8; 16] = rand::random();
+        output.write_all(&self.head)?;
+        output.write_all(&nonce)?;
+        Ok(Output::Sealed(Sealed::new(output, payload_key(&self.key, &nonce)?)))
+    }
 }
 
 /// What a file holds, decrypted if a passphrase is given. One that is encrypted needs one, and one that is not has none.
@@ -181,7 +199,7 @@ mod tests {
     use super::*;
 
     fn passphrase(text: &str) -> Passphrase {
-        Passphrase(text.as_bytes().to_vec())
+        Passphrase(text.as_bytes().to_vec(), Arc::default())
     }
 
     fn sealed(content: &[u8]) -> Vec<u8> {

@@ -46,7 +46,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         return Err(exists(&path));
     }
     let passphrase = read_passphrase(args)?;
-    let mut client = Client::connect(text("from").unwrap_or_default(), &Login::of(args)?, PATIENCE)?;
+    let mut client = connect(args)?;
     let mut file = make_unfinished(&path)?;
     let mut output =
         age::seal(file.as_file_mut(), passphrase.as_ref()).map_err(Failure::because(path.display()))?;
@@ -67,13 +67,12 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
 
 /// Writes a snapshot of the cluster to standard output; what there is to say of it goes to standard error.
 fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
-    let text = |name: &str| args.get_one::<String>(name).map(String::as_str);
     if std::io::stdout().is_terminal() {
         let why = "a backup is not for a terminal; give a file's name, or pass it on to another program";
         return Err(Failure::Usage(why.to_owned()));
     }
     let passphrase = read_passphrase(args)?;
-    let mut client = Client::connect(text("from").unwrap_or_default(), &Login::of(args)?, PATIENCE)?;
+    let mut client = connect(args)?;
     let cannot = || format!("cannot write {NAME_OF_OUTPUT}");
     let output = age::seal(std::io::stdout(), passphrase.as_ref());
     let mut output = output.map_err(Failure::because(cannot()))?;
@@ -93,6 +92,15 @@ fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     Ok(())
 }
 
+fn connect(args: &ArgMatches) -> Result<Client, Failure> {
+    let from = args.get_one::<String>("from").map_or("", String::as_str);
+    let mut client = Client::connect(from, &Login::of(args)?, PATIENCE)?;
+    if args.get_flag("without-quorum") {
+        client.call(&["RAFT.CONSISTENCY", "eventual"])?;
+    }
+    Ok(client)
+}
+
 /// Checks that a node has sent what it has announced.
 fn compare(survey: &Survey, announced: u64) -> Result<(), Failure> {
     let found = survey.header.applied.position.index;
@@ -102,11 +110,11 @@ fn compare(survey: &Survey, announced: u64) -> Result<(), Failure> {
     Err(Failure::Failed(format!("the node announced a snapshot at {announced} and sent one at {found}")))
 }
 
-fn exists(path: &Path) -> Failure {
+pub(super) fn exists(path: &Path) -> Failure {
     Failure::Failed(format!("{} exists already; --force replaces it", path.display()))
 }
 
-fn directory(path: &Path) -> &Path {
+pub(super) fn directory(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
@@ -139,9 +147,10 @@ fn beside(path: &Path) -> Result<NamedTempFile, Failure> {
 /// Reads a snapshot from the node; answers the index that the node said it is of.
 fn receive(client: &mut Client, output: &mut impl Write, name: &dyn Display) -> Result<u64, Failure> {
     let cannot = format!("cannot write {name}");
-    let (name, index) = match array(client.call(&["RAFT.SNAPSHOT", "BEGIN"])?)? {
-        [BytesFrame::BulkString(name), BytesFrame::Integer(index)] => {
-            (String::from_utf8_lossy(&name).into_owned(), number(index)?)
+    let BytesFrame::Array(begun) = client.call(&["RAFT.SNAPSHOT", "BEGIN"])? else { return Err(strange()) };
+    let (name, index) = match &begun[..] {
+        [BytesFrame::BulkString(name), BytesFrame::Integer(index), ..] => {
+            (String::from_utf8_lossy(name).into_owned(), number(*index)?)
         }
         _ => return Err(strange()),
     };
@@ -184,7 +193,7 @@ fn strange() -> Failure {
 }
 
 /// Gives the file its name, durably.
-fn name(file: NamedTempFile, path: &Path, force: bool) -> Result<(), Failure> {
+pub(super) fn name(file: NamedTempFile, path: &Path, force: bool) -> Result<(), Failure> {
     let named = if force { file.persist(path) } else { file.persist_noclobber(path) };
     match named {
         Ok(_) => {}

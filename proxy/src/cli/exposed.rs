@@ -38,6 +38,8 @@ pub(super) fn secrets(loaded: &Loaded) -> Vec<String> {
             found.push(file(&format!("{section}.key_file"), &port.key_file));
         }
     }
+    let passphrase = config.backup.passphrase_file.as_ref().filter(|path| is_open(path));
+    found.extend(passphrase.map(|path| file("backup.passphrase_file", path)));
     found
 }
 

@@ -18,6 +18,9 @@ use crate::utc;
 
 const KINDS: [Kind; 6] = [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream];
 
+/// What is said of a backup that a node could not confirm to be up to date.
+pub(super) const WITHOUT_QUORUM: &str = "taken without a quorum: acknowledged writes may be missing";
+
 /// All that is told of a file.
 #[derive(Serialize)]
 pub(super) struct Report {
@@ -119,7 +122,8 @@ impl Report {
             ("bytes of the file", self.file_bytes.to_string()),
             ("digest", self.digest.clone()),
         ];
-        let rows = facts.map(|(what, value)| Row { what: what.to_owned(), value });
+        let warning = self.origin.without_quorum.then(|| ("warning", WITHOUT_QUORUM.to_owned()));
+        let rows = facts.into_iter().chain(warning).map(|(what, value)| Row { what: what.to_owned(), value });
         tabled::Table::new(rows).with(Style::sharp()).to_string()
     }
 }

@@ -1,11 +1,12 @@
 //! The command line: `serve`, `check`, `config reference`, `status`, `ctl`, `backup`, `restore`, `recover`,
-//! `reset-access`, `snapshot inspect`, `cert`, `generate`, `demo`.
+//! `reset-access`, `snapshot inspect`, `archive`, `cert`, `generate`, `demo`.
 //!
 //! Exit codes: 0 done; 1 it went wrong; 2 what was looked at is not well; 64 the command line or the configuration is
 //! wrong (`EX_USAGE`), and nothing was bound or written.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line speaks on its terminal")]
 
+mod archive;
 mod backup;
 mod cert;
 mod check;
@@ -101,6 +102,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("status", args)) => status::run(args, status::PATIENCE),
         Some(("ctl", args)) => ctl::run(args),
         Some(("backup", args)) => backup::run(args),
+        Some(("archive", args)) => archive::run(args),
         Some(("cert", args)) => cert::run(args),
         Some(("generate", args)) => generate::run(args, command()),
         Some(("recover", args)) => recover::run(args),
@@ -169,6 +171,12 @@ fn command() -> Command {
                         .help("Replace FILE if it exists"),
                 )
                 .arg(
+                    Arg::new("without-quorum")
+                        .long("without-quorum")
+                        .action(ArgAction::SetTrue)
+                        .help("If the node has no quorum, back up what it has, and mark the file as such"),
+                )
+                .arg(
                     Arg::new("file")
                         .value_name("FILE")
                         .required(true)
@@ -190,6 +198,7 @@ fn command() -> Command {
                         .help("The directory to make, if it is not node.data_dir"),
                 ),
         ))
+        .subcommand(archive::command())
         .subcommand(cert::command())
         .subcommand(generate::command())
         .subcommand(reset_access::command())

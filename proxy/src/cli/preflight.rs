@@ -53,6 +53,7 @@ impl Preflight {
             found.is_founder = true;
         }
         found.read_acl_file(loaded)?;
+        crate::backup::archive::Archive::check(loaded)?;
         let is_closed = found.users.iter().any(|user| user.name == DEFAULT && !is_open(user));
         found.dangers.extend(conf::check::dangers_given(config, is_closed));
         Ok(found)

@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 use adapter::snapshot::Survey;
 use clap::ArgMatches;
 use conf::{ClusterConfig, StorageKind};
+use raft::backup::Origin;
 use raft::restore::{Restore, RestoreError};
 
 use super::failure::Failure;
 use super::flags::read_passphrase;
+use super::inspect::WITHOUT_QUORUM;
 use super::{private, settings, stream};
 use crate::age::Passphrase;
 use crate::audit::{Audit, Kind};
@@ -34,6 +36,9 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     }
     let passphrase = read_passphrase(args)?;
     let (survey, length) = stream::check(path, passphrase.as_ref(), "checking")?;
+    if Origin::of(&survey.header.applied.position).is_ok_and(|origin| origin.without_quorum) {
+        eprintln!("Warning: {} was {WITHOUT_QUORUM}.", path.display());
+    }
     let what = format!("restore {} into {}", path.display(), config.node.data_dir.display());
     audit.by_hand(Kind::Backup, &what, || restore(&config, (path, passphrase.as_ref()), &survey, length))
 }

@@ -220,6 +220,7 @@ async fn serve(
     let http = Http::new(reloader.live().clone(), Arc::clone(&registry), descriptors.http, ports.http);
     let _http = serve_http(&http, listeners.http)?;
     let adapter = adapter::open(&config).map_err(Failure::because("cannot open the storage"))?;
+    let backups = crate::backup::scheduler::Prepared::new(&config)?;
     let live = reloader.live();
     let (handle, arrival): (Handle, _) = match listeners.raft {
         Some(raft) => {
@@ -236,6 +237,7 @@ async fn serve(
     let sentinel = sentinel.map_err(Failure::because("cannot listen"))?;
     let server = Server::new(handle.clone(), Arc::clone(&reloader)).over(ports.resp);
     server.shared().users.enforce(pending);
+    let backups = backups.map(|backups| backups.start(&server.shared()));
     let interval = config.log.performance_interval;
     let tell = metrics::performance::tell(registry, handle.clone(), interval);
     let _telling = AbortOnDropHandle::new(tokio::spawn(tell));
@@ -274,6 +276,7 @@ async fn serve(
     };
     // A write in flight has until its deadline.
     server.run_with_sentinel(resp, sentinel, stop, DRAIN.max(config.raft.request_timeout)).await;
+    drop(backups);
     handle.shutdown().await;
     tracing::info!("stopped");
     arrived

@@ -46,6 +46,7 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
         }
         "readwrite" => {
             context.session.consistency = context.shared.config.load().default_consistency();
+            context.session.has_chosen_consistency = false;
             Ok(Reply::OK)
         }
         "wait" => wait(context, args[1], args[2]).await,
@@ -92,6 +93,7 @@ fn consistency(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
         _ => return Err(text::SYNTAX),
     };
     context.session.consistency = level;
+    context.session.has_chosen_consistency = true;
     Ok(Reply::OK)
 }
 

@@ -10,10 +10,14 @@
 //!
 //! It holds every write that was answered before `BEGIN`, on whatever node that is called. It goes with the connection
 //! that began it; until then any connection can read it.
+//!
+//! After `RAFT.CONSISTENCY eventual`, a node that cannot confirm that serves what it has. The reply to `BEGIN` then has
+//! a third element, `without-quorum`, and the backup is labelled so.
 
 use adapter::command::text;
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
+use conf::Consistency;
 use raft::backup::TakeError;
 use raft::handle::ChangeError;
 use raft::status::Role;
@@ -37,9 +41,19 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
             Ok(Reply::count(status.applied))
         }
         ("begin", _) => {
-            let begun = handle.begin_backup().await.map_err(failed)?;
-            context.session.snapshots.push(begun.hold);
-            Ok(Reply::Array(vec![Reply::bulk(begun.name.as_bytes()), Reply::count(begun.index)]))
+            let session = &mut *context.session;
+            let accepts_stale =
+                session.has_chosen_consistency && session.consistency == Consistency::Eventual;
+            let (begun, label) = match handle.begin_backup().await {
+                Err(TakeError::Read(_)) if accepts_stale => {
+                    (handle.backups().begin_without_quorum().await, Some(Reply::bulk(b"without-quorum")))
+                }
+                begun => (begun, None),
+            };
+            let begun = begun.map_err(failed)?;
+            session.snapshots.push(begun.hold);
+            let reply = [Reply::bulk(begun.name.as_bytes()), Reply::count(begun.index)];
+            Ok(Reply::Array(reply.into_iter().chain(label).collect()))
         }
         ("read", [_, _, name, offset, length]) => {
             let (offset, length) = (number(offset)?, number(length)?);

@@ -189,6 +189,15 @@ pub static CATALOG: &[Metric] = &[
     every("raft_proxy_audit_lines_total", Counter, "Lines of the audit log, by what they are about.").by(&["event"]).sparse(),
     every("raft_proxy_audit_lost_total", Counter, "Lines that the audit log lacks, because its file did not take them for too long.").sparse(),
     every("raft_proxy_audit_failing", Gauge, "1 while the audit log cannot be written.").sparse(),
+    // Scheduled backups
+    every("raft_proxy_backup_enabled", Gauge, "1 if backup.destination is set."),
+    every("raft_proxy_backup_interval_seconds", Gauge, "backup.interval; 0 without scheduled backups."),
+    every("raft_proxy_backup_last_success_timestamp_seconds", Gauge, "When the newest stored backup was taken, Unix time; 0 for none."),
+    every("raft_proxy_backup_last_bytes", Gauge, "The size of that backup."),
+    every("raft_proxy_backup_failing", Gauge, "1 while backups or the log archive fail; INFO backup has the error."),
+    every("raft_proxy_backup_archived_index", Gauge, "The last log entry in the archive."),
+    every("raft_proxy_backup_log_lag_seconds", Gauge, "By how long archiving the log is overdue."),
+    every("raft_proxy_backup_log_gaps", Gauge, "Gaps in the archived log between the kept backups."),
     // The process
     every("process_start_time_seconds", Gauge, "When the process was started, Unix time."),
     every("process_resident_memory_bytes", Gauge, "Memory that the process has."),

@@ -4,12 +4,19 @@
 //! |---|---|
 //! | this one | what a backup says of the cluster that it comes from |
 //! | [`taken`] | snapshots that are taken for somebody who reads them piece by piece |
+//! | [`source`] | a member's snapshots and committed entries, for scheduled backups |
+//! | [`unconfirmed`] | the label of a backup that was taken without a quorum |
 
+mod source;
 mod taken;
+mod unconfirmed;
 
 use adapter::Position;
 use serde::Serialize;
 
+pub use crate::log_store::LogHold;
+pub use crate::state_machine::replay::{EntryCommands, Replay, ReplayError, commands_in, time_of};
+pub use source::{LogError, Point, Source};
 pub use taken::{Backups, Begun, Hold, IDLE, MOST, MOST_PIECE, Piece, TakeError};
 
 use crate::state_machine::{Mark, MarkError};
@@ -24,6 +31,8 @@ pub struct Origin {
     pub term: Option<u64>,
     /// The members at that entry, in the order of their ids.
     pub members: Vec<OriginMember>,
+    /// The node could not confirm that it was up to date, so acknowledged writes may be missing.
+    pub without_quorum: bool,
 }
 
 /// A member of the cluster that a backup comes from.
@@ -55,6 +64,7 @@ impl Origin {
             index: position.index,
             term: mark.applied.map(|applied| applied.leader_id.term),
             members: members.collect(),
+            without_quorum: unconfirmed::is_labelled(position),
         })
     }
 }

@@ -20,7 +20,10 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::source::Source;
+use super::unconfirmed::Unconfirmed;
 use crate::error::ReadError;
+use crate::state_machine::reserve::Reserve;
 
 /// The most snapshots that are read at once.
 pub const MOST: usize = 4;
@@ -156,14 +159,36 @@ impl Backups {
         let hold = Hold { name: name.clone(), backups: Arc::downgrade(&self.0) };
         let begun = Begun { name: name.clone(), index: snapshot.applied().position.index, hold };
         tokio::spawn(self.clone().give_up_when_idle(name, Arc::downgrade(&taken)));
+        let reserve = Reserve::beside(&self.0.directory);
         tokio::task::spawn_blocking(move || {
-            let written = write(&taken, snapshot, origin);
+            let written = write(Followed(&taken, reserve), snapshot, origin);
             if let Err(error) = &written {
                 tracing::warn!(%error, "a snapshot for a backup could not be written");
             }
             taken.written.send_modify(|state| state.end = Some(written.map_err(Arc::new)));
         });
         Ok(begun)
+    }
+
+    /// The member that runs in this directory; none for a standalone node, or before its state machine is open.
+    pub fn source(&self) -> Option<Arc<Source>> {
+        Source::of(&self.0.directory)
+    }
+
+    /// Begins a snapshot of what this member has applied, labelled as taken without a quorum.
+    pub async fn begin_without_quorum(&self) -> Result<Begun, TakeError> {
+        let source = self.source().filter(|source| source.applied() > 0).ok_or(ReadError::NoCluster)?;
+        let (snapshot, origin) = source.snapshot().await?;
+        self.begin(Box::new(Unconfirmed(snapshot)), origin)
+    }
+
+    /// Waits until a snapshot is written, and takes its file, which no longer counts towards [`MOST`].
+    pub async fn into_file(&self, hold: Hold) -> Result<File, TakeError> {
+        let taken = self.taken().remove(hold.name()).ok_or(TakeError::Unknown)?;
+        let mut written = taken.written.subscribe();
+        let end = written.wait_for(|written| written.end.is_some()).await.ok().and_then(|at| at.end.clone());
+        end.ok_or(TakeError::Unknown)?.map_err(TakeError::NotWritten)?;
+        Ok(taken.file.try_clone()?)
     }
 
     /// Reads a piece. One that is not written yet is waited for, for a second.
@@ -202,6 +227,9 @@ impl Backups {
     async fn give_up_when_idle(self, name: String, taken: Weak<Taken>) {
         // Ended, it is gone.
         while let Some(until) = taken.upgrade().map(|taken| *taken.asked() + IDLE) {
+            if !self.taken().contains_key(&name) {
+                return;
+            }
             if until <= Instant::now() {
                 tracing::warn!(name, "a snapshot is given up: nobody has read it for a while");
                 // It may have been ended at this moment.
@@ -227,20 +255,21 @@ impl Taken {
     }
 }
 
-fn write(taken: &Taken, snapshot: Box<dyn Snapshot>, origin: Origin) -> Result<(), StorageError> {
-    let mut out = BufWriter::with_capacity(BUFFER, Followed(taken));
+fn write(out: Followed<'_>, snapshot: Box<dyn Snapshot>, origin: Origin) -> Result<(), StorageError> {
+    let mut out = BufWriter::with_capacity(BUFFER, out);
     snapshot.write(origin, &mut out)?;
     out.flush().map_err(StorageError::engine("write a snapshot"))
 }
 
 /// Writes to the file and lets the reader follow.
-struct Followed<'a>(&'a Taken);
+struct Followed<'a>(&'a Taken, Reserve);
 
 impl Write for Followed<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.0.given_up.load(Ordering::Relaxed) {
             return Err(io::Error::other("nobody reads it any more"));
         }
+        self.1.admit(bytes.len())?;
         let count = (&self.0.file).write(bytes)?;
         self.0.written.send_modify(|written| written.bytes += count as u64);
         Ok(count)

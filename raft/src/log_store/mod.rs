@@ -11,6 +11,7 @@
 //! | [`database`], [`journal`], [`ahead`] | the layout before: RocksDB, behind a journal |
 //! | [`append_file`], [`blocks`] | files that take a durable record in one system call |
 //! | [`extent`] | how far the log has been, in a file of its own |
+//! | [`hold`] | purges that wait for the log archive |
 //! | [`offline`] | what is done to the log of a node that does not run |
 //! | [`window`] | the end of the log in memory |
 //! | [`early`] | whether openraft may go on before an append is on disk |
@@ -21,8 +22,9 @@
 //! | [`error`] | why the log cannot be opened |
 //!
 //! What is promised, and why:
-//! - A vote, a truncation and a purge are on disk when the call returns; an append when its callback is called, unless it
-//!   is [`early`] (with `durability = "os-cache"`, appended entries may still be in the operating system's cache).
+//! - A vote, a truncation and a purge are on disk when the call returns, unless a [`hold`] postpones the purge; an
+//!   append when its callback is called, unless it is [`early`] (with `durability = "os-cache"`, appended entries
+//!   may still be in the operating system's cache).
 //! - An appended entry can be read as soon as `append` returns.
 //! - A log that is gone, was exchanged, or lacks what it had when it was last synced is not opened: a node votes only
 //!   with everything that it had when it last promised or acknowledged anything.
@@ -44,6 +46,7 @@ pub(crate) mod durable;
 mod early;
 mod error;
 mod extent;
+mod hold;
 mod journal;
 mod key;
 mod offline;
@@ -67,6 +70,7 @@ use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use tokio::sync::oneshot;
 
 pub use self::error::OpenError;
+pub use self::hold::LogHold;
 pub use self::options::Options;
 pub use self::reader::LogReader;
 
@@ -74,6 +78,7 @@ use self::core::{Core, Counters};
 use self::disk::Disk;
 use self::durable::Durable;
 use self::early::Early;
+use self::hold::Postponed;
 use self::timing::Timing;
 use self::window::Window;
 use self::writer::{Done, Job, Writer};
@@ -88,6 +93,7 @@ use adapter::durable_file;
 pub struct LogStore {
     shared: Arc<Core>,
     writer: Arc<Writer>,
+    postponed: Option<Arc<Postponed>>,
 }
 
 impl LogStore {
@@ -113,7 +119,7 @@ impl LogStore {
             Arc::new(Core { options, disk, data, extent, window, durable, early, vote, counters, timing });
         let writer = Writer::start(Arc::clone(&shared))
             .map_err(|error| OpenError::Other { path, reason: format!("no thread to write it: {error}") })?;
-        Ok(Self { shared, writer: Arc::new(writer) })
+        Ok(Self { shared, writer: Arc::new(writer), postponed: Postponed::of(data_dir) })
     }
 
     /// The newest vote that is on disk. It is set before openraft, and so any candidate or leader, hears of it.
@@ -201,6 +207,27 @@ impl LogStore {
         LogReader::new(Arc::clone(&self.shared))
     }
 
+    /// Carries out the postponed purges that need not wait any longer.
+    async fn purge_due(&self) -> Result<(), StorageError> {
+        match self.postponed.as_ref().and_then(|postponed| postponed.take_due(self.appended_bytes())) {
+            Some(log_id) => self.purge_now(log_id).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn purge_now(&self, log_id: LogId) -> Result<(), StorageError> {
+        let first = self.shared.change_window(|window| {
+            let first = window.purged.map_or(0, |purged| purged.index + 1);
+            window.purge(log_id);
+            first
+        });
+        if log_id.index < first {
+            return Ok(());
+        }
+        let purged = self.write(|done| Job::Purge { first, upto: log_id, done }).await;
+        purged.map_err(|error| StorageIOError::write_log_entry(log_id, error).into())
+    }
+
     /// Sends a job and waits until it is on disk.
     async fn write(&self, job: impl FnOnce(Done) -> Job) -> Result<(), AnyError> {
         let (done, told) = oneshot::channel();
@@ -274,6 +301,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let mut entries: Vec<Entry> = entries.into_iter().collect();
+        self.purge_due().await?;
         let appended = {
             let mut window = self.shared.window();
             // What a snapshot has replaced is not taken up again.
@@ -316,15 +344,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let first = self.shared.change_window(|window| {
-            let first = window.purged.map_or(0, |purged| purged.index + 1);
-            window.purge(log_id);
-            first
-        });
-        if log_id.index < first {
-            return Ok(());
+        let Some(postponed) = &self.postponed else { return self.purge_now(log_id).await };
+        // A snapshot that the log does not lead to replaces it at once.
+        if self.reader().log_id(log_id.index).await.ok().flatten() != Some(log_id) {
+            postponed.clear();
+            return self.purge_now(log_id).await;
         }
-        let purged = self.write(|done| Job::Purge { first, upto: log_id, done }).await;
-        purged.map_err(|error| StorageIOError::write_log_entry(log_id, error).into())
+        let log = self.clone();
+        let free_disk = tokio::task::spawn_blocking(move || log.free_disk_bytes()).await.unwrap_or(0);
+        postponed.push(log_id, self.appended_bytes(), free_disk);
+        self.purge_due().await
     }
 }

@@ -39,6 +39,12 @@ impl Admission {
         self.parts.iter().filter_map(|(part, _)| part.ticket)
     }
 
+    /// How many of the entry's first `commands` are left in its batch.
+    pub(super) fn applied_among_first(&self, commands: u32) -> usize {
+        let each = self.parts.iter().flat_map(|(part, is_applied)| (0..part.commands).map(|_| *is_applied));
+        commands as usize - each.take(commands as usize).filter(|is_applied| !is_applied).count()
+    }
+
     /// Delivers the replies for this node's own tickets, and returns the entry's response. With tickets, that has one
     /// item per group: an array of its replies, or null if the group was skipped or delivered here.
     pub(super) fn distribute(self, replies: Vec<Reply>, outstanding: &Outstanding) -> Vec<Reply> {

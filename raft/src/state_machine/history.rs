@@ -22,7 +22,7 @@ pub(crate) fn fingerprint(entry: &Entry) -> u64 {
 }
 
 /// The hash after `entry`, from the one before it.
-pub(super) fn chain(before: u64, entry: &Entry) -> u64 {
+pub(crate) fn chain(before: u64, entry: &Entry) -> u64 {
     let (time, seed) = match &entry.payload {
         EntryPayload::Normal(batch) => (batch.now_ms(), batch.seed()),
         EntryPayload::Blank | EntryPayload::Membership(_) => (0, 0),

@@ -16,6 +16,7 @@
 //! | [`checkpoints`] | a snapshot that shares the files of the engine, and its stream |
 //! | [`keeper`] | a snapshot that was received, kept before anything else is done with it |
 //! | [`rebuild`] | a storage that has lost data is given all of it again |
+//! | [`replay`] | archived entries, applied outside any cluster |
 //! | [`verify`] | whether the snapshot and the storage are intact on disk |
 //! | [`stream`] | a snapshot of this cluster, to be installed |
 //!
@@ -35,6 +36,7 @@ mod mark;
 mod pieces;
 mod prepared;
 mod rebuild;
+pub(crate) mod replay;
 pub(crate) mod reserve;
 mod stream;
 mod verify;
@@ -66,6 +68,7 @@ use self::prepared::Prepared;
 use crate::TypeConfig;
 use crate::applying::Applying;
 use crate::awaited::Awaited;
+use crate::backup::Source;
 use crate::checkpoint::Checkpointer;
 use crate::health::alarms::{Alarms, Kind};
 use crate::log_store::LogReader;
@@ -113,6 +116,7 @@ pub struct KiwiStateMachine {
     shared: Arc<Machine>,
     mark: Mark,
     pieces: Pieces,
+    _backup_source: Arc<Source>,
 }
 
 impl KiwiStateMachine {
@@ -155,6 +159,13 @@ impl KiwiStateMachine {
         history.note(applied.position.index, mark.history.as_slice());
         let awaited = Arc::<Awaited>::default();
         awaited.outstanding.reached(applied.position.index, mark.version);
+        let backup_source = Source {
+            cluster_id: cluster_id.clone(),
+            checkpointer: Arc::clone(&checkpointer),
+            log: log.clone(),
+            history: Arc::clone(&history),
+            progress: progress.subscribe(),
+        };
         Ok(Self {
             shared: Arc::new(Machine {
                 adapter,
@@ -179,6 +190,7 @@ impl KiwiStateMachine {
             }),
             mark,
             pieces,
+            _backup_source: backup_source.offer(data_dir),
         })
     }
 

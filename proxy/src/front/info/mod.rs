@@ -7,7 +7,7 @@
 //! | [`persistence`] | persistence |
 //! | [`stats`] | stats, commandstats, errorstats, latencystats |
 //! | [`raft`] | raft |
-//! | this one | storage, keyspace |
+//! | this one | storage, backup, keyspace |
 
 mod memory;
 mod persistence;
@@ -31,7 +31,7 @@ use crate::shared::Shared;
 pub(super) use memory::{Memory, human, percent};
 
 /// The sections, in the order in which they are written, and whether they are shown to who names none.
-const SECTIONS: [(&str, bool); 15] = [
+const SECTIONS: [(&str, bool); 16] = [
     ("server", true),
     ("clients", true),
     ("memory", true),
@@ -46,6 +46,7 @@ const SECTIONS: [(&str, bool); 15] = [
     ("cluster", true),
     ("raft", true),
     ("storage", true),
+    ("backup", true),
     ("keyspace", true),
 ];
 
@@ -68,7 +69,8 @@ pub(super) async fn info(context: &Context<'_>, asked: &[&[u8]]) -> Reply {
     let mut text = String::with_capacity(8 * 1024);
     let sections: &[_] = if context.session.is_sentinel { &SENTINEL_SECTIONS } else { &SECTIONS };
     for &(section, is_default) in sections {
-        if !(all || default && is_default || names(section)) {
+        let is_relevant = section != "backup" || context.shared.backups.is_enabled();
+        if !(is_relevant && (all || default && is_default) || names(section)) {
             continue;
         }
         if !text.is_empty() {
@@ -122,6 +124,7 @@ pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mu
         "cluster" => lines(text, &[("cluster_enabled", &u8::from(shared.shows_cluster()))]),
         "raft" => raft::write(shared, text).await,
         "storage" => storage(shared, text),
+        "backup" => backup(shared, text),
         "keyspace" => keyspace(shared, text).await,
         // There are no modules.
         _ => {}
@@ -134,6 +137,25 @@ fn storage(shared: &Shared, text: &mut String) {
         // Writing to a string cannot fail.
         let _ = write!(text, "storage_{}:{}\r\n", fact.name, fact.value);
     }
+}
+
+fn backup(shared: &Shared, text: &mut String) {
+    let (config, report) = (shared.config.load(), shared.backups.report());
+    lines(
+        text,
+        &[
+            ("backup_enabled", &u8::from(shared.backups.is_enabled())),
+            ("backup_destination", &config.backup.destination),
+            ("backup_timeline", &report.timeline),
+            ("backup_last_success_time", &(report.last_success_ms / 1000)),
+            ("backup_last_index", &report.last_index),
+            ("backup_last_bytes", &report.last_bytes),
+            ("backup_last_error", &report.error()),
+            ("backup_archived_index", &report.archived_index),
+            ("backup_log_lag_seconds", &report.log_lag_seconds(&config)),
+            ("backup_log_gaps", &report.gaps),
+        ],
+    );
 }
 
 /// Whether this node cannot serve yet: clients that look here before they send anything wait.

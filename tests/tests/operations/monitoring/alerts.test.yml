@@ -125,3 +125,41 @@ tests:
         exp_alerts:
           - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
             exp_annotations: {summary: "bad cannot write its audit log."}
+
+  # Backups are a matter of the whole cluster. The job "off" has none, and "never" has not stored one yet.
+  - interval: 1m
+    input_series:
+      - {series: 'raft_proxy_backup_enabled{job="good"}', values: 1x60}
+      - {series: 'raft_proxy_backup_enabled{job="bad"}', values: 1x60}
+      - {series: 'raft_proxy_backup_enabled{job="never"}', values: 1x60}
+      - {series: 'raft_proxy_backup_enabled{job="off"}', values: 0x60}
+      - {series: 'raft_proxy_backup_interval_seconds{job="good"}', values: 600x60}
+      - {series: 'raft_proxy_backup_interval_seconds{job="bad"}', values: 600x60}
+      - {series: 'raft_proxy_backup_interval_seconds{job="never"}', values: 600x60}
+      - {series: 'raft_proxy_backup_interval_seconds{job="off"}', values: 0x60}
+      - {series: 'raft_proxy_backup_last_success_timestamp_seconds{job="good"}', values: 0+60x60}
+      - {series: 'raft_proxy_backup_last_success_timestamp_seconds{job="bad"}', values: 300x60}
+      - {series: 'raft_proxy_backup_last_success_timestamp_seconds{job="never"}', values: 0x60}
+      - {series: 'raft_proxy_backup_last_success_timestamp_seconds{job="off"}', values: 0x60}
+      - {series: 'raft_proxy_backup_failing{job="good"}', values: 0x55 1x4}
+      - {series: 'raft_proxy_backup_failing{job="bad"}', values: 1x60}
+      - {series: 'raft_proxy_backup_log_lag_seconds{job="good"}', values: 2x60}
+      - {series: 'raft_proxy_backup_log_lag_seconds{job="bad"}', values: 0+60x60}
+    alert_rule_test:
+      - alertname: KiwiRaftBackupOverdue
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {job: "bad", severity: "critical"}
+            exp_annotations: {summary: "The scheduled backup of bad is overdue."}
+          - exp_labels: {job: "never", severity: "critical"}
+            exp_annotations: {summary: "The scheduled backup of never is overdue."}
+      - alertname: KiwiRaftBackupFailing
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {job: "bad", severity: "warning"}
+            exp_annotations: {summary: "Backups of bad keep failing; INFO backup has the error."}
+      - alertname: KiwiRaftLogArchiveLagging
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {job: "bad", severity: "warning"}
+            exp_annotations: {summary: "The log archive of bad is more than 15 minutes behind."}

@@ -1,6 +1,7 @@
 //! Backups of running clusters, and new clusters made from them.
 
 mod broken;
+mod scheduled;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,0 +1,127 @@
+//! The destination with its passphrase: backups and log files go in and come out. All calls block.
+
+use std::fs::File;
+use std::io::{self, BufReader, Cursor, Read, Seek};
+use std::sync::{Arc, OnceLock};
+
+use adapter::snapshot::{read_header, survey};
+use conf::backup::Backup;
+use conf::{ConfigError, Loaded};
+use raft::backup::Point;
+
+use super::catalog::{BACKUPS, BackupFile, Catalog, LOG, LogFile};
+use super::segment::{self, Segment};
+use super::store::Store;
+use super::{Error, Result, timeline};
+use crate::age::{self, Passphrase, SharedKey};
+
+/// More than the header of any backup, encrypted.
+const START_BYTES: u64 = 5 << 18;
+
+/// See the module.
+pub(crate) struct Archive {
+    store: Arc<Store>,
+    pub(crate) passphrase: Option<Passphrase>,
+    /// One key for many log files, because deriving one from the passphrase takes most of a second.
+    log_key: OnceLock<SharedKey>,
+}
+
+fn read_passphrase(config: &Backup) -> Result<Option<Passphrase>> {
+    let path = config.passphrase_file.as_deref();
+    path.map(|path| Passphrase::read(path).map_err(Error::because(path.display()))).transpose()
+}
+
+impl Archive {
+    /// Checks the credentials and the passphrase of a configuration that has backups, without contacting anything.
+    pub(crate) fn check(loaded: &Loaded) -> std::result::Result<(), ConfigError> {
+        let config = &loaded.config.backup;
+        if config.destination().is_some() {
+            Store::new(config).map_err(|error| loaded.error("backup.destination", error))?;
+            read_passphrase(config).map_err(|error| loaded.error("backup.passphrase_file", error))?;
+        }
+        Ok(())
+    }
+
+    /// Does not contact the destination.
+    pub(crate) fn open(config: &Backup) -> Result<Self> {
+        let store = Arc::new(Store::new(config)?.start()?);
+        Ok(Self { store, passphrase: read_passphrase(config)?, log_key: OnceLock::new() })
+    }
+
+    /// The names of all timelines.
+    pub(crate) fn timelines(&self) -> Result<Vec<String>> {
+        let mut names = self.store.list("")?.directories;
+        names.retain(|name| timeline::is_name(name));
+        names.sort();
+        Ok(names)
+    }
+
+    pub(crate) fn catalog(&self, timeline: &str) -> Result<Catalog> {
+        let files = |kind| self.store.list(&format!("{timeline}/{kind}")).map(|listing| listing.files);
+        let sized = |(name, bytes): &(String, u64)| Some((BackupFile::parse(name)?, *bytes));
+        let mut backups: Vec<_> = files(BACKUPS)?.iter().filter_map(sized).collect();
+        let mut log: Vec<_> = files(LOG)?.iter().filter_map(|(name, _)| LogFile::parse(name)).collect();
+        backups.sort();
+        log.sort();
+        Ok(Catalog { timeline: timeline.to_owned(), backups, log })
+    }
+
+    /// Verifies a snapshot, and stores it.
+    pub(super) fn put_backup(&self, timeline: &str, mut snapshot: File, time_ms: u64) -> Result<BackupFile> {
+        let length = snapshot.stream_position().map_err(Error::of)?;
+        snapshot.rewind().map_err(Error::of)?;
+        let found = survey(BufReader::new(&snapshot)).map_err(Error::because("the new backup is corrupt"))?;
+        snapshot.rewind().map_err(Error::of)?;
+        let file = BackupFile { point: Point::of(&found.header).map_err(Error::of)?, time_ms };
+        let mut upload = self.store.upload(&file.path(timeline), length)?;
+        let mut out = age::seal(&mut upload, self.passphrase.as_ref()).map_err(Error::of)?;
+        io::copy(&mut snapshot, &mut out).and_then(|_| out.finish()).map_err(Error::of)?;
+        upload.complete().map(|()| file)
+    }
+
+    /// Whether a backup begins as its name says, and has this archive's passphrase.
+    pub(super) fn can_open(&self, timeline: &str, file: &BackupFile) -> Result<bool> {
+        let (download, mut start) = (self.store.download(&file.path(timeline))?, Vec::new());
+        download.take(START_BYTES).read_to_end(&mut start).map_err(Error::of)?;
+        let opened = age::open(Cursor::new(start), self.passphrase.as_ref()).ok();
+        let header = opened.and_then(|mut stream| read_header(&mut stream).ok());
+        Ok(header.is_some_and(|header| Point::of(&header) == Ok(file.point)))
+    }
+
+    /// The content of a file, decrypted.
+    pub(super) fn read(&self, path: &str) -> Result<Box<dyn Read + Send>> {
+        match age::open(self.store.download(path)?, self.passphrase.as_ref()) {
+            Err(age::AgeError::Encrypted) => {
+                Err(Error(format!("{path} is encrypted: set backup.passphrase_file")))
+            }
+            opened => opened.map_err(Error::because(path)),
+        }
+    }
+
+    pub(super) fn put_segment(&self, path: &str, before: Point, offset_ms: i64, frames: &[u8]) -> Result<()> {
+        let mut bytes = Vec::new();
+        let mut out = match (&self.passphrase, self.log_key.get()) {
+            (None, _) => Ok(age::Output::Plain(&mut bytes)),
+            (Some(_), Some(key)) => key.seal(&mut bytes),
+            (Some(passphrase), None) => {
+                SharedKey::new(passphrase).and_then(|key| self.log_key.get_or_init(|| key).seal(&mut bytes))
+            }
+        }
+        .map_err(Error::of)?;
+        segment::write(&mut out, before, offset_ms, frames).and_then(|()| out.finish()).map_err(Error::of)?;
+        self.store.put(path, bytes)
+    }
+
+    pub(super) fn segment(&self, timeline: &str, file: &LogFile) -> Result<Segment> {
+        let path = file.path(timeline);
+        Segment::read(self.read(&path)?, file).map_err(Error::because(path))
+    }
+
+    /// Deletes files of a timeline, and what crashes have left of unfinished ones.
+    pub(super) fn delete(&self, timeline: &str, paths: &[String]) -> Result<()> {
+        self.store
+            .remove_abandoned(&format!("{timeline}/{BACKUPS}"), |name| BackupFile::parse(name).is_some());
+        self.store.remove_abandoned(&format!("{timeline}/{LOG}"), |name| LogFile::parse(name).is_some());
+        self.store.delete(paths)
+    }
+}

@@ -1,0 +1,115 @@
+//! The S3 client, and its credentials.
+
+use std::time::Duration;
+
+use conf::backup::Backup;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::{ClientOptions, RetryConfig};
+
+use super::{Error, Result};
+
+/// How platforms tell a process its role.
+const ROLE_VARIABLES: [(&str, Key); 6] = [
+    ("AWS_WEB_IDENTITY_TOKEN_FILE", Key::WebIdentityTokenFile),
+    ("AWS_ROLE_ARN", Key::RoleArn),
+    ("AWS_ROLE_SESSION_NAME", Key::RoleSessionName),
+    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", Key::ContainerCredentialsRelativeUri),
+    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", Key::ContainerCredentialsFullUri),
+    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", Key::ContainerAuthorizationTokenFile),
+];
+
+/// How requests are signed. Without keys, object_store would ask the metadata service, so that is a case of its own.
+pub(super) enum Credentials {
+    Keys { id: String, secret: String, token: Option<String> },
+    Instance,
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+impl Credentials {
+    /// Those that the configuration asks for. Contacts nothing.
+    pub(super) fn of(config: &Backup) -> Result<Self> {
+        if config.s3_instance_credentials {
+            return Ok(Self::Instance);
+        }
+        let (id, secret, token) = match (&*config.s3_access_key_id, &*config.s3_secret_access_key) {
+            ("", "") => (
+                variable("AWS_ACCESS_KEY_ID").unwrap_or_default(),
+                variable("AWS_SECRET_ACCESS_KEY").unwrap_or_default(),
+                variable("AWS_SESSION_TOKEN"),
+            ),
+            (id, secret) => (id.to_owned(), secret.to_owned(), None),
+        };
+        if id.is_empty() || secret.is_empty() {
+            return Err(Error::of(
+                "S3 needs credentials: set backup.s3_access_key_id and backup.s3_secret_access_key, or \
+                 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or backup.s3_instance_credentials = true",
+            ));
+        }
+        let keys = Self::Keys { id, secret, token };
+        if !keys.secrets().iter().all(|text| text.bytes().all(|byte| byte.is_ascii_graphic())) {
+            return Err(Error::of("the S3 credentials contain a newline, a space or a non-ASCII character"));
+        }
+        Ok(keys)
+    }
+
+    /// What must not appear in a message.
+    pub(super) fn secrets(&self) -> Vec<String> {
+        match self {
+            Self::Keys { id, secret, token } => [id, secret].into_iter().chain(token).cloned().collect(),
+            Self::Instance => Vec::new(),
+        }
+    }
+}
+
+/// A client that gives up soon: the caller retries, and shows the error meanwhile.
+pub(super) fn client(config: &Backup, bucket: &str, credentials: Credentials) -> Result<AmazonS3> {
+    let is_plain = config.s3_endpoint.starts_with("http://");
+    let options = ClientOptions::new()
+        .with_timeout_disabled()
+        .with_allow_http(is_plain)
+        .with_no_system_certificates(is_plain && matches!(credentials, Credentials::Keys { .. }));
+    let retry =
+        RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(20), ..RetryConfig::default() };
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_region(&config.s3_region)
+        .with_client_options(options)
+        .with_retry(retry);
+    if !config.s3_endpoint.is_empty() {
+        // object_store would panic at the first request.
+        url::Url::parse(&config.s3_endpoint).map_err(Error::because("backup.s3_endpoint"))?;
+        config.s3_endpoint.parse::<hyper::Uri>().map_err(Error::because("backup.s3_endpoint"))?;
+        builder = builder.with_endpoint(&config.s3_endpoint);
+    }
+    let settings = match credentials {
+        Credentials::Keys { id, secret, token } => {
+            vec![(Key::AccessKeyId, Some(id)), (Key::SecretAccessKey, Some(secret)), (Key::Token, token)]
+        }
+        Credentials::Instance => ROLE_VARIABLES.iter().map(|(name, key)| (*key, variable(name))).collect(),
+    };
+    let given = settings.into_iter().filter_map(|(key, value)| Some((key, value?)));
+    given.fold(builder, |builder, (key, value)| builder.with_config(key, value)).build().map_err(Error::of)
+}
+
+/// An error's text as one line. Of a server's XML only the code is kept, because the rest may quote the request.
+pub(super) fn without_secrets(text: &str, secrets: &[String]) -> String {
+    let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<')).map(|(code, _)| code);
+    let line = format!("{}{}", text.split('<').next().unwrap_or_default(), code.unwrap_or_default());
+    let line = secrets.iter().fold(line, |line, secret| line.replace(secret, "(secret)"));
+    line.chars().take(1000).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_keeps_its_code_and_loses_what_the_server_quotes() {
+        let text =
+            "403 for AKID\r\n<?xml?><Error><Code>SignatureDoesNotMatch</Code><Token>t0ken</Token></Error>";
+        assert_eq!(without_secrets(text, &["AKID".to_owned()]), "403 for (secret)  SignatureDoesNotMatch");
+    }
+}

@@ -1,0 +1,244 @@
+//! Files in a directory or a bucket. A file has its name only once it is complete and durable.
+//!
+//! All calls block. They run on a runtime of their own, so that a destination that hangs takes nothing from clients.
+
+use std::io::{self, Read, Write};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use conf::backup::{Backup, Destination};
+use futures_util::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt};
+use tokio::runtime::{Builder, Runtime};
+
+use super::s3::{self, Credentials};
+use super::{Error, Result};
+
+/// How long a request may take, plus a second for every [`SLOWEST`] bytes that it sends.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const SLOWEST: usize = 64 << 10;
+/// How long a listing, or the assembly of an upload's parts, may take.
+const LONG_TIMEOUT: Duration = Duration::from_secs(300);
+/// The size of an upload's parts, unless that would make more of them than S3 accepts (10,000).
+const PART_BYTES: usize = 8 << 20;
+const MAX_PARTS: u64 = 9_000;
+/// An unfinished file that has not been written to for this long was left by a crash.
+const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
+
+/// See the module.
+pub(super) struct Store {
+    objects: Box<dyn ObjectStore>,
+    prefix: Path,
+    directory: Option<PathBuf>,
+    secrets: Vec<String>,
+    /// None only while it is dropped.
+    runtime: Option<Runtime>,
+}
+
+/// The entries of a directory.
+pub(super) struct Listing {
+    pub(super) directories: Vec<String>,
+    /// Each with its size.
+    pub(super) files: Vec<(String, u64)>,
+}
+
+impl Store {
+    /// Checks the settings. Does not contact the destination.
+    pub(super) fn new(config: &Backup) -> Result<Self> {
+        let (objects, prefix, directory, secrets): (Box<dyn ObjectStore>, _, _, _) = match config
+            .destination()
+        {
+            None => return Err(Error::of("backup.destination is not set")),
+            Some(Destination::Directory(path)) => {
+                let path = path.canonicalize().or_else(|_| std::path::absolute(path)).map_err(Error::of)?;
+                let prefix = Path::from_absolute_path(&path).map_err(Error::of)?;
+                (Box::new(LocalFileSystem::new().with_fsync(true)), prefix, Some(path), Vec::new())
+            }
+            Some(Destination::S3 { bucket, prefix }) => {
+                let credentials = Credentials::of(config)?;
+                let secrets = credentials.secrets();
+                let client = s3::client(config, bucket, credentials)?;
+                (Box::new(client), Path::parse(prefix).map_err(Error::of)?, None, secrets)
+            }
+        };
+        Ok(Self { objects, prefix, directory, secrets, runtime: None })
+    }
+
+    /// Starts its threads.
+    pub(super) fn start(mut self) -> Result<Self> {
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(1).max_blocking_threads(4).thread_name("backup").enable_all();
+        self.runtime = Some(builder.build().map_err(Error::because("cannot start a runtime"))?);
+        Ok(self)
+    }
+
+    pub(super) fn list(&self, directory: &str) -> Result<Listing> {
+        let path = self.path(directory)?;
+        let found = self.run(LONG_TIMEOUT, self.objects.list_with_delimiter(Some(&path)))?;
+        let name = |path: &Path| path.filename().unwrap_or_default().to_owned();
+        Ok(Listing {
+            directories: found.common_prefixes.iter().map(name).collect(),
+            files: found.objects.iter().map(|object| (name(&object.location), object.size)).collect(),
+        })
+    }
+
+    pub(super) fn put(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
+        let path = self.path(name)?;
+        self.run(timeout_for(bytes.len()), self.objects.put(&path, bytes.into())).map(drop)
+    }
+
+    /// Begins a file of about `length` bytes.
+    pub(super) fn upload(&self, name: &str, length: u64) -> Result<Upload<'_>> {
+        let parts = self.run(TIMEOUT, self.objects.put_multipart(&self.path(name)?))?;
+        let part_bytes = PART_BYTES.max((length / MAX_PARTS) as usize);
+        Ok(Upload { store: self, parts, part: Vec::new(), part_bytes, is_complete: false })
+    }
+
+    pub(super) fn download(self: &Arc<Self>, name: &str) -> Result<Download> {
+        let chunks = self.run(TIMEOUT, self.objects.get(&self.path(name)?))?.into_stream();
+        Ok(Download { store: Arc::clone(self), chunks, chunk: Bytes::new() })
+    }
+
+    pub(super) fn delete(&self, names: &[String]) -> Result<()> {
+        for names in names.chunks(1000) {
+            let paths: Vec<Path> = names.iter().map(|name| self.path(name)).collect::<Result<_>>()?;
+            let deleting = async {
+                let deleted = self.objects.delete_stream(stream::iter(paths).map(Ok).boxed());
+                let unless_gone = |deleted| match deleted {
+                    // The previous leader may have been faster.
+                    Ok(_) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+                    Err(error) => Err(error),
+                };
+                deleted.map(unless_gone).try_collect::<()>().await
+            };
+            self.run(LONG_TIMEOUT, deleting)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the `NAME#NUMBER` files that crashes have left in a directory, which listings do not show.
+    pub(super) fn remove_abandoned(&self, directory: &str, is_ours: impl Fn(&str) -> bool) {
+        let Some(root) = &self.directory else { return };
+        for entry in std::fs::read_dir(root.join(directory)).into_iter().flatten().flatten() {
+            let name = entry.file_name();
+            let parts = name.to_str().and_then(|name| name.split_once('#'));
+            let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+            if parts.is_some_and(|(name, number)| is_ours(name) && number.parse::<u64>().is_ok())
+                && age().is_some_and(|age| age > ABANDONED_AFTER)
+                && let Err(error) = std::fs::remove_file(entry.path())
+            {
+                tracing::warn!(%error, path = %entry.path().display(), "an unfinished upload cannot be removed");
+            }
+        }
+    }
+
+    /// The directory is never created: it may be on a volume that is not mounted.
+    fn path(&self, name: &str) -> Result<Path> {
+        if let Some(directory) = self.directory.as_ref().filter(|directory| !directory.is_dir()) {
+            return Err(Error(format!("{} is not a directory", directory.display())));
+        }
+        Ok(name.split('/').filter(|part| !part.is_empty()).fold(self.prefix.clone(), Path::join))
+    }
+
+    fn run<T>(&self, timeout: Duration, request: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        let runtime = self.runtime.as_ref().ok_or_else(|| Error::of("the destination is not open"))?;
+        match runtime.block_on(async { tokio::time::timeout(timeout, request).await }) {
+            Ok(done) => done.map_err(|error| Error(s3::without_secrets(&causes(&error), &self.secrets))),
+            Err(_) => Err(Error(format!("the destination has not answered within {} s", timeout.as_secs()))),
+        }
+    }
+}
+
+impl Drop for Store {
+    /// It may be dropped by a task, which must not block.
+    fn drop(&mut self) {
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+fn timeout_for(bytes: usize) -> Duration {
+    TIMEOUT + Duration::from_secs((bytes / SLOWEST) as u64)
+}
+
+/// An error with its root cause, such as "Connection refused".
+fn causes(error: &object_store::Error) -> String {
+    let chain = std::iter::successors(std::error::Error::source(error), |error| error.source());
+    let (text, root) = (error.to_string(), chain.last().map(ToString::to_string).unwrap_or_default());
+    if text.contains(&root) { text } else { format!("{text}: {root}") }
+}
+
+/// A file that is being written, one part at a time. Dropped before [`Self::complete`], it is discarded.
+pub(super) struct Upload<'a> {
+    store: &'a Store,
+    parts: Box<dyn MultipartUpload>,
+    part: Vec<u8>,
+    part_bytes: usize,
+    is_complete: bool,
+}
+
+impl Upload<'_> {
+    pub(super) fn complete(mut self) -> Result<()> {
+        self.send()?;
+        self.store.run(LONG_TIMEOUT, self.parts.complete())?;
+        self.is_complete = true;
+        Ok(())
+    }
+
+    fn send(&mut self) -> Result<()> {
+        let (part, parts) = (std::mem::take(&mut self.part), &mut self.parts);
+        self.store.run(timeout_for(part.len()), async { parts.put_part(part.into()).await })
+    }
+}
+
+impl Write for Upload<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.part.len() == self.part_bytes && !bytes.is_empty() {
+            self.send().map_err(io::Error::other)?;
+        }
+        let count = bytes.len().min(self.part_bytes - self.part.len());
+        self.part.extend_from_slice(&bytes[..count]);
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for Upload<'_> {
+    fn drop(&mut self) {
+        if !self.is_complete
+            && let Err(error) = self.store.run(TIMEOUT, self.parts.abort())
+        {
+            tracing::warn!(%error, "the parts of a failed upload remain at the backup destination");
+        }
+    }
+}
+
+/// A file that is being read.
+pub(super) struct Download {
+    store: Arc<Store>,
+    chunks: BoxStream<'static, object_store::Result<Bytes>>,
+    chunk: Bytes,
+}
+
+impl Read for Download {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.is_empty() {
+            match self.store.run(TIMEOUT, self.chunks.try_next()).map_err(io::Error::other)? {
+                Some(chunk) => self.chunk = chunk,
+                None => {
+                    self.chunks = stream::empty().boxed();
+                    return Ok(0);
+                }
+            }
+        }
+        let count = buffer.len().min(self.chunk.len());
+        self.chunk.copy_to_slice(&mut buffer[..count]);
+        Ok(count)
+    }
+}

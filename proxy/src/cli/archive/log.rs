@@ -1,0 +1,62 @@
+//! `raft-proxy archive log`: one line for each command, with its position, time and database.
+
+use adapter::Batch;
+use adapter::keyspace::MOST_DATABASES;
+use clap::ArgMatches;
+use raft::backup::EntryCommands;
+
+use crate::backup::archive::Archive;
+use crate::backup::catalog::Catalog;
+use crate::backup::reader::{LogReader, Next, unix_ms};
+use crate::cli::Failure;
+use crate::{redacted, utc};
+
+pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Result<(), Failure> {
+    let since = args.get_one::<u64>("since").copied().unwrap_or(0);
+    let wanted = args.get_one::<String>("grep").map_or(&[][..], |text| text.as_bytes());
+    // From the file before, which may have the first chunks of a large write, or be followed by a gap.
+    let earlier = catalog.log.iter().take_while(|file| file.time_ms < since).last();
+    let Some(first) = earlier.or(catalog.log.first()) else { return Ok(()) };
+    let (mut log, mut commands) =
+        (LogReader::after(archive, catalog, first.first - 1), EntryCommands::default());
+    loop {
+        match log.read()? {
+            Next::End => return Ok(()),
+            Next::Gap { first, last } => {
+                eprintln!("Warning: the archive has a gap: log entries {first} to {last} are missing.");
+                commands = EntryCommands::default();
+            }
+            Next::Entries(segment) => {
+                for entry in segment.entries {
+                    let (index, time_ms) = (entry.log_id.index, unix_ms(&entry, segment.offset_ms));
+                    let batch =
+                        commands.of(entry).map_err(Failure::because(format_args!("entry {index}")))?;
+                    if let Some(batch) = batch.filter(|_| time_ms >= since) {
+                        print(&batch, index, time_ms, wanted)?;
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8]) -> Result<(), Failure> {
+    let contains = |arg: &&[u8]| arg.windows(wanted.len()).any(|part| part.eq_ignore_ascii_case(wanted));
+    let (mut commands, mut args, mut number) = (batch.commands(), Vec::new(), 0);
+    while commands.next_into(&mut args).map_err(Failure::because(format_args!("entry {index}")))? {
+        number += 1;
+        let database = commands.database().unwrap_or(0);
+        // The other databases hold the cluster's own state.
+        if database < MOST_DATABASES && (wanted.is_empty() || args.iter().any(contains)) {
+            let shown: Vec<&[u8]> = args.iter().copied().map(without_password_hash).collect();
+            println!("{index}:{number} {} db{database} {}", utc::rfc3339(time_ms), redacted::line(&shown));
+        }
+    }
+    Ok(())
+}
+
+/// The log holds users as their ACL rules, in which a password is `#` and its SHA-256.
+fn without_password_hash(arg: &[u8]) -> &[u8] {
+    let is_hash = |part: &[u8]| part.starts_with(b" #") && part[2..].iter().all(u8::is_ascii_hexdigit);
+    if arg.windows(2 + 64).any(is_hash) { b"(redacted)" } else { arg }
+}

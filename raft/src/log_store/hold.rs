@@ -1,0 +1,87 @@
+//! Keeps entries on disk until they are archived, by postponing purges.
+//!
+//! openraft considers the entries purged and never reads them again. After a restart it finds them, and asks again.
+
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::by_directory::ByDirectory;
+use crate::types::LogId;
+
+static HOLDS: ByDirectory<LogHold> = ByDirectory::new();
+
+/// How far the log is archived.
+pub struct LogHold {
+    archived: AtomicU64,
+    max_bytes: u64,
+}
+
+impl LogHold {
+    /// Holds the log that is opened in this directory from now on, for up to `max_bytes` beyond its usual size.
+    pub fn place(data_dir: &Path, max_bytes: u64) -> Arc<Self> {
+        HOLDS.insert(data_dir, Self { archived: AtomicU64::new(0), max_bytes })
+    }
+
+    /// The entries up to this index are no longer needed.
+    pub fn release(&self, index: u64) {
+        self.archived.store(index, Ordering::Relaxed);
+    }
+}
+
+/// The purges that wait for a [`LogHold`].
+pub(super) struct Postponed {
+    hold: Arc<LogHold>,
+    /// Oldest first, each with the number of appended bytes at which it waits no longer.
+    purges: Mutex<VecDeque<(LogId, u64)>>,
+}
+
+impl Postponed {
+    pub(super) fn of(data_dir: &Path) -> Option<Arc<Self>> {
+        HOLDS.get(data_dir).map(|hold| Arc::new(Self { hold, purges: Mutex::default() }))
+    }
+
+    /// Postpones a purge. The log may grow by half of the free disk space meanwhile, at most.
+    pub(super) fn push(&self, upto: LogId, appended: u64, free_disk: u64) {
+        self.purges().push_back((upto, appended.saturating_add(self.hold.max_bytes.min(free_disk / 2))));
+    }
+
+    /// Removes the purges that are due, and returns the last of them.
+    pub(super) fn take_due(&self, appended: u64) -> Option<LogId> {
+        let (archived, mut purges) = (self.hold.archived.load(Ordering::Relaxed), self.purges());
+        let due = purges.iter().rposition(|(upto, limit)| upto.index <= archived || *limit <= appended)?;
+        purges.drain(..=due).next_back().map(|(upto, _)| upto)
+    }
+
+    /// A snapshot has replaced the log.
+    pub(super) fn clear(&self) {
+        self.purges().clear();
+    }
+
+    fn purges(&self) -> MutexGuard<'_, VecDeque<(LogId, u64)>> {
+        self.purges.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_purge_waits_for_the_archive_up_to_the_limit_and_half_of_the_free_disk() {
+        let (directory, id) = (Path::new("held"), |index| LogId { index, ..LogId::default() });
+        assert!(Postponed::of(directory).is_none());
+        let hold = LogHold::place(directory, 1000);
+        let postponed = Postponed::of(directory).unwrap();
+        [10, 20, 30].into_iter().for_each(|index| postponed.push(id(index), index, u64::MAX));
+        assert_eq!(postponed.take_due(1009), None);
+        assert_eq!(postponed.take_due(1010), Some(id(10)));
+        hold.release(29);
+        assert_eq!([postponed.take_due(1010), postponed.take_due(1010)], [Some(id(20)), None]);
+        postponed.push(id(40), 1010, 20);
+        assert_eq!([postponed.take_due(1019), postponed.take_due(1020)], [None, Some(id(40))]);
+        assert_eq!(postponed.take_due(u64::MAX), None);
+    }
+}

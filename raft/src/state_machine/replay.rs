@@ -1,0 +1,104 @@
+//! Archived entries, applied to a storage outside any cluster.
+
+use std::sync::Arc;
+
+use adapter::snapshot::Origin;
+use adapter::{Adapter, Batch, StorageError};
+use bytes::Bytes;
+use openraft::EntryPayload;
+
+use super::mark::{Mark, MarkError};
+use super::pieces::Pieces;
+use super::prepared::Prepared;
+use crate::backup::Point;
+use crate::types::Entry;
+
+/// Why entries cannot be replayed.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplayError {
+    /// The storage has failed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// An entry does not fit the state before it.
+    #[error(transparent)]
+    Entry(#[from] MarkError),
+}
+
+/// A storage that holds a backup, and is given the entries after it.
+pub struct Replay {
+    adapter: Arc<dyn Adapter>,
+    mark: Mark,
+    pieces: Pieces,
+}
+
+impl Replay {
+    /// Continues from the storage's position.
+    pub fn new(adapter: Arc<dyn Adapter>) -> Result<Self, ReplayError> {
+        let mark = Mark::of(&adapter.applied().position)?;
+        crate::version::check(mark.version).map_err(MarkError::from)?;
+        Ok(Self { adapter, mark, pieces: Pieces::default() })
+    }
+
+    /// How far it is.
+    pub fn point(&self) -> Point {
+        Point { index: self.mark.applied.map_or(0, |id| id.index), hash: self.mark.history.unwrap_or(0) }
+    }
+
+    /// Applies the next entries.
+    pub async fn apply(&mut self, entries: Vec<Entry>) -> Result<(), ReplayError> {
+        if let Some(Prepared { mut run, .. }) = Prepared::new(entries, &mut self.mark, &mut self.pieces)? {
+            run.batches = run.batches.into_iter().map(Batch::silent).collect();
+            self.adapter.apply(run).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies only the first `commands` of the next entry, counted as [`EntryCommands`] does. Nothing may follow.
+    pub async fn apply_part(&mut self, entry: Entry, commands: u32) -> Result<(), ReplayError> {
+        let prepared = Prepared::new(vec![entry], &mut self.mark, &mut self.pieces)?;
+        let Some(Prepared { mut run, admissions, .. }) = prepared else { return Ok(()) };
+        for (batch, admission) in run.batches.iter_mut().zip(&admissions) {
+            let kept = batch.retain(std::iter::repeat_n(true, admission.applied_among_first(commands)))?;
+            *batch = kept.at_revision(batch.revision()).at_version(batch.version()).silent();
+        }
+        self.adapter.apply(run).await?;
+        Ok(())
+    }
+
+    /// What a snapshot of the storage says of its origin.
+    pub fn origin(&self, cluster_id: Bytes) -> Origin {
+        self.mark.origin(cluster_id)
+    }
+}
+
+/// Finds the commands of consecutive entries without applying them.
+#[derive(Default)]
+pub struct EntryCommands {
+    mark: Mark,
+    pieces: Pieces,
+}
+
+impl EntryCommands {
+    /// The commands of the next entry, with retries that the cluster has skipped. A large write belongs to the entry
+    /// after its last chunk.
+    pub fn of(&mut self, entry: Entry) -> Result<Option<Batch>, MarkError> {
+        self.pieces.meet(&mut self.mark, entry.log_id);
+        let EntryPayload::Normal(batch) = entry.payload else { return Ok(None) };
+        let inner = batch.unwrapped().map_or(batch, |(_, inner)| inner);
+        self.pieces.take(&mut self.mark, entry.log_id, inner)
+    }
+}
+
+/// How many commands an entry has.
+pub fn commands_in(entry: &Entry) -> u32 {
+    let EntryPayload::Normal(batch) = &entry.payload else { return 0 };
+    batch.unwrapped().map_or_else(|| batch.count(), |(_, inner)| inner.count())
+}
+
+/// The log time of an entry; 0 for one without commands.
+pub fn time_of(entry: &Entry) -> u64 {
+    match &entry.payload {
+        EntryPayload::Normal(batch) => batch.now_ms(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    }
+}
