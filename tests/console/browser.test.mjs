@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -77,7 +77,7 @@ describe('the console', () => {
   before(async () => {
     const found = (process.env.PATH ?? '').split(':').map((dir) => join(dir, 'chromium')).find(existsSync);
     browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? found ?? assert.fail('chromium is not in PATH'), args: FLAGS });
-    await demo.start({});
+    await demo.start();
   });
 
   afterEach(async () => {
@@ -134,6 +134,22 @@ describe('the console', () => {
       process.kill(demo.node(id).kiwiPid, 'SIGCONT');
     }
     await shows(card(page, 'Kiwi'), /ConnectionUpBacklog0 of/);
+  });
+
+  it('shows the last backup, and why backups fail', async () => {
+    const destination = join(demo.dir, 'backups');
+    mkdirSync(destination);
+    await demo.startOther(8, ['--cluster-members', `8=${demo.raft(8)}`, '--backup-destination', destination, '--backup-interval', '2s']);
+    const page = await open(8);
+    await go(page, 'Storage');
+    await shows(card(page, 'Backups'), /StateWorking.*backupsLast backup\d+ s ago.*at index \d+, [\d.]+ (Ki)?B/);
+    await shoot(page, 'backups');
+    renameSync(destination, `${destination}.away`);
+    await demo.redis(8, 'SET', 'greeting', 'hello');
+    await shows(card(page, 'Backups'), /StateFailing.+Destination/);
+    await shows(page.getByRole('alert'), 'Scheduled backups are failing');
+    await shoot(page, 'backups-failing');
+    process.kill(demo.node(8).pid);
   });
 
   it('shows an alarm, and keeps it in the timeline', async () => {

@@ -38,10 +38,10 @@ function isFree(port) {
   });
 }
 
-/** A client port for seven nodes, whose Kiwi and Raft ports are free too. */
+/** A client port for eight nodes, whose Kiwi and Raft ports are free too. */
 async function freePort() {
   for (let port = 7100; ; port += 10) {
-    const needed = [0, 1000, 10_000].flatMap((offset) => [0, 1, 2, 3, 4, 5, 6].map((node) => port + offset + node));
+    const needed = [0, 1000, 10_000].flatMap((offset) => [...Array(8).keys()].map((node) => port + offset + node));
     if ((await Promise.all(needed.map(isFree))).every(Boolean)) return port;
   }
 }
@@ -65,9 +65,7 @@ export class Demo {
     return child;
   }
 
-  /** @param {Record<string, string>} options Environment variables for the nodes. */
-  async start(options) {
-    Object.assign(this.#environment, options);
+  async start() {
     const args = ['--port', `${await freePort()}`, '--dir', this.dir, '--backend', 'kiwi', '--kiwi-bin', program('kiwi-stand-in')];
     const { stdout, stderr } = this.spawn(program('raft-proxy'), ['demo', ...args]);
     let said = '';
@@ -102,7 +100,7 @@ export class Demo {
 
   /**
    * Starts a node that is not in the demo's cluster, and waits until it listens.
-   * @param {number} id From 4 to 7.
+   * @param {number} id From 4 to 8.
    * @param {string[]} flags
    */
   async startOther(id, flags) {
