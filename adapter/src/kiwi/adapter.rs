@@ -254,7 +254,8 @@ impl KiwiAdapter {
 
     /// Changes not yet on Kiwi; at least one while a flush is in progress.
     fn pending_changes(&self) -> usize {
-        self.index.store().dirty_names().max(usize::from(!self.is_caught_up()))
+        let store = self.index.store();
+        (store.dirty_names() + store.buffered_names()).max(usize::from(!self.is_caught_up()))
     }
 
     fn is_lost(&self) -> Result<bool, StorageError> {

@@ -301,6 +301,15 @@ impl Store {
         has_records || self.lock_layers().bytes() > 0
     }
 
+    /// About how many names the next seal adds to the dirty log.
+    pub(crate) fn buffered_names(&self) -> usize {
+        if self.dirty_log.as_ref().is_none_or(DirtyLog::is_paused) {
+            return 0;
+        }
+        let records = self.records().unsealed();
+        records + self.lock_layers().active.dirty.keys.values().map(|parts| parts.len()).sum::<usize>()
+    }
+
     /// A RocksDB snapshot that does not include buffered records.
     pub(crate) fn raw_snapshot(&self) -> Snapshot<'_> {
         self.db.snapshot()

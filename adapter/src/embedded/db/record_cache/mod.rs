@@ -100,6 +100,8 @@ struct Pages {
     size: usize,
     /// The bytes in use of those that are not sealed yet.
     fill: usize,
+    /// The number of entries in those.
+    entries: usize,
 }
 
 /// Whether RocksDB has what is in a page.
@@ -231,6 +233,11 @@ impl RecordCache {
     /// Whether any is.
     pub(crate) fn has_buffered(&self) -> bool {
         self.pages.fill > 0 || self.sealed.is_some()
+    }
+
+    /// About how many records are buffered and not sealed. One that has changed its length counts again.
+    pub(crate) fn unsealed(&self) -> usize {
+        self.pages.entries
     }
 
     /// About how many bytes the buffered ones are.
@@ -398,6 +405,7 @@ impl Pages {
         };
         if standing == Standing::Buffered {
             self.fill += room;
+            self.entries += 1;
         }
         let at = Arc::make_mut(&mut self.all[number as usize].1).add(hash, place, record);
         Slot { hash, page: number, at, seen: AtomicBool::new(false), is_new: false }
@@ -423,7 +431,7 @@ impl Pages {
     }
 
     fn seal(&mut self) -> (Vec<u32>, Vec<Arc<Page>>) {
-        self.fill = 0;
+        (self.fill, self.entries) = (0, 0);
         let numbers = std::mem::take(&mut self.buffered);
         let seal = |number: &u32| {
             let (standing, page) = &mut self.all[*number as usize];
