@@ -133,6 +133,16 @@ impl Solo {
         fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap()
     }
 
+    /// The ticks that it uses in the quietest of three periods. The others may include periodic or leftover work.
+    pub fn idle_ticks(&self, period: Duration) -> u64 {
+        let measure = |_| {
+            let before = self.ticks();
+            sleep(period);
+            self.ticks() - before
+        };
+        (0..3).map(measure).min().unwrap()
+    }
+
     /// Its log so far.
     pub fn log(&self) -> String {
         fs::read_to_string(self.log_path()).unwrap_or_default()

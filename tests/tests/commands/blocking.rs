@@ -460,9 +460,7 @@ fn ten_thousand_waiting_clients_take_little_memory_and_no_time() {
     wait_for("all to wait", || solo.info("blocked_clients") == CLIENTS.to_string());
     let each = (solo.memory("VmRSS") - before) / CLIENTS as u64;
     assert!(each < 28 * 1024, "a waiting client takes {each} bytes");
-    let ticks = solo.ticks();
-    thread::sleep(Duration::from_secs(2));
-    let used = solo.ticks() - ticks;
+    let used = solo.idle_ticks(Duration::from_secs(2));
     assert!(
         used <= 4,
         "{used} hundredths of a second of processor time in two seconds in which nothing came"

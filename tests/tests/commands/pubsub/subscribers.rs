@@ -64,9 +64,7 @@ fn ten_thousand_subscribers_take_little_memory_and_no_time_while_nothing_is_said
     clients.iter_mut().for_each(|client| assert_eq!(message(client), "1"));
     let taken = node.memory("VmRSS").saturating_sub(before) / CLIENTS as u64;
     assert!(taken < 12_000, "{taken} bytes for each");
-    let ticks = node.ticks();
-    std::thread::sleep(Duration::from_secs(3));
-    let worked = node.ticks() - ticks;
+    let worked = node.idle_ticks(Duration::from_secs(3));
     assert!(worked <= 3, "{worked} ticks of 10 ms in 3 s");
     assert_eq!(publisher.ask("PUBLISH c 2"), format!(":{CLIENTS}"));
     clients.iter_mut().for_each(|client| assert_eq!(message(client), "2"));

@@ -165,15 +165,14 @@ fn shutdown_flushes_pending_changes_or_says_that_they_remain() {
 fn the_backlog_counts_changes_that_are_only_in_memory() {
     let mut cluster = Cluster::start(&[Engine::StandIn]);
     cluster.wait_for_newest_version();
+    push_many(&cluster, 1000);
     cluster.settle();
     cluster.kiwi_mut(0).kill();
     wait_for("Kiwi is reported as down", || cluster.backend(0, "state") == "down");
-    let pending = || cluster.backend(0, "pending_changes").parse::<u64>().unwrap();
-    let before = pending();
     (0..18).for_each(|key| ask::<()>(&mut cluster.connect(0), &format!("SET {key} v")).unwrap());
     push_many(&cluster, 5);
-    // An empty backlog of a Kiwi that is down may count as one.
-    assert!((24..=24 + before).contains(&pending()), "{} after {before}", pending());
+    // 18 strings, the list, and its new elements.
+    assert_eq!(cluster.backend(0, "pending_changes"), "24");
 }
 
 #[test]

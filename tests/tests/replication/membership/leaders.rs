@@ -4,7 +4,6 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use raft::status::Role;
 use redis::RedisResult;
 use tests::cluster::{Cluster, SECRET, binary};
 use tests::history::Writers;
@@ -51,7 +50,8 @@ fn leadership_is_transferred_to_the_chosen_node_in_milliseconds_and_clients_see_
         took.push(began.elapsed());
         let logs = || (0..3).map(|index| cluster.log(index)).collect::<Vec<_>>().join("\n---\n");
         assert_eq!(answer.as_deref(), Ok("OK"), "round {round}\n{}", logs());
-        assert_eq!(cluster.status(target).unwrap().role, Role::Leader, "round {round}\n{}", logs());
+        // Its status may lag behind the heartbeat that told the old leader.
+        assert_eq!(cluster.leader(), target, "round {round}\n{}", logs());
         leader = target;
         writers.wait_for(10);
     }
