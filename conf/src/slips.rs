@@ -108,7 +108,13 @@ mod tests {
         assert!(durations.len() > 10);
         for option in durations {
             let mut loaded = load("");
-            loaded.set(option, "1000", Origin::Command).unwrap();
+            let bare = loaded.set(option, "1000", Origin::Command);
+            // No older configuration has these options, so they can require a unit.
+            if option.name().starts_with("backup.") {
+                assert!(bare.unwrap_err().to_string().contains("a duration with a unit"));
+                continue;
+            }
+            bare.unwrap();
             assert!(warnings(&loaded)[0].contains("read as milliseconds (1s)"), "{}", option.name());
             loaded.set(option, "1s", Origin::Command).unwrap();
             assert_eq!(warnings(&loaded), [""; 0]);

@@ -3,7 +3,7 @@
 //! | version | since | what |
 //! |---|---|---|
 //! | 1 | 0.1 | the first one |
-//! | 2 | unreleased | an append says how far the leader knows the follower's log to match its own; [`frames`](super::frames) |
+//! | 2 | 962ff66 | an append says how far the leader knows the follower's log to match its own; [`frames`](super::frames) |
 //!
 //! Each node speaks a range of them. A connection begins with both ranges, and has the newest version that is in both
 //! for as long as it lasts; if there is none it ends, and both nodes say so. So a cluster can be upgraded node by node,
