@@ -99,6 +99,11 @@ node: deps-test
 	  npm ci --prefix $(NODE_ENV_DIR) --loglevel=error --ignore-scripts --no-audit --no-fund && \
 	  cp tests/apps/package-lock.json $(NODE_ENV_DIR)/installed.json; }
 
+# The Redis 8 and Valkey 9 that the tests start.
+.PHONY: servers
+servers: deps-test
+	@scripts/install-servers
+
 .PHONY: console-tools lint-console test-console
 
 console-tools: deps-test
@@ -126,7 +131,7 @@ test-console: console-tools
 
 lint: python node
 	cargo fmt --all --check
-	shellcheck scripts/check-walkthroughs scripts/run-tests scripts/test-env
+	shellcheck scripts/check-walkthroughs scripts/install-servers scripts/run-tests scripts/test-env
 	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
 	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues
 	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues
@@ -135,7 +140,7 @@ lint: python node
 	RUSTDOCFLAGS='--deny warnings' $(TEST_CARGO) doc --profile bench --locked --workspace --no-deps --document-private-items
 
 # The tests start the product's own binary, with its assertions and openraft's on. `make build` makes it anew without.
-unit: python node
+unit: python node servers
 	$(RUN_TESTS) $(TESTS)
 	$(TEST_CARGO) test --profile bench --locked --workspace --doc
 

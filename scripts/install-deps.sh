@@ -49,6 +49,7 @@ case $what in
         need_command redis-cli redis-tools
         need_command tc iproute2
         need_command curl curl
+        need_command bzip2 bzip2
         need_command openssl openssl
         [ -x /usr/sbin/dnsmasq ] || packages+=(dnsmasq-base)
         python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)

@@ -21,6 +21,7 @@
 //! | [`raw`] | a RESP client that does nothing by itself |
 //! | [`seed`] | the seed of random tests |
 //! | [`solo`] | one node by itself, started with limits |
+//! | [`stock`] | unmodified Redis and Valkey servers |
 //! | [`stops_all`] | the end of a test's clients |
 //! | [`talk`] | several connections, and what each is sent |
 
@@ -48,5 +49,6 @@ pub mod raw;
 pub mod seed;
 mod shim;
 pub mod solo;
+pub mod stock;
 pub mod stops_all;
 pub mod talk;

@@ -1,0 +1,13 @@
+//! Tests against unmodified Redis 7, Redis 8 and Valkey 9 servers.
+
+mod commands;
+
+mod eviction;
+
+mod export;
+
+mod follow;
+
+mod import;
+
+mod json;
