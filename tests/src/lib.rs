@@ -6,6 +6,7 @@
 //! | [`cluster`] | a cluster of `raft-proxy` processes that can be killed, paused and restarted |
 //! | [`certificates`] | certificates in files, and who connects with them |
 //! | [`clock_shim`] | wall clocks that a test moves, each of one process |
+//! | [`contents`] | everything that a server holds, for comparison with another |
 //! | [`differential`] | what the differential test needs: a real Redis, random calls, comparison |
 //! | [`engine`] | the table of what a node's data may be kept in: a test that names none runs on every row |
 //! | [`harness`] | histories of clients under faults, and the checkers that judge them |
@@ -30,6 +31,7 @@ pub mod broken;
 pub mod certificates;
 pub mod clock_shim;
 pub mod cluster;
+pub mod contents;
 pub mod differential;
 pub mod disk_fault;
 pub mod engine;
