@@ -11,6 +11,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 
 use crate::activity::{Activity, Sum};
+use crate::effects::{Effects, Encoded, Gap};
 use crate::keyspace::{DatabaseKey, MOST_DATABASES};
 use crate::reserved::RESERVED;
 
@@ -101,6 +102,14 @@ pub trait Listener: Send + Sync {
     fn wants(&self) -> Wants;
     /// The events of a run, in their order. The log waits meanwhile: this must only take note of them.
     fn hear(&self, events: &[Event]);
+
+    /// How many bytes of [effects](crate::effects) it accepts of one run, or none if it wants none. Asked before each run.
+    fn effects_limit(&self) -> Option<usize> {
+        None
+    }
+
+    /// The effects of a run that ends at this log index. The log waits meanwhile.
+    fn hear_effects(&self, _index: u64, _effects: &Result<Encoded, Gap>) {}
 }
 
 /// Those who listen to a storage.
@@ -127,7 +136,22 @@ impl Listeners {
         Gathered {
             changes: wants.iter().any(|wants| wants.changes),
             notifications: wants.iter().any(|wants| wants.notifications),
+            effects: self.effects_limit().map(|limit| Box::new(Effects::new(limit))),
             ..Gathered::default()
+        }
+    }
+
+    /// How many bytes of effects a run gathers, or none if no listener wants them.
+    pub(crate) fn effects_limit(&self) -> Option<usize> {
+        let all = self.all.read().unwrap_or_else(PoisonError::into_inner);
+        all.iter().filter_map(|listener| listener.effects_limit()).max()
+    }
+
+    /// Hands over the effects of a committed run, if there are any.
+    pub(crate) fn tell_effects(&self, gathered: &mut Gathered, index: u64) {
+        let Some(effects) = gathered.effects.take().map(|effects| effects.finish()) else { return };
+        if !effects.as_ref().is_ok_and(|commands| commands.bytes().is_empty()) {
+            self.each(|listener| listener.hear_effects(index, &effects));
         }
     }
 
@@ -197,6 +221,8 @@ pub struct Gathered {
     marked_sum: Sum,
     /// What scripts of this node's clients have called.
     calls: Vec<Arc<dyn Report>>,
+    /// The changes as commands, while a replica is attached.
+    pub(crate) effects: Option<Box<Effects>>,
 }
 
 /// What a command has to report once its run is committed.
@@ -238,6 +264,11 @@ impl Gathered {
             self.sum.changes += 1;
             self.sum.expired += u64::from(before == Before::Due);
         }
+        if let Some(effects) = &mut self.effects
+            && matches!(before, Before::Due | Before::DueFields)
+        {
+            effects.push(database, &[b"DEL", key]);
+        }
         if !self.is_awaited() {
             return self.miss();
         }
@@ -258,6 +289,13 @@ impl Gathered {
             self.done = Done::Removed;
         }
         self.changed(database, key);
+    }
+
+    /// A storage removes a field that has expired.
+    pub(crate) fn field_reaped(&mut self, database: u8, key: &[u8], field: &[u8]) {
+        if let Some(effects) = &mut self.effects {
+            effects.extend(database, "HDEL", key, &[field]);
+        }
     }
 
     /// So many keys are gone, and their content is removed from the disk later.
@@ -357,6 +395,7 @@ impl Gathered {
     pub(crate) fn replaced(&mut self) {
         self.changed_all(None);
         self.users_changed();
+        self.effects.iter_mut().for_each(|effects| effects.fail(Gap::Replaced));
     }
 
     /// The users have changed.
@@ -382,12 +421,14 @@ impl Gathered {
     pub(crate) fn mark(&mut self) {
         self.marked = self.events.len();
         self.marked_sum = self.sum;
+        self.effects.iter_mut().for_each(|effects| effects.mark());
     }
 
     /// Forgets what was gathered since the mark.
     pub(crate) fn undo(&mut self) {
         self.events.truncate(self.marked);
         self.sum = self.marked_sum;
+        self.effects.iter_mut().for_each(|effects| effects.undo());
         if let Some(reader) = &mut self.reader {
             reader.told.clear();
         }
@@ -402,6 +443,9 @@ impl Gathered {
         self.sum.expired += other.sum.expired;
         self.sum.freed_later += other.sum.freed_later;
         self.done = other.done;
+        if let (Some(effects), Some(more)) = (&mut self.effects, other.effects) {
+            effects.append(*more);
+        }
         self.events.extend(other.events.into_iter().filter(|event| match event {
             Event::Notified { .. } => self.notifications,
             _ => self.changes,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 /// The storage layer, and what it is built on.
 const STORAGE: &[&str] = &[
     "batch",
+    "effects.rs",
     "embedded/db",
     "embedded/keyspace",
     "embedded/offload",

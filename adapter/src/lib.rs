@@ -13,6 +13,7 @@
 //! | [`snapshot`] | the engine-neutral snapshot stream and the content digest |
 //! | [`batch`] | how commands travel: the body of a log entry |
 //! | [`events`] | what a storage tells while it applies the log |
+//! | [`effects`], [`export`] | changes as commands, and a snapshot as an RDB file, for stock Redis and Valkey |
 //! | [`activity`] | how much it has done |
 //! | [`failpoint`] | where tests have a process stop |
 //! | [`import_source`] | data that a storage has which belongs to no cluster yet |
@@ -30,6 +31,7 @@ pub mod batch;
 pub mod clock;
 pub mod command;
 pub mod durable_file;
+pub mod effects;
 pub mod embedded;
 pub mod error;
 pub mod events;
@@ -56,6 +58,7 @@ pub use adapter::{
     Adapter, Detached, Fact, FactValue, Health, ReadCall, ReadOutcome, Run, Snapshot, Speculating,
 };
 pub use batch::{Batch, CommandBuffer};
+pub use command::generic::export;
 pub use command::{Call, Spec};
 pub use error::{Stop, StorageError};
 pub use import_source::{ImportError, ImportSource};

@@ -23,7 +23,7 @@ pub struct OutputLimit {
 pub struct OutputLimits {
     /// Of clients that are in neither of the others.
     pub normal: OutputLimit,
-    /// Of Redis's replicas, which there are none of here.
+    /// Of stock Redis and Valkey servers that replicate a node.
     pub replica: OutputLimit,
     /// Of clients that are subscribed to something.
     pub pubsub: OutputLimit,

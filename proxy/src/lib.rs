@@ -34,6 +34,7 @@
 //! | [`shedding`] | disconnects waiting clients of a node without a majority |
 //! | [`audit`] | the audit log: who has come in, who was refused, who has changed what |
 //! | [`backup`] | scheduled backups and the log archive |
+//! | [`replicas`] | stock Redis and Valkey servers that replicate this node |
 //! | [`age`] | files that are encrypted with a passphrase |
 //! | [`protection`] | protected mode: who is served while no password is set |
 //! | [`stalls`] | detects that the process was paused |
@@ -68,6 +69,7 @@ mod protection;
 pub mod pubsub;
 mod redacted;
 pub mod reload;
+mod replicas;
 pub mod resp;
 mod resp_error;
 mod respondent;

@@ -9,6 +9,7 @@ use conf::{ClusterConfig, Consistency};
 use raft::backup::Hold;
 
 use crate::pubsub::Subscribed;
+use crate::replicas::handshake::Handshake;
 use crate::resp::Protocol;
 use crate::tracking::Tracker;
 use crate::transaction::Transaction;
@@ -42,6 +43,8 @@ pub struct Session {
     pub closing: bool,
     /// Snapshots that are being read, which go with the connection.
     pub snapshots: Vec<Hold>,
+    /// What it has said in order to become a replica.
+    pub(crate) handshake: Option<Box<Handshake>>,
     /// How recent its reads are.
     pub consistency: Consistency,
     /// The client has chosen that level with `RAFT.CONSISTENCY`.
@@ -91,6 +94,7 @@ impl Session {
             is_sentinel: false,
             closing: false,
             snapshots: Vec::new(),
+            handshake: None,
             consistency: config.default_consistency(),
             has_chosen_consistency: false,
             seen: 0,

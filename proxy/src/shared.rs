@@ -27,6 +27,7 @@ use crate::monitors::Monitors;
 use crate::pause::Pause;
 use crate::pubsub::PubSub;
 use crate::reload::Reloader;
+use crate::replicas::Replicas;
 use crate::respondent::Responder;
 use crate::script_calls::ScriptCalls;
 use crate::slow_log::SlowLog;
@@ -65,6 +66,8 @@ pub struct Shared {
     pub(crate) blocked: Arc<Blocked>,
     /// Which keys they have read that want to hear of changes.
     pub(crate) tracking: Arc<Tracking>,
+    /// Those of them that are stock replicas.
+    pub(crate) replicas: Arc<Replicas>,
     /// How much data there is.
     data_limit: DataLimit,
     /// Whether they wait (`CLIENT PAUSE`).
@@ -113,6 +116,8 @@ impl Shared {
         let clients = Arc::new(Clients::new(config.clone()));
         let tracking = Arc::new(Tracking::new(Arc::clone(&clients), config.clone()));
         handle.adapter().listeners().add(Arc::<Tracking>::clone(&tracking));
+        let replicas = Arc::new(Replicas::new(config.clone()));
+        handle.adapter().listeners().add(Arc::<Replicas>::clone(&replicas));
         let pubsub = PubSub::new(handle.clone());
         let subscriptions = Arc::clone(&pubsub.here);
         let events = StorageEvents { config: config.clone(), subscriptions: Arc::clone(&subscriptions) };
@@ -154,6 +159,7 @@ impl Shared {
             guesses: Guesses::default(),
             clients,
             tracking,
+            replicas,
             data_limit: DataLimit::default(),
             pause: Pause::default(),
             slices: SliceQueue::new(config.load().node.worker_threads()),

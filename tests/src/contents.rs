@@ -127,16 +127,19 @@ fn values<S: Read + Write>(client: &mut Client<S>, keys: &[Frame]) -> Vec<Value>
         })
         .collect();
     for (key, (kind, _)) in keys.iter().map(bytes).zip(&heads) {
-        client.send(match kind.as_str() {
-            "string" => vec![&b"GET"[..], key],
-            "list" => vec![&b"LRANGE"[..], key, b"0", b"-1"],
-            "set" => vec![&b"SMEMBERS"[..], key],
-            "hash" => vec![&b"HGETALL"[..], key],
-            "zset" => vec![&b"ZRANGE"[..], key, b"0", b"-1", b"WITHSCORES"],
-            "stream" => vec![&b"XINFO"[..], b"STREAM", key, b"FULL", b"COUNT", b"0"],
-            "ReJSON-RL" => vec![&b"JSON.GET"[..], key],
-            kind => panic!("key {} has the type {kind}", key.escape_ascii()),
-        }.as_slice());
+        client.send(
+            match kind.as_str() {
+                "string" => vec![&b"GET"[..], key],
+                "list" => vec![&b"LRANGE"[..], key, b"0", b"-1"],
+                "set" => vec![&b"SMEMBERS"[..], key],
+                "hash" => vec![&b"HGETALL"[..], key],
+                "zset" => vec![&b"ZRANGE"[..], key, b"0", b"-1", b"WITHSCORES"],
+                "stream" => vec![&b"XINFO"[..], b"STREAM", key, b"FULL", b"COUNT", b"0"],
+                "ReJSON-RL" => vec![&b"JSON.GET"[..], key],
+                kind => panic!("key {} has the type {kind}", key.escape_ascii()),
+            }
+            .as_slice(),
+        );
     }
     let replies: Vec<Frame> = keys.iter().map(|_| client.receive()).collect();
     let value = |((key, (kind, deadline)), reply): ((&Frame, (String, Option<i64>)), Frame)| {
@@ -159,7 +162,8 @@ fn normalize(kind: &str, reply: Frame) -> Frame {
         "zset" => {
             // Versions print different digits, and some keep the sign of zero.
             let number = |score: Frame| String::from_utf8_lossy(bytes(&score)).parse::<f64>().unwrap() + 0.0;
-            let scored = pairs().map(|(member, score)| (member, Frame::Double(format!("{:e}", number(score)))));
+            let scored =
+                pairs().map(|(member, score)| (member, Frame::Double(format!("{:e}", number(score)))));
             Frame::Map(scored.collect())
         }
         "stream" => stream(&reply),
@@ -181,7 +185,8 @@ fn field_deadlines<S: Read + Write>(
         if matches!(&reply, Frame::Error(error) if error.starts_with("ERR unknown command")) {
             break;
         }
-        let times = fields.iter().zip(list(&reply)).map(|((field, _), time)| (field, time.integer().unwrap()));
+        let times =
+            fields.iter().zip(list(&reply)).map(|((field, _), time)| (field, time.integer().unwrap()));
         deadlines.extend(times.filter(|(_, time)| *time >= 0).map(|(field, time)| (field.clone(), time)));
     }
     deadlines

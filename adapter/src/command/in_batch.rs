@@ -4,6 +4,7 @@
 //! [is silent](Batch::is_silent), what only reads is not run at all: it changes nothing, so all of them have the same
 //! data in the end.
 
+use super::effects::recorded;
 use super::random::Chance;
 use super::{Handler, ReadRoom, Spec, resolve, run_resolved};
 use crate::Reply;
@@ -27,6 +28,18 @@ struct Rooms {
 /// A command that lacks a value has no reply yet. The rest still run, to find out what they lack too, as long as
 /// `keep_looking` says so.
 pub fn run_batch(
+    keyspace: &mut dyn KeyspaceMut,
+    batch: &Batch,
+    keep_looking: impl Fn() -> bool,
+) -> Result<Vec<Reply>, StorageError> {
+    let replies = recorded(keyspace, |keyspace| run_commands(keyspace, batch, keep_looking));
+    if let Some(effects) = &mut keyspace.gathered().effects {
+        effects.end_transaction();
+    }
+    replies
+}
+
+fn run_commands(
     keyspace: &mut dyn KeyspaceMut,
     batch: &Batch,
     keep_looking: impl Fn() -> bool,

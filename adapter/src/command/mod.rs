@@ -10,6 +10,7 @@ pub mod bitmap;
 pub mod blocking;
 pub mod by;
 pub mod cluster;
+pub(crate) mod effects;
 pub(crate) mod effort;
 pub mod generic;
 pub mod geo;

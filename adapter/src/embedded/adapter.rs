@@ -213,8 +213,9 @@ impl EmbeddedAdapter {
         let is_over = run.batches.iter().any(|batch| writer.staging.is_of(batch.upload()));
         let has_dropped = !txn.source.state.databases.dropped().is_empty();
         let (is_cleared, left) = (txn.source.is_cleared(), txn.source.offered.left().to_vec());
-        let gathered = std::mem::take(&mut txn.source.gathered);
+        let mut gathered = std::mem::take(&mut txn.source.gathered);
         txn.commit(run.position.clone())?;
+        self.listeners.tell_effects(&mut gathered, run.position.index);
         self.listeners.tell(&gathered);
         failpoint::reached("apply-committed");
         if has_dropped {
@@ -351,6 +352,7 @@ impl EmbeddedAdapter {
         old.remove_when_closed();
         let mut gathered = self.listeners.begin();
         gathered.replaced();
+        self.listeners.tell_effects(&mut gathered, applied.position.index);
         self.listeners.tell(&gathered);
         Ok(applied)
     }
@@ -439,8 +441,8 @@ impl Adapter for EmbeddedAdapter {
     async fn speculate(&self, upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
         blocking(|| {
             let mut writer = self.lock_writer();
-            let started =
-                Speculator::start(self.store.load_full(), writer.staging_of(upload.upload), &upload)?;
+            let (staging, effects_limit) = (writer.staging_of(upload.upload), self.listeners.effects_limit());
+            let started = Speculator::start(self.store.load_full(), staging, &upload, effects_limit)?;
             let ended;
             (writer.speculator, ended) = started.unzip();
             Ok(ended)

@@ -13,7 +13,9 @@ use tokio::sync::oneshot;
 
 use crate::adapter::Speculating;
 use crate::batch::{CommandBuffer, Commands, WholeUpload};
+use crate::command::effects::recorded;
 use crate::command::long;
+use crate::effects::Effects;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::txn::speculative::{Speculated, Speculation};
@@ -33,6 +35,8 @@ struct Job {
     place: usize,
     command: CommandBuffer,
     versions: Range<u64>,
+    /// Set if its effects are recorded for replicas.
+    effects_limit: Option<usize>,
 }
 
 /// The thread of one upload. Dropping it cancels the work, and waits until nothing more is written.
@@ -68,13 +72,14 @@ impl Speculator {
         store: Arc<Store>,
         staging: &mut Staging,
         upload: &WholeUpload<'_>,
+        effects_limit: Option<usize>,
     ) -> Result<Option<(Self, Speculating)>, StorageError> {
         let mut jobs = Vec::new();
         visit_long(&store, upload.commands(), |database, args| {
             if jobs.len() < MOST_COMMANDS {
                 let mut command = CommandBuffer::default();
                 command.push_in(Some(database), args);
-                jobs.push(Job { place: upload.place_of(args[0]), command, versions: 0..0 });
+                jobs.push(Job { place: upload.place_of(args[0]), command, versions: 0..0, effects_limit });
             }
         });
         if jobs.is_empty() {
@@ -127,6 +132,7 @@ fn execute(store: &Store, job: &Job, order: Order, is_cancelled: &AtomicBool) ->
         Txn::speculate(store, &state, Speculation::new(&snapshot, job.versions.clone(), is_cancelled));
     txn.set_order(order);
     txn.select(commands.database().unwrap_or(0));
-    let reply = long::run(&mut txn, &args)?;
+    txn.gathered().effects = job.effects_limit.map(|limit| Box::new(Effects::without_transactions(limit)));
+    let reply = recorded(&mut txn, |keyspace| long::run(keyspace, &args))?;
     txn.into_speculated(reply)
 }

@@ -77,7 +77,8 @@ impl Adapter for MemoryAdapter {
         state.position = run.position;
         // What a write meets and hides is nobody's to wait for.
         state.keyspace.take_hidden();
-        let gathered = std::mem::take(&mut state.keyspace.gathered);
+        let mut gathered = std::mem::take(&mut state.keyspace.gathered);
+        self.listeners.tell_effects(&mut gathered, state.position.index);
         drop(state);
         self.listeners.tell(&gathered);
         Ok(replies)
@@ -143,6 +144,7 @@ impl Adapter for MemoryAdapter {
         drop(state);
         let mut gathered = self.listeners.begin();
         gathered.replaced();
+        self.listeners.tell_effects(&mut gathered, applied.position.index);
         self.listeners.tell(&gathered);
         Ok(applied)
     }

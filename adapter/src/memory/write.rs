@@ -263,6 +263,8 @@ impl KeyspaceMut for MemoryKeyspace {
         let now_ms = self.now_ms;
         let Some(Value::Hash(hash)) = self.existing(key) else { return Ok(0) };
         let due: Vec<_> = hash.due(now_ms).take(limit as usize).cloned().collect();
+        let database = self.selected();
+        due.iter().for_each(|field| self.gathered.field_reaped(database, key, field));
         if !due.is_empty() {
             self.content_mut()
                 .resequence(key, |sequence| due.iter().for_each(|field| sequence.remove(field)));

@@ -92,7 +92,7 @@ fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     Ok(())
 }
 
-fn connect(args: &ArgMatches) -> Result<Client, Failure> {
+pub(super) fn connect(args: &ArgMatches) -> Result<Client, Failure> {
     let from = args.get_one::<String>("from").map_or("", String::as_str);
     let mut client = Client::connect(from, &Login::of(args)?, PATIENCE)?;
     if args.get_flag("without-quorum") {
@@ -119,7 +119,7 @@ pub(super) fn directory(path: &Path) -> &Path {
 }
 
 /// Makes a file beside the one that is wanted, which also goes when the process is asked to stop.
-fn make_unfinished(path: &Path) -> Result<NamedTempFile, Failure> {
+pub(super) fn make_unfinished(path: &Path) -> Result<NamedTempFile, Failure> {
     let made = Arc::new(Mutex::new(None::<PathBuf>));
     let unfinished = Arc::clone(&made);
     stop::exit_after(move || {
@@ -145,7 +145,11 @@ fn beside(path: &Path) -> Result<NamedTempFile, Failure> {
 }
 
 /// Reads a snapshot from the node; answers the index that the node said it is of.
-fn receive(client: &mut Client, output: &mut impl Write, name: &dyn Display) -> Result<u64, Failure> {
+pub(super) fn receive(
+    client: &mut Client,
+    output: &mut impl Write,
+    name: &dyn Display,
+) -> Result<u64, Failure> {
     let cannot = format!("cannot write {name}");
     let BytesFrame::Array(begun) = client.call(&["RAFT.SNAPSHOT", "BEGIN"])? else { return Err(strange()) };
     let (name, index) = match &begun[..] {

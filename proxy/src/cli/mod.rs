@@ -13,6 +13,7 @@ mod check;
 mod client;
 mod ctl;
 mod demo;
+mod export;
 mod exposed;
 mod failure;
 mod flags;
@@ -103,6 +104,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("ctl", args)) => ctl::run(args),
         Some(("backup", args)) => backup::run(args),
         Some(("archive", args)) => archive::run(args),
+        Some(("export", args)) => export::run(args),
         Some(("cert", args)) => cert::run(args),
         Some(("generate", args)) => generate::run(args, command()),
         Some(("recover", args)) => recover::run(args),
@@ -199,6 +201,7 @@ fn command() -> Command {
                 ),
         ))
         .subcommand(archive::command())
+        .subcommand(export::command())
         .subcommand(cert::command())
         .subcommand(generate::command())
         .subcommand(reset_access::command())

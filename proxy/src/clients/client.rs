@@ -177,7 +177,7 @@ impl Client {
 
     /// Closes it if it has left more unread than it may; `unsent` are the bytes that its connection has for it.
     pub(super) fn keep_within_output_limit(&self, unsent: usize) {
-        let unread = unsent + self.mailbox.bytes();
+        let unread = unsent + self.mailbox.bytes() + self.unread.backlog.load(Ordering::Relaxed);
         if self.unread.exceeds(&self.output_limits, unread) && self.directive() != Directive::Close {
             self.output_limits.close(self.id, unread);
             self.ask(Directive::Close);
@@ -210,6 +210,23 @@ impl Client {
         self.unread.is_monitor.load(Ordering::Relaxed)
     }
 
+    /// Says whether it is a replica, which has an output limit of its own.
+    pub(crate) fn set_replica(&self, is_replica: bool) {
+        self.unread.backlog.store(0, Ordering::Relaxed);
+        self.unread.is_replica.store(is_replica, Ordering::Relaxed);
+    }
+
+    /// Whether it has sent `SYNC` or `PSYNC`.
+    pub fn is_replica(&self) -> bool {
+        self.unread.is_replica.load(Ordering::Relaxed)
+    }
+
+    /// Says how many bytes of effects are queued for a replica, and closes it if that is over its limit.
+    pub(crate) fn set_backlog(&self, bytes: usize) {
+        self.unread.backlog.store(bytes, Ordering::Relaxed);
+        self.keep_within_output_limit(self.usage.unsent());
+    }
+
     /// Has its connection look around.
     pub fn nudge(&self) {
         self.wake.notify_one();
@@ -228,6 +245,7 @@ impl Client {
         let mut flags = String::new();
         for (set, letter) in [
             (self.is_monitor(), 'O'),
+            (self.is_replica(), 'S'),
             (no_evict, 'e'),
             (shown.no_touch, 'T'),
             (self.is_subscriber(), 'P'),

@@ -3,7 +3,7 @@
 //! Whoever adds something for a client looks at what it has left unread, and so does its connection. Only one that is
 //! over its soft limit is waited for; its connection sleeps with a timer then anyway.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -70,6 +70,9 @@ pub(super) struct Unread {
     pub(super) is_subscriber: AtomicBool,
     /// It is shown what others call.
     pub(super) is_monitor: AtomicBool,
+    pub(super) is_replica: AtomicBool,
+    /// The bytes of effects that are queued for a replica.
+    pub(super) backlog: AtomicUsize,
     /// It has been over its soft limit without a break since then.
     over_since: Mutex<Option<Instant>>,
     is_over: AtomicBool,
@@ -107,6 +110,9 @@ impl Unread {
 
     fn limit(&self, limits: &OutputLimits) -> OutputLimit {
         let limits = limits.config.load().limits.client_output;
+        if self.is_replica.load(Relaxed) {
+            return limits.replica;
+        }
         // A monitor is sent what others decide, as a subscriber is.
         let is_sent_more = self.is_subscriber.load(Relaxed) || self.is_monitor.load(Relaxed);
         if is_sent_more { limits.pubsub } else { limits.normal }

@@ -27,6 +27,8 @@ pub(super) enum Closed {
     Unproven,
     #[error("there are too many, and it is not for administration")]
     TooMany,
+    #[error("{0}")]
+    Replication(String),
     #[error("protocol error: {0}")]
     Protocol(#[from] ProtocolError),
     #[error("a reply of about {0} bytes is larger than reply_buffer_bytes")]

@@ -17,6 +17,7 @@
 //! | [`feeding`] | blocked clients are served before the pusher's next command |
 //! | [`failure`] | retryable failure replies |
 //! | [`subscribing`] | Pub/Sub |
+//! | [`replicating`] | serves a stock replica after `SYNC` or `PSYNC` |
 //! | [`routing`] | where a command goes that is for the leader |
 //! | [`paused`] | waiting while clients are paused |
 //! | [`waiting`] | waiting for the client, as long as it may take |
@@ -35,6 +36,7 @@ mod group;
 mod holdings;
 mod paused;
 mod pipeline;
+mod replicating;
 mod riding;
 mod routing;
 mod running;

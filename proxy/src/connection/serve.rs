@@ -39,8 +39,10 @@ impl Connection<Stream> {
         } else {
             tracing::debug!(client = self.client.id, address = %self.client.address, %closed, "connection closed");
         }
-        let is_told =
-            matches!(closed, Closed::Protocol(_) | Closed::Asked | Closed::Failed | Closed::TooMany);
+        let is_told = matches!(
+            closed,
+            Closed::Protocol(_) | Closed::Asked | Closed::Failed | Closed::TooMany | Closed::Replication(_)
+        );
         if is_told && self.client.directive() != Directive::Close {
             if matches!(closed, Closed::Asked) && !self.session.closing {
                 self.deliver();
@@ -94,6 +96,9 @@ impl Connection<Stream> {
                 self.running = None;
             }
             parsed?;
+            if let Some(sync) = self.session.handshake.as_mut().and_then(|handshake| handshake.sync.take()) {
+                return Box::pin(self.replicate(*sync)).await;
+            }
             if self.session.closing || self.client.directive() != Directive::Serve {
                 return Err(Closed::Asked);
             }

@@ -14,7 +14,7 @@ use crate::redacted;
 pub(super) fn kind(found: Found) -> Option<Kind> {
     let parent = found.parent.map_or("", |parent| parent.name);
     match (parent, found.spec.name) {
-        ("raft.snapshot", "begin") => Some(Kind::Backup),
+        ("raft.snapshot", "begin") | ("", "psync" | "sync") => Some(Kind::Backup),
         // It shows what everybody else says.
         ("", "monitor") => Some(Kind::Change),
         (_, "help") => None,

@@ -13,15 +13,17 @@ pub(super) enum Type {
     Normal,
     /// It is subscribed to something.
     PubSub,
-    /// A node that replicates: here none of them is a client.
-    Replication,
+    /// A stock server that replicates this node.
+    Replica,
+    /// The server that this one replicates, which is never a client here.
+    Master,
 }
 
 const TYPES: [(&str, Type); 5] = [
     ("normal", Type::Normal),
-    ("master", Type::Replication),
-    ("replica", Type::Replication),
-    ("slave", Type::Replication),
+    ("master", Type::Master),
+    ("replica", Type::Replica),
+    ("slave", Type::Replica),
     ("pubsub", Type::PubSub),
 ];
 
@@ -36,6 +38,9 @@ impl Type {
 
     /// Whether a client is of it.
     pub(super) fn is_of(self, client: &Client) -> bool {
+        if client.is_replica() {
+            return self == Self::Replica;
+        }
         self == if client.is_subscriber() { Self::PubSub } else { Self::Normal }
     }
 }

@@ -61,6 +61,8 @@ pub struct Stats {
     pub connections: Count,
     /// Connections that were turned away because there were too many.
     pub rejected: Count,
+    /// Full synchronizations that were begun for replicas.
+    pub full_syncs: Count,
     /// Commands that were answered, and those that scripts have called.
     pub commands: Count,
     /// Bytes that came in as commands.
@@ -95,6 +97,7 @@ impl Stats {
         Self {
             connections: Count::of(metrics::counter!("raft_proxy_connections_total")),
             rejected: Count::of(metrics::counter!("raft_proxy_rejected_connections_total")),
+            full_syncs: Count::plain(),
             commands: Count::plain(),
             input_bytes: Count::of(metrics::counter!("raft_proxy_input_bytes_total")),
             output_bytes: Count::of(metrics::counter!("raft_proxy_output_bytes_total")),
@@ -173,6 +176,7 @@ impl Stats {
         for count in [
             &self.connections,
             &self.rejected,
+            &self.full_syncs,
             &self.commands,
             &self.input_bytes,
             &self.output_bytes,

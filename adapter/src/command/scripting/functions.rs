@@ -79,6 +79,11 @@ fn name_of(kind: &[u8], name: &[u8]) -> Vec<u8> {
     [kind, name].concat()
 }
 
+/// The name of the library whose source a key holds, if it holds one.
+pub(in crate::command) fn library_name(database: u8, key: &[u8]) -> Option<&[u8]> {
+    key.strip_prefix(LIBRARY).filter(|_| database == FUNCTIONS)
+}
+
 /// The name of a function as it was registered. Upper and lower case are the same, as in Redis.
 pub(super) fn registered(keyspace: &dyn Keyspace, function: &[u8]) -> Outcome<Option<Bytes>> {
     in_database(keyspace, FUNCTIONS, || {

@@ -33,6 +33,7 @@ mod tests;
 mod worker;
 
 pub use eval::{is_reading_run, is_run};
+pub(in crate::command) use functions::library_name;
 pub use terms::{Terms, limit_reads};
 
 use crate::command::arg::is;

@@ -124,7 +124,7 @@ pub(super) fn last_id(keyspace: &dyn Keyspace, key: &[u8], head: &Head) -> Outco
 }
 
 /// The record of an entry.
-pub(super) fn find(keyspace: &dyn Keyspace, key: &[u8], id: Id) -> Outcome<Option<Bytes>> {
+pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8], id: Id) -> Outcome<Option<Bytes>> {
     keyspace.stream_get(key, &entry_name(id))
 }
 

@@ -179,7 +179,12 @@ pub(super) fn consumer(
 }
 
 /// The name of a consumer.
-pub(super) fn name_of(keyspace: &dyn Keyspace, key: &[u8], group: &Group, consumer: u64) -> Outcome<Bytes> {
+pub(in crate::command) fn name_of(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    group: &Group,
+    consumer: u64,
+) -> Outcome<Bytes> {
     keyspace.stream_get(key, &Part::Name(consumer).name(group.number))?.ok_or_else(damaged)
 }
 

@@ -25,6 +25,7 @@ mod groups;
 mod id;
 mod info;
 pub(super) mod load;
+pub(super) mod names;
 mod pending;
 mod range;
 mod read;

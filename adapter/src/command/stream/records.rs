@@ -49,16 +49,20 @@ impl Head {
     pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Self>> {
         let Some(meta) = meta_of(keyspace, key, Kind::Stream)? else { return Ok(None) };
         let stored = keyspace.stream_get(key, HEAD)?.ok_or_else(damaged)?;
-        let [first_ms, first_seq, last_ms, last_seq, ms, seq, added, groups, next_group] = unpack(&stored)?;
-        Ok(Some(Self {
-            len: meta.len,
+        Self::decode(&stored, meta.len).map(Some)
+    }
+
+    pub(super) fn decode(stored: &[u8], len: u64) -> Outcome<Self> {
+        let [first_ms, first_seq, last_ms, last_seq, ms, seq, added, groups, next_group] = unpack(stored)?;
+        Ok(Self {
+            len,
             first: Id { ms: first_ms, seq: first_seq },
             last: Id { ms: last_ms, seq: last_seq },
             max_deleted: Id { ms, seq },
             added,
             groups,
             next_group,
-        }))
+        })
     }
 
     /// Stores it, and makes the stream if the key is missing.
@@ -223,7 +227,7 @@ fn unpack<const N: usize>(stored: &[u8]) -> Outcome<[u64; N]> {
     if rest.is_empty() { Ok(numbers.map(u64::from_be_bytes)) } else { Err(damaged()) }
 }
 
-pub(super) fn damaged() -> Stop {
+pub(in crate::command) fn damaged() -> Stop {
     Stop::Storage(StorageError::Corrupt("a record of a stream has an unknown form".to_owned()))
 }
 
@@ -243,7 +247,7 @@ fn group_name(name: &[u8]) -> Vec<u8> {
 }
 
 /// The names of all groups are in this range, the last not included.
-pub(super) const GROUPS: (&[u8], &[u8]) = (&[GROUP], &[OF_GROUP]);
+pub(in crate::command) const GROUPS: (&[u8], &[u8]) = (&[GROUP], &[OF_GROUP]);
 
 /// The name in the name of a group's record.
 pub(super) fn name_of_group(name: &[u8]) -> Bytes {

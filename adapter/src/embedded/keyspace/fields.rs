@@ -5,6 +5,7 @@
 //! of the hash says how many they are, and the first and the last deadline. A hash without deadlines has none of that.
 
 use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::names::split_name;
 use crate::embedded::db::schema::{
     Family, TimedFields, behind_field_deadline, field_deadline_key, split_field_deadline_key,
 };
@@ -113,6 +114,7 @@ impl Txn<'_> {
             let length = self.stored_field(&hash, field)?.map_or(0, |(_, length)| length);
             self.remove_element(&mut hash, field, length)?;
             self.forget_deadline(&mut hash, *deadline, field)?;
+            self.source.gathered.field_reaped(self.database.get(), split_name(key).1, field);
         }
         self.find_ends(&mut hash)?;
         self.close(key, Some(old), hash)?;

@@ -30,6 +30,7 @@ use super::context::Context;
 use super::help::reply;
 use crate::lookup::Found;
 use crate::protection;
+use crate::replicas::handshake;
 
 const NO_MODULES: Stop = Stop::text(
     "ERR modules cannot be loaded: every node would have to run the same, and nothing makes sure of that",
@@ -53,7 +54,8 @@ pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]])
         (None, "failover") => role::fail_over(context, args).await,
         (None, "replicaof" | "slaveof") => role::follow(args),
         (None, "raft.timeout_now") => role::lead(context).await,
-        (None, "psync" | "sync" | "replconf") => Err(role::NO_REPLICA),
+        (None, "replconf") => return handshake::replconf(context, args),
+        (None, "psync" | "sync") => return handshake::sync(context, args).await,
         (None, "lolwut") => Ok(lolwut::lolwut(args)),
         (None, "shutdown") => return shutdown::run(context, args).await,
         (None, "debug") => {

@@ -11,11 +11,6 @@ use crate::front::redis_cluster;
 use crate::resp_error::RespError;
 use crate::shared::Shared;
 
-/// The answer to who wants to be a replica in Redis's way.
-pub(super) const NO_REPLICA: Stop = Stop::text(
-    "ERR this server replicates by Raft and not in Redis's way: a node joins with RAFT.CLUSTER JOIN, and data is copied \
-     with raft-proxy backup",
-);
 const NO_MASTER: Stop = Stop::text(
     "ERR this server replicates by Raft and has no master that it could be given: a node joins a cluster with \
      RAFT.CLUSTER JOIN",

@@ -7,7 +7,7 @@
 //! | [`persistence`] | persistence |
 //! | [`stats`] | stats, commandstats, errorstats, latencystats |
 //! | [`raft`] | raft |
-//! | this one | storage, backup, keyspace |
+//! | this one | replicas, storage, backup, keyspace |
 
 mod memory;
 mod persistence;
@@ -31,13 +31,14 @@ use crate::shared::Shared;
 pub(super) use memory::{Memory, human, percent};
 
 /// The sections, in the order in which they are written, and whether they are shown to who names none.
-const SECTIONS: [(&str, bool); 16] = [
+const SECTIONS: [(&str, bool); 17] = [
     ("server", true),
     ("clients", true),
     ("memory", true),
     ("persistence", true),
     ("stats", true),
     ("replication", true),
+    ("replicas", true),
     ("cpu", true),
     ("modules", true),
     ("commandstats", false),
@@ -69,7 +70,11 @@ pub(super) async fn info(context: &Context<'_>, asked: &[&[u8]]) -> Reply {
     let mut text = String::with_capacity(8 * 1024);
     let sections: &[_] = if context.session.is_sentinel { &SENTINEL_SECTIONS } else { &SECTIONS };
     for &(section, is_default) in sections {
-        let is_relevant = section != "backup" || context.shared.backups.is_enabled();
+        let is_relevant = match section {
+            "backup" => context.shared.backups.is_enabled(),
+            "replicas" => !context.shared.replicas.all().is_empty(),
+            _ => true,
+        };
         if !(is_relevant && (all || default && is_default) || names(section)) {
             continue;
         }
@@ -117,6 +122,7 @@ pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mu
         }
         "stats" => stats::write(shared, text),
         "replication" => server::replication(shared, text),
+        "replicas" => replicas(shared, text),
         "cpu" => server::cpu(text),
         "commandstats" => stats::commands(shared, text),
         "errorstats" => stats::errors(shared, text),
@@ -128,6 +134,15 @@ pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mu
         "keyspace" => keyspace(shared, text).await,
         // There are no modules.
         _ => {}
+    }
+}
+
+/// Not in `replication`, where Sentinels and clients would take them for servers to fail over to.
+fn replicas(shared: &Shared, text: &mut String) {
+    let replicas = shared.replicas.all();
+    lines(text, &[("connected_replicas", &replicas.len())]);
+    for (number, replica) in replicas.iter().enumerate() {
+        lines(text, &[(&format!("replica{number}"), &replica.line())]);
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) fn write(shared: &Shared, text: &mut String) {
             ("instantaneous_input_repl_kbps", &"0.00"),
             ("instantaneous_output_repl_kbps", &"0.00"),
             ("rejected_connections", &stats.rejected.get()),
-            ("sync_full", &0),
+            ("sync_full", &stats.full_syncs.get()),
             ("sync_partial_ok", &0),
             ("sync_partial_err", &0),
             ("expired_keys", &expired),

@@ -37,8 +37,13 @@ const fn tables() -> [[u64; 256]; SLICES] {
 
 /// The checksum of `bytes`.
 pub(in super::super) fn checksum(bytes: &[u8]) -> u64 {
+    update(0, bytes)
+}
+
+/// Continues a checksum.
+pub(in super::super) fn update(crc: u64, bytes: &[u8]) -> u64 {
     let (words, rest) = bytes.as_chunks::<SLICES>();
-    let crc = words.iter().fold(0, |crc, word| {
+    let crc = words.iter().fold(crc, |crc, word| {
         let mixed = (crc ^ u64::from_le_bytes(*word)).to_le_bytes();
         mixed.iter().enumerate().fold(0, |sum, (at, byte)| sum ^ TABLES[SLICES - 1 - at][usize::from(*byte)])
     });

@@ -95,15 +95,27 @@ pub(in super::super) fn entry_size(element: &[u8]) -> usize {
 pub(super) struct Listpack {
     bytes: Vec<u8>,
     count: usize,
+    has_short_back_lengths: bool,
 }
 
 impl Default for Listpack {
     fn default() -> Self {
-        Self { bytes: vec![0; HEADER], count: 0 }
+        Self::new(false)
     }
 }
 
+/// Whether the back length of an entry of this size is a byte shorter in Redis 8 and Valkey 9 than in Redis 7. Neither
+/// reads the other's form.
+pub(super) const fn has_two_back_lengths(entry: usize) -> bool {
+    matches!(entry, 16_383 | 2_097_151 | 268_435_455)
+}
+
 impl Listpack {
+    /// An empty one. See [`has_two_back_lengths`].
+    pub(super) fn new(has_short_back_lengths: bool) -> Self {
+        Self { bytes: vec![0; HEADER], count: 0, has_short_back_lengths }
+    }
+
     /// Adds an element, as a number if it is the text of one.
     pub(super) fn push(&mut self, element: &[u8]) {
         if let Some(number) = arg::parse_i64(element) {
@@ -141,7 +153,8 @@ impl Listpack {
     /// Writes how long the entry is that began there, so that it can be read from behind.
     fn end_entry(&mut self, start: usize) {
         let len = self.bytes.len() - start;
-        let size = back_length_size(len);
+        let is_short = self.has_short_back_lengths && has_two_back_lengths(len);
+        let size = back_length_size(len) - usize::from(is_short);
         for at in (0..size).rev() {
             let mark = if at == size - 1 { 0 } else { 0x80 };
             self.bytes.push((len >> (7 * at)) as u8 & 0x7f | mark);

@@ -10,6 +10,7 @@
 //! believed, and nothing is allocated on its word alone. Source of the format: Redis's `rdb.h`, `rdb.c`.
 
 pub(super) mod crc64;
+pub mod export;
 pub(crate) mod functions;
 pub(super) mod intset;
 pub(super) mod listpack;

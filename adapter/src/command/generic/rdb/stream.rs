@@ -33,7 +33,7 @@ const SAME_FIELDS: i64 = 2;
 /// Elements of an entry beside its fields and values: flags, time, number.
 const FIXED: i64 = 3;
 /// What a node may have, entries and bytes: as Redis does by default.
-const NODE: (u64, usize) = (100, 4096);
+pub(super) const NODE: (u64, usize) = (100, 4096);
 /// The names of fields stand once for many entries. Repeated, they may be so many times as long as the payload …
 const MOST_REPEATED: usize = 16;
 /// … or have so many bytes. More is no payload, but an attack.
@@ -235,7 +235,7 @@ pub(in super::super) fn put(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[
         let (Some((first, _)), Some((last, _))) = (page.first(), page.last()) else { break };
         nodes += 1;
         put_string(&mut packed, &first.to_bytes());
-        put_string(&mut packed, &pack_node(&page)?);
+        put_string(&mut packed, &pack_node(&page, Listpack::default())?);
         next = last.next();
     }
     body.push(types::STREAM_2);
@@ -257,7 +257,7 @@ pub(in super::super) fn put(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[
     Ok(())
 }
 
-fn put_id(body: &mut Vec<u8>, id: Id) {
+pub(super) fn put_id(body: &mut Vec<u8>, id: Id) {
     put_length(body, id.ms);
     put_length(body, id.seq);
 }
@@ -283,13 +283,12 @@ fn put_group(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], group: &Gr
 }
 
 /// The listpack of some entries.
-fn pack_node(page: &[Entry]) -> Outcome<Vec<u8>> {
+pub(super) fn pack_node(page: &[Entry], mut packed: Listpack) -> Outcome<Vec<u8>> {
     let entries = page.iter().map(|(id, record)| Ok((*id, unpack_fields(record)?)));
     let entries = entries.collect::<Outcome<Vec<_>>>()?;
     let Some((master, first)) = entries.first() else { return Err(BAD_FORMAT) };
     let names = |fields: &[Bytes]| fields.iter().step_by(2).cloned().collect::<Vec<Bytes>>();
     let master_names = names(first);
-    let mut packed = Listpack::default();
     packed.push_integer(entries.len() as i64);
     packed.push_integer(0);
     packed.push_integer(master_names.len() as i64);

@@ -185,6 +185,10 @@ impl<'s> Txn<'s> {
         if !is_same_place || *order != result.order || mark.is_some() || *cleared {
             return Ok(false);
         }
+        // A replica has attached since the speculation began.
+        if self.source.gathered.effects.is_some() && result.gathered.effects.is_none() {
+            return Ok(false);
+        }
         for (place, before) in &result.reads {
             let is_same = self.source.get(Family::Meta, place, |now| Some(now) == before.as_deref())?;
             let record = before.as_deref().map(Record::decode).transpose()?;

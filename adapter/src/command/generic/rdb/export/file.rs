@@ -1,0 +1,169 @@
+//! One pass over a snapshot. The first only counts bytes, and the second writes them.
+//!
+//! ```text
+//! file := magic | (245 u8, library | 254 u8, database | [252 u8, deadline u64] type u8, key, value)* | 255 u8 | CRC64
+//! ```
+//! Times have a fixed width, so the first pass finds the size without knowing the clock offset.
+
+use std::io::{self, Read, Write};
+
+use super::super::crc64;
+use super::super::writer::{put_length, put_string, put_time};
+use super::value::{Shape, Value};
+use super::{Error, Plan, Scope, Summary, is_live};
+use crate::command::scripting::library_name;
+use crate::effects::{is_visible, unix_ms};
+use crate::keyspace::{CLOCK_OFFSET, SHARED_STATE};
+use crate::reserved::ADOPTION;
+use crate::snapshot::{Item, KeyHead, SnapshotReader};
+
+const LIBRARY: u8 = 245;
+const DEADLINE: u8 = 252;
+const SELECT: u8 = 254;
+const END: u8 = 255;
+
+/// See the module.
+pub(super) struct Pass<'a> {
+    /// What an earlier pass has found.
+    plan: &'a Plan,
+    /// What this one has found.
+    found: Plan,
+    out: Output<'a>,
+    /// The database that the file has selected.
+    selected: Option<u8>,
+}
+
+struct Output<'a> {
+    /// None in the first pass.
+    writer: Option<&'a mut dyn Write>,
+    bytes: u64,
+    checksum: u64,
+}
+
+impl Output<'_> {
+    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.bytes += bytes.len() as u64;
+        let Some(writer) = &mut self.writer else { return Ok(()) };
+        self.checksum = crc64::update(self.checksum, bytes);
+        writer.write_all(bytes)
+    }
+}
+
+impl<'a> Pass<'a> {
+    pub(super) fn new(plan: &'a Plan, writer: Option<&'a mut dyn Write>) -> Self {
+        let found = Plan { summary: Summary::default(), clock_offset: 0, large: Vec::new(), ..*plan };
+        Self { plan, found, out: Output { writer, bytes: 0, checksum: 0 }, selected: None }
+    }
+
+    pub(super) fn run(mut self, snapshot: impl Read) -> Result<Plan, Error> {
+        let mut reader = SnapshotReader::new(snapshot)?;
+        let now_ms = reader.header().applied.now_ms;
+        self.found.summary.index = reader.header().applied.position.index;
+        self.out.put(self.plan.magic())?;
+        let (mut database, mut key) = (0, Vec::new());
+        loop {
+            let head = match reader.next_item()? {
+                Item::Database(number) => {
+                    database = number;
+                    continue;
+                }
+                Item::Key { head, key: name } => {
+                    name.clone_into(&mut key);
+                    head
+                }
+                Item::Scored(_, offset) if database == SHARED_STATE && key == CLOCK_OFFSET => {
+                    self.found.clock_offset = offset as i64;
+                    continue;
+                }
+                Item::End(_) => break,
+                // The content of a key that is left out.
+                _ => continue,
+            };
+            let is_wanted = self.plan.scope == Scope::Everything && is_live(head.deadline, now_ms);
+            if key == ADOPTION {
+                return Err(Error::Adopting);
+            } else if library_name(database, &key).is_some() {
+                self.library(&mut reader)?;
+            } else if is_wanted && is_visible(database, &key) {
+                self.key(&mut reader, (database, &key), &head)?;
+            }
+        }
+        self.out.put(&[END])?;
+        self.out.put(&self.out.checksum.to_le_bytes())?;
+        self.found.summary.bytes = self.out.bytes;
+        Ok(self.found)
+    }
+
+    fn library(&mut self, reader: &mut SnapshotReader<impl Read>) -> Result<(), Error> {
+        let (mut source, mut encoded) = (Vec::new(), vec![LIBRARY]);
+        while let Item::Chunk(chunk) = reader.next_item()? {
+            source.extend_from_slice(chunk);
+        }
+        put_string(&mut encoded, &source);
+        self.found.summary.libraries += 1;
+        Ok(self.out.put(&encoded)?)
+    }
+
+    /// A small value is buffered until its shape is known. A large one is written as it comes, with its shape from the
+    /// first pass.
+    fn key(
+        &mut self,
+        reader: &mut SnapshotReader<impl Read>,
+        place: (u8, &[u8]),
+        head: &KeyHead,
+    ) -> Result<(), Error> {
+        let mut value = Value::new(head.kind, self.plan, reader.header().applied.now_ms);
+        let (mut is_large, mut planned) = (false, None);
+        loop {
+            match reader.next_item()? {
+                Item::EndKey => break,
+                item => value.add(item)?,
+            }
+            if !value.is_full() {
+                continue;
+            }
+            is_large = true;
+            if self.out.writer.is_none() {
+                value.discard();
+                continue;
+            }
+            let shape = *self.plan.large.get(self.found.large.len()).ok_or(Error::Changed)?;
+            if planned.replace(shape).is_none() {
+                self.begin_key(place, head, &value, shape)?;
+            }
+            self.out.put(&value.take(shape))?;
+        }
+        let Some(shape) = value.finish(&mut self.found.summary)? else { return Ok(()) };
+        match planned {
+            None => self.begin_key(place, head, &value, shape)?,
+            Some(planned) if planned != shape => return Err(Error::Changed),
+            Some(_) => {}
+        }
+        self.out.bytes += value.discarded_bytes(shape);
+        self.found.large.extend(is_large.then_some(shape));
+        Ok(self.out.put(&value.take(shape))?)
+    }
+
+    fn begin_key(
+        &mut self,
+        (database, key): (u8, &[u8]),
+        head: &KeyHead,
+        value: &Value,
+        shape: Shape,
+    ) -> io::Result<()> {
+        let mut encoded = Vec::with_capacity(key.len() + 48);
+        if self.selected.replace(database) != Some(database) {
+            encoded.push(SELECT);
+            put_length(&mut encoded, database.into());
+        }
+        if let Some(deadline) = head.deadline {
+            encoded.push(DEADLINE);
+            put_time(&mut encoded, unix_ms(deadline, self.plan.clock_offset));
+        }
+        value.put_start(&mut encoded, key, shape);
+        let summary = &mut self.found.summary;
+        summary.keys += 1;
+        summary.databases = summary.databases.max(u16::from(database) + 1);
+        self.out.put(&encoded)
+    }
+}

@@ -1,0 +1,174 @@
+//! `raft-proxy export`: an RDB file from a running cluster or from a backup.
+//!
+//! The conversion reads its snapshot twice, so a cluster's snapshot is first downloaded to a file without a name.
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use adapter::export::{Plan, Scope, Summary, Target};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+
+use super::failure::Failure;
+use super::flags::{json, login, passphrase, read_passphrase};
+use super::{backup, private, stream};
+use crate::age::Passphrase;
+
+const BUFFER: usize = 256 * 1024;
+
+pub(super) fn command() -> Command {
+    let flag = |name: &'static str, help: &'static str| {
+        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
+    };
+    Command::new("export")
+        .about("Write the data of a cluster or of a backup to an RDB file for Redis or Valkey")
+        .arg(
+            Arg::new("file")
+                .value_name("FILE")
+                .required(true)
+                .value_parser(value_parser!(PathBuf))
+                .help("The file to write; - for standard output"),
+        )
+        .arg(
+            Arg::new("from")
+                .long("from")
+                .value_name("HOST:PORT")
+                .default_value("127.0.0.1:6400")
+                .help("Any node's client port"),
+        )
+        .args(login())
+        .arg(
+            Arg::new("backup")
+                .long("backup")
+                .value_name("FILE")
+                .value_parser(value_parser!(PathBuf))
+                .conflicts_with_all(["from", "without-quorum"])
+                .help("Convert this backup instead of a running cluster"),
+        )
+        .arg(passphrase().requires("backup"))
+        .arg(
+            Arg::new("for")
+                .long("for")
+                .value_name("SERVER")
+                .default_value(Target::Redis8.name())
+                .value_parser(Target::ALL.map(Target::name))
+                .help("The server that will load the file; most files load on all of them"),
+        )
+        .arg(flag("drop-field-ttls", "With --for redis-7.0, export hash fields without their expiry times"))
+        .arg(flag("force", "Replace FILE if it exists"))
+        .arg(flag("without-quorum", "If the node has no quorum, export what it has"))
+        .arg(json())
+}
+
+pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
+    private::keep();
+    let path = args.get_one::<PathBuf>("file").map_or(Path::new("-"), PathBuf::as_path);
+    let named = |target: &Target| args.get_one::<String>("for").is_some_and(|name| name == target.name());
+    let target = Target::ALL.into_iter().find(named).unwrap_or(Target::Redis8);
+    let (force, drops) = (args.get_flag("force"), args.get_flag("drop-field-ttls"));
+    let is_piped = path.as_os_str() == "-";
+    if drops && target.has_field_deadlines() {
+        return Err(Failure::Usage("--drop-field-ttls needs --for redis-7.0".to_owned()));
+    } else if is_piped && io::stdout().is_terminal() {
+        return Err(Failure::Usage(
+            "an RDB file is not for a terminal; give a file name, or a pipe".to_owned(),
+        ));
+    } else if !is_piped && !force && path.symlink_metadata().is_ok() {
+        return Err(backup::exists(path));
+    }
+    let mut file = if is_piped { None } else { Some(backup::make_unfinished(path)?) };
+    let directory = if is_piped { std::env::temp_dir() } else { backup::directory(path).to_owned() };
+    let source = Source::new(args, &directory)?;
+    let plan = source.read("checking", |snapshot| Plan::new(snapshot, target, Scope::Everything))?;
+    let field_ttls = plan.summary().field_ttls;
+    if field_ttls > 0 && !target.has_field_deadlines() && !drops {
+        return Err(Failure::Failed(format!(
+            "{field_ttls} hash fields have expiry times, which {} cannot store; choose a newer server with --for, or \
+             add --drop-field-ttls to keep these fields forever",
+            target.name()
+        )));
+    }
+    let out: Box<dyn Write> = match &mut file {
+        Some(file) => Box::new(file.as_file_mut()),
+        None => Box::new(io::stdout().lock()),
+    };
+    source.read("writing", |snapshot| plan.write(snapshot, &mut BufWriter::with_capacity(BUFFER, out)))?;
+    if let Some(file) = file {
+        file.as_file().sync_all().map_err(Failure::because(path.display()))?;
+        backup::name(file, path, force)?;
+    }
+    warn(plan.summary(), drops);
+    let report = report(&plan, target, args.get_flag("json"));
+    if is_piped {
+        eprintln!("{report}");
+    } else {
+        println!("{report}");
+    }
+    Ok(())
+}
+
+/// A snapshot that can be read repeatedly.
+enum Source {
+    Backup(PathBuf, Option<Passphrase>),
+    Downloaded(File),
+}
+
+impl Source {
+    fn new(args: &ArgMatches, directory: &Path) -> Result<Self, Failure> {
+        if let Some(path) = args.get_one::<PathBuf>("backup") {
+            return Ok(Self::Backup(path.clone(), read_passphrase(args)?));
+        }
+        let mut client = backup::connect(args)?;
+        let name = format!("a temporary file in {}", directory.display());
+        let mut file = tempfile::tempfile_in(directory).map_err(Failure::because(&name))?;
+        backup::receive(&mut client, &mut file, &name)?;
+        Ok(Self::Downloaded(file))
+    }
+
+    /// Reads it from the start, with a progress bar.
+    fn read<T>(
+        &self,
+        what: &'static str,
+        work: impl FnOnce(&mut dyn Read) -> Result<T, adapter::export::Error>,
+    ) -> Result<T, Failure> {
+        let (snapshot, size): (Box<dyn Read>, _) = match self {
+            Self::Backup(path, passphrase) => (stream::open(path, passphrase.as_ref())?, path.metadata()),
+            Self::Downloaded(file) => {
+                let mut file = file;
+                file.rewind().map_err(Failure::because("cannot read the snapshot"))?;
+                (Box::new(file), file.metadata())
+            }
+        };
+        let bar = stream::bar(what, size.ok().map(|size| size.len()));
+        let result = work(&mut BufReader::new(bar.wrap_read(snapshot)));
+        bar.finish_and_clear();
+        result.map_err(Failure::because("cannot export"))
+    }
+}
+
+fn warn(summary: &Summary, drops: bool) {
+    if drops && summary.field_ttls > 0 {
+        eprintln!("Warning: {} hash fields were exported without their expiry times.", summary.field_ttls);
+    }
+    if summary.idempotent_streams > 0 {
+        let streams = summary.idempotent_streams;
+        eprintln!("Warning: {streams} streams were exported without their idempotence settings and ids.");
+    }
+}
+
+fn report(plan: &Plan, target: Target, is_json: bool) -> String {
+    let servers = if plan.is_portable() { Target::ALL.to_vec() } else { vec![target] };
+    let servers: Vec<&str> = servers.into_iter().map(Target::name).collect();
+    if is_json {
+        let mut report = serde_json::json!(plan.summary());
+        report["servers"] = servers.into();
+        return report.to_string();
+    }
+    let Summary { index, bytes, keys, databases, libraries, .. } = plan.summary();
+    format!(
+        "Exported {keys} keys and {libraries} function libraries at log index {index}, in {bytes} bytes.\n\
+         The file loads on {}, with `databases` set to at least {}.",
+        servers.join(", "),
+        databases.max(&1),
+    )
+}

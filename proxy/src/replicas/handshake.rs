@@ -1,0 +1,103 @@
+//! `REPLCONF`, `SYNC` and `PSYNC`.
+
+use adapter::command::arg::{self, is};
+use adapter::command::{adoption, text};
+use adapter::error::Outcome;
+use adapter::export::{Scope, Target};
+use adapter::{Reply, Stop};
+use raft::backup::Begun;
+
+use super::{Joined, Replica};
+use crate::front::{Context, is_loading};
+use crate::resp_error::RespError;
+
+/// What a client has said with `REPLCONF`.
+#[derive(Default)]
+pub(crate) struct Handshake {
+    port: u16,
+    /// None for a server that says nothing about its version, such as Redis 7.0 to 7.4.
+    target: Option<Target>,
+    is_rdb_only: bool,
+    is_functions_only: bool,
+    /// Set by `SYNC` or `PSYNC`. The connection takes it, and serves no more commands.
+    pub(crate) sync: Option<Box<FullSync>>,
+}
+
+/// A full synchronization that has begun.
+pub(crate) struct FullSync {
+    pub(crate) snapshot: Begun,
+    pub(crate) target: Target,
+    pub(crate) scope: Scope,
+    /// None if the client wants only the RDB file.
+    pub(crate) joined: Option<Joined>,
+    /// It came by `PSYNC`, so it sends acknowledgements.
+    pub(crate) acknowledges: bool,
+}
+
+/// `REPLCONF [option value ...]`
+pub(crate) fn replconf(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Option<Reply>> {
+    let (pairs, []) = args[1..].as_chunks() else { return Err(text::SYNTAX) };
+    let handshake = context.session.handshake.get_or_insert_default();
+    for &[option, value] in pairs {
+        match &option.to_ascii_lowercase()[..] {
+            b"listening-port" => {
+                handshake.port = arg::int(value)?.try_into().map_err(|_| Stop::text("ERR Invalid port"))?;
+            }
+            b"capa" if is(value, "rdb-channel-repl") => handshake.target = Some(Target::Redis8),
+            // Only Valkey sends it.
+            b"version" => {
+                let major = value.split(|byte| *byte == b'.').next().and_then(arg::parse_i64);
+                handshake.target = Some(if major >= Some(9) { Target::Valkey9 } else { Target::Redis70 });
+            }
+            b"rdb-only" => handshake.is_rdb_only = arg::int(value)? != 0,
+            b"rdb-filter-only" if is(value, "functions") => handshake.is_functions_only = true,
+            b"rdb-filter-only" => {
+                return Err(Stop::say(format!(
+                    "ERR Unsupported rdb-filter-only option: {}",
+                    text::shown(value)
+                )));
+            }
+            b"capa" | b"ip-address" | b"rdb-no-compress" | b"rdb-no-checksum" => {}
+            b"ack" | b"getack" => return Ok(None),
+            _ => return Err(Stop::say(format!("ERR Unrecognized REPLCONF option: {}", text::shown(option)))),
+        }
+    }
+    Ok(Some(Reply::OK))
+}
+
+/// `SYNC`, `PSYNC replicationid offset`
+pub(crate) async fn sync(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Option<Reply>> {
+    let shared = context.shared;
+    let acknowledges = is(args[0], "psync");
+    args.get(2).map(|offset| arg::int(offset)).transpose()?;
+    let handshake = context.session.handshake.get_or_insert_default();
+    if handshake.is_functions_only && !handshake.is_rdb_only {
+        return Err(Stop::text("ERR a filtered RDB file needs REPLCONF rdb-only 1"));
+    }
+    if is_loading(shared).await {
+        return Err(adoption::LOADING);
+    }
+    // A replica is sent the field deadlines afterwards, but a file must hold them.
+    let target =
+        handshake.target.unwrap_or(if handshake.is_rdb_only { Target::Redis8 } else { Target::Redis70 });
+    context.client.set_replica(true);
+    let client = shared.clients.get(context.client.id).filter(|_| !handshake.is_rdb_only);
+    let joined = client.map(|client| shared.replicas.join(Replica::new(client, handshake.port, target)));
+    let snapshot = match shared.handle.begin_backup().await {
+        Ok(snapshot) => snapshot,
+        Err(error) => {
+            drop(joined);
+            context.client.set_replica(false);
+            // After this code a replica retries. After most others it falls back to `SYNC`.
+            let text = error.text();
+            let reason = text.split_once(' ').map_or(&*text, |(_, reason)| reason);
+            return Err(Stop::say(format!("NOMASTERLINK {reason}")));
+        }
+    };
+    let scope = if handshake.is_functions_only { Scope::Functions } else { Scope::Everything };
+    handshake.sync = Some(Box::new(FullSync { snapshot, target, scope, joined, acknowledges }));
+    context.session.closing = true;
+    shared.stats.full_syncs.add(1);
+    let id = format!("{:032x}{:08x}", rand::random::<u128>(), rand::random::<u32>());
+    Ok(acknowledges.then(|| Reply::Status(format!("FULLRESYNC {id} 0").into())))
+}

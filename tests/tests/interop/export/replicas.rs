@@ -1,0 +1,231 @@
+//! Stock servers as replicas.
+
+use std::io::Read;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tests::ask::wait_for;
+use tests::clock_shim::ClockShim;
+use tests::cluster::Cluster;
+use tests::contents;
+use tests::engine::{self, Engine};
+use tests::raw::Client;
+use tests::stock::{Flavor, Stock};
+use tests::stops_all::StopsAll;
+
+use super::{assert_holds, assert_replicated, call, catch_up, info, node, replica_of, run, sample};
+
+fn signal(replicas: &[Stock], signal: Signal) {
+    for replica in replicas {
+        kill(Pid::from_raw(replica.pid().try_into().unwrap()), signal).unwrap();
+    }
+}
+
+#[test]
+fn all_data_arrives_in_the_snapshot_and_as_effects() {
+    engine::on_each(|engine| {
+        let cluster = node(engine);
+        let port = cluster.nodes[0].port;
+        let mut client = Client::connect(port);
+        sample::write_portable(&mut client);
+        sample::write_version_specific(&mut client);
+        let replicas = Flavor::ALL.map(|flavor| replica_of(flavor, port));
+        assert_replicated(port, &replicas);
+        let lines = client.ask("INFO replicas");
+        for (replica, format) in replicas.iter().zip(["redis-7.0", "redis-8", "valkey-9"]) {
+            let start = format!("port={},format={format},", replica.port);
+            let line = lines.split("\\r").find(|line| line.contains(&start)).expect(&lines);
+            let unconfirmed = if replica.flavor == Flavor::Redis7 { 4 } else { 0 };
+            assert!(line.ends_with(&format!("unconfirmed_field_ttls={unconfirmed}")), "{line}");
+        }
+        assert_eq!(info(port, "replication", "connected_slaves"), "0");
+
+        run(&mut client, &["FLUSHALL"]);
+        assert_replicated(port, &replicas);
+        run(&mut client, &["FUNCTION FLUSH"]);
+        sample::write_portable(&mut client);
+        sample::write_version_specific(&mut client);
+        run(&mut client, &["COPY stream copied DB 3", "COPY boundary copied", "COPY timed copied DB 4"]);
+        // A pending entry that is delivered again, a deleted one, and a counter that is set.
+        run(
+            &mut client,
+            &["XREADGROUP GROUP workers zoe STREAMS stream 0", "XSETID stream 9-9 ENTRIESADDED 50"],
+        );
+        assert_replicated(port, &replicas);
+        assert_eq!(info(port, "stats", "sync_full"), "3");
+    });
+}
+
+#[test]
+fn lagging_replicas_expire_exactly_what_the_cluster_expired() {
+    engine::on_each(|engine| {
+        let cluster = node(engine);
+        let port = cluster.nodes[0].port;
+        let replicas = Flavor::ALL.map(|flavor| replica_of(flavor, port));
+        catch_up(port, &replicas);
+        signal(&replicas, Signal::SIGSTOP);
+        let mut client = Client::connect(port);
+        // Time stands still in a transaction, so these are saved before they expire.
+        run(&mut client, &["MULTI", "SET saved 1 PX 50", "PERSIST saved", "HSET fields a 1 b 2 c 3 d 4"]);
+        run(&mut client, &["HPEXPIRE fields 50 FIELDS 3 a b c", "HPERSIST fields FIELDS 1 a"]);
+        run(&mut client, &["HEXPIRE fields 100000 FIELDS 1 b", "SET gone 1 PX 50", "EXEC"]);
+        // These writes usually come before the expired key is removed.
+        for number in 0..20 {
+            let [list, hash] = ["list", "hash"].map(|kind| format!("{kind}{number}"));
+            run(&mut client, &["MULTI", &format!("RPUSH {list} old"), &format!("PEXPIRE {list} 1")]);
+            run(
+                &mut client,
+                &[&format!("HSET {hash} old 1"), &format!("HPEXPIRE {hash} 1 FIELDS 1 old"), "EXEC"],
+            );
+            std::thread::sleep(std::time::Duration::from_millis(2));
+            run(&mut client, &[&format!("SADD {list} new"), &format!("RPUSH {hash} new")]);
+        }
+        wait_for("the key and the field to expire", || client.ask("EXISTS gone") == ":0");
+        signal(&replicas, Signal::SIGCONT);
+        // A replica counts expired keys and fields until it is told to remove them.
+        catch_up(port, &replicas);
+        for replica in &replicas {
+            let mut client = replica.client();
+            wait_for("the removals", || client.ask("HLEN fields") == ":3" && client.ask("DBSIZE") == ":43");
+        }
+        assert_replicated(port, &replicas);
+        assert_eq!(info(port, "stats", "sync_full"), "3");
+    });
+}
+
+#[test]
+fn long_commands_stay_in_the_background_and_are_replicated() {
+    let cluster = node(Engine::Embedded);
+    let port = cluster.nodes[0].port;
+    let replicas = [replica_of(Flavor::Redis8, port)];
+    catch_up(port, &replicas);
+    let members: Vec<String> = (0..70_000).map(|number| number.to_string()).collect();
+    let mut add: Vec<&[u8]> = vec![b"RPUSH", b"large"];
+    add.extend(members.iter().map(String::as_bytes));
+    let mut client = Client::connect(port);
+    call(&mut client, &add);
+    run(&mut client, &["COPY large copied DB 2"]);
+    assert_replicated(port, &replicas);
+    wait_for("the log line", || cluster.log(0).contains("prepared in the background"));
+    assert_eq!(info(port, "stats", "sync_full"), "1");
+}
+
+#[test]
+fn a_replica_of_a_follower_survives_a_failover_and_takes_over() {
+    let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
+    let leader = cluster.leader();
+    let port = cluster.nodes[(leader + 1) % 3].port;
+    let stop = AtomicBool::new(false);
+    let replicas = std::thread::scope(|scope| {
+        let _stops = StopsAll(&stop);
+        // A write that is lost or repeated at the snapshot's position changes the list. Failed writes do not matter.
+        scope.spawn(|| {
+            let mut client = Client::connect(port);
+            while !stop.load(Ordering::Relaxed) {
+                client.ask("RPUSH counted x");
+            }
+        });
+        let replicas = Flavor::ALL.map(|flavor| replica_of(flavor, port));
+        catch_up(port, &replicas);
+        cluster.kill(leader);
+        catch_up(port, &replicas);
+        replicas
+    });
+    let mut client = Client::connect(port);
+    wait_for("a last write", || client.ask("RPUSH counted last").starts_with(':'));
+    wait_for("the acknowledgements", || {
+        let lines = client.ask("INFO replicas");
+        ["state=online", "pending_bytes=0,"].iter().all(|part| lines.matches(part).count() == 3)
+    });
+    let mut expected = None;
+    for replica in &replicas {
+        replica.client().check(&[("REPLICAOF NO ONE", "+OK"), ("LINDEX counted -1", "\"last\"")]);
+        assert_holds(replica, expected.get_or_insert_with(|| eventual_contents(port)));
+        replica.client().check(&[("SET writable 1", "+OK")]);
+    }
+    wait_for("the replicas to leave", || info(port, "replicas", "connected_replicas") == "0");
+    assert_eq!(info(port, "stats", "sync_full"), "3");
+}
+
+/// What a node has applied, read without depending on a leader.
+fn eventual_contents(port: u16) -> contents::Contents {
+    let mut client = Client::connect(port);
+    run(&mut client, &["RAFT.CONSISTENCY eventual"]);
+    contents::Contents::read(&mut client)
+}
+
+#[test]
+fn a_replica_starts_over_when_its_node_installs_a_snapshot() {
+    let settings = [("raft.keep_entries", "10"), ("raft.snapshot_log_bytes", "64KiB")];
+    let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
+    let follower = (cluster.leader() + 1) % 3;
+    let (port, other) = (cluster.nodes[follower].port, cluster.nodes[(follower + 1) % 3].port);
+    let replicas = [replica_of(Flavor::Valkey9, port)];
+    catch_up(other, &replicas);
+    cluster.isolate(follower);
+    let last_log = |port| info(port, "raft", "raft_last_log_index").parse::<u64>().unwrap();
+    let others = [1, 2].map(|step| cluster.nodes[(follower + step) % 3].port);
+    let mut client = Client::connect(other);
+    wait_for("the log to be purged", || {
+        (0..20).for_each(|_| drop(client.call(&[b"RPUSH", b"missed", &[b'x'; 2000]])));
+        let first =
+            |port| info(port, "replication", "repl_backlog_first_byte_offset").parse::<u64>().unwrap();
+        others.iter().all(|other| first(*other) > last_log(port) + 50)
+    });
+    cluster.mend_all();
+    catch_up(other, &replicas);
+    assert_holds(&replicas[0], &eventual_contents(port));
+    wait_for("the log line", || cluster.log(follower).contains("this node has installed a snapshot"));
+}
+
+#[test]
+fn expiry_times_follow_a_step_of_the_wall_clock() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
+    let clocks = ClockShim::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    let port = cluster.nodes[0].port;
+    let mut client = Client::connect(port);
+    let replicas = [replica_of(Flavor::Redis8, port)];
+    run(&mut client, &["SET key 1 EX 100000", "HSET hash a 1", "HEXPIRE hash 100000 FIELDS 1 a"]);
+    assert_replicated(port, &replicas);
+    let before = client.ask("PEXPIRETIME key");
+    clocks[0].set_ahead(3_600_000);
+    wait_for("the clock offset", || client.ask("PEXPIRETIME key") != before);
+    assert_replicated(port, &replicas);
+    // `FLUSHALL` writes the offset again, which is no step.
+    let syncs = info(port, "stats", "sync_full");
+    run(&mut client, &["FLUSHALL", "SET key 1 EX 100000", "HSETEX hash EX 100000 FIELDS 1 a 1"]);
+    assert_replicated(port, &replicas);
+    assert_eq!(info(port, "stats", "sync_full"), syncs);
+}
+
+#[test]
+fn a_slow_replica_is_disconnected_and_starts_over() {
+    let cluster = Cluster::start_with(&[Engine::Embedded], &[("limits.client_output", "replica 2mb 0 0")]);
+    let port = cluster.nodes[0].port;
+    let replicas = [replica_of(Flavor::Redis7, port)];
+    catch_up(port, &replicas);
+    signal(&replicas, Signal::SIGSTOP);
+    // This one has not even read the RDB file.
+    let mut silent = Client::connect(port);
+    silent.say("PSYNC ? -1");
+    wait_for("both replicas", || info(port, "replicas", "connected_replicas") == "2");
+    let (mut client, value) = (Client::connect(port), vec![b'x'; 500_000]);
+    wait_for("both to be disconnected", || {
+        call(&mut client, &[b"SET", b"key", &value]);
+        info(port, "replicas", "connected_replicas") == "0"
+    });
+    assert_eq!(info(port, "stats", "client_output_buffer_limit_disconnections"), "2");
+    let mut received = Vec::new();
+    silent.stream.read_to_end(&mut received).unwrap();
+    assert!(received.starts_with(b"+FULLRESYNC "));
+    signal(&replicas, Signal::SIGCONT);
+    assert_replicated(port, &replicas);
+
+    // One write that exceeds the limit is not even gathered.
+    call(&mut client, &[b"SET", b"key", &vec![b'y'; 3 << 20]]);
+    assert_replicated(port, &replicas);
+    wait_for("the log line", || cluster.log(0).contains("the changes of one write exceed"));
+}
