@@ -49,6 +49,7 @@ fn run_commands(
     let mut replies = Vec::with_capacity(most);
     let (mut commands, mut args, mut rooms) = (batch.commands(), Vec::new(), Rooms::default());
     keyspace.set_order(Order::at_version(batch.version()));
+    keyspace.set_cluster_version(batch.version());
     let mut number = 0;
     while commands.next_into(&mut args)? {
         let seed = Chance::call_seed(batch.seed(), number);

@@ -88,11 +88,11 @@ impl Speculator {
         for job in &mut jobs {
             job.versions = staging.reserve(&store, upload.upload, VERSIONS)?;
         }
-        let (is_cancelled, order) = (Arc::new(AtomicBool::new(false)), Order::at_version(upload.version));
+        let (is_cancelled, version) = (Arc::new(AtomicBool::new(false)), upload.version);
         let (cancelled, (running, ended)) = (Arc::clone(&is_cancelled), oneshot::channel::<()>());
         let work = move || {
             let _running = running;
-            let results = jobs.iter().filter_map(|job| match execute(&store, job, order, &cancelled) {
+            let results = jobs.iter().filter_map(|job| match execute(&store, job, version, &cancelled) {
                 Ok(result) => Some((job.place, result)),
                 Err(reason) => {
                     tracing::debug!(?reason, "a long command will be executed in its turn");
@@ -122,7 +122,7 @@ impl Drop for Speculator {
     }
 }
 
-fn execute(store: &Store, job: &Job, order: Order, is_cancelled: &AtomicBool) -> Outcome<Speculated> {
+fn execute(store: &Store, job: &Job, version: u16, is_cancelled: &AtomicBool) -> Outcome<Speculated> {
     let (mut commands, mut args) = (job.command.commands(), Vec::new());
     if is_cancelled.load(Ordering::Relaxed) || !commands.next_into(&mut args)? {
         return Err(Stop::Pending);
@@ -130,7 +130,8 @@ fn execute(store: &Store, job: &Job, order: Order, is_cancelled: &AtomicBool) ->
     let (snapshot, state) = store.snapshot()?;
     let mut txn =
         Txn::speculate(store, &state, Speculation::new(&snapshot, job.versions.clone(), is_cancelled));
-    txn.set_order(order);
+    txn.set_order(Order::at_version(version));
+    txn.set_cluster_version(version);
     txn.select(commands.database().unwrap_or(0));
     txn.gathered().effects = job.effects_limit.map(|limit| Box::new(Effects::without_transactions(limit)));
     let reply = recorded(&mut txn, |keyspace| long::run(keyspace, &args))?;

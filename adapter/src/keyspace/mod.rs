@@ -287,6 +287,9 @@ pub trait Keyspace {
     /// Says that a command goes through so many bytes beside those that it reads and writes here. Counted where that
     /// is limited: in scripts.
     fn count_work(&self, _bytes: u64) {}
+    /// The cluster version of the log entry or script that is running; `u16::MAX` outside the log. A command must give
+    /// the result that it gave at that version.
+    fn cluster_version(&self) -> u16;
     /// The cluster version whose prices the primitives are counted at; none where they are not counted. A command must
     /// ask for what it asked for at that version, or old scripts would stop at another point.
     fn metered_version(&self) -> Option<u16> {
@@ -414,6 +417,8 @@ pub trait KeyspaceMut: Keyspace {
     fn set_revision(&mut self, revision: u64);
     /// Says in which order the hashes and sets start that are created from here on; [`Order::Hash`] at first.
     fn set_order(&mut self, _order: Order) {}
+    /// Sets what [`Keyspace::cluster_version`] returns.
+    fn set_cluster_version(&mut self, version: u16);
     /// Whether changes give a revision.
     fn keeps_revisions(&self) -> bool;
 

@@ -25,6 +25,8 @@ pub struct MemoryKeyspace {
     pub(super) revision: u64,
     /// The order in which new hashes and sets start.
     pub(super) order: Order,
+    /// The cluster version of the entry that is being applied.
+    pub(super) cluster_version: Option<u16>,
     /// The databases that something was ever written to.
     pub(super) databases: BTreeMap<u8, Arc<Content>>,
     /// The same at the mark, if there is one.
@@ -99,6 +101,10 @@ impl MemoryKeyspace {
 impl Keyspace for MemoryKeyspace {
     fn now_ms(&self) -> u64 {
         self.now_ms
+    }
+
+    fn cluster_version(&self) -> u16 {
+        self.cluster_version.unwrap_or(u16::MAX)
     }
 
     fn select(&self, database: u8) {

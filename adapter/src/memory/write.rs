@@ -122,6 +122,10 @@ impl KeyspaceMut for MemoryKeyspace {
         self.revision = revision;
     }
 
+    fn set_cluster_version(&mut self, version: u16) {
+        self.cluster_version = Some(version);
+    }
+
     fn set_order(&mut self, order: Order) {
         self.order = order;
     }

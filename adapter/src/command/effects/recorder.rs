@@ -160,6 +160,7 @@ impl Keyspace for Recorder<'_> {
         fn meta(key: &[u8]) -> Outcome<Option<Meta>>;
         fn count_work(bytes: u64) -> ();
         fn metered_version() -> Option<u16>;
+        fn cluster_version() -> u16;
         fn fetch_all(key: &[u8]) -> Outcome<()>;
         fn is_loading() -> Outcome<bool>;
         fn key_count() -> Outcome<u64>;
@@ -205,6 +206,7 @@ impl KeyspaceMut for Recorder<'_> {
     forward! { mut
         fn set_revision(revision: u64) -> ();
         fn set_order(order: Order) -> ();
+        fn set_cluster_version(version: u16) -> ();
         fn gathered() -> &mut Gathered;
         fn notify(class: Class, name: &'static str, key: &[u8]) -> ();
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();

@@ -105,6 +105,10 @@ where
         self.inner.clock_offset()
     }
 
+    fn cluster_version(&self) -> u16 {
+        self.version
+    }
+
     fn metered_version(&self) -> Option<u16> {
         Some(self.version)
     }
@@ -273,6 +277,7 @@ where
     steps! { mut self,
         fn set_revision(revision: u64) -> ();
         fn set_order(order: Order) -> ();
+        fn set_cluster_version(version: u16) -> ();
         fn mark() -> ();
         fn keep() -> ();
         fn undo() -> ();

@@ -249,6 +249,10 @@ impl KeyspaceMut for Txn<'_> {
         self.source.revision = revision;
     }
 
+    fn set_cluster_version(&mut self, version: u16) {
+        self.source.cluster_version = version;
+    }
+
     fn set_order(&mut self, order: Order) {
         self.source.order = order;
         // Only a packed collection can keep an order.

@@ -24,6 +24,10 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
         self.now_ms
     }
 
+    fn cluster_version(&self) -> u16 {
+        self.source.cluster_version()
+    }
+
     fn clock_offset(&self) -> Outcome<i64> {
         let offset = self.clock_offset.get().map_or_else(|| stored_clock_offset(self), Ok)?;
         self.clock_offset.set(Some(offset));

@@ -39,6 +39,11 @@ pub(crate) trait Reader {
     /// Whether data is being adopted.
     fn is_loading(&self) -> bool;
 
+    /// The cluster version of the entry that is being applied; `u16::MAX` outside the log.
+    fn cluster_version(&self) -> u16 {
+        u16::MAX
+    }
+
     /// Where remote values come from; none if all values are inline.
     fn remote(&self) -> Option<&dyn RemoteValues> {
         None

@@ -66,6 +66,8 @@ pub(crate) struct Overlay<'s> {
     pub(crate) revision: u64,
     /// The order in which new hashes and sets start.
     pub(crate) order: Order,
+    /// The cluster version of the entry that is being applied.
+    pub(crate) cluster_version: u16,
     pending: AllEffects,
     /// Range deletions, which precede `pending`. Reads need not look here: the versions in them are dropped for
     /// good, and the list places in them are outside the list, or pending.
@@ -123,6 +125,7 @@ impl<'s> Overlay<'s> {
             state,
             revision: 0,
             order: Order::Hash,
+            cluster_version: u16::MAX,
             pending: Default::default(),
             ranges: Vec::new(),
             holes: Vec::new(),

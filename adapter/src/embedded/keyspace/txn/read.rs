@@ -56,6 +56,10 @@ impl Reader for Overlay<'_> {
         self.store
     }
 
+    fn cluster_version(&self) -> u16 {
+        self.cluster_version
+    }
+
     fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
         let row = RowKey::of(key);
         if let Some(effect) = self.pending[family as usize].get(&row) {

@@ -21,7 +21,7 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::value_ref::NO_VALUE;
 use crate::error::{Outcome, Stop};
 use crate::events::Gathered;
-use crate::keyspace::{Keyspace, Order};
+use crate::keyspace::Keyspace;
 
 #[cfg(test)]
 thread_local! {
@@ -88,7 +88,7 @@ pub(crate) struct Speculated {
     reply: Reply,
     database: u8,
     databases: Databases,
-    order: Order,
+    cluster_version: u16,
     reads: Vec<Read>,
     /// The versions under which it has written to the store.
     versions: Range<u64>,
@@ -114,13 +114,14 @@ impl<'s> Txn<'s> {
     pub(crate) fn into_speculated(mut self, reply: Reply) -> Outcome<Speculated> {
         self.source.spill_now()?;
         let database = self.selected();
-        let Overlay { speculation, state, order, pending, ranges, holes, gathered, new_from, .. } =
-            self.source;
+        let Overlay {
+            speculation, state, cluster_version, pending, ranges, holes, gathered, new_from, ..
+        } = self.source;
         Ok(Speculated {
             reply,
             database,
             databases: state.databases,
-            order,
+            cluster_version,
             reads: speculation.ok_or(Stop::Pending)?.reads.into_inner(),
             versions: new_from..state.next_version,
             effects: pending,
@@ -178,11 +179,11 @@ impl<'s> Txn<'s> {
 
     /// Whether executing the command now would give the same result.
     fn is_valid(&self, result: &Speculated) -> Outcome<bool> {
-        let Overlay { state, order, mark, cleared, .. } = &self.source;
+        let Overlay { state, cluster_version, mark, cleared, .. } = &self.source;
         let has_same_ids =
             (0..=u8::MAX).all(|number| state.databases.id(number) == result.databases.id(number));
         let is_same_place = has_same_ids && self.selected() == result.database;
-        if !is_same_place || *order != result.order || mark.is_some() || *cleared {
+        if !is_same_place || *cluster_version != result.cluster_version || mark.is_some() || *cleared {
             return Ok(false);
         }
         // A replica has attached since the speculation began.
