@@ -11,6 +11,7 @@
 //! | [`durable_file`] | small files that are either the old or the new one after a crash |
 //! | [`rocksdb_failure`] | what an error of RocksDB means to an operator |
 //! | [`snapshot`] | the engine-neutral snapshot stream and the content digest |
+//! | [`rdb`], [`aof`] | the files of Redis and Valkey |
 //! | [`batch`] | how commands travel: the body of a log entry |
 //! | [`events`] | what a storage tells while it applies the log |
 //! | [`effects`], [`export`] | changes as commands, and a snapshot as an RDB file, for stock Redis and Valkey |
@@ -27,6 +28,7 @@
 //! [`command::Spec`].
 
 pub mod acl;
+pub mod aof;
 pub mod batch;
 pub mod clock;
 pub mod command;
@@ -39,6 +41,7 @@ pub mod failpoint;
 pub mod keyspace;
 pub mod kiwi;
 pub mod memory;
+pub mod rdb;
 pub mod rocksdb_failure;
 pub mod running_digest;
 pub mod snapshot;

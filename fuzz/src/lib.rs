@@ -12,9 +12,12 @@
 //! | [`frames`] | questions in frames | peers that have proved the secret |
 //! | [`snapshot`](fn@snapshot) | a snapshot stream | a file of a backup; the leader |
 //! | [`rdb`] | a value as `DUMP` writes it, with a checksum that fits | any client, by `RESTORE` |
+//! | [`rdb_file`], [`aof`], [`manifest`] | the files of Redis and Valkey | an operator, by `import`; the source of `REPLICAOF` |
 //! | [`pubsub`] | what a member's proxy asks about Pub/Sub | peers that have proved the secret |
 //! | [`handshake`] | the first words at the Raft port, and those of whoever a node calls | anybody |
 //! | [`certificate`] | what a certificate says of who shows it | whoever has one of the authority |
+
+mod files;
 
 use std::sync::LazyLock;
 
@@ -27,6 +30,8 @@ use bytes::Bytes;
 use raft::network::fuzz::Node;
 use raft_proxy::pubsub::{Heard, Subscriptions};
 use raft_proxy::resp::{ProtocolError, RequestLimits, RequestParser, Requests};
+
+pub use files::{aof, manifest, rdb_file};
 
 /// What is given any bytes.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +52,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "frames", run: frames, seeds: frames_seeds },
     Target { name: "snapshot", run: snapshot, seeds: snapshot_seeds },
     Target { name: "rdb", run: rdb, seeds: rdb_seeds },
+    Target { name: "rdb-file", run: rdb_file, seeds: files::rdb_file_seeds },
+    Target { name: "aof", run: aof, seeds: files::aof_seeds },
+    Target { name: "manifest", run: manifest, seeds: files::manifest_seeds },
     Target { name: "pubsub", run: pubsub, seeds: pubsub_seeds },
     Target { name: "handshake", run: handshake, seeds: handshake_seeds },
     Target { name: "certificate", run: certificate, seeds: certificate_seeds },

@@ -2,12 +2,12 @@
 
 use super::rdb::value::Item;
 use super::rdb::writer::{put_length, put_score, put_string, put_time};
-use super::rdb::{self, types, value};
+use super::rdb::{self, Dialect, types, value};
 use crate::Reply;
 use crate::command::arg::{self, int_at_least, is};
 use crate::command::stream::entries;
-use crate::command::wall_clock::to_log_time;
-use crate::command::{Call, text};
+use crate::command::wall_clock::{to_log_time, to_unix_time};
+use crate::command::{Call, hash, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, ScoreStart};
@@ -80,7 +80,7 @@ fn encode_hash(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     let Some(first) = deadlines.into_iter().min() else { return Ok(body) };
     body.clear();
     body.push(types::HASH_TIMED);
-    put_time(&mut body, first);
+    put_time(&mut body, to_unix_time(keyspace)?(first));
     put_length(&mut body, keyspace.hash_len(key)?);
     keyspace.hash_visit_all(key, &mut |field, value, meta| {
         // 0 is none, 1 the first.
@@ -143,10 +143,11 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     }
     call.int(2)?;
     let ttl = int_at_least(call.arg(2), 0, BAD_TTL)?;
-    let body = rdb::open(call.arg(3))?;
-    let stream = if rdb::stream::is_stream(body) { Some(rdb::stream::Payload::open(body)?) } else { None };
+    let (body, dialect) = rdb::open(call.arg(3), keyspace.cluster_version())?;
+    let is_stream = rdb::stream::is_stream(body, dialect);
+    let stream = is_stream.then(|| rdb::stream::Payload::open(body, dialect)).transpose()?;
     if stream.is_none() {
-        value::check(body)?;
+        value::check(body, dialect)?;
     }
     let now = keyspace.now_ms();
     let deadline = match ttl {
@@ -168,7 +169,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
             // Nothing is there if all fields of a hash have expired.
             let is_there = match stream {
                 Some(stream) => add_stream(keyspace, key, stream).map(|()| true)?,
-                None => decode(keyspace, key, body, now)?,
+                None => decode(keyspace, key, body, dialect)?,
             };
             if is_there {
                 if deadline.is_some() {
@@ -184,9 +185,13 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
 }
 
 /// Writes all of a value that has not expired. Answers whether there was any.
-fn decode(keyspace: &mut dyn KeyspaceMut, key: &[u8], body: &[u8], now_ms: u64) -> Outcome<bool> {
-    let mut is_there = false;
-    value::visit(body, &mut |item| {
+fn decode(keyspace: &mut dyn KeyspaceMut, key: &[u8], body: &[u8], dialect: Dialect) -> Outcome<bool> {
+    let (mut is_there, now_ms) = (false, keyspace.now_ms());
+    value::visit(body, dialect, &mut |mut item| {
+        if let Item::TimedField(_, _, deadline) = &mut item {
+            let converted = to_log_time(&*keyspace, deadline.cast_signed(), true)?;
+            *deadline = converted.unsigned_abs().min(hash::LAST_DEADLINE);
+        }
         if matches!(item, Item::TimedField(_, _, deadline) if deadline <= now_ms) {
             return Ok(());
         }

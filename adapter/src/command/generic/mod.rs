@@ -18,7 +18,7 @@ mod keys;
 mod migrate;
 mod names;
 mod object;
-mod rdb;
+pub(crate) mod rdb;
 mod sort;
 #[cfg(test)]
 mod tests;

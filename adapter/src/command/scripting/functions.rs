@@ -276,7 +276,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         [_] => return Err(BAD_POLICY),
         _ => return Err(text::bad_words("FUNCTION", call.arg(1))),
     };
-    let sources = function_payload::decode(call.arg(2))?;
+    let sources = function_payload::decode(call.arg(2), keyspace.cluster_version())?;
     let libraries = with_worker(|worker| sources.into_iter().map(|source| worker.load(source)).collect())?;
     put(keyspace, libraries, policy).map(|()| Reply::OK)
 }

@@ -128,23 +128,39 @@ impl<'a> OpenGroup<'a> {
         }
         if before.is_none_or(|before| before.consumer != now.consumer) {
             if let Some(before) = before {
-                self.disown(keyspace, id, before.consumer)?;
+                self.disown(keyspace, id, before)?;
             }
-            self.consumer(keyspace, now.consumer)?.pending += 1;
-            keyspace.stream_put(self.key, &Part::Owned(now.consumer, id).name(number), &[])?;
+            if let Some(owner) = now.owner() {
+                self.consumer(keyspace, owner)?.pending += 1;
+                keyspace.stream_put(self.key, &Part::Owned(owner, id).name(number), &[])?;
+            }
         }
         keyspace.stream_put(self.key, &Part::Pending(id).name(number), &now.encode())
     }
 
+    /// Makes an entry pending without a consumer, after those that were released earlier.
+    pub(super) fn release(
+        &mut self,
+        keyspace: &mut dyn KeyspaceMut,
+        id: Id,
+        before: Option<Pending>,
+        count: u64,
+    ) -> Outcome<()> {
+        self.group.delivered = self.group.delivered.saturating_add(1);
+        let now = Pending::released(self.group.delivered, count);
+        self.put(keyspace, id, before, now)
+    }
+
     /// An entry is pending no more.
     pub(super) fn remove(&mut self, keyspace: &mut dyn KeyspaceMut, id: Id, before: Pending) -> Outcome<()> {
-        self.disown(keyspace, id, before.consumer)?;
+        self.disown(keyspace, id, before)?;
         self.group.pending = self.group.pending.checked_sub(1).ok_or_else(damaged)?;
         self.has_lost_first |= id == self.group.first_pending;
         keyspace.stream_remove(self.key, &Part::Pending(id).name(self.group.number))
     }
 
-    fn disown(&mut self, keyspace: &mut dyn KeyspaceMut, id: Id, consumer: u64) -> Outcome<()> {
+    fn disown(&mut self, keyspace: &mut dyn KeyspaceMut, id: Id, before: Pending) -> Outcome<()> {
+        let Some(consumer) = before.owner() else { return Ok(()) };
         let owner = self.consumer(keyspace, consumer)?;
         owner.pending = owner.pending.checked_sub(1).ok_or_else(damaged)?;
         keyspace.stream_remove(self.key, &Part::Owned(consumer, id).name(self.group.number))

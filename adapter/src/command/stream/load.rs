@@ -15,6 +15,8 @@ pub(in crate::command) struct LoadedGroup {
     pub(in crate::command) last: Id,
     pub(in crate::command) read: Option<u64>,
     pub(in crate::command) consumers: Vec<LoadedConsumer>,
+    /// The pending entries without a consumer, in the order of their release, and how often each was delivered.
+    pub(in crate::command) released: Vec<(Id, u64)>,
 }
 
 /// A consumer, with all that is pending for it. Times are Unix milliseconds.
@@ -46,6 +48,9 @@ impl LoadedGroup {
             }
             let consumer = open.consumer(keyspace, number)?;
             (consumer.seen, consumer.active) = (*seen, *active);
+        }
+        for &(id, count) in &self.released {
+            open.release(keyspace, id, None, count)?;
         }
         open.close(keyspace)
     }

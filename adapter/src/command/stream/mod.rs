@@ -9,6 +9,7 @@
 //! | [`pending`] | XACK, XPENDING |
 //! | [`claim`] | XCLAIM, XAUTOCLAIM |
 //! | [`info`] | XINFO |
+//! | [`restore`] | RAFT.XRESTORE |
 //!
 //! A stream is a sorted map of records to a storage; [`records`] says what they are. [`entries`] and [`group`] are all
 //! that changes them, and [`load`] makes a stream from a payload of RESTORE.
@@ -30,6 +31,7 @@ mod pending;
 mod range;
 mod read;
 pub(super) mod records;
+mod restore;
 mod table;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]

@@ -198,7 +198,20 @@ pub(in crate::command) struct Pending {
     pub(in crate::command) count: u64,
 }
 
+/// Marks the consumer number of an entry that XNACK has released. The other bits order the group's releases.
+const RELEASED: u64 = 1 << 63;
+
 impl Pending {
+    /// An entry without a consumer. Entries with a lower `order` are claimed first.
+    pub(super) fn released(order: u64, count: u64) -> Self {
+        Self { consumer: RELEASED | order, delivered: 0, count }
+    }
+
+    /// The number of its consumer; none if XNACK has released it.
+    pub(in crate::command) fn owner(&self) -> Option<u64> {
+        Some(self.consumer).filter(|number| number & RELEASED == 0)
+    }
+
     pub(super) fn decode(stored: &[u8]) -> Outcome<Self> {
         let [consumer, delivered, count] = unpack(stored)?;
         Ok(Self { consumer, delivered, count })

@@ -22,6 +22,7 @@ const READ_GROUP_COST: &str = "For each stream mentioned: O(M) with M being the 
 
 /// The commands of this group.
 pub static COMMANDS: &[Spec] = &[
+    super::restore::COMMAND,
     Spec::write("xack", -4, G, pending::xack)
         .brought_by(VERSION)
         .with(

@@ -6,12 +6,12 @@
 
 use bytes::Bytes;
 
-use super::reader::Reader;
+use super::reader::{Reader, Source};
 use super::writer::put_string;
 use crate::error::{Outcome, Stop};
 
 /// In front of a library, as in Redis's `rdb.h`.
-const LIBRARY: u8 = 245;
+pub(super) const LIBRARY: u8 = 245;
 
 const NOT_A_FUNCTION: Stop = Stop::text("ERR given type is not a function");
 
@@ -26,8 +26,8 @@ pub(crate) fn encode<'a>(sources: impl Iterator<Item = &'a Bytes>) -> Bytes {
 }
 
 /// The sources in a payload.
-pub(crate) fn decode(payload: &[u8]) -> Outcome<Vec<Bytes>> {
-    let mut reader = Reader::new(super::open(payload)?);
+pub(crate) fn decode(payload: &[u8], cluster_version: u16) -> Outcome<Vec<Bytes>> {
+    let mut reader = Reader::new(super::open(payload, cluster_version)?.0);
     let mut sources = Vec::new();
     while !reader.is_empty() {
         if reader.byte()? != LIBRARY {

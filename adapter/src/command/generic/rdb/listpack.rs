@@ -6,24 +6,29 @@ use std::borrow::Cow;
 
 use super::intset::sign_extended;
 use super::packed::Packed;
-use super::{BAD_FORMAT, Element, integer};
+use super::{BAD_FORMAT, Dialect, Element, integer};
 use crate::command::arg;
 use crate::error::Outcome;
 
 const HEADER: usize = 6;
 
 /// Opens a listpack.
-pub(super) fn open(blob: &[u8]) -> Outcome<Packed<'_>> {
+pub(super) fn open(blob: &[u8], dialect: Dialect) -> Outcome<Packed<'_>> {
     let (size, rest) = blob.split_first_chunk::<4>().ok_or(BAD_FORMAT)?;
     let (count, body) = rest.split_first_chunk::<2>().ok_or(BAD_FORMAT)?;
-    Packed::open(blob, *size, *count, body, read)
+    match dialect {
+        Dialect::Redis74 => Packed::open(blob, *size, *count, body, read::<false>),
+        Dialect::Redis | Dialect::Valkey => Packed::open(blob, *size, *count, body, read::<true>),
+    }
 }
 
-fn read(rest: &[u8]) -> Outcome<(Element<'_>, &[u8])> {
+/// If an entry's size fills its back length exactly, older servers put a zero byte in front and newer ones do not.
+fn read<const MAY_BE_SHORT: bool>(rest: &[u8]) -> Outcome<(Element<'_>, &[u8])> {
     let (header, data) = layout(rest)?;
     let size = header + data;
     let entry = rest.get(..size).ok_or(BAD_FORMAT)?;
-    let behind = rest.get(size + back_length_size(size)..).ok_or(BAD_FORMAT)?;
+    let is_short = MAY_BE_SHORT && has_two_back_lengths(size) && rest.get(size) == Some(&0x7f);
+    let behind = rest.get(size + back_length_size(size) - usize::from(is_short)..).ok_or(BAD_FORMAT)?;
     Ok((value(entry, header), behind))
 }
 

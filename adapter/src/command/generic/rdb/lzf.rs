@@ -34,6 +34,49 @@ pub(in super::super) fn decompress(input: &[u8], len: u64) -> Option<Vec<u8>> {
     (output.len() == len).then_some(output)
 }
 
+/// How far a back reference can reach.
+const WINDOW: usize = 1 << 13;
+
+/// Decompresses input that arrives in chunks.
+#[derive(Debug, Default)]
+pub(super) struct Decompressor {
+    /// The start of an instruction that the last chunk has cut.
+    input: Vec<u8>,
+    /// The end of the output so far.
+    window: Vec<u8>,
+}
+
+impl Decompressor {
+    /// Appends what a chunk stands for to `output`; none if it is corrupt.
+    pub(super) fn push(&mut self, chunk: &[u8], output: &mut Vec<u8>) -> Option<()> {
+        self.input.extend_from_slice(chunk);
+        let (mut rest, known) = (&self.input[..], self.window.len());
+        while let Some((&control, tail)) = rest.split_first() {
+            let operands = match control {
+                ..32 => usize::from(control) + 1,
+                32..224 => 1,
+                224.. => 2,
+            };
+            let Some((operands, tail)) = tail.split_at_checked(operands) else { break };
+            if control < 32 {
+                self.window.extend_from_slice(operands);
+            } else {
+                copy_back(control, operands, &mut self.window)?;
+            }
+            rest = tail;
+        }
+        self.input = rest.to_vec();
+        output.extend_from_slice(&self.window[known..]);
+        self.window.drain(..self.window.len().saturating_sub(WINDOW));
+        Some(())
+    }
+
+    /// Whether the input so far ends with a whole instruction.
+    pub(super) fn is_complete(&self) -> bool {
+        self.input.is_empty()
+    }
+}
+
 /// Copies what a back reference means; what follows it.
 fn copy_back<'a>(control: u8, tail: &'a [u8], output: &mut Vec<u8>) -> Option<&'a [u8]> {
     let short = usize::from(control >> 5);

@@ -4,35 +4,41 @@
 //! payload := type u8 | value | RDB version u16 | CRC64 u64      (numbers of the footer little-endian)
 //! ```
 //! [`writer`] emits the plain encodings that every Redis since 7.0 reads, or since 7.4 where fields of a hash have
-//! deadlines; [`value`] reads all that Redis up to 7.4 emits for the types but streams: plain ([`reader`]), compressed
-//! ([`lzf`]) and packed ([`ziplist`], [`listpack`], [`intset`]). Streams are in [`stream`]. A payload comes from a
-//! client: every length is checked against what is there before it is
-//! believed, and nothing is allocated on its word alone. Source of the format: Redis's `rdb.h`, `rdb.c`.
+//! deadlines. [`value`] and [`stream`] read the core types of Redis up to 8.8 and Valkey up to 9.1: plain ([`reader`]),
+//! compressed ([`lzf`]) and packed ([`zipmap`], [`ziplist`], [`listpack`], [`intset`]). [`file`](mod@file) reads whole
+//! RDB files with the same decoders. Input is untrusted: no length is used for an allocation before its bytes have
+//! arrived. Source of the format: Redis's `rdb.h`, `rdb.c`.
 
 pub(super) mod crc64;
+mod dialect;
 pub mod export;
+pub(crate) mod file;
 pub(crate) mod functions;
 pub(super) mod intset;
 pub(super) mod listpack;
 pub(super) mod lzf;
+mod module;
 mod packed;
 pub(super) mod reader;
 pub(super) mod stream;
+mod stream_decoder;
 pub(super) mod value;
 pub(super) mod writer;
 pub(super) mod ziplist;
+mod zipmap;
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
 
+pub(super) use self::dialect::Dialect;
 use crate::error::{Outcome, Stop};
 
 /// The RDB version that Redis 7.0 writes and all later ones read.
 const WRITTEN_VERSION: u16 = 10;
 /// The RDB version of Redis 7.2, the newest that was read before cluster version 4.
 const NEWEST_VERSION_BEFORE: u16 = 11;
-/// The RDB version of Redis 7.4: the newest that is read, and that of what is only there since then.
+/// The RDB version of Redis 7.4: the newest that was read before cluster version 5, and that of field deadlines.
 const NEWEST_VERSION: u16 = 12;
 /// Bytes of the footer.
 const FOOTER: usize = 2 + 8;
@@ -51,6 +57,12 @@ pub(super) mod types {
     pub(in super::super) const HASH: u8 = 4;
     /// Scores as binary doubles.
     pub(in super::super) const ZSET_2: u8 = 5;
+    /// A value of a module, as the release candidates of Redis 4 wrote it.
+    pub(in super::super) const MODULE_EARLY: u8 = 6;
+    /// A value of a module.
+    pub(in super::super) const MODULE: u8 = 7;
+    /// Small hashes before Redis 2.6.
+    pub(in super::super) const HASH_ZIPMAP: u8 = 9;
     pub(in super::super) const LIST_ZIPLIST: u8 = 10;
     pub(in super::super) const SET_INTSET: u8 = 11;
     pub(in super::super) const ZSET_ZIPLIST: u8 = 12;
@@ -77,6 +89,14 @@ pub(super) mod types {
     pub(in super::super) const HASH_TIMED: u8 = 24;
     /// The same as a listpack, in which they are whole.
     pub(in super::super) const HASH_LISTPACK_TIMED: u8 = 25;
+    /// Valkey's hash with field deadlines. Redis uses the same number for [`HASH_TIMED_EARLY`].
+    pub(in super::super) const VALKEY_HASH_TIMED: u8 = 22;
+    /// Streams of Redis 8.6: with idempotent producers.
+    pub(in super::super) const STREAM_4: u8 = 26;
+    /// Of Redis 8.8: with pending entries that `XNACK` has released.
+    pub(in super::super) const STREAM_5: u8 = 27;
+    /// The arrays of Redis 8.8, which are not supported.
+    pub(in super::super) const ARRAY: u8 = 28;
 }
 
 /// An entry of a packed encoding: text that is there, or the digits of a number.
@@ -86,12 +106,13 @@ fn integer(value: i64) -> Element<'static> {
     Cow::Owned(itoa::Buffer::new().format(value).as_bytes().to_vec())
 }
 
-/// The cluster version from which on all nodes read a payload alike.
+/// The cluster version that a payload needs before it enters the log. What version 5 has added is decided when the
+/// entry is applied ([`open`]), because older logs hold such payloads together with their rejection.
 pub(in crate::command) fn version_of(payload: &[u8]) -> u16 {
     let is_new_type = payload
         .first()
         .is_some_and(|kind| (types::HASH_TIMED_EARLY..=types::HASH_LISTPACK_TIMED).contains(kind));
-    let is_new_type = is_new_type || stream::is_stream(payload);
+    let is_new_type = is_new_type || stream::is_stream(payload, Dialect::Redis74);
     let footer = payload.split_last_chunk::<8>().and_then(|(checked, _)| checked.last_chunk::<2>());
     let is_new_version = footer.is_some_and(|version| u16::from_le_bytes(*version) > NEWEST_VERSION_BEFORE);
     if is_new_type || is_new_version { 4 } else { 1 }
@@ -109,13 +130,23 @@ pub(super) fn seal(mut body: Vec<u8>) -> Bytes {
     Bytes::from(body)
 }
 
-/// Checks the footer; the type and the value without it.
-pub(super) fn open(payload: &[u8]) -> Outcome<&[u8]> {
+/// Checks the footer as a cluster of that version does. Returns the type and the value, and how to read them.
+pub(super) fn open(payload: &[u8], cluster_version: u16) -> Outcome<(&[u8], Dialect)> {
     let (checked, crc) = payload.split_last_chunk::<8>().ok_or(BAD_FOOTER)?;
     let (body, version) = checked.split_last_chunk::<2>().ok_or(BAD_FOOTER)?;
-    let known = u16::from_le_bytes(*version) <= NEWEST_VERSION;
-    if payload.len() < FOOTER || !known || crc64::checksum(checked) != u64::from_le_bytes(*crc) {
+    let (version, crc) = (u16::from_le_bytes(*version), u64::from_le_bytes(*crc));
+    let dialect = Dialect::of(version, cluster_version).ok_or(BAD_FOOTER)?;
+    // Redis 8 omits the checksum when it migrates slots.
+    let is_unchecked = crc == 0 && dialect == Dialect::Redis && version > NEWEST_VERSION;
+    if payload.len() < FOOTER || !is_unchecked && crc64::checksum(checked) != crc {
         return Err(BAD_FOOTER);
     }
-    Ok(body)
+    match body {
+        [module::KEY_METADATA, rest @ ..] if dialect == Dialect::Redis => {
+            let mut reader = reader::Reader::new(rest);
+            module::skip_key_metadata(&mut reader)?;
+            Ok((reader.rest(), dialect))
+        }
+        _ => Ok((body, dialect)),
+    }
 }

@@ -1,10 +1,12 @@
-//! Streams in Redis's RDB format: types 15, 19 (Redis 7.0) and 21 (7.2). Written is 19.
+//! Streams in Redis's RDB format: types 15, 19 (Redis 7.0), 21 (7.2), 26 (8.6) and 27 (8.8). Written is 19.
 //!
 //! ```text
-//! stream   := count | (id, listpack)* | length | last id | [first id | greatest deleted id | entries added] | groups
-//! groups   := count | (name | last id | [entries read] | pending | consumers)*
+//! stream   := count | (id, listpack)* | length | last id | [first id | greatest deleted id | entries added] | groups |
+//!             [producers]
+//! groups   := count | (name | last id | [entries read] | pending | consumers | [count | released id*])*
 //! pending  := count | (id, delivery time i64, delivery count)*
 //! consumers:= count | (name | seen time i64 | [active time i64] | count | id*)*
+//! producers:= duration | size | count | (name | count | (idempotency id | id)*)* | added | duplicates
 //! listpack := entries | deleted | field names | 0 | (flags | ms | seq | [number of fields] | fields | elements)*
 //! ```
 //! Ids of entries are given as differences to the id in front of the listpack; an entry with the same fields as the
@@ -14,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::listpack::{self, Listpack};
-use super::reader::Reader;
+use super::listpack::Listpack;
+use super::reader::{Reader, Source};
+use super::stream_decoder::{Part, StreamDecoder};
 use super::writer::{put_length, put_string};
-use super::{BAD_FORMAT, Element, types};
-use crate::command::arg::parse_i64;
+use super::{BAD_FORMAT, Dialect, types};
 use crate::command::stream::entries::{self, Entry, Range};
 use crate::command::stream::load::{LoadedConsumer, LoadedGroup};
 use crate::command::stream::records::{Group, unpack_fields};
@@ -27,11 +29,11 @@ use crate::error::Outcome;
 use crate::keyspace::Keyspace;
 
 /// An entry that was deleted.
-const DELETED: i64 = 1;
+pub(super) const DELETED: i64 = 1;
 /// An entry with the fields of the first.
-const SAME_FIELDS: i64 = 2;
+pub(super) const SAME_FIELDS: i64 = 2;
 /// Elements of an entry beside its fields and values: flags, time, number.
-const FIXED: i64 = 3;
+pub(super) const FIXED: i64 = 3;
 /// What a node may have, entries and bytes: as Redis does by default.
 pub(super) const NODE: (u64, usize) = (100, 4096);
 /// The names of fields stand once for many entries. Repeated, they may be so many times as long as the payload …
@@ -40,13 +42,15 @@ const MOST_REPEATED: usize = 16;
 const ANY_REPEATED: usize = 64 << 20;
 
 /// Whether a value is a stream.
-pub(in super::super) fn is_stream(body: &[u8]) -> bool {
-    matches!(body.first(), Some(&(types::STREAM | types::STREAM_2 | types::STREAM_3)))
+pub(in super::super) fn is_stream(body: &[u8], dialect: Dialect) -> bool {
+    use types::{STREAM, STREAM_2, STREAM_3, STREAM_4, STREAM_5};
+    matches!(body, [kind @ (STREAM | STREAM_2 | STREAM_3 | STREAM_4 | STREAM_5), ..] if dialect.has_type(*kind))
 }
 
 /// A payload that is well-formed.
 pub(in super::super) struct Payload<'a> {
-    nodes: &'a [u8],
+    body: &'a [u8],
+    dialect: Dialect,
     /// What is known of the stream, but for its groups.
     pub(in super::super) head: Head,
     pub(in super::super) groups: Vec<LoadedGroup>,
@@ -54,175 +58,84 @@ pub(in super::super) struct Payload<'a> {
 
 impl<'a> Payload<'a> {
     /// Checks a payload whole.
-    pub(in super::super) fn open(body: &'a [u8]) -> Outcome<Self> {
-        let (kind, nodes) = body.split_first().ok_or(BAD_FORMAT)?;
-        let reader = &mut Reader::new(nodes);
-        let (mut first, mut last, mut len) = (None, Id::MIN, 0);
-        let mut repeated = 0_usize;
-        visit_nodes(reader, &mut |id, names, _| {
-            first = first.or(Some(id));
-            (last, len) = (id, len + 1);
-            repeated = repeated.saturating_add(names);
-            let is_too_much = repeated > ANY_REPEATED && repeated / MOST_REPEATED > body.len();
-            if is_too_much { Err(BAD_FORMAT) } else { Ok(()) }
-        })?;
-        let mut head = Head { len, first: first.unwrap_or_default(), ..Head::default() };
-        if reader.count()? != len {
-            return Err(BAD_FORMAT);
-        }
-        (head.last, head.added) = (id(reader)?, len);
-        if *kind != types::STREAM {
-            let _first = id(reader)?;
-            (head.max_deleted, head.added) = (id(reader)?, reader.count()?);
-        }
-        if head.last < last || head.last < head.max_deleted || head.added < len {
-            return Err(BAD_FORMAT);
-        }
-        let groups = read_groups(reader, *kind, &head)?;
-        if reader.is_empty() { Ok(Self { nodes, head, groups }) } else { Err(BAD_FORMAT) }
+    pub(in super::super) fn open(body: &'a [u8], dialect: Dialect) -> Outcome<Self> {
+        let reader = &mut Reader::new(body);
+        let mut decoder = StreamDecoder::open(reader.byte()?, dialect, reader)?;
+        let mut payload = Self { body, dialect, head: Head::default(), groups: Vec::new() };
+        let (mut repeated, mut groups) = (0_usize, Groups::default());
+        while decoder.step(reader, &mut |part| match part {
+            Part::Entry { shared_names, .. } => {
+                repeated = repeated.saturating_add(shared_names);
+                let is_too_much = repeated > ANY_REPEATED && repeated / MOST_REPEATED > body.len();
+                if is_too_much { Err(BAD_FORMAT) } else { Ok(()) }
+            }
+            Part::Head(head) => {
+                payload.head = head;
+                Ok(())
+            }
+            Part::Limits { .. } | Part::Produced { .. } | Part::Counters { .. } => Ok(()),
+            part => groups.add(part).ok_or(BAD_FORMAT),
+        })? {}
+        payload.groups = groups.loaded;
+        if reader.is_empty() && groups.unassigned.is_empty() { Ok(payload) } else { Err(BAD_FORMAT) }
     }
 
     /// Gives the entries in their order.
     pub(in super::super) fn visit(&self, mut each: impl FnMut(Id, &[&[u8]]) -> Outcome<()>) -> Outcome<()> {
-        visit_nodes(&mut Reader::new(self.nodes), &mut |id, _, fields| {
-            each(id, &fields.iter().map(|field| &***field).collect::<Vec<_>>())
-        })
+        let reader = &mut Reader::new(self.body);
+        let mut decoder = StreamDecoder::open(reader.byte()?, self.dialect, reader)?;
+        while decoder.has_entries() {
+            decoder.step(reader, &mut |part| match part {
+                Part::Entry { id, fields, .. } => {
+                    each(id, &fields.iter().map(|field| &***field).collect::<Vec<_>>())
+                }
+                _ => Ok(()),
+            })?;
+        }
+        Ok(())
     }
 }
 
-/// What a visit of entries is given: the id, the bytes of names that are not its own, the fields and values.
-type EntryVisitor<'v> = dyn FnMut(Id, usize, &[&Element<'_>]) -> Outcome<()> + 'v;
+/// Collects the groups of a payload.
+#[derive(Default)]
+struct Groups {
+    loaded: Vec<LoadedGroup>,
+    names: BTreeSet<Bytes>,
+    /// The names of the last group's consumers.
+    consumers: BTreeSet<Bytes>,
+    /// The delivery times and counts of the pending entries that no consumer has listed yet.
+    unassigned: BTreeMap<Id, (u64, u64)>,
+}
 
-fn visit_nodes(reader: &mut Reader<'_>, each: &mut EntryVisitor<'_>) -> Outcome<()> {
-    let mut last = None;
-    for _ in 0..reader.count()? {
-        let master: [u8; 16] = reader.string()?[..].try_into().map_err(|_| BAD_FORMAT)?;
-        let packed = reader.string()?;
-        visit_node(Id::from_bytes(master), &mut last, &mut listpack::open(&packed)?, each)?;
+impl Groups {
+    /// None if the part contradicts the earlier ones.
+    fn add(&mut self, part: Part<'_>) -> Option<()> {
+        match part {
+            Part::Group { name, last, read } => {
+                (self.unassigned.is_empty() && self.names.insert(name.clone())).then_some(())?;
+                self.consumers.clear();
+                self.loaded.push(LoadedGroup { name, last, read, ..LoadedGroup::default() });
+            }
+            Part::Pending { id, delivered, count } => {
+                self.unassigned.insert(id, (delivered, count)).is_none().then_some(())?;
+            }
+            Part::Consumer { name, seen, active } => {
+                self.consumers.insert(name.clone()).then_some(())?;
+                let consumer = LoadedConsumer { name, seen, active, pending: Vec::new() };
+                self.loaded.last_mut()?.consumers.push(consumer);
+            }
+            Part::Owned(id) => {
+                let (delivered, count) = self.unassigned.remove(&id)?;
+                self.loaded.last_mut()?.consumers.last_mut()?.pending.push((id, delivered, count));
+            }
+            Part::Released(id) => {
+                let (_, count) = self.unassigned.remove(&id)?;
+                self.loaded.last_mut()?.released.push((id, count));
+            }
+            _ => return None,
+        }
+        Some(())
     }
-    Ok(())
-}
-
-fn visit_node<'a>(
-    master: Id,
-    last: &mut Option<Id>,
-    elements: &mut dyn Iterator<Item = Outcome<Element<'a>>>,
-    each: &mut EntryVisitor<'_>,
-) -> Outcome<()> {
-    let (mut live, mut deleted) = (number(elements)?, number(elements)?);
-    let names = some(number(elements)?, elements)?;
-    if number(elements)? != 0 {
-        return Err(BAD_FORMAT);
-    }
-    while let Some(flags) = elements.next() {
-        let flags = parse_i64(&flags?).filter(|flags| (0..=3).contains(flags)).ok_or(BAD_FORMAT)?;
-        let (ms, seq) = (number(elements)?, number(elements)?);
-        let id = Id { ms: master.ms.wrapping_add_signed(ms), seq: master.seq.wrapping_add_signed(seq) };
-        if last.replace(id).is_some_and(|last| id <= last) || id == Id::MIN {
-            return Err(BAD_FORMAT);
-        }
-        let own = if flags & SAME_FIELDS == 0 {
-            let count = number(elements)?;
-            some(count.checked_mul(2).ok_or(BAD_FORMAT)?, elements)?
-        } else {
-            some(names.len() as i64, elements)?
-        };
-        let has_own_names = i64::from(flags & SAME_FIELDS == 0);
-        if number(elements)? != own.len() as i64 + FIXED + has_own_names {
-            return Err(BAD_FORMAT);
-        }
-        if flags & DELETED != 0 {
-            deleted = deleted.checked_sub(1).ok_or(BAD_FORMAT)?;
-            continue;
-        }
-        live = live.checked_sub(1).ok_or(BAD_FORMAT)?;
-        if has_own_names == 1 {
-            each(id, 0, &own.iter().collect::<Vec<_>>())?;
-        } else {
-            let fields: Vec<_> = names.iter().zip(&own).flat_map(|(name, value)| [name, value]).collect();
-            each(id, names.iter().map(|name| name.len()).sum(), &fields)?;
-        }
-    }
-    if (live, deleted) == (0, 0) { Ok(()) } else { Err(BAD_FORMAT) }
-}
-
-fn number<'a>(elements: &mut dyn Iterator<Item = Outcome<Element<'a>>>) -> Outcome<i64> {
-    parse_i64(&elements.next().ok_or(BAD_FORMAT)??).ok_or(BAD_FORMAT)
-}
-
-/// So many elements. The number may lie: only what is there is taken.
-fn some<'a>(
-    count: i64,
-    elements: &mut dyn Iterator<Item = Outcome<Element<'a>>>,
-) -> Outcome<Vec<Element<'a>>> {
-    let count = u64::try_from(count).map_err(|_| BAD_FORMAT)?;
-    let mut taken = Vec::new();
-    for _ in 0..count {
-        taken.push(elements.next().ok_or(BAD_FORMAT)??);
-    }
-    Ok(taken)
-}
-
-/// An id as two numbers.
-fn id(reader: &mut Reader<'_>) -> Outcome<Id> {
-    Ok(Id { ms: reader.count()?, seq: reader.count()? })
-}
-
-/// An id as sixteen bytes.
-fn raw_id(reader: &mut Reader<'_>) -> Outcome<Id> {
-    reader.array().map(Id::from_bytes)
-}
-
-/// A time; none if it is negative.
-fn time(reader: &mut Reader<'_>) -> Outcome<Option<u64>> {
-    Ok(u64::try_from(i64::from_le_bytes(reader.array()?)).ok())
-}
-
-fn read_groups(reader: &mut Reader<'_>, kind: u8, head: &Head) -> Outcome<Vec<LoadedGroup>> {
-    let (mut groups, mut names) = (Vec::new(), BTreeSet::new());
-    for _ in 0..reader.count()? {
-        let name = Bytes::from(reader.string()?.into_owned());
-        let last = id(reader)?;
-        let read = match kind {
-            types::STREAM => group::estimate_read(head, last),
-            _ => Some(reader.count()?).filter(|read| *read != u64::MAX),
-        };
-        if !names.insert(name.clone()) {
-            return Err(BAD_FORMAT);
-        }
-        groups.push(LoadedGroup { name, last, read, consumers: read_consumers(reader, kind)? });
-    }
-    Ok(groups)
-}
-
-/// The consumers of a group, each with what is pending for it.
-fn read_consumers(reader: &mut Reader<'_>, kind: u8) -> Outcome<Vec<LoadedConsumer>> {
-    let mut pending = BTreeMap::new();
-    for _ in 0..reader.count()? {
-        let id = raw_id(reader)?;
-        let delivered = time(reader)?.unwrap_or(0);
-        if pending.insert(id, (delivered, reader.count()?)).is_some() {
-            return Err(BAD_FORMAT);
-        }
-    }
-    let (mut consumers, mut names) = (Vec::new(), BTreeSet::new());
-    for _ in 0..reader.count()? {
-        let name = Bytes::from(reader.string()?.into_owned());
-        let seen = time(reader)?;
-        let active = if kind == types::STREAM_3 { time(reader)? } else { seen };
-        if !names.insert(name.clone()) {
-            return Err(BAD_FORMAT);
-        }
-        let mut consumer = LoadedConsumer { name, seen: seen.unwrap_or(0), active, pending: Vec::new() };
-        for _ in 0..reader.count()? {
-            let id = raw_id(reader)?;
-            // Each belongs to one consumer.
-            let (delivered, count) = pending.remove(&id).ok_or(BAD_FORMAT)?;
-            consumer.pending.push((id, delivered, count));
-        }
-        consumers.push(consumer);
-    }
-    if pending.is_empty() { Ok(consumers) } else { Err(BAD_FORMAT) }
 }
 
 /// Writes a stream, its type in front.

@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::reader::{Reader, parse_score};
-use super::{BAD_FORMAT, Element, intset, listpack, types, ziplist};
+use super::reader::{Reader, Source, parse_score};
+use super::{BAD_FORMAT, Dialect, Element, intset, listpack, types, ziplist, zipmap};
 use crate::command::arg::parse_i64;
 use crate::command::hash;
 use crate::error::Outcome;
@@ -35,11 +35,11 @@ const PLAIN_NODE: u64 = 1;
 const PACKED_NODE: u64 = 2;
 
 /// Checks a value whole: it is well-formed and not empty, and nothing is in it twice.
-pub(in super::super) fn check(body: &[u8]) -> Outcome<()> {
+pub(in super::super) fn check(body: &[u8], dialect: Dialect) -> Outcome<()> {
     // Hashes stand for names, so that the check costs 16 bytes per name however long they are.
     let mut seen = HashSet::new();
     let mut empty = true;
-    visit(body, &mut |item| {
+    visit(body, dialect, &mut |item| {
         empty = false;
         let fine = match item {
             Item::String(_) | Item::Element(_) => true,
@@ -55,43 +55,95 @@ pub(in super::super) fn check(body: &[u8]) -> Outcome<()> {
 }
 
 /// Gives the pieces of a value in order. What was given before an error has been given: [`check`] first.
-pub(in super::super) fn visit(body: &[u8], each: &mut ItemVisitor<'_>) -> Outcome<()> {
+pub(in super::super) fn visit(body: &[u8], dialect: Dialect, each: &mut ItemVisitor<'_>) -> Outcome<()> {
     let reader = &mut Reader::new(body);
-    match reader.byte()? {
-        types::STRING => each(Item::String(&reader.string()?)),
-        types::LIST => plain(reader, |reader| each(Item::Element(&reader.string()?))),
-        types::SET => plain(reader, |reader| each(Item::Member(&reader.string()?))),
-        types::ZSET => plain(reader, |reader| each(Item::Scored(&reader.string()?, reader.text_score()?))),
-        types::ZSET_2 => {
-            plain(reader, |reader| each(Item::Scored(&reader.string()?, reader.binary_score()?)))
+    let mut decoder = Decoder::open(reader.byte()?, dialect, reader)?;
+    while decoder.step(reader, each)? {}
+    Ok(())
+}
+
+/// Decodes a value one part at a time: an element, a node of a list, or a whole packed encoding.
+#[derive(Debug)]
+pub(super) struct Decoder {
+    kind: u8,
+    dialect: Dialect,
+    /// The parts that are still to come.
+    left: u64,
+    /// What the deadlines of fields are relative to.
+    first_deadline: u64,
+}
+
+impl Decoder {
+    /// Reads what precedes the parts of a value of this type.
+    pub(super) fn open<'a>(kind: u8, dialect: Dialect, source: &mut impl Source<'a>) -> Outcome<Self> {
+        if !dialect.has_type(kind) {
+            return Err(BAD_FORMAT);
         }
-        types::HASH => plain(reader, |reader| each(Item::Field(&reader.string()?, &reader.string()?))),
-        types::LIST_ZIPLIST => elements(ziplist::open(&reader.string()?)?, each),
-        types::LIST_QUICKLIST => plain(reader, |reader| elements(ziplist::open(&reader.string()?)?, each)),
-        types::LIST_QUICKLIST_2 => plain(reader, |reader| node(reader, each)),
-        types::SET_INTSET => members(intset::entries(&reader.string()?)?, each),
-        types::SET_LISTPACK => members(listpack::open(&reader.string()?)?, each),
-        types::ZSET_ZIPLIST => scored(ziplist::open(&reader.string()?)?, each),
-        types::ZSET_LISTPACK => scored(listpack::open(&reader.string()?)?, each),
-        types::HASH_ZIPLIST => fields(ziplist::open(&reader.string()?)?, each),
-        types::HASH_LISTPACK => fields(listpack::open(&reader.string()?)?, each),
-        types::HASH_TIMED_EARLY => plain(reader, |reader| timed_field(reader, 1, each)),
-        types::HASH_TIMED => {
-            let first = reader.time()?;
-            plain(reader, |reader| timed_field(reader, first, each))
-        }
-        types::HASH_LISTPACK_TIMED_EARLY => timed_fields(listpack::open(&reader.string()?)?, each),
-        types::HASH_LISTPACK_TIMED => {
-            // The first deadline, which is in the listpack too.
-            reader.time()?;
-            timed_fields(listpack::open(&reader.string()?)?, each)
-        }
-        _ => Err(BAD_FORMAT),
+        let first_deadline = match kind {
+            types::HASH_TIMED | types::HASH_LISTPACK_TIMED => source.time()?,
+            _ => 1,
+        };
+        let left = match kind {
+            types::LIST..=types::ZSET_2
+            | types::LIST_QUICKLIST
+            | types::LIST_QUICKLIST_2
+            | types::HASH_TIMED_EARLY
+            | types::HASH_TIMED => source.count()?,
+            _ => 1,
+        };
+        Ok(Self { kind, dialect, left, first_deadline })
+    }
+
+    /// Visits the items of the next part. Returns false if there was none.
+    pub(super) fn step<'a>(
+        &mut self,
+        source: &mut impl Source<'a>,
+        each: &mut ItemVisitor<'_>,
+    ) -> Outcome<bool> {
+        let Some(left) = self.left.checked_sub(1) else { return Ok(false) };
+        self.left = left;
+        let dialect = self.dialect;
+        match self.kind {
+            types::STRING => each(Item::String(&source.string()?)),
+            types::LIST => each(Item::Element(&source.string()?)),
+            types::SET => each(Item::Member(&source.string()?)),
+            types::ZSET => each(Item::Scored(&source.string()?, source.text_score()?)),
+            types::ZSET_2 => each(Item::Scored(&source.string()?, source.binary_score()?)),
+            types::HASH => each(Item::Field(&source.string()?, &source.string()?)),
+            types::LIST_ZIPLIST | types::LIST_QUICKLIST => elements(ziplist::open(&source.string()?)?, each),
+            types::LIST_QUICKLIST_2 => node(source, dialect, each),
+            types::SET_INTSET => members(intset::entries(&source.string()?)?, each),
+            types::SET_LISTPACK => members(listpack::open(&source.string()?, dialect)?, each),
+            types::ZSET_ZIPLIST => scored(ziplist::open(&source.string()?)?, each),
+            types::ZSET_LISTPACK => scored(listpack::open(&source.string()?, dialect)?, each),
+            types::HASH_ZIPMAP => {
+                zipmap::visit(&source.string()?, |field, value| each(Item::Field(field, value)))
+            }
+            types::HASH_ZIPLIST => fields(ziplist::open(&source.string()?)?, each),
+            types::HASH_LISTPACK => fields(listpack::open(&source.string()?, dialect)?, each),
+            types::VALKEY_HASH_TIMED if dialect == Dialect::Valkey => valkey_field(source, each),
+            types::HASH_TIMED_EARLY | types::HASH_TIMED => timed_field(source, self.first_deadline, each),
+            types::HASH_LISTPACK_TIMED_EARLY | types::HASH_LISTPACK_TIMED => {
+                timed_fields(listpack::open(&source.string()?, dialect)?, each)
+            }
+            _ => Err(BAD_FORMAT),
+        }?;
+        Ok(true)
+    }
+}
+
+/// A field, its value, and its deadline or -1. Valkey allows later deadlines than Redis and this server.
+fn valkey_field<'a>(source: &mut impl Source<'a>, each: &mut ItemVisitor<'_>) -> Outcome<()> {
+    let (field, value) = (source.string()?, source.string()?);
+    match source.time()?.cast_signed() {
+        -1 => each(Item::Field(&field, &value)),
+        ..-1 => Err(BAD_FORMAT),
+        deadline => each(Item::TimedField(&field, &value, deadline.unsigned_abs().min(hash::LAST_DEADLINE))),
     }
 }
 
 /// A deadline that counts from `first`, which is 1 then, a field, and its value.
-fn timed_field(reader: &mut Reader<'_>, first: u64, each: &mut ItemVisitor<'_>) -> Outcome<()> {
+fn timed_field<'a>(reader: &mut impl Source<'a>, first: u64, each: &mut ItemVisitor<'_>) -> Outcome<()> {
     let (distance, field, value) = (reader.count()?, reader.string()?, reader.string()?);
     let deadline = match distance.checked_sub(1) {
         None => 0,
@@ -119,18 +171,10 @@ fn timed_fields<'a>(
     Ok(())
 }
 
-/// A count, and as many times what `read` reads.
-fn plain<'a>(reader: &mut Reader<'a>, mut read: impl FnMut(&mut Reader<'a>) -> Outcome<()>) -> Outcome<()> {
-    for _ in 0..reader.count()? {
-        read(reader)?;
-    }
-    Ok(())
-}
-
-fn node(reader: &mut Reader<'_>, each: &mut ItemVisitor<'_>) -> Outcome<()> {
+fn node<'a>(reader: &mut impl Source<'a>, dialect: Dialect, each: &mut ItemVisitor<'_>) -> Outcome<()> {
     match reader.count()? {
         PLAIN_NODE => each(Item::Element(&reader.string()?)),
-        PACKED_NODE => elements(listpack::open(&reader.string()?)?, each),
+        PACKED_NODE => elements(listpack::open(&reader.string()?, dialect)?, each),
         _ => Err(BAD_FORMAT),
     }
 }

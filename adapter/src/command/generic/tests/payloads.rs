@@ -1,7 +1,7 @@
 //! DUMP and RESTORE beside the real ones: payloads travel in both directions, old encodings are read, damaged
 //! ones are refused.
 
-use super::super::rdb::{self, types, value};
+use super::super::rdb::{self, Dialect, types, value};
 use super::{Pair, now_ms, run};
 use crate::Reply;
 use crate::command;
@@ -304,7 +304,7 @@ fn what_redis_takes_without_a_look_is_refused() {
         ("a listpack with fewer entries than it says", b"\x10\x07\x07\x00\x00\x00\x02\x00\xff"),
     ];
     for (what, body) in unsound {
-        assert!(value::check(body).is_err(), "{what}");
+        assert!(value::check(body, Dialect::Redis).is_err(), "{what}");
     }
 }
 
@@ -312,7 +312,7 @@ fn what_redis_takes_without_a_look_is_refused() {
 fn a_newer_version_is_refused() {
     let mut payload = rdb::seal(b"\x00\x01a".to_vec()).to_vec();
     payload.truncate(3);
-    payload.extend_from_slice(&13_u16.to_le_bytes());
+    payload.extend_from_slice(&15_u16.to_le_bytes());
     payload.extend_from_slice(&rdb::crc64::checksum(&payload).to_le_bytes());
     let mut ours = MemoryKeyspace::new(now_ms());
     let refused = b"-ERR DUMP payload version or checksum are wrong\r\n";
@@ -326,11 +326,14 @@ fn damaged_values_never_panic_and_a_refused_one_changes_nothing() {
     samples.push([&[types::SET_LISTPACK][..], &string(&listpack())].concat());
     samples.extend(DUMPS_OF_7_4.map(|payload| payload[..payload.len() - 10].to_vec()));
     samples.push(b"\x00\xc3\x05\x0c\x00a\xe0\x02\x00".to_vec());
-    assert!(samples.iter().all(|body| value::check(body).is_ok()), "the samples themselves are fine");
+    assert!(
+        samples.iter().all(|body| value::check(body, Dialect::Redis).is_ok()),
+        "the samples themselves are fine"
+    );
     let mut refused = 0;
     for body in &samples {
         for cut in 0..body.len() {
-            assert!(value::check(&body[..cut]).is_err(), "{body:?} cut at {cut}");
+            assert!(value::check(&body[..cut], Dialect::Redis).is_err(), "{body:?} cut at {cut}");
         }
         for _ in 0..3000 {
             let mut damaged = body.clone();

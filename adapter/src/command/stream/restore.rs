@@ -1,0 +1,109 @@
+//! `RAFT.XRESTORE`: restores, in parts of any size, the state of a stream that no Redis command can set.
+//!
+//! `XCLAIM` skips the pending entries that were deleted from the stream, and resets the times of consumers.
+//!
+//! | arguments after the key | effect |
+//! |---|---|
+//! | `PENDING group (id time count)…` | the entries are pending, for no consumer yet |
+//! | `CONSUMER group name seen active id…` | the consumer exists and owns these pending entries; `active` may be -1 |
+//! | `RELEASED group id…` | these pending entries are released, in this order |
+
+use super::Id;
+use super::group::OpenGroup;
+use super::groups::no_group;
+use super::id::parse;
+use super::records::{Group, Pending};
+use crate::Reply;
+use crate::command::arg::is;
+use crate::command::{self, Call, Flags, Spec, text};
+use crate::error::Outcome;
+use crate::keyspace::KeyspaceMut;
+
+/// The row of the command table.
+pub(super) const COMMAND: Spec = Spec::write("raft.xrestore", -4, command::Group::Stream, xrestore)
+    .brought_by(5)
+    .with(
+        Flags::DENYOOM,
+        "7.2.0",
+        "O(N) where N is the number of arguments",
+        "Restores the pending entries, consumers or producers of a stream that is imported",
+    )
+    .syntax("key part arg...")
+    .key("RW update");
+
+/// The consumer number of an entry whose owner is not known yet.
+const NOBODY: u64 = u64::MAX;
+
+fn xrestore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
+    let (part, key) = (call.arg(2), call.key());
+    match call.from(3) {
+        [group, entries @ ..] if is(part, "pending") => pending(keyspace, key, group, entries),
+        [group, name, seen, active, ids @ ..] if is(part, "consumer") => {
+            let active = (*active != b"-1").then(|| number(active)).transpose()?;
+            consumer(keyspace, key, group, name, (number(seen)?, active), &parse_ids(ids)?)
+        }
+        [group, ids @ ..] if is(part, "released") => released(keyspace, key, group, &parse_ids(ids)?),
+        _ => Err(text::SYNTAX),
+    }?;
+    Ok(Reply::OK)
+}
+
+fn number(word: &[u8]) -> Outcome<u64> {
+    std::str::from_utf8(word).ok().and_then(|word| word.parse().ok()).ok_or(text::SYNTAX)
+}
+
+fn parse_ids(words: &[&[u8]]) -> Outcome<Vec<Id>> {
+    words.iter().map(|id| parse(id, 0)).collect()
+}
+
+fn open<'a>(keyspace: &dyn KeyspaceMut, key: &'a [u8], name: &'a [u8]) -> Outcome<OpenGroup<'a>> {
+    let group = Group::of_stream(keyspace, key, name)?.ok_or_else(|| no_group(key, name))?;
+    Ok(OpenGroup::new(key, name, group))
+}
+
+fn pending(keyspace: &mut dyn KeyspaceMut, key: &[u8], group: &[u8], words: &[&[u8]]) -> Outcome<()> {
+    let (entries, []) = words.as_chunks::<3>() else { return Err(text::SYNTAX) };
+    let entries = entries.iter().map(|[id, delivered, count]| {
+        Ok((
+            parse(id, 0)?,
+            Pending { consumer: NOBODY, delivered: number(delivered)?, count: number(count)? },
+        ))
+    });
+    let entries = entries.collect::<Outcome<Vec<_>>>()?;
+    let mut open = open(keyspace, key, group)?;
+    for (id, pending) in entries {
+        let before = open.pending(keyspace, id)?;
+        open.put(keyspace, id, before, pending)?;
+    }
+    open.close(keyspace)
+}
+
+fn consumer(
+    keyspace: &mut dyn KeyspaceMut,
+    key: &[u8],
+    group: &[u8],
+    name: &[u8],
+    times: (u64, Option<u64>),
+    ids: &[Id],
+) -> Outcome<()> {
+    let mut open = open(keyspace, key, group)?;
+    let number = open.caller(keyspace, name)?;
+    for &id in ids {
+        if let Some(before) = open.pending(keyspace, id)? {
+            open.put(keyspace, id, Some(before), Pending { consumer: number, ..before })?;
+        }
+    }
+    let consumer = open.consumer(keyspace, number)?;
+    (consumer.seen, consumer.active) = times;
+    open.close(keyspace)
+}
+
+fn released(keyspace: &mut dyn KeyspaceMut, key: &[u8], group: &[u8], ids: &[Id]) -> Outcome<()> {
+    let mut open = open(keyspace, key, group)?;
+    for &id in ids {
+        if let Some(before) = open.pending(keyspace, id)? {
+            open.release(keyspace, id, Some(before), before.count)?;
+        }
+    }
+    open.close(keyspace)
+}
