@@ -99,6 +99,7 @@ impl Client {
             }
         }
         let stream = stream.map_err(|error| failed(error, &cannot(), address, patience))?;
+        stream.set_nodelay(true).map_err(Failure::because(cannot()))?;
         let stream = match &login.tls {
             Some(tls) => {
                 let patient =
@@ -123,13 +124,28 @@ impl Client {
         extend_encode(&mut request, &BytesFrame::Array(args), false)
             .map_err(Failure::because("cannot encode"))?;
         let deadline = Instant::now() + self.patience;
+        self.send(&request)?;
+        match self.receive_by(deadline)? {
+            BytesFrame::Error(text) => Err(Failure::Failed(text.to_string())),
+            frame => Ok(frame),
+        }
+    }
+
+    /// Sends encoded commands without waiting for their replies.
+    pub(super) fn send(&mut self, request: &[u8]) -> Result<(), Failure> {
         let sent = self.stream.socket().set_write_timeout(Some(self.patience));
-        let sent = sent.and_then(|()| self.stream.write_all(&request));
-        sent.map_err(|error| failed(error, "cannot send", &self.address, self.patience))?;
+        let sent = sent.and_then(|()| self.stream.write_all(request));
+        sent.map_err(|error| failed(error, "cannot send", &self.address, self.patience))
+    }
+
+    /// Reads the next reply, which may be an error reply.
+    pub(super) fn receive(&mut self) -> Result<BytesFrame, Failure> {
+        self.receive_by(Instant::now() + self.patience)
+    }
+
+    fn receive_by(&mut self, deadline: Instant) -> Result<BytesFrame, Failure> {
         loop {
-            let decoded = decode_bytes_mut(&mut self.buffer).map_err(Failure::because("not a RESP reply"))?;
-            match decoded {
-                Some((BytesFrame::Error(text), _, _)) => return Err(Failure::Failed(text.to_string())),
+            match decode_bytes_mut(&mut self.buffer).map_err(Failure::because("not a RESP reply"))? {
                 Some((frame, _, _)) => return Ok(frame),
                 None => self.read_more(deadline)?,
             }

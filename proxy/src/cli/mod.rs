@@ -18,6 +18,7 @@ mod exposed;
 mod failure;
 mod flags;
 mod generate;
+mod import;
 mod inspect;
 mod preflight;
 mod private;
@@ -107,6 +108,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("export", args)) => export::run(args),
         Some(("cert", args)) => cert::run(args),
         Some(("generate", args)) => generate::run(args, command()),
+        Some(("import", args)) => import::run(args),
         Some(("recover", args)) => recover::run(args),
         Some(("reset-access", args)) => reset_access::run(args),
         Some(("restore", args)) => restore::run(args),
@@ -204,6 +206,7 @@ fn command() -> Command {
         .subcommand(export::command())
         .subcommand(cert::command())
         .subcommand(generate::command())
+        .subcommand(import::command())
         .subcommand(reset_access::command())
         .subcommand(settings::add(
             Command::new("recover")

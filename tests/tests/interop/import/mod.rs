@@ -1,1 +1,78 @@
-//! import
+//! `RESTORE`, `FUNCTION RESTORE` and `raft-proxy import`, with payloads and files that real servers write.
+
+mod aof;
+mod benchmark;
+mod data;
+mod failover;
+mod old_formats;
+mod rdb;
+mod readers;
+mod refusals;
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use tests::cluster::binary;
+use tests::differential::resp::Frame;
+use tests::raw::Client;
+use tests::solo::Solo;
+use tests::stock::Stock;
+
+/// `raft-proxy import`, without a target.
+fn command(path: &Path) -> Command {
+    let mut command = Command::new(binary());
+    command.arg("import").arg(path).env_remove("RAFT_PROXY_LISTEN_PASSWORD");
+    command
+}
+
+fn command_to(path: &Path, port: u16) -> Command {
+    let mut command = command(path);
+    command.args(["--to", &format!("127.0.0.1:{port}")]);
+    command
+}
+
+/// The standard output of a command that must have succeeded.
+#[track_caller]
+fn succeeded(output: Output) -> String {
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[track_caller]
+fn import(path: &Path, port: u16) -> String {
+    succeeded(command_to(path, port).output().unwrap())
+}
+
+/// Sends a command that must succeed.
+#[track_caller]
+fn call(client: &mut Client, args: &[&[u8]]) -> Frame {
+    let reply = client.call(args);
+    assert!(!matches!(reply, Frame::Error(_)), "{}: {reply:?}", args[0].escape_ascii());
+    reply
+}
+
+/// Sends commands of words, separated by semicolons, that must succeed.
+#[track_caller]
+fn run(client: &mut Client, lines: &str) {
+    for line in lines.split(';') {
+        let reply = client.ask(line);
+        assert!(!reply.starts_with('-') && !reply.contains("-ERR"), "{line}: {reply}");
+    }
+}
+
+fn empty(client: &mut Client) {
+    run(client, "FLUSHALL; FUNCTION FLUSH");
+}
+
+/// Starts a standalone node, and removes the key that shows that it is ready.
+fn empty_node(settings: &[(&str, &str)]) -> Solo {
+    let node = Solo::start(settings);
+    empty(&mut node.client());
+    node
+}
+
+/// Has a server write its RDB file.
+fn save(server: &Stock) -> PathBuf {
+    run(&mut server.client(), "SAVE");
+    server.dir().join("dump.rdb")
+}

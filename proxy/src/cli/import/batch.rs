@@ -1,0 +1,111 @@
+//! Packs commands into transactions.
+
+use std::collections::HashSet;
+
+use adapter::aof;
+use adapter::command::{self, arg::is};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::connection::{Pipeline, put_argument};
+use super::deadlines::has_hidden_keys;
+use super::source::borrowed;
+use super::survey::describe;
+
+/// A batch is full at this many commands, so that a session can keep their replies.
+const COMMANDS: usize = 768;
+/// Or at this many arguments, so that it is applied in milliseconds.
+const ARGUMENTS: usize = 8192;
+/// Or at this many bytes.
+const BYTES: usize = 384 << 10;
+
+/// The keys that a batch uses, as hashes.
+#[derive(Debug, Default)]
+pub(super) struct Footprint {
+    keys: HashSet<u64>,
+    /// It may use any key, as `FLUSHALL` and scripts do.
+    is_everything: bool,
+}
+
+impl Footprint {
+    /// Whether the order of two batches may matter.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        self.is_everything || other.is_everything || !self.keys.is_disjoint(&other.keys)
+    }
+}
+
+/// A transaction without its `EXEC`.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) pipeline: Pipeline,
+}
+
+impl Batch {
+    /// Describes a command by its position in the pipeline, where `MULTI` is the first.
+    pub(super) fn describe(&self, index: usize) -> String {
+        let args = aof::Commands::new(&self.pipeline.bytes[..]).nth(index).and_then(Result::ok);
+        args.map_or_else(|| "EXEC".to_owned(), |args| describe(&borrowed(&args)))
+    }
+}
+
+/// The batch that is being filled.
+#[derive(Debug, Default)]
+pub(super) struct Builder {
+    pipeline: Pipeline,
+    footprint: Footprint,
+    database: Option<u8>,
+    arguments: usize,
+    /// The encoded keys and values of the latest plain `SET`s, which become one `MSET`, and their number.
+    strings: (Vec<u8>, usize),
+    last_key: Option<u64>,
+}
+
+impl Builder {
+    /// Adds a command. Returns the batch before it, if that is full.
+    pub(super) fn push(&mut self, database: u8, args: &[&[u8]]) -> Option<(Batch, Footprint)> {
+        let is_plain_set = args.len() == 3 && is(args[0], "set");
+        let spec = command::resolve(args).ok().filter(|spec| !has_hidden_keys(spec));
+        let keys = spec.map(|spec| spec.key_indices(args)).unwrap_or_default();
+        let first_key = keys.first().map(|at| xxh3_64(args[*at]));
+        // Batches that share no key can be in flight together, so a batch rather ends between keys.
+        let slack = if first_key == self.last_key { 2 } else { 1 };
+        let is_full = self.pipeline.count >= COMMANDS * slack
+            || self.arguments >= ARGUMENTS * slack
+            || self.pipeline.bytes.len() + self.strings.0.len() >= BYTES * slack;
+        let full = if is_full { self.finish() } else { None };
+        if self.database.is_none() {
+            self.pipeline.push(&[b"MULTI"]);
+        }
+        if self.database.replace(database) != Some(database) {
+            self.end_strings();
+            self.pipeline.select(database);
+        }
+        if is_plain_set {
+            args[1..].iter().for_each(|arg| put_argument(&mut self.strings.0, arg));
+            self.strings.1 += 2;
+        } else {
+            self.end_strings();
+            self.pipeline.push(args);
+        }
+        self.arguments += args.len();
+        self.last_key = first_key;
+        self.footprint.is_everything |= keys.is_empty();
+        self.footprint.keys.extend(keys.iter().map(|at| xxh3_64(args[*at])));
+        full
+    }
+
+    /// Ends the batch; none if it is empty.
+    pub(super) fn finish(&mut self) -> Option<(Batch, Footprint)> {
+        self.end_strings();
+        let Self { pipeline, footprint, .. } = std::mem::take(self);
+        (pipeline.count > 0).then_some((Batch { pipeline }, footprint))
+    }
+
+    fn end_strings(&mut self) {
+        let (encoded, count) = &mut self.strings;
+        if *count > 0 {
+            self.pipeline.start(1 + std::mem::take(count));
+            put_argument(&mut self.pipeline.bytes, b"MSET");
+            self.pipeline.bytes.append(encoded);
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Finds the files that a path stands for, and explains why a path cannot be imported.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use adapter::aof::Manifest;
+
+use super::super::failure::Failure;
+
+/// How much of a file is looked at to recognize its format.
+const SAMPLE: u64 = 512;
+/// A larger file is not a manifest.
+const MOST_MANIFEST_BYTES: u64 = 1 << 20;
+
+/// Signatures of other formats: the offset, the bytes, and what to say.
+const OTHER_FORMATS: &[(usize, &[u8], &str)] = &[
+    (0, b"\x1f\x8b", "it is compressed with gzip; decompress it first"),
+    (0, b"\x28\xb5\x2f\xfd", "it is compressed with zstd; decompress it first"),
+    (0, b"\xfd7zXZ\0", "it is compressed with xz; decompress it first"),
+    (0, b"\x04\x22\x4d\x18", "it is compressed with LZ4; decompress it first"),
+    (0, b"BZh", "it is compressed with bzip2; decompress it first"),
+    (0, b"PK\x03\x04", "it is a zip archive; extract it first"),
+    (257, b"ustar", "it is a tar archive; extract it first"),
+    (
+        0,
+        b"age-encryption.org/",
+        "it is encrypted with age; decrypt it, or use `raft-proxy restore` for a backup",
+    ),
+    (0, b"KIWISNAP", "it is a backup of raft-proxy; use `raft-proxy restore`"),
+];
+
+/// An open file. Both passes read the same bytes, even if a running server replaces it or appends to it.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) path: PathBuf,
+    pub(super) file: File,
+    pub(super) len: u64,
+    /// Whether it starts with RDB data.
+    pub(super) has_rdb: bool,
+}
+
+/// Opens the files to load, in order.
+pub(super) fn open(path: &Path) -> Result<Vec<Part>, Failure> {
+    if path == Path::new("-") {
+        return Err(refused(path, "standard input cannot be read twice; save the data to a file first"));
+    }
+    if fs::metadata(path).map_err(Failure::because(path.display()))?.is_dir() {
+        return open_listed(&find_manifest(path)?);
+    }
+    if is_manifest(path) {
+        return open_listed(path);
+    }
+    check_whole(path)?;
+    let part = open_part(path)?;
+    if part.len == 0 { Err(refused(path, "the file is empty")) } else { Ok(vec![part]) }
+}
+
+fn refused(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::because(path.display())(why)
+}
+
+fn is_manifest(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "manifest")
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths =
+        fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    paths.sort();
+    Ok(paths)
+}
+
+fn find_manifest(directory: &Path) -> Result<PathBuf, Failure> {
+    let entries = entries(directory).map_err(Failure::because(directory.display()))?;
+    // A server writes a new manifest under this prefix, and then renames it.
+    let is_temporary =
+        |path: &Path| path.file_name().is_some_and(|name| name.as_bytes().starts_with(b"temp-"));
+    let manifests: Vec<_> = entries.iter().filter(|path| is_manifest(path) && !is_temporary(path)).collect();
+    match manifests[..] {
+        [manifest] => Ok(manifest.clone()),
+        [] => {
+            let usual = ["appendonlydir", "appendonly.aof", "dump.rdb"].map(|name| directory.join(name));
+            let found = usual.iter().find(|path| entries.contains(path));
+            let hint = found.map(|path| format!("; did you mean {}?", path.display())).unwrap_or_default();
+            Err(refused(directory, format!("the directory has no AOF manifest{hint}")))
+        }
+        _ => Err(refused(directory, "the directory has several AOF manifests; pass one of them")),
+    }
+}
+
+/// The paths that a manifest lists.
+fn listed(manifest: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let mut text = Vec::new();
+    let read = File::open(manifest).and_then(|file| file.take(MOST_MANIFEST_BYTES).read_to_end(&mut text));
+    if read.map_err(Failure::because(manifest.display()))? as u64 == MOST_MANIFEST_BYTES {
+        return Err(refused(manifest, "the file is too large for an AOF manifest"));
+    }
+    let names = Manifest::parse(&text).map_err(Failure::because(manifest.display()))?.files;
+    Ok(names.iter().map(|name| manifest.with_file_name(OsStr::from_bytes(name))).collect())
+}
+
+fn open_listed(manifest: &Path) -> Result<Vec<Part>, Failure> {
+    let open = |path: &PathBuf| match path.try_exists() {
+        Ok(false) => {
+            Err(refused(manifest, format!("the manifest lists {}, which is missing", path.display())))
+        }
+        _ => open_part(path),
+    };
+    listed(manifest)?.iter().map(open).collect()
+}
+
+/// Refuses a file that holds only a part of an AOF directory's data.
+fn check_whole(path: &Path) -> Result<(), Failure> {
+    let name = path.file_name().unwrap_or_default();
+    if name.as_bytes().ends_with(b".incr.aof") {
+        let why = "an incremental AOF holds only the changes since its base file; pass the directory with the manifest";
+        return Err(refused(path, why));
+    }
+    let directory = directory_of(path);
+    for manifest in entries(directory).unwrap_or_default().iter().filter(|path| is_manifest(path)) {
+        let (own, others): (Vec<_>, Vec<_>) =
+            listed(manifest).unwrap_or_default().into_iter().partition(|path| path.file_name() == Some(name));
+        if !own.is_empty() && others.iter().any(|path| fs::metadata(path).is_ok_and(|meta| meta.len() > 0)) {
+            let why =
+                format!("it lacks the changes in the other files of its AOF; pass {}", directory.display());
+            return Err(refused(path, why));
+        }
+    }
+    Ok(())
+}
+
+fn open_part(path: &Path) -> Result<Part, Failure> {
+    let failed = |error: io::Error| refused(path, error);
+    // Opening a named pipe would wait for a writer.
+    if !fs::metadata(path).map_err(failed)?.is_file() {
+        return Err(refused(
+            path,
+            "it is not a regular file and cannot be read twice; save the data to a file first",
+        ));
+    }
+    let file = File::open(path).map_err(failed)?;
+    let len = file.metadata().map_err(failed)?.len();
+    let mut sample = Vec::new();
+    (&file).take(SAMPLE).read_to_end(&mut sample).map_err(failed)?;
+    let has_rdb = sample.starts_with(b"REDIS") || sample.starts_with(b"VALKEY");
+    match if has_rdb { None } else { why_no_aof(&sample) } {
+        Some(why) => Err(refused(path, format!("not an RDB file or an AOF: {why}"))),
+        None => Ok(Part { path: path.to_owned(), file, len, has_rdb }),
+    }
+}
+
+/// What a file is, if its first bytes cannot start an AOF.
+fn why_no_aof(sample: &[u8]) -> Option<&'static str> {
+    let is_annotation = |line: &&[u8]| line.starts_with(b"#") && line.ends_with(b"\r\n");
+    let first = sample.split_inclusive(|byte| *byte == b'\n').find(|line| !is_annotation(line))?;
+    if matches!(first, [b'*'] | [b'*', b'0'..=b'9', ..]) {
+        return None;
+    }
+    let has = |at: usize, signature: &[u8]| sample.get(at..).is_some_and(|rest| rest.starts_with(signature));
+    if let Some((_, _, why)) = OTHER_FORMATS.iter().find(|(at, signature, _)| has(*at, signature)) {
+        return Some(why);
+    }
+    Some(if sample.iter().all(|byte| *byte == 0) {
+        "it starts with zeros, as after an interrupted copy"
+    } else if sample.iter().all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace()) {
+        "it is a text file; if it holds one command per line, feed it to redis-cli"
+    } else {
+        "its format is unknown"
+    })
+}

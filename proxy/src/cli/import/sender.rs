@@ -1,0 +1,199 @@
+//! Sends batches over several connections, each exactly once, and in order where they share a key.
+//!
+//! Each connection has a session and one transaction in flight, which ends with `RAFT.ONCE session number EXEC` and is
+//! therefore safe to retry on any node. Its commands are queued at once, but `EXEC` waits for the earlier batches that
+//! overlap it.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+use bytes::Bytes;
+use redis_protocol::resp2::types::BytesFrame;
+
+use super::super::failure::Failure;
+use super::batch::{Batch, Builder, Footprint};
+use super::connection::{Cluster, Connection, Pipeline, unexpected};
+
+const CONNECTIONS: usize = 4;
+/// How long a session outlives an import that was killed, in seconds.
+const SESSION_TTL: &[u8] = b"86400";
+/// The reply to a retry of a transaction that was applied, but whose replies were too large to keep.
+const APPLIED_BEFORE: &str = "ERR the command was done, once";
+
+#[derive(Default)]
+struct State {
+    /// The batches that are not applied yet, by number.
+    unfinished: BTreeMap<u64, Arc<Footprint>>,
+    /// The first failure, which stops everything.
+    failure: Option<String>,
+    /// Whether a batch may have been applied.
+    has_written: bool,
+}
+
+#[derive(Default)]
+struct Progress {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+impl Progress {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.lock());
+        self.changed.notify_all();
+    }
+
+    fn fail(&self, failure: &Failure) {
+        self.update(|state| state.failure = state.failure.take().or_else(|| Some(failure.to_string())));
+    }
+
+    /// Waits for a condition, or for a failure.
+    fn wait(&self, is_met: impl Fn(&State) -> bool) -> Result<(), Failure> {
+        let state = self.changed.wait_while(self.lock(), |state| state.failure.is_none() && !is_met(state));
+        state
+            .unwrap_or_else(PoisonError::into_inner)
+            .failure
+            .clone()
+            .map_or(Ok(()), |why| Err(Failure::Failed(why)))
+    }
+
+    /// Waits until the earlier batches that overlap this one are applied.
+    fn wait_for_turn(&self, number: u64, footprint: &Footprint) -> Result<(), Failure> {
+        let earlier: Vec<_> =
+            self.lock().unfinished.range(..number).map(|(at, other)| (*at, other.clone())).collect();
+        let blockers: Vec<_> = earlier.iter().filter(|(_, other)| other.overlaps(footprint)).collect();
+        self.wait(|state| blockers.iter().all(|(number, _)| !state.unfinished.contains_key(number)))
+    }
+}
+
+type Job = (u64, Batch, Arc<Footprint>);
+
+/// Takes commands in the order in which they are to take effect.
+pub(super) struct Sender<'a> {
+    builder: Builder,
+    /// Batches go to the connections in turn, so the oldest unfinished one is never stuck in a queue.
+    queues: Vec<SyncSender<Job>>,
+    sent: u64,
+    progress: &'a Progress,
+}
+
+impl Sender<'_> {
+    pub(super) fn push(&mut self, database: u8, args: &[&[u8]]) -> Result<(), Failure> {
+        let full = self.builder.push(database, args);
+        self.dispatch(full)
+    }
+
+    /// Waits until all commands are applied.
+    pub(super) fn flush(&mut self) -> Result<(), Failure> {
+        let last = self.builder.finish();
+        self.dispatch(last)?;
+        self.progress.wait(|state| state.unfinished.is_empty())
+    }
+
+    fn dispatch(&mut self, batch: Option<(Batch, Footprint)>) -> Result<(), Failure> {
+        let Some((batch, footprint)) = batch else { return Ok(()) };
+        self.sent += 1;
+        let footprint = Arc::new(footprint);
+        self.progress.lock().unfinished.insert(self.sent, footprint.clone());
+        let is_queued =
+            self.queues[self.sent as usize % CONNECTIONS].send((self.sent, batch, footprint)).is_ok();
+        // A connection closes its queue only when it fails.
+        self.progress.wait(|_| is_queued)
+    }
+}
+
+/// Calls `fill`, and returns when all that it has pushed is applied.
+pub(super) fn with_sender(
+    cluster: &Cluster,
+    fill: impl FnOnce(&mut Sender<'_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let progress = &Progress::default();
+    let sessions = (0..CONNECTIONS).map(|_| Session::open(cluster)).collect::<Result<Vec<_>, _>>()?;
+    thread::scope(|scope| {
+        let mut queues = Vec::new();
+        for session in sessions {
+            let (queue, jobs) = sync_channel(1);
+            queues.push(queue);
+            scope.spawn(move || session.run(jobs, progress));
+        }
+        let mut sender = Sender { builder: Builder::default(), queues, sent: 0, progress };
+        if let Err(failure) = fill(&mut sender).and_then(|()| sender.flush()) {
+            progress.fail(&failure);
+        }
+    });
+    let state = progress.lock();
+    match &state.failure {
+        None => Ok(()),
+        Some(why) if state.has_written => Err(Failure::Failed(format!(
+            "{why}. The import is incomplete: run FLUSHALL and FUNCTION FLUSH before you start it again"
+        ))),
+        Some(why) => Err(Failure::Failed(why.clone())),
+    }
+}
+
+/// A connection with its `RAFT.ONCE` session.
+struct Session<'a> {
+    connection: Connection<'a>,
+    id: Bytes,
+}
+
+impl<'a> Session<'a> {
+    fn open(cluster: &'a Cluster) -> Result<Self, Failure> {
+        let mut connection = Connection::new(cluster);
+        match connection.ask(&Pipeline::of(&[b"RAFT.SESSION", b"OPEN", SESSION_TTL]))?.remove(0) {
+            BytesFrame::BulkString(id) => Ok(Self { connection, id }),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn run(mut self, jobs: Receiver<Job>, progress: &Progress) {
+        for (number, batch, footprint) in jobs {
+            if let Err(failure) = self.apply(number, &batch, &footprint, progress) {
+                return progress.fail(&failure);
+            }
+            progress.update(|state| drop(state.unfinished.remove(&number)));
+        }
+        // A session that cannot be closed expires.
+        let _ = self.connection.ask(&Pipeline::of(&[b"RAFT.SESSION", b"CLOSE", &self.id]));
+    }
+
+    fn apply(
+        &mut self,
+        number: u64,
+        batch: &Batch,
+        footprint: &Footprint,
+        progress: &Progress,
+    ) -> Result<(), Failure> {
+        let exec = Pipeline::of(&[b"RAFT.ONCE", &self.id, number.to_string().as_bytes(), b"EXEC"]);
+        let mut is_cancelled = false;
+        let replies = self.connection.retry(batch.pipeline.count + 1, |client| {
+            client.send(&batch.pipeline.bytes)?;
+            is_cancelled = progress.wait_for_turn(number, footprint).is_err();
+            if is_cancelled {
+                return client.send(&Pipeline::of(&[b"DISCARD"]).bytes);
+            }
+            progress.lock().has_written = true;
+            client.send(&exec.bytes)
+        })?;
+        if is_cancelled {
+            return Err(Failure::Failed("cancelled".to_owned()));
+        }
+        let results = match replies.last() {
+            Some(BytesFrame::Array(results)) => &results[..],
+            Some(BytesFrame::Error(text)) if text.starts_with(APPLIED_BEFORE) => return Ok(()),
+            Some(BytesFrame::Error(_)) | None => &[],
+            Some(other) => return Err(unexpected(other)),
+        };
+        // The results start with the command after MULTI.
+        let mut all = replies.iter().enumerate().chain((1..).zip(results));
+        match all.find(|(_, reply)| matches!(reply, BytesFrame::Error(_))) {
+            Some((index, error)) => Err(Failure::because(batch.describe(index))(unexpected(error))),
+            None => Ok(()),
+        }
+    }
+}

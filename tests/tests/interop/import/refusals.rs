@@ -1,0 +1,117 @@
+//! What `raft-proxy import` refuses, and that it changes nothing when it does.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use tests::contents::{self, Contents};
+use tests::raw::encode;
+use tests::stock::{Flavor, Stock};
+
+use super::{call, command_to, empty, empty_node, run, save};
+
+#[track_caller]
+fn refusal(mut command: Command, cause: &str) {
+    let output = command.output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{cause}: {error}");
+    assert!(error.contains(cause), "{cause}: {error}");
+}
+
+/// An AOF with enough good commands for several batches, and then these.
+fn aof(lines: &[&str]) -> Vec<u8> {
+    let words = |line: &str| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+    std::iter::repeat_n("INCR good", 2000).chain(lines.iter().copied()).flat_map(words).collect()
+}
+
+#[test]
+fn a_bad_file_changes_nothing() {
+    let node = empty_node(&[("limits.databases", "4"), ("limits.max_bulk_bytes", "1MiB")]);
+    let server = Stock::start(Flavor::Redis8, &["--rdbcompression", "no"]);
+    let theirs = &mut server.client();
+    run(theirs, "DEBUG POPULATE 10000; SELECT 1; SET last recognizable");
+    let good = fs::read(save(&server)).unwrap();
+    let with_record = |record: &[u8]| [&good[..good.len() - 9], record, b"\xff", &[0; 8]].concat();
+    let mut flipped = good.clone();
+    flipped[good.len() - 12] ^= 1;
+    let gzip =
+        Command::new("gzip").arg("--stdout").arg(server.dir().join("dump.rdb")).output().unwrap().stdout;
+    run(theirs, "SELECT 4; SET far away");
+    let many_databases = fs::read(save(&server)).unwrap();
+    run(theirs, "DEL far; SELECT 2; ARSET numbers 0 one");
+    let array = fs::read(save(&server)).unwrap();
+    // The id of the type "MBbloom--" with encoding 4.
+    let bloom = with_record(b"\x07\x06filter\x81\x30\x16\xe5\xa2\x89\xbe\xf8\x04\x02\x01\x00");
+    let cut = aof(&["SET k v"]);
+
+    let files: [(&[u8], &str); 23] = [
+        (b"", "the file is empty"),
+        (&gzip, "compressed with gzip"),
+        (b"SET a 1\nSET b 2\n", "it is a text file"),
+        (b"# Redis configuration\nport 6379\n", "it is a text file"),
+        (&[0; 1000], "starts with zeros"),
+        (&good[..good.len() - 12], "truncated: it ends in key \"last\" of database 1"),
+        (&good[..good.len() - 1], "truncated: it ends after key \"last\""),
+        (&flipped, "its checksum is"),
+        (&[&good[..], b"junk"].concat(), "what follows is not an AOF"),
+        (&[b"REDIS0015", &good[9..]].concat(), "RDB version 15 is not supported"),
+        (&with_record(b"\x55\x01k\x01v"), "corrupt at byte"),
+        (&with_record(b"\xf5\x0c#!js name=a\n"), "FUNCTION: Engine 'js' not found"),
+        (&bloom, "key \"filter\" of database 1 has the module type MBbloom--"),
+        (&array, "key \"numbers\" of database 2 is an array"),
+        (&many_databases, "the cluster has only 4 databases"),
+        (&cut[..cut.len() - 1], "truncated: the command at byte 48000 is incomplete"),
+        (&aof(&["MULTI", "SET k v"]), "the transaction at byte 48000 has no EXEC"),
+        (&aof(&["BF.ADD filter x"]), "byte 48000: unknown command \"BF.ADD\""),
+        (&aof(&["SET k v SOMEDAY"]), "SET of key \"k\": syntax error"),
+        (&aof(&["CONFIG SET maxmemory 1"]), "does not belong in an AOF"),
+        (&aof(&["SWAPDB 0 9"]), "not among the cluster's 4"),
+        (&aof(&["SET __raft_proxy__:k v"]), "are reserved"),
+        (&aof(&[&format!("SET k {}", "v".repeat(1 << 21))]), "limits.max_bulk_bytes is 1048576"),
+    ];
+    let path = server.dir().join("input");
+    for (bytes, cause) in files {
+        fs::write(&path, bytes).unwrap();
+        refusal(command_to(&path, node.port), cause);
+        assert_eq!(contents::of(node.port), Contents::default(), "{cause}");
+    }
+}
+
+#[test]
+fn a_part_of_an_aof_directory_is_refused() {
+    let node = empty_node(&[]);
+    let server = Stock::start(Flavor::Valkey9, &["--appendonly", "yes"]);
+    run(&mut server.client(), "SET k v; PING");
+    let directory = server.dir().join("appendonlydir");
+    let refused = |path: &Path, cause: &str| refusal(command_to(path, node.port), cause);
+    refused(&directory.join("appendonly.aof.1.incr.aof"), "holds only the changes since its base file");
+    refused(&directory.join("appendonly.aof.1.base.rdb"), "lacks the changes in the other files");
+    refused(server.dir(), &format!("did you mean {}?", directory.display()));
+    refused(Path::new("-"), "standard input cannot be read twice");
+    fs::remove_file(directory.join("appendonly.aof.1.incr.aof")).unwrap();
+    refused(&directory.join("appendonly.aof.manifest"), "incr.aof, which is missing");
+    assert_eq!(contents::of(node.port), Contents::default());
+}
+
+#[test]
+fn the_target_must_be_an_empty_cluster() {
+    let node = empty_node(&[]);
+    let server = Stock::start(Flavor::Redis7, &[]);
+    run(&mut server.client(), "SET k theirs");
+    let (path, ours) = (save(&server), &mut node.client());
+    refusal(command_to(&path, server.port), "is not a raft-proxy node");
+
+    run(ours, "SELECT 11; SET other ours");
+    refusal(command_to(&path, node.port), "not empty: database 11 has 1 keys");
+    empty(ours);
+    call(ours, &[b"FUNCTION", b"LOAD", b"#!lua name=l\nredis.register_function('f', function() end)"]);
+    refusal(command_to(&path, node.port), "not empty: it has function libraries");
+    assert_eq!(contents::of(node.port).keys(), 0);
+
+    // Only executing it shows that this AOF does not fit together.
+    empty(ours);
+    fs::write(&path, aof(&["LPUSH good x"])).unwrap();
+    refusal(command_to(&path, node.port), "LPUSH of key \"good\": WRONGTYPE");
+    empty(ours);
+    refusal(command_to(&path, node.port), "The import is incomplete");
+}
