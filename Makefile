@@ -30,6 +30,7 @@ help:
 	@echo 'make test    format, lints, documentation, all tests'
 	@echo 'make test-console  the web console in Chromium, through a leader kill (SCREENSHOTS=DIR)'
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
+	@echo 'make drill   a Redis of 2 GB moves into a cluster under load and leader kills, and back (DRILL_MB=2048)'
 	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
 	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
 	@echo 'make kubernetes  the Helm chart on a real API server, and the Compose example (needs micromamba)'
@@ -154,6 +155,15 @@ failover: export FAULTS ?= 200
 failover: export ENGINES ?= embedded
 failover: python node
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
+
+# The long form of the migration that `make test` runs with 1 MB. It needs three times its size in memory.
+.PHONY: drill
+drill: export DRILL_MB ?= 2048
+drill: export DRILL_MAX_PAUSE_MS ?= 2000
+drill: export ENGINES ?= embedded
+drill: servers
+	$(TEST_CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in
+	$(TEST_CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
 
 # Scheduled backups against a SeaweedFS that the tests start on loopback. Installing it needs micromamba.
 SEAWEEDFS ?= $(HOME)/.cache/kiwi-raft/seaweedfs

@@ -86,7 +86,7 @@ impl Backup {
 }
 
 /// Reads a duration that must have a unit: `retention = 7`, as milliseconds, would delete a week of backups.
-pub(crate) fn duration(text: &str, range: RangeInclusive<Duration>) -> Result<Duration, Expected> {
+pub fn duration(text: &str, range: RangeInclusive<Duration>) -> Result<Duration, Expected> {
     if text.trim().parse::<u64>().is_ok_and(|number| number > 0) {
         return Err("a duration with a unit, such as \"30s\", \"6h\" or \"7d\"".into());
     }

@@ -47,6 +47,8 @@ pub struct ClusterConfig {
     pub metrics: Metrics,
     /// Scheduled backups.
     pub backup: crate::backup::Backup,
+    /// The server that `REPLICAOF` follows.
+    pub source: crate::source::Source,
 }
 
 /// `[node]`

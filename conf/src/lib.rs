@@ -6,6 +6,7 @@
 //! | [`redis_parameters`] | parameters of Redis that no option stands for |
 //! | [`member`], [`memory_bound`], [`consistency`], [`tls`] | values that are more than a number or a text |
 //! | [`backup`] | the options of scheduled backups |
+//! | [`source`] | the options of `REPLICAOF` |
 //! | [`config`], [`defaults`] | the finished configuration that the rest of the system is given |
 //! | [`options`] | every option, declared once: unit, default, range, one sentence |
 //! | [`value`], [`expected`] | how the text of a value is read and written, and why one is refused |
@@ -44,6 +45,7 @@ pub mod redis_parameters;
 pub mod reference;
 pub mod rewrite;
 pub mod slips;
+pub mod source;
 mod suggestion;
 mod syntax;
 pub mod text_file;

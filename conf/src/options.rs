@@ -116,6 +116,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ),
     ("metrics", "The metric history, which a node with listen.http keeps in its data directory."),
     ("backup", "Scheduled backups and the log archive; equal on all members. See docs/backup.md."),
+    ("source", "The connection to the server that REPLICAOF follows. See docs/replicaof.md."),
 ];
 
 const fn secs(seconds: u64) -> Duration {
@@ -728,6 +729,37 @@ pub static OPTIONS: &[ConfigOption] = &[
         "Whether the role of the pod, container or machine is used instead of an access key. That may contact the cloud's metadata service.",
         |c| c.backup.s3_instance_credentials.to_string(),
         |c, t| put(&mut c.backup.s3_instance_credentials, value::boolean(t))),
+    live!("source" "user", "text", "empty for default", Text,
+        "The user at the source (Redis's masteruser). The node that receives REPLICAOF passes it to the cluster.",
+        |c| c.source.user.clone(),
+        |c, t| put(&mut c.source.user, Ok(t.to_owned()))),
+    ConfigOption {
+        secret: true,
+        ..live!("source" "password", "text", "empty for none", Text,
+        "The password at the source (Redis's masterauth). The node that receives REPLICAOF passes it to the cluster.",
+        |c| c.source.password.clone(),
+        |c, t| put(&mut c.source.password, password(t)))
+    },
+    live!("source" "tls", "boolean", "true or false", Bare,
+        "Whether the source is reached by TLS (Redis's tls-replication). The node that receives REPLICAOF passes it to the cluster.",
+        |c| c.source.tls.to_string(),
+        |c, t| put(&mut c.source.tls, value::boolean(t))),
+    live!("source" "ca_file", "path", "empty for tls.ca_file", Text,
+        "The authorities of the source's certificate, in PEM. Each node uses its own while it leads.",
+        |c| c.source.ca_file.display().to_string(),
+        |c, t| put(&mut c.source.ca_file, Ok(PathBuf::from(t)))),
+    live!("source" "cert_file", "path", "empty for tls.cert_file, if there is one", Text,
+        "The client certificate that this node shows to the source, in PEM.",
+        |c| c.source.cert_file.display().to_string(),
+        |c, t| put(&mut c.source.cert_file, Ok(PathBuf::from(t)))),
+    live!("source" "key_file", "path", "required with source.cert_file", Text,
+        "The private key of that certificate, in PEM.",
+        |c| c.source.key_file.display().to_string(),
+        |c, t| put(&mut c.source.key_file, Ok(PathBuf::from(t)))),
+    live!("source" "buffer_bytes", "size", "0 to 1024GiB", Text,
+        "The disk space on the leader for data that is received and not yet applied; at most a quarter of the free space is used.",
+        |c| value::write_size(c.source.buffer_bytes),
+        |c, t| put(&mut c.source.buffer_bytes, value::size(t, 0..=1024 * GIB))),
 ];
 
 fn put<T>(slot: &mut T, value: Result<T, Expected>) -> Result<(), Expected> {

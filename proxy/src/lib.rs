@@ -15,6 +15,7 @@
 //! | [`storage_events`] | what the storage tells while it applies the log, on its way to clients |
 //! | [`respondent`] | what the proxies of other members ask |
 //! | [`adoption`] | making the data that a storage already has the cluster's |
+//! | [`follow`] | `REPLICAOF`: following a Redis or Valkey server |
 //! | [`clients`] | the connections there are, what they hold, and the bound over all of them |
 //! | [`blocked`] | clients that wait for an element of a list or a sorted set |
 //! | [`tracking`] | client-side caching: who is told that a key has changed |
@@ -59,6 +60,7 @@ mod cluster_settings;
 pub mod connection;
 mod data_limit;
 pub mod descriptors;
+mod follow;
 pub mod front;
 pub mod http;
 mod lookup;

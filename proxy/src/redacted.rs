@@ -38,7 +38,7 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
     if arg::is(name, "auth") {
         return hide(args, 1..args.len());
     }
-    if arg::is(name, "hello")
+    if (arg::is(name, "hello") || arg::is(name, "raft.follow"))
         && let Some(auth) = args.iter().position(|word| arg::is(word, "auth"))
     {
         return hide(args, auth + 1..auth + 3);

@@ -114,6 +114,7 @@ impl Server {
         tasks.spawn(Arc::clone(&shared.settings).run());
         tasks.spawn(sentinel::watch(self.shared()));
         tasks.spawn(shedding::run(self.shared()));
+        tasks.spawn(crate::follow::run(self.shared()));
         let watched = self.shared();
         tasks.spawn(async move { watched.stalls.watch().await });
         tasks.spawn(async move { shared.users.follow(&shared.clients).await });

@@ -90,6 +90,8 @@ pub struct Shared {
     pub(crate) startup_bytes: u64,
     /// The adoption of the storage's own data.
     pub adoption: Arc<Adoption>,
+    /// Wakes the task that connects to the sources of `REPLICAOF`.
+    pub(crate) sources_changed: tokio::sync::Notify,
     /// When the server was started.
     pub started: Instant,
     /// 40 hexadecimal digits, other ones after every start.
@@ -171,6 +173,7 @@ impl Shared {
             monitors,
             startup_bytes: metrics::resident_bytes(),
             adoption: Arc::default(),
+            sources_changed: tokio::sync::Notify::new(),
             started: Instant::now(),
             run_id,
             version: AtomicU16::new(0),

@@ -145,6 +145,15 @@ pub static COMMANDS: &[Spec] = &[
         CONTAINER,
         "A container for commands that RedisRaft's suite uses.",
     ),
+    server(
+        "raft.follow",
+        -4,
+        MANAGE.or(Flags::STALE),
+        "7.2.0",
+        "O(1)",
+        "Makes the cluster follow one server, or all primaries of a Redis Cluster.",
+    )
+    .syntax("[AUTH(username password)] [TLS] SOURCES source(host port)..."),
     server("raft.timeout_now", 1, MANAGE, "7.2.0", "O(1)", "Has this node lead."),
 ];
 

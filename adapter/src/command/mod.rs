@@ -12,6 +12,7 @@ pub mod by;
 pub mod cluster;
 pub(crate) mod effects;
 pub(crate) mod effort;
+pub mod follow;
 pub mod generic;
 pub mod geo;
 pub mod glob;
@@ -85,6 +86,7 @@ pub static GROUPS: &[&[Spec]] = &[
     stream::COMMANDS,
     blocking::COMMANDS,
     adoption::COMMANDS,
+    follow::COMMANDS,
     revision::COMMANDS,
     once::COMMANDS,
     pubsub::COMMANDS,
@@ -218,10 +220,13 @@ fn in_database_mut<T>(
     changed
 }
 
-/// Refuses what is for clients while data is being adopted.
+/// Refuses what is for clients while data is being adopted, or loaded from another server.
 fn admit(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
     let is_exempt = || spec.flags.has(Flags::INTERNAL) || spec.flags.has(Flags::LOADING);
-    if keyspace.is_loading()? && !is_exempt() { Err(adoption::LOADING) } else { Ok(()) }
+    if keyspace.is_loading()? && !is_exempt() {
+        return Err(adoption::LOADING);
+    }
+    follow::admit_read(keyspace, spec)
 }
 
 /// Runs a reading command.
@@ -332,6 +337,9 @@ fn run_write(
     run: fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>,
     call: &Call<'_>,
 ) -> Outcome<Reply> {
+    if let Some(reply) = follow::intercept_write(keyspace, spec)? {
+        return Ok(reply);
+    }
     keyspace.gathered().begin_command();
     let reply = keyspace.adopt_speculated(call.args)?.map_or_else(|| run(keyspace, call), Ok)?;
     if let Some(event) = spec.event {

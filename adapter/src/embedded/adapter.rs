@@ -40,7 +40,7 @@ use crate::embedded::upkeep::{Host, Upkeep};
 use crate::error::{Stop, StorageError};
 use crate::events::Listeners;
 use crate::failpoint;
-use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
+use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut, following};
 use crate::position::{Applied, Position};
 use crate::snapshot::{Digest, DigestBuilder, SnapshotReader, Version, load_into};
 
@@ -155,6 +155,8 @@ impl EmbeddedAdapter {
     fn open_with(dir: &Path, setup: Setup) -> Result<Self, OpenError> {
         let (data_dir, generation) = DataDir::open(dir, setup)?;
         let Generation { number, store } = generation;
+        let following = storage(following::stored(&View::short(&store, 0, Pace::Unhurried)));
+        store.set_following(following.map_err(OpenError::Storage)?);
         let writer = Mutex::new(Writer {
             data_dir,
             generation: number,
@@ -384,6 +386,7 @@ fn fill(store: &Store, stream: impl Read) -> Result<Applied, StorageError> {
     }
     load_into(&mut txn, &mut reader)?;
     failpoint::reached("install-loaded");
+    txn.source.following = storage(following::stored(&txn))?;
     txn.advance(applied.now_ms);
     txn.commit(applied.position.clone())?;
     store.flush()?;

@@ -31,6 +31,7 @@
 //! Traits are used as trait objects: one copy of every command serves all storages, and a virtual call costs a
 //! nanosecond or two beside a look-up's hundreds.
 
+pub(crate) mod following;
 pub(crate) mod order;
 pub(crate) mod ranks;
 
@@ -41,6 +42,7 @@ use bytes::Bytes;
 use crate::Reply;
 use crate::error::Outcome;
 use crate::events::{Class, Gathered};
+pub use following::{Following, Replay};
 pub use order::{ORDERED_FROM_VERSION, Order};
 
 /// A type of value.
@@ -303,6 +305,9 @@ pub trait Keyspace {
     /// Whether data is being adopted ([`adoption`](crate::command::adoption)): then nothing is for clients yet. Asked
     /// before every command.
     fn is_loading(&self) -> Outcome<bool>;
+    /// Whether the content is a copy of another server's. Asked before every command. It is [`Following::No`] during a
+    /// [`Replay`].
+    fn following(&self) -> Outcome<Following>;
     /// How many keys there are, expired ones that are not yet removed included.
     fn key_count(&self) -> Outcome<u64>;
     /// How many keys have a deadline.
@@ -314,7 +319,7 @@ pub trait Keyspace {
     /// Visits all keys from `from` on in hash order.
     fn visit_keys(&self, from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()>;
     /// Up to `limit` keys of all databases whose deadline, or that of one of their fields, is at or before `now_ms`.
-    /// Only such keys.
+    /// Only such keys, and none while another server is followed: it decides what expires.
     fn due_keys(&self, now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>>;
 
     /// The whole string.
@@ -446,6 +451,11 @@ pub trait KeyspaceMut: Keyspace {
     fn adopt_speculated(&mut self, _args: &[&[u8]]) -> Outcome<Option<Reply>> {
         Ok(None)
     }
+
+    /// Tells a storage that caches [`Keyspace::following`] that the stored value has changed. Never after a mark.
+    fn note_following(&mut self, following: Following);
+    /// Begins or ends running the commands of the server that is followed.
+    fn set_replay(&mut self, replay: Option<Replay>);
 
     /// Marks the content as it is now. One mark at a time: it lasts until [`Self::keep`] or [`Self::undo`].
     fn mark(&mut self);

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::content::{Content, Ranked, Slot, StoredValue, Value};
 use crate::error::Outcome;
 use crate::events::Gathered;
+use crate::keyspace::following::{self, Following, Hold};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
     KeyVisitor, Keyspace, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
@@ -21,6 +22,7 @@ use crate::reserved::ADOPTION;
 #[derive(Debug, Default)]
 pub struct MemoryKeyspace {
     pub(super) now_ms: u64,
+    pub(super) hold: Hold,
     /// What changes give their keys.
     pub(super) revision: u64,
     /// The order in which new hashes and sets start.
@@ -100,7 +102,11 @@ impl MemoryKeyspace {
 
 impl Keyspace for MemoryKeyspace {
     fn now_ms(&self) -> u64 {
-        self.now_ms
+        self.hold.shown(self.now_ms)
+    }
+
+    fn following(&self) -> Outcome<Following> {
+        if self.hold.is_on() { Ok(Following::No) } else { following::stored(self) }
     }
 
     fn cluster_version(&self) -> u16 {
@@ -184,6 +190,9 @@ impl Keyspace for MemoryKeyspace {
     }
 
     fn due_keys(&self, now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>> {
+        if self.following()? != Following::No {
+            return Ok(Vec::new());
+        }
         let due = self.databases.iter().flat_map(|(database, content)| {
             content.due(now_ms).map(|key| DatabaseKey { database: *database, key: key.clone() })
         });

@@ -8,6 +8,7 @@ use super::content::{Content, Field, Hash, Ranked, Slot, StoredValue, Value};
 use super::keyspace::MemoryKeyspace;
 use crate::error::Outcome;
 use crate::events::{Before, Class, Gathered};
+use crate::keyspace::following::{Following, Replay};
 use crate::keyspace::{End, Keyspace, KeyspaceMut, Kind, Order};
 
 impl MemoryKeyspace {
@@ -136,6 +137,12 @@ impl KeyspaceMut for MemoryKeyspace {
 
     fn gathered(&mut self) -> &mut Gathered {
         &mut self.gathered
+    }
+
+    fn note_following(&mut self, _following: Following) {}
+
+    fn set_replay(&mut self, replay: Option<Replay>) {
+        self.hold.set(&mut self.now_ms, replay);
     }
 
     fn mark(&mut self) {

@@ -67,7 +67,6 @@ const NO_EVICTION: &str = "no key is ever evicted: at maxmemory writes are refus
 const NO_TLS: &str = "the options of [tls] say what is spoken";
 const OOM_SCORE: &str = "the node leaves that to the operating system";
 const ORDER: &str = "texts are ordered by their bytes, the same on all nodes";
-const SECRET: &str = "nodes prove cluster.secret to each other";
 const SOURCE: &str = "the operating system chooses the address";
 const VOTERS: &str = "every voter can be elected";
 
@@ -168,8 +167,6 @@ pub static PARAMETERS: &[Parameter] = &[
     kept("list-compress-depth", "0", COUNT),
     kept("list-max-listpack-size", "-2", Number(-I32 - 1, I32)).also("list-max-ziplist-size"),
     only("locale-collate", "", Text, ORDER),
-    only("masterauth", "", Text, SECRET),
-    only("masteruser", "", Text, SECRET),
     kept("maxmemory-eviction-tenacity", "10", Number(0, 100)),
     only("maxmemory-policy", "noeviction", OneOf(POLICIES), NO_EVICTION),
     kept("maxmemory-samples", "5", POSITIVE),
@@ -240,7 +237,6 @@ pub static PARAMETERS: &[Parameter] = &[
     only("tls-port", "0", PORT, NO_TLS),
     only("tls-prefer-server-ciphers", "no", YES_NO, NO_TLS),
     only("tls-protocols", "", Text, NO_TLS),
-    only("tls-replication", "no", YES_NO, NO_TLS),
     only("tls-session-cache-size", "20480", COUNT, NO_TLS),
     only("tls-session-cache-timeout", "300", COUNT, NO_TLS),
     only("tls-session-caching", "yes", YES_NO, NO_TLS),

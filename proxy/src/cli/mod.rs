@@ -20,6 +20,7 @@ mod flags;
 mod generate;
 mod import;
 mod inspect;
+mod migrate;
 mod preflight;
 mod private;
 mod recover;
@@ -106,6 +107,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
         Some(("backup", args)) => backup::run(args),
         Some(("archive", args)) => archive::run(args),
         Some(("export", args)) => export::run(args),
+        Some(("migrate", args)) => migrate::run(args),
         Some(("cert", args)) => cert::run(args),
         Some(("generate", args)) => generate::run(args, command()),
         Some(("import", args)) => import::run(args),
@@ -204,6 +206,7 @@ fn command() -> Command {
         ))
         .subcommand(archive::command())
         .subcommand(export::command())
+        .subcommand(migrate::command())
         .subcommand(cert::command())
         .subcommand(generate::command())
         .subcommand(import::command())

@@ -70,6 +70,19 @@ const ALIASES: &[Alias] = &[
     },
     Alias { name: "loglevel", option: "log.level", get: log_level, read: read_log_level },
     Alias {
+        name: "masterauth",
+        option: "source.password",
+        get: |c| options::by_name("source.password").map(|option| option.shown(c)).unwrap_or_default(),
+        read: any_text,
+    },
+    Alias { name: "masteruser", option: "source.user", get: |c| c.source.user.clone(), read: any_text },
+    Alias {
+        name: "tls-replication",
+        option: "source.tls",
+        get: |c| if c.source.tls { "yes" } else { "no" }.to_owned(),
+        read: |given| yes_or_no(given, "true", "false"),
+    },
+    Alias {
         name: "maxclients",
         option: "limits.max_clients",
         get: |c| c.limits.max_clients.to_string(),

@@ -38,10 +38,11 @@ pub(crate) enum Kind {
     Corrupt,
     Diverged,
     Refused,
+    ReplicaofStopped,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
@@ -52,6 +53,7 @@ impl Kind {
         Self::Corrupt,
         Self::Diverged,
         Self::Refused,
+        Self::ReplicaofStopped,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -66,6 +68,7 @@ impl Kind {
             Self::Corrupt => "corrupt",
             Self::Diverged => "diverged",
             Self::Refused => "refused",
+            Self::ReplicaofStopped => "replicaof-stopped",
         }
     }
 

@@ -144,6 +144,17 @@ pub(crate) async fn keep_offset<C: Consensus>(
     }
 }
 
+/// Raises an alarm while following another server is stopped. Never returns.
+pub(super) async fn watch_sources(adapter: Arc<dyn Adapter>, alarms: Arc<Alarms>) {
+    loop {
+        if let Ok(state) = command::follow::read(&*adapter).await {
+            let stoppage = state.iter().flat_map(|state| &state.sources).find_map(|source| source.stoppage());
+            alarms.set(Kind::ReplicaofStopped, stoppage);
+        }
+        beat(Duration::from_secs(1)).await;
+    }
+}
+
 /// Ends the process when openraft's core has ended without being asked to: a node that guesses on is worse than one
 /// that its supervisor restarts. A core that has panicked shows only in its closed channel.
 pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>) {

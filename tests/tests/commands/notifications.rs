@@ -426,7 +426,7 @@ fn commands_that_run_others_tell_what_those_do() {
 
     let rules: BTreeSet<String> = RULES.iter().map(|rule| name_of(rule)).collect();
     // What is published is no change of a key, users are none of clients, and a user's command tells what it does.
-    let known = ["raft.expire", "publish", "spublish", "raft.acl", "raft.as"];
+    let known = ["raft.expire", "publish", "spublish", "raft.acl", "raft.as", "raft.source"];
     let others = writers().into_iter().filter(|(name, spec)| {
         // This Redis has none that came later: see below.
         !rules.contains(&name[..]) && !known.contains(&&name[..]) && !["7.4.0", "8.0.0"].contains(&spec.since)

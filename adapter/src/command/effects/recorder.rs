@@ -12,6 +12,7 @@ use crate::command::scripting::library_name;
 use crate::effects::{Effects, Gap, unix_ms};
 use crate::error::Outcome;
 use crate::events::{Class, Gathered};
+use crate::keyspace::following::{Following, Replay};
 use crate::keyspace::{
     CLOCK_OFFSET, ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FUNCTIONS,
     FieldMeta, FieldMetaVisitor, FieldVisitor, Flow, KeyVisitor, Keyspace, KeyspaceMut, MOST_DATABASES,
@@ -163,6 +164,7 @@ impl Keyspace for Recorder<'_> {
         fn cluster_version() -> u16;
         fn fetch_all(key: &[u8]) -> Outcome<()>;
         fn is_loading() -> Outcome<bool>;
+        fn following() -> Outcome<Following>;
         fn key_count() -> Outcome<u64>;
         fn deadline_count() -> Outcome<u64>;
         fn visit_keys(from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()>;
@@ -211,12 +213,19 @@ impl KeyspaceMut for Recorder<'_> {
         fn notify(class: Class, name: &'static str, key: &[u8]) -> ();
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
         fn publish(channel: &[u8], message: &[u8], sharded: bool) -> ();
+        fn note_following(following: Following) -> ();
         fn keep() -> ();
     }
 
     fn adopt_speculated(&mut self, args: &[&[u8]]) -> Outcome<Option<Reply>> {
         // The result brings its own effects.
         self.change(|inner| inner.adopt_speculated(args), |_, _| {})
+    }
+
+    fn set_replay(&mut self, replay: Option<Replay>) {
+        // Afterwards the open key may have expired.
+        self.settle();
+        self.inner.set_replay(replay);
     }
 
     fn mark(&mut self) {

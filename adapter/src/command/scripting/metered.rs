@@ -109,6 +109,10 @@ where
         self.version
     }
 
+    fn following(&self) -> Outcome<crate::keyspace::Following> {
+        self.inner.following()
+    }
+
     fn metered_version(&self) -> Option<u16> {
         Some(self.version)
     }
@@ -278,6 +282,8 @@ where
         fn set_revision(revision: u64) -> ();
         fn set_order(order: Order) -> ();
         fn set_cluster_version(version: u16) -> ();
+        fn note_following(following: crate::keyspace::Following) -> ();
+        fn set_replay(replay: Option<crate::keyspace::Replay>) -> ();
         fn mark() -> ();
         fn keep() -> ();
         fn undo() -> ();

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock};
 
 use conf::Storage;
@@ -27,6 +27,7 @@ use crate::embedded::error::OpenError;
 use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 use crate::error::{Outcome, StorageError};
 use crate::keyspace::Direction;
+use crate::keyspace::Following;
 use crate::reserved::ADOPTION;
 
 /// Behind all keys of every family, but for those of clients that begin with so many of these bytes.
@@ -48,6 +49,8 @@ pub(crate) struct Store {
     now_ms: AtomicU64,
     /// Whether data is being adopted.
     loading: AtomicBool,
+    /// The code of [`Following`].
+    following: AtomicU8,
     /// Whether each database has its keys under its number.
     own_ids: AtomicBool,
     /// Counts the commits around which a database may have its keys under another id.
@@ -180,6 +183,7 @@ impl Store {
             state: Mutex::default(),
             now_ms: AtomicU64::new(0),
             loading: AtomicBool::new(false),
+            following: AtomicU8::new(Following::No as u8),
             own_ids: AtomicBool::new(true),
             id_changes: AtomicU64::new(0),
             commits: CommitLock::default(),
@@ -267,6 +271,14 @@ impl Store {
     /// Whether data is being adopted.
     pub(crate) fn is_loading(&self) -> bool {
         self.loading.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn following(&self) -> Following {
+        Following::from_code(self.following.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn set_following(&self, following: Following) {
+        self.following.store(following as u8, Ordering::Release);
     }
 
     pub(crate) fn set_loading(&self, loading: bool) {

@@ -14,6 +14,7 @@ use crate::embedded::keyspace::typed::RecordValue;
 use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 use crate::error::Outcome;
 use crate::events::{Before, Class, Gathered};
+use crate::keyspace::following::{Following, Replay};
 use crate::keyspace::{
     CLOCK_OFFSET, Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Order, Point,
 };
@@ -271,6 +272,14 @@ impl KeyspaceMut for Txn<'_> {
 
     fn adopt_speculated(&mut self, args: &[&[u8]]) -> Outcome<Option<Reply>> {
         if self.source.speculated.is_empty() { Ok(None) } else { self.adopt(args) }
+    }
+
+    fn note_following(&mut self, following: Following) {
+        self.source.following = following;
+    }
+
+    fn set_replay(&mut self, replay: Option<Replay>) {
+        self.hold.set(&mut self.now_ms, replay);
     }
 
     fn mark(&mut self) {

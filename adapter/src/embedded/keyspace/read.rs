@@ -12,6 +12,7 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::typed::TypedKeyspace;
 use crate::embedded::offload::remote::Part;
 use crate::error::Outcome;
+use crate::keyspace::following::Following;
 use crate::keyspace::ranks::{rank_by_walk, select_by_walk};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
@@ -21,7 +22,11 @@ use crate::keyspace::{
 
 impl<S: Reader> Keyspace for TypedKeyspace<S> {
     fn now_ms(&self) -> u64 {
-        self.now_ms
+        self.hold.shown(self.now_ms)
+    }
+
+    fn following(&self) -> Outcome<Following> {
+        Ok(if self.hold.is_on() { Following::No } else { self.source.following() })
     }
 
     fn cluster_version(&self) -> u16 {
@@ -103,7 +108,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
 
     fn due_keys(&self, now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>> {
         let mut keys = Vec::new();
-        if limit == 0 {
+        if limit == 0 || self.source.following() != Following::No {
             return Ok(keys);
         }
         let databases = self.source.state()?.databases;

@@ -11,6 +11,7 @@ use crate::embedded::error::damaged;
 use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
 use crate::error::Outcome;
+use crate::keyspace::following::Following;
 use crate::keyspace::{Direction, Flow};
 
 /// Something that can be read: the store at a snapshot, or a run in progress.
@@ -42,6 +43,11 @@ pub(crate) trait Reader {
     /// The cluster version of the entry that is being applied; `u16::MAX` outside the log.
     fn cluster_version(&self) -> u16 {
         u16::MAX
+    }
+
+    /// Whether another server is followed.
+    fn following(&self) -> Following {
+        self.store().following()
     }
 
     /// Where remote values come from; none if all values are inline.

@@ -15,6 +15,7 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
 use crate::error::{Outcome, Stop};
+use crate::keyspace::following::Hold;
 use crate::keyspace::{DatabaseKey, Direction, Flow, Lookups, MOST_DATABASES, Point};
 
 /// Expired keys that one command reports at most; a scan of a large keyspace meets many.
@@ -24,6 +25,7 @@ const MOST_EXPIRED: usize = 1024;
 pub(crate) struct TypedKeyspace<S> {
     pub(crate) source: S,
     pub(crate) now_ms: u64,
+    pub(super) hold: Hold,
     pub(super) database: Cell<u8>,
     /// Commands read a key's record and then its content, so the last record is cached.
     last: RefCell<LastRecord>,
@@ -100,6 +102,7 @@ impl<S> TypedKeyspace<S> {
         Self {
             source,
             now_ms,
+            hold: Hold::default(),
             database: Cell::new(0),
             last: RefCell::default(),
             expired: RefCell::default(),

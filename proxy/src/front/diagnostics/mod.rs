@@ -4,7 +4,8 @@
 //! |---|---|
 //! | [`slow_log`], [`latency`], [`memory`] | SLOWLOG, LATENCY, MEMORY |
 //! | [`saving`] | SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE |
-//! | [`role`] | ROLE, FAILOVER, REPLICAOF, RAFT.TIMEOUT_NOW, and what only replicas of Redis say |
+//! | [`role`] | ROLE, FAILOVER, RAFT.TIMEOUT_NOW, and what only replicas of Redis say |
+//! | [`replicaof`] | REPLICAOF, RAFT.FOLLOW |
 //! | [`shutdown`] | SHUTDOWN |
 //! | [`debug`], [`raft_debug`] | DEBUG, RAFT.DEBUG |
 //! | [`lolwut`] | LOLWUT |
@@ -16,6 +17,7 @@ mod latency;
 mod lolwut;
 mod memory;
 mod raft_debug;
+mod replicaof;
 pub(super) mod role;
 pub(super) mod saving;
 mod shutdown;
@@ -52,7 +54,8 @@ pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]])
         (None, "bgrewriteaof") => saving::rewrite_log(context),
         (None, "role") => Ok(role::role(context)),
         (None, "failover") => role::fail_over(context, args).await,
-        (None, "replicaof" | "slaveof") => role::follow(args),
+        (None, "replicaof" | "slaveof") => replicaof::replicaof(context.shared, args).await,
+        (None, "raft.follow") => replicaof::follow(context.shared, args).await,
         (None, "raft.timeout_now") => role::lead(context).await,
         (None, "replconf") => return handshake::replconf(context, args),
         (None, "psync" | "sync") => return handshake::sync(context, args).await,

@@ -11,10 +11,6 @@ use crate::front::redis_cluster;
 use crate::resp_error::RespError;
 use crate::shared::Shared;
 
-const NO_MASTER: Stop = Stop::text(
-    "ERR this server replicates by Raft and has no master that it could be given: a node joins a cluster with \
-     RAFT.CLUSTER JOIN",
-);
 const NO_REPLICAS: Stop = Stop::text("ERR FAILOVER requires connected replicas.");
 const BAD_TIMEOUT: Stop = Stop::text("ERR FAILOVER timeout must be greater than 0");
 const NO_TARGET: Stop = Stop::text("ERR FAILOVER target HOST and PORT is not a replica.");
@@ -45,17 +41,6 @@ pub(super) fn role(context: &Context<'_>) -> Reply {
     }
     let offset = Reply::count(replication_offset(context.shared));
     Reply::Array(vec![Reply::bulk(b"master"), offset, Reply::Array(Vec::new())])
-}
-
-/// `REPLICAOF (host port | NO ONE)`
-pub(super) fn follow(args: &[&[u8]]) -> Outcome<Reply> {
-    match args {
-        [_, no, one] if arg::is(no, "no") && arg::is(one, "one") => Ok(Reply::OK),
-        [_, _, port] if arg::parse_i64(port).is_none_or(|port| !(0..=65535).contains(&port)) => {
-            Err(Stop::text("ERR Invalid master port"))
-        }
-        _ => Err(NO_MASTER),
-    }
 }
 
 /// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`: another node leads.

@@ -6,6 +6,7 @@
 //! | [`memory`] | memory |
 //! | [`persistence`] | persistence |
 //! | [`stats`] | stats, commandstats, errorstats, latencystats |
+//! | [`sources`] | the part of replication that is about `REPLICAOF` |
 //! | [`raft`] | raft |
 //! | this one | replicas, storage, backup, keyspace |
 
@@ -13,6 +14,7 @@ mod memory;
 mod persistence;
 mod raft;
 mod server;
+mod sources;
 mod stats;
 
 use std::fmt::{Display, Write as _};
@@ -117,12 +119,16 @@ pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mu
         }
         "memory" => memory::write(shared, scripts(shared).await, text),
         "persistence" => {
-            let is_loading = is_starting(shared) || is_loading(shared).await;
+            let is_loading =
+                is_starting(shared) || is_loading(shared).await || sources::is_loading(shared).await;
             persistence::write(shared, is_loading, text);
         }
         "stats" => stats::write(shared, text),
-        "replication" => server::replication(shared, text),
         "replicas" => replicas(shared, text),
+        "replication" => {
+            server::replication(shared, text);
+            sources::write(shared, text).await;
+        }
         "cpu" => server::cpu(text),
         "commandstats" => stats::commands(shared, text),
         "errorstats" => stats::errors(shared, text),

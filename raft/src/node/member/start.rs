@@ -363,6 +363,7 @@ impl Member {
             spawn(expire),
             spawn(time),
             spawn(offset),
+            spawn(upkeep::watch_sources(Arc::clone(&self.adapter), Arc::clone(&self.alarms))),
             spawn(follow),
             spawn(Arc::clone(&self.campaign).run()),
             spawn(Arc::clone(&self.manager).run()),

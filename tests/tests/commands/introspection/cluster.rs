@@ -63,6 +63,4 @@ fn leadership_is_handed_over_with_the_words_of_redis_and_of_redis_raft() {
     wait_for("the last leader", || cluster.leader() == last);
     assert_eq!(ask::<Vec<u64>>(&mut connection, "RAFT.DEBUG USED_NODE_IDS").unwrap(), [1, 2, 3]);
     assert_eq!(ask::<String>(&mut connection, "RAFT.DEBUG COMPACT").unwrap(), "OK");
-    let refused = ask::<String>(&mut connection, "REPLICAOF 127.0.0.1 1").unwrap_err();
-    assert!(refused.to_string().contains("RAFT.CLUSTER JOIN"), "{refused}");
 }

@@ -21,12 +21,13 @@ impl Overlay<'_> {
 
     pub(super) fn commit(mut self) -> Result<(), StorageError> {
         let (is_buffered, dirty) = (self.may_be_buffered(), self.take_dirty_parts());
-        let Self { store, layers, loading, spill, cleared, ranges, pending, state, .. } = self;
+        let Self { store, layers, loading, following, spill, cleared, ranges, pending, state, .. } = self;
         drop(layers);
         // Set before the commit, so that no client reads data that is still loading.
         if loading {
             store.set_loading(true);
         }
+        store.set_following(following.max(store.following()));
         store.chores().note_deletes(&pending);
         let commit = Commit { is_cleared: cleared, ranges, effects: pending, dirty, state };
         if is_buffered {
@@ -36,6 +37,7 @@ impl Overlay<'_> {
             store.commit(commit, spill != Spill::Everything)?;
         }
         store.set_loading(loading);
+        store.set_following(following);
         Ok(())
     }
 

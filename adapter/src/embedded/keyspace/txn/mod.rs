@@ -34,7 +34,7 @@ use crate::embedded::offload::value_ref::Value;
 use crate::embedded::staging::Offered;
 use crate::error::{Outcome, StorageError};
 use crate::events::Gathered;
-use crate::keyspace::Order;
+use crate::keyspace::{Following, Order};
 use crate::position::Position;
 use crate::reserved::ADOPTION;
 use mark::Mark;
@@ -78,6 +78,8 @@ pub(crate) struct Overlay<'s> {
     cleared: bool,
     /// Whether data is being adopted.
     loading: bool,
+    /// Whether another server is followed.
+    pub(crate) following: Following,
     /// What was done that others wait to hear of.
     pub(crate) gathered: Gathered,
     /// Long arguments that are in the store already.
@@ -131,6 +133,7 @@ impl<'s> Overlay<'s> {
             holes: Vec::new(),
             cleared: false,
             loading: store.is_loading(),
+            following: store.following(),
             gathered: Gathered::default(),
             offered: Offered::default(),
             speculated: Vec::new(),

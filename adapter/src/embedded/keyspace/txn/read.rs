@@ -11,6 +11,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::remote::RemoteValues;
 use crate::error::{Outcome, Stop};
+use crate::keyspace::following::Following;
 use crate::keyspace::{Direction, Flow};
 
 impl Overlay<'_> {
@@ -109,6 +110,10 @@ impl Reader for Overlay<'_> {
 
     fn database_id(&self, database: u8) -> Outcome<u32> {
         Ok(self.state.databases.id(database))
+    }
+
+    fn following(&self) -> Following {
+        self.following
     }
 
     fn is_loading(&self) -> bool {

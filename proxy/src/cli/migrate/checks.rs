@@ -1,0 +1,289 @@
+//! What could make the move fail or surprise, found before anything changes.
+
+use std::fmt::Display;
+
+use adapter::command::follow::VERSION;
+use clap::ArgMatches;
+
+use super::fence::Fence;
+use super::server::{Info, Server};
+use super::{Migration, replication, sources};
+use crate::cli::Failure;
+use crate::follow::connection::Value;
+
+/// Modules that are built in, or whose type exists here.
+const HARMLESS_MODULES: [&str; 3] = ["ReJSON", "json", "lua"];
+const MIB: u64 = 1 << 20;
+/// The backlog has to cover the writes during a leader change, and all that the old leader had not applied.
+const ADVISED_BACKLOG: u64 = 64 * MIB;
+/// Redis's default hard limit for a replica's output buffer.
+const ADVISED_OUTPUT_BUFFER: u64 = 256 * MIB;
+const ADVISED_SKEW_MS: i64 = 1000;
+
+/// How the move is done.
+pub(super) struct Plan {
+    pub(super) uses_psync: bool,
+    /// The target follows these sources already.
+    pub(super) is_resumed: bool,
+    /// The target has keys or functions of its own.
+    pub(super) erases: bool,
+    /// Whether the sources permit `CLIENT PAUSE`.
+    pub(super) can_pause: bool,
+    pub(super) fence: Fence,
+}
+
+#[derive(Default)]
+struct Report {
+    failures: usize,
+}
+
+impl Report {
+    fn ok(&self, topic: &str, text: impl Display) {
+        println!("ok       {topic}: {text}");
+    }
+
+    fn warn(&self, topic: &str, text: impl Display) {
+        println!("warning  {topic}: {text}");
+    }
+
+    fn fail(&mut self, topic: &str, text: impl Display) {
+        self.failures += 1;
+        println!("FAILED   {topic}: {text}");
+    }
+
+    fn result(&self) -> Result<(), Failure> {
+        match self.failures {
+            0 => Ok(()),
+            count => Err(Failure::Failed(format!("{count} of the checks failed; nothing was changed"))),
+        }
+    }
+}
+
+pub(super) fn run(migration: &mut Migration, args: &ArgMatches) -> Result<Plan, Failure> {
+    let mut report = Report::default();
+    let (infos, target) = (migration.sources.infos(&[])?, migration.target.info(&[])?);
+    versions(&mut report, migration, &infos, &target);
+    report.result()?;
+    if let Err(failure) = migration.sources.check_slots() {
+        report.fail("slots", failure);
+    }
+    let is_resumed = replication::follows(&target, &migration.sources);
+    let erases = !is_resumed && target_is_used(&mut report, migration, &target, args.get_flag("replace"))?;
+    databases(&mut report, &mut migration.target, &infos)?;
+    memory(&report, &mut migration.target, &infos)?;
+    extras(&mut report, migration)?;
+    let uses_psync = method(&mut report, migration, args)?;
+    if uses_psync {
+        migration.sources.servers.iter_mut().try_for_each(|source| buffers(&report, source))?;
+        // A standalone node reports 0, and has every feature.
+        if (1..u64::from(VERSION)).contains(&target.number("raft_cluster_version")) {
+            report.fail(
+                "target",
+                format!("it needs cluster version {VERSION}: run raft-proxy ctl version --finalize"),
+            );
+        }
+    } else if is_resumed {
+        report.fail("target", "it follows the source; send it REPLICAOF NO ONE to copy with SCAN instead");
+    }
+    let (can_pause, fence) = Fence::probe(&mut migration.sources)?;
+    if uses_psync && !can_pause && fence == Fence::None && !args.get_flag("writers-stopped") {
+        let text = "the source permits neither CLIENT PAUSE nor CONFIG SET; stop its writers, then pass --writers-stopped";
+        if args.get_flag("no-cutover") {
+            report.warn("cut-over", text)
+        } else {
+            report.fail("cut-over", text)
+        }
+    } else {
+        report.ok("cut-over", fence.plan());
+    }
+    report.result()?;
+    Ok(Plan { uses_psync, is_resumed, erases, can_pause, fence })
+}
+
+fn versions(report: &mut Report, migration: &Migration, infos: &[Info], target: &Info) {
+    for (source, info) in migration.sources.servers.iter().zip(infos) {
+        let (address, redis) = (source.address(), info.text("redis_version"));
+        let product = match info.text("valkey_version") {
+            "" => format!("Redis {redis}"),
+            valkey => format!("Valkey {valkey}"),
+        };
+        let is_target = |name: &str| !info.text(name).is_empty() && info.text(name) == target.text(name);
+        if redis.split('.').next().and_then(|major| major.parse().ok()).unwrap_or(0) < 7 {
+            report.fail("source", format!("{address} is {product}; before 7.0, use raft-proxy import"));
+        } else if is_target("run_id") || is_target("raft_cluster_id") {
+            report.fail("source", format!("{address} is the target itself"));
+        } else if info.text("role") != "master" {
+            report.fail(
+                "source",
+                format!("{address} is a replica; name its primary, whose writes can be paused"),
+            );
+        } else {
+            report
+                .ok("source", format!("{address} is {product} and uses {}", info.text("used_memory_human")));
+        }
+    }
+    let address = migration.target.address();
+    match target.text("raft_cluster_version") {
+        "" => report.fail("target", format!("{address} is not a raft-proxy")),
+        "0" => report.ok("target", format!("{address} is a raft-proxy without a cluster")),
+        version => report.ok("target", format!("{address} is at cluster version {version}")),
+    }
+}
+
+fn target_is_used(
+    report: &mut Report,
+    migration: &mut Migration,
+    info: &Info,
+    replace: bool,
+) -> Result<bool, Failure> {
+    if info.number("sources") > 0 {
+        report.fail("target", "it follows other servers; send it REPLICAOF NO ONE first");
+        return Ok(true);
+    }
+    // A read of data, unlike INFO, waits until the node is up to date.
+    let libraries = migration.target.libraries()?.map_or(0, |libraries| libraries.len());
+    migration.target.call(&["DBSIZE"])?;
+    let keys: u64 = migration.target.info(&["keyspace"])?.counts("keys").values().sum();
+    let (is_used, holds) =
+        (keys > 0 || libraries > 0, format!("it holds {keys} keys and {libraries} function libraries"));
+    match (is_used, replace) {
+        (false, _) => report.ok("target", "it is empty"),
+        (true, true) => report.warn("target", format!("{holds}, which will be deleted")),
+        (true, false) => report.fail("target", format!("{holds}; --replace deletes them")),
+    }
+    Ok(is_used)
+}
+
+fn databases(report: &mut Report, target: &mut Server, infos: &[Info]) -> Result<(), Failure> {
+    let counts = sources::counts(infos, "keys");
+    let limit = target.config("databases")?.and_then(|limit| limit.parse::<u64>().ok());
+    match counts.keys().last().zip(limit) {
+        Some((last, limit)) if *last >= limit => {
+            report.fail(
+                "databases",
+                format!("the source uses database {last}, and limits.databases is {limit}"),
+            );
+        }
+        _ => report
+            .ok("databases", format!("{} keys in {} databases", counts.values().sum::<u64>(), counts.len())),
+    }
+    Ok(())
+}
+
+fn memory(report: &Report, target: &mut Server, infos: &[Info]) -> Result<(), Failure> {
+    let limit = target.config("maxmemory")?.and_then(|limit| limit.parse::<u64>().ok()).unwrap_or(0);
+    let used: u64 = infos.iter().map(|info| info.number("used_memory")).sum();
+    if limit > 0 && used > limit {
+        report.warn(
+            "memory",
+            format!("the source uses {} MiB, and the target's maxmemory is {} MiB", used / MIB, limit / MIB),
+        );
+    }
+    let ours =
+        target.config("maxmemory-policy")?.filter(|_| limit > 0).unwrap_or_else(|| "noeviction".to_owned());
+    let policies = infos
+        .iter()
+        .map(|it| if it.number("maxmemory") > 0 { it.text("maxmemory_policy") } else { "noeviction" });
+    match policies.into_iter().find(|theirs| *theirs != ours) {
+        None => report.ok("eviction", format!("{ours} on both sides")),
+        Some(theirs) => report.warn(
+            "eviction",
+            format!("{theirs} on the source and {ours} on the target; set maxmemory and maxmemory-policy to keep it"),
+        ),
+    }
+    Ok(())
+}
+
+/// Modules, users, functions and clocks.
+fn extras(report: &mut Report, migration: &mut Migration) -> Result<(), Failure> {
+    let servers = &mut migration.sources.servers;
+    let listed = servers[0].try_call(&["MODULE", "LIST"])?;
+    let names = listed.items().iter().map(|module| module.field("name").text());
+    let foreign: Vec<String> = names.filter(|name| !HARMLESS_MODULES.contains(&name.as_str())).collect();
+    match (&listed, foreign.join(", ")) {
+        (Value::Error(_), _) => report.warn("modules", "the source does not list them"),
+        (_, names) if names.is_empty() => report.ok("modules", "none that is missing here"),
+        (_, names) => {
+            report.warn("modules", format!("missing here: {names}; a key of their types stops the move"))
+        }
+    }
+    if servers[0].try_call(&["ACL", "USERS"])?.items().len() > 1 {
+        report.warn("users", "the source has ACL users, which are not copied");
+    }
+    let libraries = servers.iter_mut().map(Server::libraries).collect::<Result<Vec<_>, _>>()?;
+    if libraries.iter().any(|own| *own != libraries[0]) {
+        report.fail("functions", "the primaries have different libraries; load the same into all of them");
+    }
+    // Each reading of the source lies between two of the target, however slow the network is.
+    let before = clock_ms(&mut migration.target)?;
+    let (theirs, after) = (clock_ms(&mut servers[0])?, clock_ms(&mut migration.target)?);
+    if let (Some(before), Some(theirs), Some(after)) = (before, theirs, after) {
+        let skew = (before - theirs).max(theirs - after);
+        if skew >= ADVISED_SKEW_MS {
+            report.warn(
+                "clocks",
+                format!("they differ by {skew} ms, which is added to or taken from every TTL"),
+            );
+        }
+    }
+    Ok(())
+}
+
+fn clock_ms(server: &mut Server) -> Result<Option<i64>, Failure> {
+    let time = server.try_call(&["TIME"])?;
+    let part = |index: usize| time.items().get(index)?.text().parse::<i64>().ok();
+    Ok(part(0)
+        .zip(part(1))
+        .map(|(seconds, micros)| seconds.saturating_mul(1000).saturating_add(micros / 1000)))
+}
+
+/// Whether `PSYNC` is used.
+fn method(report: &mut Report, migration: &mut Migration, args: &ArgMatches) -> Result<bool, Failure> {
+    let asked = args.get_one::<String>("method").map_or("auto", String::as_str);
+    let mut refusal = (asked == "scan").then(|| "as requested".to_owned());
+    for source in migration.sources.servers.iter_mut().filter(|_| asked != "scan") {
+        // A server that permits the command rejects the offset, and starts nothing.
+        match source.sibling(source.address())?.try_call(&["PSYNC", "?", "probe"])? {
+            Value::Error(error) if !error.contains("not an integer") => {
+                refusal = Some(source.refusal(b"PSYNC", &error).to_string());
+            }
+            _ => {}
+        }
+    }
+    match &refusal {
+        None => report.ok("method", "PSYNC"),
+        Some(reason) if asked == "psync" => report.fail("method", reason),
+        Some(reason) => {
+            report.warn("method", format!("SCAN and DUMP ({reason}). {}", super::scan::CAVEAT));
+            let is_unattended = args.get_flag("yes") && !args.get_flag("no-cutover");
+            if is_unattended && !args.get_flag("writers-stopped") {
+                report.fail("method", "stop the source's writers, then pass --writers-stopped");
+            }
+        }
+    }
+    Ok(refusal.is_none())
+}
+
+fn buffers(report: &Report, source: &mut Server) -> Result<(), Failure> {
+    let backlog = source.info(&["replication"])?.number("repl_backlog_size");
+    let text = format!("{} MiB on {}", backlog / MIB, source.address());
+    match backlog >= ADVISED_BACKLOG {
+        true => report.ok("backlog", text),
+        false => report.warn(
+            "backlog",
+            format!("{text}; a leader change may restart the copy. Raise repl-backlog-size to a minute of writes, 64mb at least"),
+        ),
+    }
+    let limits = source.config("client-output-buffer-limit")?.unwrap_or_default();
+    let mut words = limits.split(' ').skip_while(|word| !["slave", "replica"].contains(word)).skip(1);
+    match words.next().and_then(|hard| hard.parse::<u64>().ok()) {
+        Some(0) => report.ok("output buffer", "unlimited for replicas"),
+        Some(hard @ ADVISED_OUTPUT_BUFFER..) => report.ok("output buffer", format!("{} MiB for replicas", hard / MIB)),
+        Some(hard) => report.warn(
+            "output buffer",
+            format!("{} MiB for replicas must hold all writes during the snapshot; raise client-output-buffer-limit", hard / MIB),
+        ),
+        None => report.warn("output buffer", "the source does not show client-output-buffer-limit"),
+    }
+    Ok(())
+}

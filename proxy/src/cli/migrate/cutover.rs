@@ -1,0 +1,111 @@
+//! The cut-over: pause the source's writes, drain, verify, fence the source, and take over.
+
+use std::time::{Duration, Instant};
+
+use super::checks::Plan;
+use super::compare::{self, Suspect};
+use super::fence::Fence;
+use super::{Migration, replication, sources};
+use crate::cli::Failure;
+
+const ATTEMPTS: usize = 5;
+
+/// The lag at which a cut-over is tried.
+pub(super) fn close_enough(max_pause: Duration) -> Duration {
+    max_pause / 4
+}
+
+pub(super) fn run(
+    migration: &mut Migration,
+    plan: &Plan,
+    busy: &[Suspect],
+    max_pause: Duration,
+) -> Result<(), Failure> {
+    for _ in 0..ATTEMPTS {
+        replication::wait_until_close(migration, close_enough(max_pause))?;
+        migration.sources.check_slots()?;
+        let began = Instant::now();
+        let verified = if plan.can_pause { verify(migration, busy, began, max_pause) } else { Ok(Some(0)) };
+        let Ok(Some(compared)) = verified else {
+            unpause(migration)?;
+            verified?;
+            println!("The cut-over was too slow and is abandoned. The source takes writes again.");
+            continue;
+        };
+        take_over(migration, plan).inspect_err(|_| {
+            eprintln!(
+                "The cut-over did not finish, and the source may be fenced. {}",
+                plan.fence.description()
+            );
+        })?;
+        println!(
+            "Cut over: writes paused for {} ms. The cluster accepts writes.",
+            began.elapsed().as_millis()
+        );
+        if plan.can_pause && plan.fence != Fence::Pause {
+            // The pause also ends by itself.
+            let _ = unpause(migration);
+        }
+        if !busy.is_empty() {
+            println!("Compared {compared} of the {} busy keys during the pause: none differs.", busy.len());
+        }
+        println!("{}\nPoint the clients at the cluster now.", plan.fence.description());
+        return Ok(());
+    }
+    Err(Failure::Failed(format!("no cut-over fitted into --max-pause in {ATTEMPTS} attempts")))
+}
+
+/// Pauses the sources, and checks that the target has all that they have. Returns the number of busy keys that were
+/// compared, or none if too little of the pause is left for the rest.
+fn verify(
+    migration: &mut Migration,
+    busy: &[Suspect],
+    began: Instant,
+    max_pause: Duration,
+) -> Result<Option<usize>, Failure> {
+    // It ends by itself if this process dies.
+    let pause = max_pause.as_millis().to_string();
+    for source in &mut migration.sources.servers {
+        source.call(&["CLIENT", "PAUSE", &pause, "WRITE"])?;
+    }
+    let (half, latest) = (began + max_pause / 2, began + max_pause * 3 / 4);
+    let infos = migration.sources.infos(&["replication", "keyspace"])?;
+    let Some(target) = replication::drain(migration, &infos, half)? else { return Ok(None) };
+    // Neither side removes expired keys now, and both count them.
+    let (theirs, ours) = (sources::counts(&infos, "keys"), target.counts("keys"));
+    let verified = match theirs == ours {
+        true => compare::paused(migration, busy, half.min(Instant::now() + max_pause / 8)),
+        false => Err(Failure::Unhealthy(format!(
+            "keys by database: {theirs:?} on the source, {ours:?} on the target"
+        ))),
+    };
+    // After the pause, a difference proves nothing.
+    if Instant::now() >= latest { Ok(None) } else { verified.map(Some) }
+}
+
+fn take_over(migration: &mut Migration, plan: &Plan) -> Result<(), Failure> {
+    plan.fence.raise(&mut migration.sources)?;
+    // Nothing is lost even if the pause has ended early: no write follows the fence.
+    replication::catch_up(migration)?;
+    migration.sources.check_slots()?;
+    let infos = migration.sources.infos(&["replication", "keyspace"])?;
+    if infos.iter().any(|info| info.text("role") != "master") {
+        return Err(Failure::Failed("the source has become a replica; name its new primary".to_owned()));
+    }
+    migration.target.call(&["REPLICAOF", "NO", "ONE"])?;
+    // Taking over discards a copy that has been restarted since the last look.
+    if sources::lasting_keys(&infos) > 0 && migration.target.info(&["keyspace"])?.counts("keys").is_empty() {
+        return Err(Failure::Failed(
+            "a full synchronization began during the cut-over; the target is empty".to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+fn unpause(migration: &mut Migration) -> Result<(), Failure> {
+    migration
+        .sources
+        .servers
+        .iter_mut()
+        .try_for_each(|source| source.try_call(&["CLIENT", "UNPAUSE"]).map(drop))
+}

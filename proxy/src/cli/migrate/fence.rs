@@ -1,0 +1,83 @@
+//! Keeps writes from a source after the cut-over: nobody would ever read them.
+
+use super::sources::Sources;
+use crate::cli::Failure;
+use crate::follow::connection::Value;
+
+const REPLICAS: &str = "min-replicas-to-write";
+/// The parameter above has no effect while this one is 0.
+const LAG: &str = "min-replicas-max-lag";
+/// More replicas than any server has.
+const UNREACHABLE: &str = "2147483647";
+const DAY_MS: &str = "86400000";
+
+/// The strongest means that all sources permit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fence {
+    /// Writes fail for lack of replicas.
+    Refuse,
+    /// Writes hang.
+    Pause,
+    None,
+}
+
+impl Fence {
+    /// Whether the sources permit `CLIENT PAUSE`, and their fence. It changes nothing.
+    pub(super) fn probe(sources: &mut Sources) -> Result<(bool, Self), Failure> {
+        let (mut can_pause, mut can_configure) = (true, true);
+        let works = |reply: Value| !matches!(reply, Value::Error(_));
+        for source in &mut sources.servers {
+            can_pause &= works(source.try_call(&["CLIENT", "PAUSE", "0", "WRITE"])?);
+            can_configure &= match source.config(REPLICAS)? {
+                Some(value) => works(source.try_call(&["CONFIG", "SET", REPLICAS, &value])?),
+                None => false,
+            };
+        }
+        let fence = match (can_configure, can_pause) {
+            (true, _) => Self::Refuse,
+            (false, true) => Self::Pause,
+            (false, false) => Self::None,
+        };
+        Ok((can_pause, fence))
+    }
+
+    pub(super) fn plan(self) -> &'static str {
+        match self {
+            Self::Refuse => "the source will refuse writes afterwards",
+            Self::Pause => "the source forbids CONFIG SET, so its writes will stay paused for 24 hours",
+            Self::None => "nothing can keep writes from the source afterwards",
+        }
+    }
+
+    pub(super) fn raise(self, sources: &mut Sources) -> Result<(), Failure> {
+        for source in &mut sources.servers {
+            match self {
+                Self::Refuse => {
+                    let lag = source.config(LAG)?.filter(|lag| lag != "0").unwrap_or_else(|| "10".to_owned());
+                    source.call(&["CONFIG", "SET", LAG, &lag, REPLICAS, UNREACHABLE])?
+                }
+                Self::Pause => source.call(&["CLIENT", "PAUSE", DAY_MS, "WRITE"])?,
+                Self::None => continue,
+            };
+        }
+        Ok(())
+    }
+
+    /// What it does, and how it is undone.
+    pub(super) fn description(self) -> String {
+        match self {
+            Self::Refuse => format!(
+                "The source refuses writes with NOREPLICAS until it restarts, and still serves its old data. To undo \
+                 that: CONFIG SET {REPLICAS} 0"
+            ),
+            Self::Pause => {
+                "Writes to the source hang for 24 hours, or until it restarts, and it still serves its old \
+                            data. To undo that: CLIENT UNPAUSE"
+                    .to_owned()
+            }
+            Self::None => {
+                "The source still accepts writes, which do not reach the cluster. Shut it down.".to_owned()
+            }
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! What a key holds, read in pages by ordinary commands, so that servers with different encodings agree.
+
+use std::collections::HashSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Instant;
+
+use bytes::Bytes;
+
+use super::server::{Call, Server, keyed};
+use crate::cli::Failure;
+use crate::follow::connection::Value;
+
+const PAGE_ELEMENTS: usize = 256;
+const PAGE_BYTES: usize = 128 * 1024;
+/// Where a HyperLogLog caches its cardinality, which `PFCOUNT` updates only in Redis.
+const HLL_CACHE: std::ops::Range<usize> = 8..16;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    /// What `TYPE` returns.
+    pub(super) kind: String,
+    /// What `PEXPIRETIME` returns.
+    pub(super) deadline: i64,
+    /// The sum of the hashes of its elements.
+    sum: u64,
+}
+
+/// What is asked next about a key.
+enum Page {
+    Head,
+    /// Of a string or a list, from this index.
+    Range(usize),
+    /// Of a hash, set or sorted set, at this cursor.
+    Scan(String),
+    /// The deadlines of these fields, before the scan goes on at this cursor.
+    Deadlines(Vec<Bytes>, String),
+    /// Of a stream, from this id.
+    Entries(String),
+    Groups,
+    Json,
+}
+
+struct Reading<'a> {
+    key: &'a Bytes,
+    print: Fingerprint,
+    /// A scan may return an element twice.
+    elements: HashSet<u64>,
+    next: Option<Page>,
+}
+
+/// The fingerprints of keys in the selected database; none if the deadline passes first.
+pub(super) fn of(
+    server: &mut Server,
+    keys: &[Bytes],
+    has_field_ttls: bool,
+    deadline: Option<Instant>,
+) -> Result<Option<Vec<Fingerprint>>, Failure> {
+    let begin = |key| Reading {
+        key,
+        print: Fingerprint::default(),
+        elements: HashSet::new(),
+        next: Some(Page::Head),
+    };
+    let mut readings: Vec<Reading<'_>> = keys.iter().map(begin).collect();
+    loop {
+        let calls: Vec<Vec<Call>> = readings.iter().map(Reading::calls).collect();
+        let all = calls.concat();
+        if all.is_empty() {
+            return Ok(Some(readings.into_iter().map(|reading| reading.print).collect()));
+        }
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Ok(None);
+        }
+        let replies = server.pipeline(&all)?;
+        for (call, reply) in all.iter().zip(&replies) {
+            // These mean that the key has changed since its type was read.
+            let is_change = |error: &str| {
+                error.to_lowercase().replace(' ', "").contains("wrongtype") || error.contains("no such key")
+            };
+            match reply {
+                Value::Error(error) if !is_change(error) => return Err(server.refusal(&call[0], error)),
+                _ => {}
+            }
+        }
+        let mut rest = &replies[..];
+        for (reading, calls) in readings.iter_mut().zip(&calls) {
+            let own;
+            (own, rest) = rest.split_at(calls.len());
+            reading.next = reading.next.take().and_then(|page| reading.absorb(page, own, has_field_ttls));
+        }
+    }
+}
+
+impl Reading<'_> {
+    fn calls(&self) -> Vec<Call> {
+        let (key, kind, count) = (self.key, &*self.print.kind, &*PAGE_ELEMENTS.to_string());
+        let range = |name, from: usize, len: usize| {
+            keyed(name, key, &[&from.to_string(), &(from + len - 1).to_string()])
+        };
+        let xinfo = |what: &'static str| vec!["XINFO".into(), what.into(), key.clone()];
+        let Some(page) = &self.next else { return Vec::new() };
+        match page {
+            Page::Head => vec![keyed("TYPE", key, &[]), keyed("PEXPIRETIME", key, &[])],
+            Page::Range(from) if kind == "string" => vec![range("GETRANGE", *from, PAGE_BYTES)],
+            Page::Range(from) => vec![range("LRANGE", *from, PAGE_ELEMENTS)],
+            Page::Scan(cursor) => {
+                let name = match kind {
+                    "hash" => "HSCAN",
+                    "set" => "SSCAN",
+                    _ => "ZSCAN",
+                };
+                vec![keyed(name, key, &[cursor, "COUNT", count])]
+            }
+            Page::Deadlines(fields, _) => {
+                vec![
+                    [keyed("HPEXPIRETIME", key, &["FIELDS", &fields.len().to_string()]), fields.clone()]
+                        .concat(),
+                ]
+            }
+            Page::Entries(from) => vec![keyed("XRANGE", key, &[from, "+", "COUNT", count])],
+            Page::Groups => vec![xinfo("STREAM"), xinfo("GROUPS")],
+            Page::Json => vec![keyed("JSON.GET", key, &[])],
+        }
+    }
+
+    /// Takes the replies to a page, and returns the next.
+    fn absorb(&mut self, page: Page, replies: &[Value], has_field_ttls: bool) -> Option<Page> {
+        let reply = replies.first()?;
+        let scan = |cursor: String| (cursor != "0").then_some(Page::Scan(cursor));
+        match page {
+            Page::Head => {
+                self.print.kind = reply.text();
+                self.print.deadline =
+                    if let Value::Integer(deadline) = replies.get(1)? { *deadline } else { 0 };
+                match &*self.print.kind {
+                    "string" | "list" => Some(Page::Range(0)),
+                    "hash" | "set" | "zset" => Some(Page::Scan("0".to_owned())),
+                    "stream" => Some(Page::Entries("-".to_owned())),
+                    "ReJSON-RL" => Some(Page::Json),
+                    _ => None,
+                }
+            }
+            Page::Range(from) if self.print.kind == "string" => {
+                let mut bytes = reply.bytes().to_vec();
+                if from == 0 && bytes.starts_with(b"HYLL") {
+                    bytes.get_mut(HLL_CACHE).unwrap_or_default().fill(0);
+                }
+                self.add((from, &bytes));
+                (bytes.len() == PAGE_BYTES).then_some(Page::Range(from + PAGE_BYTES))
+            }
+            Page::Range(from) => {
+                self.add((from, reply));
+                (reply.items().len() == PAGE_ELEMENTS).then_some(Page::Range(from + PAGE_ELEMENTS))
+            }
+            Page::Scan(_) => {
+                let [cursor, items] = reply.items() else { return None };
+                let (cursor, pairs) = (cursor.text(), items.items().chunks_exact(2));
+                match &*self.print.kind {
+                    "set" => items.items().iter().for_each(|member| self.add(member)),
+                    // Scores are printed in different ways, and adding 0 turns -0 into 0.
+                    "zset" => pairs.for_each(|pair| {
+                        self.add((
+                            &pair[0],
+                            pair[1].text().parse::<f64>().ok().map(|score| (score + 0.0).to_bits()),
+                        ));
+                    }),
+                    _ => {
+                        pairs.clone().for_each(|pair| self.add(pair));
+                        if has_field_ttls && pairs.len() > 0 {
+                            return Some(Page::Deadlines(
+                                pairs.map(|pair| pair[0].bytes()).collect(),
+                                cursor,
+                            ));
+                        }
+                    }
+                }
+                scan(cursor)
+            }
+            Page::Deadlines(fields, cursor) => {
+                let timed =
+                    fields.iter().zip(reply.items()).filter(|(_, deadline)| **deadline != Value::Integer(-1));
+                timed.for_each(|timed| self.add(timed));
+                scan(cursor)
+            }
+            Page::Entries(_) => {
+                reply.items().iter().for_each(|entry| self.add(entry));
+                let last = reply.items().get(PAGE_ELEMENTS - 1).and_then(|entry| entry.items().first());
+                Some(last.map_or(Page::Groups, |id| Page::Entries(format!("({}", id.text()))))
+            }
+            Page::Groups => {
+                self.add(reply.field("last-generated-id"));
+                for group in replies.get(1)?.items() {
+                    self.add(["name", "pending", "last-delivered-id"].map(|name| group.field(name)));
+                }
+                None
+            }
+            Page::Json => {
+                let parsed = serde_json::from_slice::<serde_json::Value>(&reply.bytes());
+                self.add(parsed.map_or_else(|_| reply.text(), |json| json.to_string()));
+                None
+            }
+        }
+    }
+
+    fn add(&mut self, element: impl Hash) {
+        let mut hasher = DefaultHasher::new();
+        element.hash(&mut hasher);
+        if self.elements.insert(hasher.finish()) {
+            self.print.sum = self.print.sum.wrapping_add(hasher.finish());
+        }
+    }
+}

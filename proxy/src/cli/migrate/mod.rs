@@ -1,0 +1,175 @@
+//! `raft-proxy migrate`: moves a live Redis, Valkey or Redis Cluster into a cluster.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`server`] | a connection that survives failovers |
+//! | [`sources`] | the primaries that hold the data |
+//! | [`checks`] | what could make the move fail |
+//! | [`replication`] | has the cluster follow, and measures the lag |
+//! | [`scan`] | copies with `SCAN` and `DUMP` instead |
+//! | [`compare`], [`fingerprint`] | compare the contents |
+//! | [`cutover`], [`fence`] | switch over, and keep later writes from the source |
+
+mod checks;
+mod compare;
+mod cutover;
+mod fence;
+mod fingerprint;
+mod replication;
+mod scan;
+mod server;
+mod sources;
+
+use std::io::Write;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+
+use super::failure::Failure;
+use super::{exposed, flags};
+use crate::follow::connection::Login;
+use server::Server;
+use sources::Sources;
+
+const SOURCE_PASSWORD: &str = "RAFT_PROXY_SOURCE_PASSWORD";
+const STILL_FOLLOWING: &str = "If the cluster still follows the source, run this command again to continue, or send it \
+                               REPLICAOF NO ONE to give up.";
+
+pub(super) fn command() -> Command {
+    let option = |name: &'static str, value: &'static str, help: &'static str| {
+        Arg::new(name).long(name).value_name(value).help(help)
+    };
+    let switch = |name: &'static str, help: &'static str| {
+        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
+    };
+    let file = |name, help| option(name, "FILE", help).value_parser(value_parser!(PathBuf));
+    let address =
+        |text: &str| conf::value::host_port(text).map_err(|expected| format!("expected {expected}"));
+    let duration = |text: &str| {
+        let allowed = Duration::from_millis(100)..=Duration::from_secs(3600);
+        conf::backup::duration(text, allowed).map_err(|expected| format!("expected {expected}"))
+    };
+    Command::new("migrate")
+        .about(
+            "Move a live Redis, Valkey or Redis Cluster into a cluster; exits with 2 if the contents differ",
+        )
+        .args([
+            option(
+                "from",
+                "HOST:PORT",
+                "The source, or any node of a Redis Cluster, as the target's nodes reach it",
+            )
+            .required(true)
+            .value_parser(address),
+            option("to", "HOST:PORT,...", "Client ports of the target; the others are used when one fails")
+                .required(true)
+                .value_delimiter(',')
+                .value_parser(address),
+            option("method", "METHOD", "How to copy; auto is psync where the source permits it")
+                .default_value("auto")
+                .value_parser(["auto", "psync", "scan"]),
+            switch("check", "Run the checks and change nothing"),
+            switch("no-cutover", "Stop before the cut-over; a later run continues from there"),
+            switch("no-compare", "Do not compare the values of keys"),
+            switch("replace", "Delete the keys and functions that the target has"),
+            switch("writers-stopped", "Confirm that nothing writes to the source any more"),
+            switch("yes", "Do not ask for confirmation").short('y'),
+            option(
+                "max-pause",
+                "DURATION",
+                "The longest pause of the source's writes; a slower cut-over is abandoned",
+            )
+            .default_value("2s")
+            .value_parser(duration),
+            option("timeout", "DURATION", "How long a server, or the link between them, may be unavailable")
+                .default_value("60s")
+                .value_parser(duration),
+            option("source-user", "NAME", "The user at the source; default if not given"),
+            option("source-password", "PASSWORD", "The password at the source")
+                .env(SOURCE_PASSWORD)
+                .hide_env_values(true),
+            file("source-cacert", "Use TLS for the source, and check its certificate with these authorities"),
+            file("source-cert", "The certificate that is shown to the source")
+                .requires("source-key")
+                .requires("source-cacert"),
+            file("source-key", "Its private key").requires("source-cert"),
+        ])
+        .args(flags::login())
+}
+
+/// Both sides of a move.
+struct Migration {
+    sources: Sources,
+    target: Server,
+    /// How long something may be unavailable.
+    timeout: Duration,
+}
+
+pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
+    let duration = |name: &str| args.get_one::<Duration>(name).copied().unwrap_or_default();
+    let texts = |name: &str| args.get_many::<String>(name).into_iter().flatten().cloned().collect::<Vec<_>>();
+    let timeout = duration("timeout");
+    let seed = Server::connect(texts("from"), login(args, "source-", SOURCE_PASSWORD)?, timeout)?;
+    let target = Server::connect(texts("to"), login(args, "", "RAFT_PROXY_LISTEN_PASSWORD")?, timeout)?;
+    let mut migration =
+        Migration { sources: Sources::discover(seed)?, target: target.following_redirects(), timeout };
+    let plan = checks::run(&mut migration, args)?;
+    if args.get_flag("check") {
+        return Ok(());
+    }
+    if !plan.is_resumed {
+        let erases = if plan.erases { " This deletes what the target holds." } else { "" };
+        confirm(args, &format!("Start copying?{erases}"))?;
+    }
+    if !plan.uses_psync {
+        return scan::run(&mut migration, &plan, args);
+    }
+    follow(&mut migration, &plan, args, duration("max-pause")).inspect_err(|_| eprintln!("{STILL_FOLLOWING}"))
+}
+
+fn follow(
+    migration: &mut Migration,
+    plan: &checks::Plan,
+    args: &ArgMatches,
+    max_pause: Duration,
+) -> Result<(), Failure> {
+    replication::start(migration)?;
+    replication::wait_until_close(migration, cutover::close_enough(max_pause))?;
+    let busy = if args.get_flag("no-compare") { Vec::new() } else { compare::all(migration, true)? };
+    if args.get_flag("no-cutover") {
+        println!("The cluster follows the source. Run this command without --no-cutover to cut over.");
+        return Ok(());
+    }
+    confirm(args, "Cut over? The source will refuse writes from then on.")?;
+    cutover::run(migration, plan, &busy, max_pause)
+}
+
+/// Asks on the terminal, unless `--yes` was given.
+fn confirm(args: &ArgMatches, question: &str) -> Result<(), Failure> {
+    if args.get_flag("yes") {
+        return Ok(());
+    }
+    print!("{question} [y/N] ");
+    let mut answer = String::new();
+    let read = std::io::stdout().flush().and_then(|()| std::io::stdin().read_line(&mut answer));
+    read.map_err(Failure::because("cannot read the answer"))?;
+    match &*answer.trim().to_ascii_lowercase() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::Failed("not confirmed; --yes answers for a script".to_owned())),
+    }
+}
+
+/// The login that the flags with a prefix describe.
+fn login(args: &ArgMatches, prefix: &str, variable: &str) -> Result<Login, Failure> {
+    let text = |name: &str| args.get_one::<String>(&format!("{prefix}{name}")).cloned().unwrap_or_default();
+    let file = |name: &str| args.get_one::<PathBuf>(&format!("{prefix}{name}")).map(PathBuf::as_path);
+    if args.value_source(&format!("{prefix}password")) == Some(ValueSource::CommandLine) {
+        eprintln!("Warning: {}.", exposed::argument(&format!("--{prefix}password"), variable));
+    }
+    let tls =
+        file("cacert").map(|ca| tls::client::Client::new(ca, file("cert").zip(file("key")))).transpose();
+    let tls = tls.map_err(|error| Failure::Usage(error.to_string()))?;
+    Ok(Login { user: text("user"), password: text("password"), tls })
+}

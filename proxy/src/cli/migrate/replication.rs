@@ -1,0 +1,143 @@
+//! Has the cluster follow the sources, and finds out how far behind it is.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::Migration;
+use super::server::Info;
+use super::sources::{self, Sources};
+use crate::cli::Failure;
+
+/// The time between two lines of progress.
+const REPORT: Duration = Duration::from_secs(2);
+/// The first and the longest delay between two looks at the target.
+const POLL: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(100)];
+
+/// Whether a target with this `INFO` follows exactly these sources.
+pub(super) fn follows(target: &Info, sources: &Sources) -> bool {
+    target.number("sources") == sources.servers.len() as u64
+        && sources.servers.iter().enumerate().all(|(index, source)| {
+            let name = format!("source{index}");
+            (target.part(&name, "host"), target.part(&name, "port")) == sources::split(source.address())
+        })
+}
+
+/// Starts following. A link that is up is not disturbed.
+pub(super) fn start(migration: &mut Migration) -> Result<(), Failure> {
+    let servers = &migration.sources.servers;
+    let login = &servers[0].login;
+    let mut call = vec!["RAFT.FOLLOW", "AUTH", &login.user, &login.password];
+    call.extend(login.tls.as_ref().map(|_| "TLS"));
+    call.push("SOURCES");
+    call.extend(servers.iter().flat_map(|source| <[&str; 2]>::from(sources::split(source.address()))));
+    migration.target.call(&call)?;
+    println!("The cluster follows the source, and refuses writes of its own clients.");
+    Ok(())
+}
+
+/// How the target stands to what the sources had at some moment.
+enum Progress {
+    /// A link does not work, for this reason.
+    Down(String),
+    Loading,
+    /// By this many bytes; 0 if it has everything.
+    Behind(u64),
+}
+
+fn is_cut_off(target: &Info) -> bool {
+    target.text("role") != "master"
+}
+
+fn progress(target: &Info, wanted: &[Info], sources: &Sources) -> Result<Progress, Failure> {
+    if is_cut_off(target) {
+        return Ok(Progress::Down("the target's node has no majority".to_owned()));
+    }
+    // A node that has just started may not know it yet.
+    if !follows(target, sources) {
+        return Ok(Progress::Down("the cluster does not follow the source".to_owned()));
+    }
+    let (mut down, mut is_loading, mut lag) = (None, false, 0);
+    for (index, (info, source)) in wanted.iter().zip(&sources.servers).enumerate() {
+        let (name, address) = (format!("source{index}"), source.address());
+        let (offset, error) = (target.part(&name, "offset"), target.text(&format!("{name}_error")));
+        match target.part(&name, "state") {
+            "stopped" => {
+                return Err(Failure::Failed(format!(
+                    "following {address} stopped at offset {offset}: {error}"
+                )));
+            }
+            "loading" => is_loading = true,
+            // Offsets of different histories say nothing about each other.
+            "streaming" if target.part(&name, "replid") == info.text("master_replid") => {
+                lag += info.number("master_repl_offset").saturating_sub(offset.parse().unwrap_or(0));
+            }
+            "down" => down = Some(format!("the link to {address} is down: {error}")),
+            _ => down = Some(format!("the cluster is connecting to {address}")),
+        }
+    }
+    Ok(down.map_or(if is_loading { Progress::Loading } else { Progress::Behind(lag) }, Progress::Down))
+}
+
+/// Waits until the target has what the sources had when they wrote `wanted`. Returns its `INFO` then, or none at the
+/// deadline.
+pub(super) fn drain(
+    migration: &mut Migration,
+    wanted: &[Info],
+    deadline: Instant,
+) -> Result<Option<Info>, Failure> {
+    let began = Instant::now();
+    loop {
+        let target = migration.target.info(&["replication", "keyspace"])?;
+        if let Progress::Behind(0) = progress(&target, wanted, &migration.sources)? {
+            return Ok(Some(target));
+        }
+        if Instant::now() >= deadline {
+            return Ok(None);
+        }
+        sleep((began.elapsed() / 10).clamp(POLL[0], POLL[1]));
+    }
+}
+
+/// Waits until the target has what the sources have now, and reports the progress.
+pub(super) fn catch_up(migration: &mut Migration) -> Result<(), Failure> {
+    let (mut wanted, mut working) = (migration.sources.infos(&["replication"])?, Instant::now());
+    while drain(migration, &wanted, Instant::now() + REPORT)?.is_none() {
+        let now = migration.sources.infos(&["replication", "keyspace"])?;
+        let target = migration.target.info(&["replication", "keyspace"])?;
+        let progress = progress(&target, &now, &migration.sources)?;
+        match &progress {
+            Progress::Down(reason) if working.elapsed() >= migration.timeout => {
+                return Err(Failure::Failed(reason.clone()));
+            }
+            Progress::Down(reason) => println!("Waiting: {reason}"),
+            Progress::Loading => {
+                let [here, there] = [target.counts("keys"), sources::counts(&now, "keys")];
+                println!("Loading: {} of {} keys", here.values().sum::<u64>(), there.values().sum::<u64>());
+            }
+            Progress::Behind(bytes) => println!("Lag: {bytes} bytes"),
+        }
+        if is_cut_off(&target) {
+            migration.target.fail_over();
+        }
+        if !matches!(progress, Progress::Down(_)) {
+            working = Instant::now();
+        }
+        // A source begins a new history with its first replica, and when it restarts.
+        if wanted.iter().zip(&now).any(|(old, new)| old.text("master_replid") != new.text("master_replid")) {
+            wanted = now;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until a write reaches the target within `lag`.
+pub(super) fn wait_until_close(migration: &mut Migration, lag: Duration) -> Result<(), Failure> {
+    loop {
+        let began = Instant::now();
+        catch_up(migration)?;
+        if began.elapsed() <= lag {
+            println!("In sync: the lag is {} ms.", began.elapsed().as_millis());
+            return Ok(());
+        }
+    }
+}

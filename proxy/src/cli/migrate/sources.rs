@@ -1,0 +1,83 @@
+//! The servers that hold the data: one, or the primaries of a Redis Cluster.
+
+use std::collections::BTreeMap;
+
+use super::server::{Info, Server};
+use crate::cli::Failure;
+
+pub(super) struct Sources {
+    pub(super) servers: Vec<Server>,
+    /// The slots of each primary by its address; empty without a Redis Cluster.
+    slots: BTreeMap<String, String>,
+}
+
+impl Sources {
+    pub(super) fn discover(mut seed: Server) -> Result<Self, Failure> {
+        if seed.info(&["cluster"])?.number("cluster_enabled") == 0 {
+            return Ok(Self { servers: vec![seed], slots: BTreeMap::new() });
+        }
+        let slots = slots(&mut seed)?;
+        if slots.is_empty() {
+            return Err(Failure::Failed(format!(
+                "{}: no node of this Redis Cluster has slots",
+                seed.address()
+            )));
+        }
+        let servers = slots.keys().map(|address| seed.sibling(address)).collect::<Result<_, _>>()?;
+        Ok(Self { servers, slots })
+    }
+
+    /// Fails if slots are moving, or have moved by resharding or a failover.
+    pub(super) fn check_slots(&mut self) -> Result<(), Failure> {
+        for server in self.servers.iter_mut().filter(|_| !self.slots.is_empty()) {
+            let seen = slots(server)?;
+            // Only the node itself lists a slot that it imports or migrates, in brackets.
+            if seen != self.slots || seen.values().any(|slots| slots.contains('[')) {
+                return Err(Failure::Failed(format!(
+                    "{} reports that slots of the Redis Cluster are moving or have moved; start over when it is stable",
+                    server.address()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn infos(&mut self, sections: &[&str]) -> Result<Vec<Info>, Failure> {
+        self.servers.iter_mut().map(|server| server.info(sections)).collect()
+    }
+}
+
+/// The sum of one count of the section `keyspace`, by database.
+pub(super) fn counts(infos: &[Info], part: &str) -> BTreeMap<u64, u64> {
+    let mut sums = BTreeMap::new();
+    for (database, count) in infos.iter().flat_map(|info| info.counts(part)) {
+        *sums.entry(database).or_default() += count;
+    }
+    sums
+}
+
+/// The number of keys without a TTL.
+pub(super) fn lasting_keys(infos: &[Info]) -> u64 {
+    let sum = |part| counts(infos, part).values().sum::<u64>();
+    sum("keys").saturating_sub(sum("expires"))
+}
+
+/// The host, without brackets, and the port.
+pub(super) fn split(address: &str) -> (&str, &str) {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    (host.trim_matches(['[', ']']), port)
+}
+
+fn slots(server: &mut Server) -> Result<BTreeMap<String, String>, Failure> {
+    let nodes = server.call(&["CLUSTER", "NODES"])?.text();
+    let primary = |line: &str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        let slots = words.get(8..).filter(|slots| !slots.is_empty())?;
+        let (host, port) = split(words[1].split('@').next()?);
+        // A node that has met no other does not know its address.
+        let host = if host.is_empty() { split(server.address()).0 } else { host };
+        let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        Some((address, slots.join(" ")))
+    };
+    Ok(nodes.lines().filter_map(primary).collect())
+}

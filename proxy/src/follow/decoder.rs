@@ -1,0 +1,198 @@
+//! Turns what a source sends, an RDB snapshot and then a stream of commands, into batches for the log.
+
+use std::io::{self, Read};
+use std::time::{Duration, Instant};
+
+use adapter::command::follow::{self, Link, Steps};
+use adapter::command::{self, arg};
+use adapter::{Reply, aof, rdb};
+use bytes::Bytes;
+use tokio::sync::mpsc::Sender;
+
+use super::connection::{closed, read_line};
+use super::receiver::Agreement;
+use super::spool;
+
+/// A batch is closed at this size or this number of commands, and when no more input is waiting.
+const BATCH_BYTES: usize = 768 * 1024;
+const BATCH_COMMANDS: usize = 2048;
+/// A snapshot that arrives slowly is passed on this often, so that its progress shows.
+const BATCH_AGE: Duration = Duration::from_millis(200);
+/// A command of the log holds fewer than 2^24 arguments and 4 GiB, and a transaction cannot be split.
+const MAX_UNIT_ARGS: usize = 15 << 20;
+const MAX_UNIT_BYTES: usize = 2 << 30;
+/// The length of the random text around a snapshot of unknown size.
+const MARK_BYTES: usize = 40;
+
+/// What the decoder passes on.
+pub(super) enum Piece {
+    Steps(Steps),
+    /// The snapshot is complete. The stream begins after this offset, in this database.
+    Loaded(u64, u8),
+    /// Nothing follows. The link is down or stopped.
+    End(Link),
+}
+
+pub(super) struct Decoder {
+    pub(super) pieces: Sender<Piece>,
+    /// The database that the stream has selected.
+    pub(super) database: u8,
+    /// `limits.databases`
+    pub(super) databases: u8,
+    pub(super) cluster_version: u16,
+    /// The index of the source, if it is one of several.
+    pub(super) shard: Option<usize>,
+    pub(super) batch: Steps,
+}
+
+fn down(error: impl std::fmt::Display) -> Link {
+    Link::Down(error.to_string())
+}
+
+impl Decoder {
+    /// Runs until the input fails or the link has gone.
+    pub(super) fn run(mut self, mut input: spool::Reader, agreement: &Agreement) {
+        let loaded = if agreement.is_full { self.load(&mut input, agreement.offset) } else { Ok(()) };
+        let Err(link) = loaded.and_then(|()| self.stream(&mut input, agreement.offset));
+        // Nobody may be left to tell.
+        let _ = self.flush().and_then(|()| self.send(Piece::End(link)));
+    }
+
+    fn load(&mut self, input: &mut spool::Reader, offset: u64) -> Result<(), Link> {
+        let header = read_line(input).map_err(down)?;
+        let mark = header.strip_prefix("$EOF:").filter(|mark| mark.len() == MARK_BYTES);
+        let length = header.strip_prefix('$').and_then(|length| length.parse().ok());
+        let Some(length) = length.or(mark.map(|_| u64::MAX)) else {
+            return Err(down(format!("expected a snapshot, and got: {header}")));
+        };
+        let mut snapshot = input.by_ref().take(length);
+        let mut commands = rdb::Commands::new(&mut snapshot);
+        let mut flushed = Instant::now();
+        for (command, count) in commands.by_ref().zip(1..) {
+            let (database, args) = command.map_err(|error| match error.is_interrupted() {
+                true => down(format!("the snapshot is incomplete: {error}")),
+                false => Link::Stopped(format!("the snapshot cannot be loaded: {error}")),
+            })?;
+            let (database, args) = (self.check_database(database.into())?, self.admit(args)?);
+            self.batch.push(database, args, Some(count));
+            if self.is_full() || flushed.elapsed() >= BATCH_AGE {
+                self.flush()?;
+                flushed = Instant::now();
+            }
+        }
+        // A source that is itself a replica does not repeat its primary's SELECT.
+        let selected = commands.aux("repl-stream-db").and_then(arg::parse_i64).unwrap_or(0).max(0);
+        self.database = self.check_database(selected)?;
+        for ignored in commands.ignored() {
+            tracing::warn!(ignored, "a part of the source's snapshot is not loaded");
+        }
+        match mark {
+            Some(mark) => {
+                let mut end = [0; MARK_BYTES];
+                snapshot.read_exact(&mut end).map_err(down)?;
+                if end != mark.as_bytes() {
+                    return Err(down("the snapshot does not end with its mark"));
+                }
+            }
+            None => drop(io::copy(&mut snapshot, &mut io::sink()).map_err(down)?),
+        }
+        self.flush()?;
+        self.send(Piece::Loaded(offset, self.database))
+    }
+
+    fn stream(
+        &mut self,
+        input: &mut spool::Reader,
+        mut offset: u64,
+    ) -> Result<std::convert::Infallible, Link> {
+        let mut transaction: Option<Steps> = None;
+        loop {
+            if input.is_idle() || self.is_full() {
+                self.flush()?;
+            }
+            let mut parser = aof::Commands::new(&mut *input);
+            let args = parser.next().ok_or_else(|| down(closed()))?.map_err(|error| match error {
+                aof::Error::Io(error) => down(error),
+                _ => down(format!("the stream has no well-formed command after offset {offset}")),
+            })?;
+            offset += parser.position();
+            let is = |name: &str| args.first().is_some_and(|first| arg::is(first, name));
+            let is_exec = is("exec");
+            let args = if is("multi") {
+                transaction.get_or_insert_default();
+                Vec::new()
+            } else if is("select") {
+                let number = args.get(1).and_then(|number| arg::parse_i64(number));
+                self.database = self.check_database(number.unwrap_or(-1))?;
+                Vec::new()
+            } else if is_exec || is("ping") || is("replconf") {
+                Vec::new()
+            } else {
+                self.admit(args)?
+            };
+            if let Some(steps) = transaction.as_mut().filter(|_| !is_exec) {
+                steps.push(self.database, args, None);
+                check_size(steps.args(), steps.bytes())?;
+                continue;
+            }
+            if let Some(steps) = transaction.take() {
+                self.batch.append(steps);
+            }
+            self.batch.push(self.database, args, Some(offset));
+        }
+    }
+
+    fn check_database(&self, number: i64) -> Result<u8, Link> {
+        let limit = self.databases;
+        let reason = || format!("the source uses database {number}, and limits.databases is {limit}");
+        u8::try_from(number).ok().filter(|number| *number < limit).ok_or_else(|| Link::Stopped(reason()))
+    }
+
+    /// Checks a command against this node's options and the cluster version. Returns an empty one to skip it.
+    fn admit(&self, args: Vec<Bytes>) -> Result<Vec<Bytes>, Link> {
+        // Every primary of a Redis Cluster has the same libraries.
+        let is_repeated =
+            |name: &Bytes| self.shard.is_some_and(|index| index > 0) && arg::is(name, "function");
+        if args.first().is_none_or(is_repeated) {
+            return Ok(Vec::new());
+        }
+        let call: smallvec::SmallVec<[&[u8]; 8]> = args.iter().map(|arg| &arg[..]).collect();
+        check_size(call.len(), call.iter().map(|arg| arg.len()).sum())?;
+        let spec = follow::check(&call).map_err(Link::Stopped)?;
+        let refuse = |reason: &str| Err(Link::Stopped(format!("command '{}' {reason}", spec.name)));
+        if command::version_of(spec, &call) > self.cluster_version {
+            return refuse("needs a later cluster version");
+        }
+        if let Err(Reply::Error(error)) =
+            command::check_databases(spec.name, &call, self.databases).map_err(Reply::from)
+        {
+            return refuse(&format!("failed: {error}"));
+        }
+        // The old owner's DEL could be applied after it.
+        if self.shard.is_some() && spec.name == "restore-asking" {
+            return refuse("shows that slots are moving between the sources");
+        }
+        drop(call);
+        Ok(args)
+    }
+
+    fn is_full(&self) -> bool {
+        self.batch.bytes() >= BATCH_BYTES || self.batch.count() >= BATCH_COMMANDS
+    }
+
+    fn flush(&mut self) -> Result<(), Link> {
+        let batch = std::mem::take(&mut self.batch);
+        if batch.count() == 0 { Ok(()) } else { self.send(Piece::Steps(batch)) }
+    }
+
+    fn send(&self, piece: Piece) -> Result<(), Link> {
+        self.pieces.blocking_send(piece).map_err(down)
+    }
+}
+
+fn check_size(args: usize, bytes: usize) -> Result<(), Link> {
+    if args > MAX_UNIT_ARGS || bytes > MAX_UNIT_BYTES {
+        return Err(Link::Stopped("a command or transaction is too large for one log entry".to_owned()));
+    }
+    Ok(())
+}

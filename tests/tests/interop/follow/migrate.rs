@@ -1,0 +1,132 @@
+//! `raft-proxy migrate` into a single node. The drill covers a cluster with faults.
+
+use tests::ask::wait_for;
+use tests::cluster::PATIENCE;
+use tests::solo::Solo;
+use tests::stock::{Flavor, Stock};
+use tests::{contents, ports};
+
+use super::{Migrate, READONLY, assert_has, data, info};
+
+/// Runs it with a pause that a slow machine can keep, and returns its output.
+fn migrate(from: &Stock, to: &Solo, flags: &[&str], code: i32) -> String {
+    Migrate::start(from.port, &[to.port], &[flags, &["--max-pause", "20s"]].concat()).finish(code, PATIENCE)
+}
+
+#[test]
+fn checks_prompts_and_differences_come_before_the_cut_over() {
+    let options = ["--databases", "32", "--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru"];
+    let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Valkey9, &options));
+    let (mut node, mut source) = (solo.client(), stock.client());
+    data::fill(&stock, 100_000);
+    source.check(&[("SELECT 20", "+OK"), ("SET far 1", "+OK")]);
+    let output = migrate(&stock, &solo, &["--yes"], 1);
+    assert_has(&output, &["is Valkey 9", "FAILED   databases", "FAILED   target: it holds 1 keys"]);
+    assert_has(&output, &["warning  eviction: allkeys-lru", "warning  backlog", "ok       method: PSYNC"]);
+    source.check(&[("FLUSHDB", "+OK"), ("SELECT 0", "+OK")]);
+    migrate(&stock, &solo, &["--replace", "--check"], 0);
+    assert_has(
+        &migrate(&stock, &solo, &["--replace"], 1),
+        &["This deletes what the target holds", "not confirmed"],
+    );
+    node.check(&[("INCR ready", ":2")]);
+    assert_eq!(info(&mut source, "sync_full"), "0");
+
+    assert_has(&migrate(&stock, &solo, &["--replace", "--yes", "--no-cutover"], 0), &["none differs"]);
+    // Changes that reach only the target, one of each kind that is compared.
+    let changes = [
+        ("s:0:5", "APPEND s:0:5 x"),
+        ("timed:0", "PERSIST timed:0"),
+        ("h:0", "HPERSIST h:0 FIELDS 1 a"),
+        ("big:hash", "HSET big:hash 0:1 x"),
+        ("l:0", "LMOVE l:0 l:0 LEFT RIGHT"),
+        ("set:0", "SADD set:0 x"),
+        ("z:0", "ZINCRBY z:0 0.001 a"),
+        ("x:0", "XGROUP SETID x:0 g $"),
+        ("big:stream", "XTRIM big:stream MAXLEN 3"),
+        ("bits:0", "DEL bits:0"),
+    ];
+    data::run(&mut source, &changes.map(|(_, change)| format!("DEBUG REPLICATE {change}")));
+    super::await_drained(&mut source, &mut node);
+    let output = migrate(&stock, &solo, &["--yes"], 2);
+    assert_has(&output, &["10 keys differ"]);
+    for (key, _) in changes {
+        assert_has(&output, &[&format!("Different: \"{key}\" in database 0")]);
+    }
+    data::run(&mut source, &changes.map(|(key, _)| format!("DEL {key}")));
+    source.check(&[("DEBUG REPLICATE SET extra 1", "+OK")]);
+    assert_has(&migrate(&stock, &solo, &["--yes"], 2), &["keys by database"]);
+    node.check(&[("SET k v", READONLY)]);
+    source.check(&[("SET extra 1", "+OK")]);
+
+    assert_has(
+        &migrate(&stock, &solo, &["--yes"], 0),
+        &["writes paused for", "CONFIG SET min-replicas-to-write 0"],
+    );
+    contents::assert_equal(stock.port, solo.port);
+    assert_has(&source.ask("SET stray 1"), &["-NOREPLICAS"]);
+    node.check(&[("SET k v", "+OK")]);
+    assert_eq!(info(&mut source, "sync_full"), "1");
+}
+
+#[test]
+fn the_primaries_of_a_redis_cluster_are_merged() {
+    let shards = [(0, 5000), (5001, 11000), (11001, 16383)].map(|(first, last)| {
+        let bus = ports::free().to_string();
+        let stock = Stock::start(Flavor::Redis8, &["--cluster-enabled", "yes", "--cluster-port", &bus]);
+        stock.client().check(&[(&format!("CLUSTER ADDSLOTSRANGE {first} {last}"), "+OK")]);
+        stock.client().call(&[b"FUNCTION", b"LOAD", data::LIBRARY.as_bytes()]);
+        (stock, bus)
+    });
+    let mut clients = shards.each_ref().map(|(stock, _)| stock.client());
+    for (client, (next, bus)) in clients.iter_mut().zip(shards.iter().cycle().skip(1)) {
+        client.check(&[(&format!("CLUSTER MEET 127.0.0.1 {} {bus}", next.port), "+OK")]);
+    }
+    // Every key goes to every primary, and its owner takes it.
+    let write = |clients: &mut [tests::raw::Client], prefix: &str| {
+        let lines: Vec<String> = (0..100).map(|n| format!("RPUSH {prefix}{n} a b")).collect();
+        clients.iter_mut().for_each(|client| drop(data::pipeline(client, &lines)));
+    };
+    clients
+        .iter_mut()
+        .for_each(|client| wait_for("the cluster", || client.ask("CLUSTER INFO").contains("state:ok")));
+    write(&mut clients, "old");
+    let (solo, seed) = (Solo::start(&[]), &shards[1].0);
+    let mut node = solo.client();
+
+    let other = clients[1].ask("CLUSTER MYID").replace('"', "");
+    clients[0].check(&[(&format!("CLUSTER SETSLOT 7 MIGRATING {other}"), "+OK")]);
+    assert_has(&migrate(seed, &solo, &["--replace", "--yes"], 1), &["FAILED   slots"]);
+    clients[0].check(&[("CLUSTER SETSLOT 7 STABLE", "+OK")]);
+
+    migrate(seed, &solo, &["--replace", "--yes", "--no-cutover"], 0);
+    node.check(&[("DBSIZE", ":100")]);
+    // It must not take the keys of the other primaries with it.
+    clients[2].check(&[("FLUSHALL", "+OK")]);
+    write(&mut clients, "new");
+    assert_has(&migrate(seed, &solo, &["--yes"], 0), &["writes paused for"]);
+    let mut merged = contents::of(shards[0].0.port);
+    shards[1..].iter().for_each(|(stock, _)| merged.values.extend(contents::of(stock.port).values));
+    assert!((101..200).contains(&merged.keys()));
+    assert_eq!(merged.differences(&contents::of(solo.port)), "");
+    for client in &mut clients {
+        assert_has(&client.ask("FLUSHALL"), &["-NOREPLICAS"]);
+    }
+}
+
+#[test]
+fn a_source_that_forbids_psync_is_scanned() {
+    let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &[]));
+    data::fill(&stock, 200_000);
+    let mut source = stock.client();
+    source.check(&[("ACL SETUSER hosted on >pw ~* +@all -psync -sync -config", "+OK")]);
+    let flags = ["--source-user", "hosted", "--source-password", "pw", "--replace", "--yes"];
+    let run = |more: &[&str], code| migrate(&stock, &solo, &[&flags, more].concat(), code);
+    assert_has(&run(&["--method", "psync"], 1), &["FAILED   method", "NOPERM"]);
+    assert_has(&run(&[], 1), &["This is no snapshot", "--writers-stopped"]);
+    assert_has(&run(&["--writers-stopped"], 0), &["none differs", "CLIENT UNPAUSE"]);
+    contents::assert_equal(stock.port, solo.port);
+    assert_eq!(info(&mut source, "sync_full"), "0");
+    source.say("SET stray 1");
+    assert!(source.hangs());
+}
