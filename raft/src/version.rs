@@ -14,7 +14,7 @@
 //! | 2 | the cluster version in the position, and the log entry that raises it; large commands in pieces |
 //! | 3 | revisions of keys, in records and in snapshots; databases: commands that say theirs, keys of others than 0 |
 //! | 4 | streams, HyperLogLog, geo, deadlines of hash fields, a limit of the memory for data; which process has proposed a script |
-//! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files; the order of small collections; the running hash of the log; the clock offset; replacement at the same address |
+//! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files; the order of small collections; the running hash of the log; the clock offset; replacement at the same address; the commands and options of Redis 8 and Valkey 9 |
 //!
 //! A cluster that is formed anew, with no data to go back to, begins at the newest version of its members.
 

@@ -9,31 +9,67 @@ use crate::host::HOST;
 use crate::library::{BAD_NAME, is_name};
 use crate::run::{Death, Registered};
 use crate::script::sha1_hex;
-use crate::{Flags, LogLevel, Reply, number};
+use crate::{Flags, LogLevel, Prices, Reply, number};
 
 type Results = mlua::Result<MultiValue>;
 /// The name and the arguments of a command.
 type Texts = SmallVec<[Text; 12]>;
 
-/// The version whose scripting this is.
-const VERSION: (&str, u32) = ("7.2.0", 0x0007_0200);
+/// The globals that a script sees. A log entry must be replayed with those under which it was proposed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Api {
+    /// Those of Redis 7.2.
+    Legacy,
+    /// Those of Redis 7.4, and Valkey's name `server` for the table `redis`.
+    Current,
+}
+
+impl Api {
+    /// `REDIS_VERSION` and `REDIS_VERSION_NUM`.
+    fn version(self) -> (&'static str, u32) {
+        match self {
+            Self::Legacy => ("7.2.0", 0x0007_0200),
+            Self::Current => ("7.4.0", 0x0007_0400),
+        }
+    }
+
+    /// The names of the table.
+    pub(crate) fn names(self) -> &'static [&'static str] {
+        match self {
+            Self::Legacy => &["redis"],
+            Self::Current => &["redis", "server"],
+        }
+    }
+}
+
+/// Both changed with the same cluster version.
+impl From<Prices> for Api {
+    fn from(prices: Prices) -> Self {
+        match prices {
+            Prices::Legacy => Self::Legacy,
+            Prices::Current => Self::Current,
+        }
+    }
+}
 
 /// What a command costs besides its arguments and its reply.
 const COMMAND: u64 = 600;
 
 /// Constants of the table.
-pub(crate) const NUMBERS: &[(&str, u32)] = &[
-    ("LOG_DEBUG", 0),
-    ("LOG_VERBOSE", 1),
-    ("LOG_NOTICE", 2),
-    ("LOG_WARNING", 3),
-    ("REDIS_VERSION_NUM", VERSION.1),
-    ("REPL_NONE", 0),
-    ("REPL_AOF", 1),
-    ("REPL_SLAVE", 2),
-    ("REPL_REPLICA", 2),
-    ("REPL_ALL", 3),
-];
+fn numbers(api: Api) -> [(&'static str, u32); 10] {
+    [
+        ("LOG_DEBUG", 0),
+        ("LOG_VERBOSE", 1),
+        ("LOG_NOTICE", 2),
+        ("LOG_WARNING", 3),
+        ("REDIS_VERSION_NUM", api.version().1),
+        ("REPL_NONE", 0),
+        ("REPL_AOF", 1),
+        ("REPL_SLAVE", 2),
+        ("REPL_REPLICA", 2),
+        ("REPL_ALL", 3),
+    ]
+}
 
 /// Functions of the table besides [`call`] and [`protected_call`], for EVAL and functions.
 pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
@@ -54,11 +90,11 @@ pub(crate) const EVAL_FUNCTIONS: &[(&str, crate::sandbox::Native)] =
 pub(crate) const LOAD_FUNCTIONS: &[(&str, crate::sandbox::Native)] =
     &[("register_function", register), ("log", log)];
 
-pub(crate) fn set_constants(table: &Table, only: impl Fn(&str) -> bool) -> mlua::Result<()> {
-    for (name, value) in NUMBERS.iter().filter(|(name, _)| only(name)) {
+pub(crate) fn set_constants(table: &Table, api: Api, only: impl Fn(&str) -> bool) -> mlua::Result<()> {
+    for (name, value) in numbers(api).iter().filter(|(name, _)| only(name)) {
         table.raw_set(*name, *value)?;
     }
-    table.raw_set("REDIS_VERSION", VERSION.0)
+    table.raw_set("REDIS_VERSION", api.version().0)
 }
 
 /// An error that is raised as a table, without the position in its text.

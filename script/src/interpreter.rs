@@ -11,7 +11,7 @@ use crate::host::HOST;
 use crate::run::{Death, Registered};
 use crate::sandbox::{Sandbox, compile};
 use crate::{
-    Aborted, Function, Host, Library, Limit, Limits, LogLevel, Prices, Reply, Script, meters, random,
+    Aborted, Api, Function, Host, Library, Limit, Limits, LogLevel, Prices, Reply, Script, meters, random,
 };
 
 /// Compiled scripts and libraries that are kept, and the bytes of their sources. Their constants take memory that
@@ -151,9 +151,22 @@ impl Interpreter {
 
     /// Reads and runs a library's code, which registers its functions. Runs in a fresh state, within [`Limits::LOAD`].
     pub fn load(&mut self, source: Bytes) -> Result<Library, Failed> {
+        self.load_with(source, Api::Current)
+    }
+
+    /// The same with no API after `newest`. The legacy one is tried first, so that a stored library registers the
+    /// functions that it registered when it was stored.
+    pub fn load_with(&mut self, source: Bytes, newest: Api) -> Result<Library, Failed> {
+        match Self::load_once(source.clone(), Api::Legacy) {
+            Err(Failed::Reply(_)) if newest != Api::Legacy => Self::load_once(source, newest),
+            loaded => loaded,
+        }
+    }
+
+    fn load_once(source: Bytes, api: Api) -> Result<Library, Failed> {
         let mut library = Library::parse(source).map_err(Failed::Reply)?;
         let limits = Limits::LOAD;
-        let mut fresh = Warm::new(limits.prices)?;
+        let mut fresh = Warm::with_api(limits.prices, api)?;
         let chunk = fresh.compile(&Called::Function(&library, b""), &limits)?;
         let registered = fresh.limited(&limits, true, |sandbox| register(sandbox, &chunk))?;
         if registered.is_empty() {
@@ -241,7 +254,11 @@ impl Code {
 
 impl Warm {
     fn new(prices: Prices) -> Result<Self, Failed> {
-        let sandbox = Sandbox::new(prices)?;
+        Self::with_api(prices, prices.into())
+    }
+
+    fn with_api(prices: Prices, api: Api) -> Result<Self, Failed> {
+        let sandbox = Sandbox::new(prices, api)?;
         let live = sandbox.lua.used_memory();
         Ok(Self { sandbox, chunks: HashMap::new(), sources: 0, uses: 0, live })
     }

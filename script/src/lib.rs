@@ -1,4 +1,4 @@
-//! Redis 7.2's Lua scripts, made deterministic and bounded.
+//! Redis 7.4's Lua scripts, made deterministic and bounded.
 //!
 //! Every node of a cluster runs each script from the replicated log, and all must get the same bytes. So nothing
 //! in here asks a clock, an address or the system's randomness, and limits are counted, never timed: instructions
@@ -39,6 +39,7 @@ mod script;
 mod tables;
 mod text;
 
+pub use api::Api;
 pub use host::{Aborted, Host, LogLevel};
 pub use interpreter::{Failed, Interpreter, Room};
 pub use library::{Function, Library};

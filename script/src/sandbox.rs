@@ -12,7 +12,7 @@ use crate::args::{Args, one, type_name};
 use crate::bytecode::Chunk;
 use crate::meters::{self, Meters};
 use crate::run::{PRELUDE, Run, TICK, without_prelude};
-use crate::{Prices, api, bits, convert, json, msgpack, pack, random, tables, text};
+use crate::{Api, Prices, api, bits, convert, json, msgpack, pack, random, tables, text};
 
 /// A library function.
 pub(crate) type Native = fn(&Args<'_>) -> mlua::Result<MultiValue>;
@@ -43,13 +43,13 @@ const STOCK_STRING: &[&str] = &["char", "len"];
 const STOCK_COROUTINE: &[&str] = &["running", "status", "yield"];
 
 impl Sandbox {
-    pub(crate) fn new(prices: Prices) -> mlua::Result<Self> {
+    pub(crate) fn new(prices: Prices, api: Api) -> mlua::Result<Self> {
         let libraries = StdLib::STRING | StdLib::TABLE | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new().catch_rust_panics(true))?;
         lua.gc_stop();
         let run = Rc::new(Run::new(prices));
         lua.set_app_data(run.clone());
-        let builder = Builder { run, stock: lua.globals(), lua };
+        let builder = Builder { run, stock: lua.globals(), lua, api };
         builder.build()
     }
 
@@ -89,6 +89,7 @@ struct Builder {
     lua: Lua,
     run: Rc<Run>,
     stock: Table,
+    api: Api,
 }
 
 impl Builder {
@@ -337,8 +338,8 @@ impl Builder {
         if eval {
             self.define(&redis, api::EVAL_FUNCTIONS)?;
         }
-        api::set_constants(&redis, |_| true)?;
-        globals.raw_set("redis", prelude.get::<Function>("protect")?.call::<Table>(redis)?)?;
+        api::set_constants(&redis, self.api, |_| true)?;
+        self.expose(&globals, prelude, redis)?;
         Ok(globals)
     }
 
@@ -346,11 +347,17 @@ impl Builder {
     fn load_globals(&self, prelude: &Table) -> mlua::Result<Table> {
         let redis = self.lua.create_table()?;
         self.define(&redis, api::LOAD_FUNCTIONS)?;
-        api::set_constants(&redis, |name| !name.starts_with("REPL"))?;
+        api::set_constants(&redis, self.api, |name| !name.starts_with("REPL"))?;
         self.missing(&redis, prelude)?;
         let globals = self.lua.create_table()?;
-        globals.raw_set("redis", prelude.get::<Function>("protect")?.call::<Table>(redis)?)?;
+        self.expose(&globals, prelude, redis)?;
         Ok(globals)
+    }
+
+    /// Makes the table `redis` a read-only global, under each of its names.
+    fn expose(&self, globals: &Table, prelude: &Table, redis: Table) -> mlua::Result<()> {
+        let protected: Table = prelude.get::<Function>("protect")?.call(redis)?;
+        self.api.names().iter().try_for_each(|name| globals.raw_set(*name, &protected))
     }
 
     /// What is not in the table raises an error.

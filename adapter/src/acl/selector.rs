@@ -72,11 +72,12 @@ impl KeyPattern {
 impl Selector {
     /// The cluster version from which every node knows the commands that its rules name.
     pub(super) fn version(&self) -> u16 {
-        let named = self
-            .rules
-            .iter()
-            .filter_map(|(_, rule)| crate::command::lookup(rule.split('|').next()?.as_bytes()));
-        named.map(|spec| spec.version).max().unwrap_or(1)
+        let versions = self.rules.iter().filter_map(|(_, rule)| {
+            let (name, sub) = rule.split_once('|').unwrap_or((rule, ""));
+            let spec = crate::command::lookup(name.as_bytes())?;
+            Some(spec.version.max(spec.subcommand(sub.as_bytes()).map_or(1, |sub| sub.version)))
+        });
+        versions.max().unwrap_or(1)
     }
 
     pub(super) fn of_everything() -> Self {

@@ -15,6 +15,8 @@ mod integer;
 mod op;
 mod pieces;
 
+pub(super) use op::is_recent_operation;
+
 use crate::command::{Flags, Group, Keys, Spec};
 
 const WRITE: Flags = Flags::DENYOOM;
@@ -41,7 +43,7 @@ pub static COMMANDS: &[Spec] = &[
             "O(N)",
             "Counts the number of set bits (population counting) in a string.",
         )
-        .syntax("key [range(start end [unit(BYTE | BIT)@7.0.0])]")
+        .syntax("key [range(start [end-unit-block(end [unit(BYTE | BIT)@7.0.0])])]")
         .history(&[("7.0.0", "Added the `BYTE|BIT` option.")]),
     Spec::read("bitpos", -3, Group::Bitmap, count::bitpos)
         .with(Flags::SLOW, "2.8.7", "O(N)", "Finds the first set (1) or clear (0) bit in a string.")
@@ -55,7 +57,7 @@ pub static COMMANDS: &[Spec] = &[
             "O(N)",
             "Performs bitwise operations on multiple strings, and stores the result.",
         )
-        .syntax("operation(AND | OR | XOR | NOT) destkey key...")
+        .syntax("operation(AND | OR | XOR | NOT | DIFF@8.2.0 | DIFF1@8.2.0 | ANDOR@8.2.0 | ONE@8.2.0) destkey key...")
         .key("OW update")
         .key("RO access"),
     Spec::write("bitfield", -2, Group::Bitmap, field::bitfield)

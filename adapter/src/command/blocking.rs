@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::arg::parse_f64;
 use super::mpop::{self, MultiPop};
-use super::number::format_f64;
+use super::number::{format_f64, format_u64};
 use super::stream::{self, ReadArgs};
 use super::{Call, Flags, Group, Keys, Spec, list, zset};
 use crate::Reply;
@@ -129,7 +129,7 @@ pub static COMMANDS: &[Spec] = &[
 
 /// Whether a call waits if there is nothing for it.
 pub fn waits(spec: &Spec, args: &[&[u8]]) -> bool {
-    spec.flags.has(Flags::BLOCKING) && (spec.group != Group::Stream || stream::waits(args))
+    spec.flags.has(Flags::BLOCKING) && (spec.group != Group::Stream || stream::waits(args, true))
 }
 
 /// What a call waits for when there is nothing for it.
@@ -143,6 +143,8 @@ pub struct Wait {
     pub group: Option<Bytes>,
     /// How long it waits; none for ever.
     pub timeout: Option<Duration>,
+    /// The idle time after which `XREADGROUP … CLAIM` takes a pending entry, in milliseconds.
+    claims: Option<u64>,
     args: Vec<Bytes>,
     name: &'static str,
 }
@@ -152,10 +154,11 @@ impl Wait {
     pub fn of(spec: &'static Spec, args: &[&[u8]]) -> Outcome<Self> {
         let share = |args: &[&[u8]]| args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
         if spec.group == Group::Stream {
-            let read = ReadArgs::parse(args)?;
+            let read = ReadArgs::parse(args, true)?;
             let group = read.group.map(|(group, _)| Bytes::copy_from_slice(group));
             let (keys, timeout) = (share(read.keys), read.waits.flatten());
-            return Ok(Self { keys, kind: Kind::Stream, group, timeout, args: share(args), name: spec.name });
+            let (claims, args) = (read.claims, share(args));
+            return Ok(Self { keys, kind: Kind::Stream, group, timeout, claims, args, name: spec.name });
         }
         let last = args.last().copied().unwrap_or_default();
         let (keys, kind, timeout) = match spec.name {
@@ -170,7 +173,15 @@ impl Wait {
             "bzmpop" => (mpop::parse(&args[2..], zset::parse_end)?.keys, Kind::SortedSet, timeout(args[1])?),
             _ => return Err(Stop::text("ERR this command does not wait")),
         };
-        Ok(Self { keys: share(keys), kind, group: None, timeout, args: share(args), name: spec.name })
+        Ok(Self {
+            keys: share(keys),
+            kind,
+            group: None,
+            timeout,
+            claims: None,
+            args: share(args),
+            name: spec.name,
+        })
     }
 
     /// Whether it takes something, so that others do not get it. XREAD does not: all who wait for it get an entry.
@@ -194,6 +205,16 @@ impl Wait {
                 *id = last_id(about).unwrap_or(Bytes::from_static(b"0-0"));
             }
         }
+    }
+
+    /// For each key, the read that returns the milliseconds until the call can claim an entry. Empty without `CLAIM`.
+    pub fn claim_checks(&self) -> Vec<Vec<Bytes>> {
+        let (Some(group), Some(least_idle)) = (&self.group, self.claims) else { return Vec::new() };
+        let name = Bytes::from_static(stream::CLAIMABLE.as_bytes());
+        self.keys
+            .iter()
+            .map(|key| vec![name.clone(), key.clone(), group.clone(), format_u64(least_idle)])
+            .collect()
     }
 
     /// The call as it is made again.

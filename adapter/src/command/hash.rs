@@ -17,6 +17,7 @@ mod named;
 mod whole;
 
 pub(crate) use expire::LAST_DEADLINE;
+pub(super) use expire::has_recent_conditions;
 
 use crate::command::{Flags, Group, Spec};
 
@@ -234,7 +235,8 @@ pub static COMMANDS: &[Spec] = &[
             "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
         )
         .syntax(
-            "key [condition(FNX | FXX)] [expiration(EX seconds | PX milliseconds | EXAT \
+            "key [key-condition(NX | XX)] [condition(FNX | FXX)] \
+             [expiration(EX seconds | PX milliseconds | EXAT \
              unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL)] FIELDS(numfields data(field \
              value)...)",
         )

@@ -4,6 +4,7 @@
 //! each key of a call what is done to it (`COMMAND GETKEYSANDFLAGS`).
 
 use crate::command::arg::is;
+use crate::command::string::is_comparison;
 use crate::command::{Flags, Handler, Keys, Spec};
 
 /// The most key specifications of a command.
@@ -78,7 +79,10 @@ pub enum FindKeys {
         limit: i16,
     },
     /// A number stands there, and as many keys behind it.
-    Counted,
+    Counted {
+        /// The distance between keys.
+        step: i16,
+    },
     /// Nobody can tell without knowing the command.
     Unknown,
 }
@@ -185,7 +189,8 @@ impl Spec {
                 (BeginSearch::Index(begin), if is_last { range(last, step) } else { range(0, 1) })
             }
             Keys::Counted { extra, .. } if !is_last => (BeginSearch::Index(extra), range(0, 1)),
-            Keys::Counted { count, .. } => (BeginSearch::Index(count), FindKeys::Counted),
+            Keys::Counted { count, .. } => (BeginSearch::Index(count), FindKeys::Counted { step: 1 }),
+            Keys::CountedPairs => (BeginSearch::Index(1), FindKeys::Counted { step: 2 }),
             // Those of the command that is called in it.
             Keys::Found(_)
                 if matches!(self.handler, Handler::Front | Handler::Nested(_))
@@ -243,6 +248,7 @@ impl Spec {
             let Some(keys) = spec.keys_in(args) else { return Vec::new() };
             let does = match self.name {
                 "set" => use_of_set(args),
+                "delex" => use_of_delex(args),
                 "bitfield" => use_of_bitfield(args),
                 _ => spec.flags,
             };
@@ -281,10 +287,12 @@ impl KeySpec {
                 };
                 (first, end.min(count), usize::try_from(step).ok()?.max(1))
             }
-            FindKeys::Counted => {
+            FindKeys::Counted { step } => {
+                let step = usize::try_from(step).ok()?;
                 let number = std::str::from_utf8(args.get(first)?).ok()?.parse::<usize>().ok()?;
-                let end = (first + 1).checked_add(number).filter(|end| *end <= count)?;
-                (first + 1, end, 1)
+                let span = number.checked_mul(step)?.saturating_sub(step - 1);
+                let end = (first + 1).checked_add(span).filter(|end| *end <= count)?;
+                (first + 1, end, step)
             }
             FindKeys::Unknown => return None,
         };
@@ -295,7 +303,16 @@ impl KeySpec {
 /// `SET … GET` reads what it replaces.
 fn use_of_set(args: &[&[u8]]) -> &'static str {
     let reads = args.iter().skip(3).any(|arg| is(arg, "get"));
-    if reads { "RW access update" } else { "OW update" }
+    match (reads, args.iter().skip(3).any(|arg| is_comparison(arg))) {
+        (true, _) => "RW access update",
+        (false, true) => "RW update",
+        (false, false) => "OW update",
+    }
+}
+
+/// `DELEX` looks at the value only if it has a condition.
+fn use_of_delex(args: &[&[u8]]) -> &'static str {
+    if args.iter().skip(2).any(|arg| is_comparison(arg)) { "RW delete" } else { "RM delete" }
 }
 
 /// A `BITFIELD` whose operations all read is one that reads.

@@ -28,6 +28,8 @@ pub mod number;
 pub mod once;
 mod pubsub;
 pub mod random;
+pub mod recent;
+pub mod replicated;
 pub mod revision;
 pub mod scan;
 pub mod scripting;

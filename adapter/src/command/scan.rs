@@ -6,7 +6,7 @@
 
 use crate::Reply;
 use crate::command::arg::{self, is, meta_of};
-use crate::command::{Call, glob, text};
+use crate::command::{Call, glob, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Flow, Keyspace, Kind, Order, Point};
 
@@ -26,19 +26,24 @@ pub struct ScanArgs<'a> {
     pub count: usize,
     /// `TYPE`: the name of the type that keys must have. Any text: an unknown name matches nothing.
     pub kind_filter: Option<&'a [u8]>,
-    /// `NOVALUES`: the fields of a hash without their values.
+    /// `NOVALUES`, `NOSCORES`: fields without their values, or members without their scores.
     pub names_only: bool,
 }
 
 /// Reads a scan's arguments; `args` starts at the cursor. `kind` is the type of the key that is scanned: without one all
 /// keys are, and only then there is `TYPE`. `NOVALUES` is for hashes.
 pub fn parse<'a>(args: &[&'a [u8]], kind: Option<Kind>) -> Outcome<ScanArgs<'a>> {
+    parse_with(args, kind, (kind == Some(Kind::Hash)).then_some("novalues"))
+}
+
+/// `names_only` is the option that asks for names alone, if the command has one.
+fn parse_with<'a>(args: &[&'a [u8]], kind: Option<Kind>, names_only: Option<&str>) -> Outcome<ScanArgs<'a>> {
     let (cursor, mut options) = args.split_first().ok_or(text::SYNTAX)?;
     let from = parse_cursor(cursor)?;
     let mut parsed =
         ScanArgs { from, pattern: None, count: DEFAULT_COUNT, kind_filter: None, names_only: false };
     while let [option, behind @ ..] = options {
-        if kind == Some(Kind::Hash) && is(option, "novalues") {
+        if names_only.is_some_and(|name| is(option, name)) {
             parsed.names_only = true;
             options = behind;
             continue;
@@ -68,6 +73,9 @@ pub fn parse_for_key<'a>(
 ) -> Outcome<Option<ScanArgs<'a>>> {
     parse_cursor(call.arg(2))?;
     match meta_of(keyspace, call.key(), kind)? {
+        Some(_) if kind == Kind::SortedSet && recent::enabled(keyspace) => {
+            parse_with(call.from(2), Some(kind), Some("noscores")).map(Some)
+        }
         Some(_) => parse(call.from(2), Some(kind)).map(Some),
         None => Ok(None),
     }

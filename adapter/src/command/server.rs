@@ -58,7 +58,7 @@ pub static COMMANDS: &[Spec] = &[
     waits(
         "waitaof",
         4,
-        Flags::NOSCRIPT,
+        Flags::NONE,
         "7.2.0",
         "Blocks until all of the preceding write commands sent by the connection are written to \
          the append-only file of the master and/or replicas.",
@@ -351,7 +351,8 @@ static CLIENT: &[Spec] = &[
         .syntax(
             "filter(old-format/ip:port!2.8.12 | new-format([ID client-id@2.8.12] | [TYPE \
              client-type(NORMAL | MASTER@3.2.0 | SLAVE | REPLICA@5.0.0 | PUBSUB)@2.8.12] | [USER \
-             username] | [ADDR addr/ip:port] | [LADDR laddr/ip:port@6.2.0] | [SKIPME(YES | NO)])...)",
+             username] | [ADDR addr/ip:port] | [LADDR laddr/ip:port@6.2.0] | [SKIPME(YES | NO)] | \
+             [MAXAGE maxage:integer@7.4.0])...)",
         )
         .history(&[
             ("2.8.12", "Added new filter format."),
@@ -363,6 +364,7 @@ static CLIENT: &[Spec] = &[
                  compatibility.",
             ),
             ("6.2.0", "`LADDR` option."),
+            ("7.4.0", "`MAXAGE` option."),
         ]),
     connection("list", -2, MANAGE, "2.4.0", "Lists open connections.")
         .costs("O(N) where N is the number of client connections")

@@ -160,6 +160,8 @@ pub enum Keys {
         /// The index of a destination key, or 0.
         extra: i16,
     },
+    /// The first argument is a number of pairs, each a key and its value, which follow it.
+    CountedPairs,
     /// Found by a function, which answers the indices (`SORT … STORE dst`).
     Found(fn(&[&[u8]]) -> Vec<usize>),
 }
@@ -476,6 +478,10 @@ impl Spec {
 
     /// The indices of the keys in `args`; none if the call is malformed.
     pub fn key_indices(&self, args: &[&[u8]]) -> Vec<usize> {
+        let number_at = |index: usize| {
+            let text = args.get(index).and_then(|text| std::str::from_utf8(text).ok());
+            text.and_then(|text| text.parse::<usize>().ok()).unwrap_or(0)
+        };
         match self.keys {
             Keys::None => Vec::new(),
             Keys::Range { first, last, step } => {
@@ -487,15 +493,11 @@ impl Spec {
             }
             Keys::Counted { count, extra } => {
                 let count = count as usize;
-                let number = args
-                    .get(count)
-                    .and_then(|text| std::str::from_utf8(text).ok())
-                    .and_then(|text| text.parse::<usize>().ok())
-                    .unwrap_or(0);
                 let extra = (extra > 0).then_some(extra as usize);
-                let behind = (count + 1..args.len()).take(number);
+                let behind = (count + 1..args.len()).take(number_at(count));
                 extra.into_iter().chain(behind).collect()
             }
+            Keys::CountedPairs => (2..args.len()).step_by(2).take(number_at(1)).collect(),
             Keys::Found(find) => find(args),
         }
     }

@@ -4,19 +4,27 @@
 //! |---|---|
 //! | [`get_set`] | whole values of one key |
 //! | [`expiry`] | the options that give a value a deadline |
+//! | [`options`] | the options of SET and MSETEX |
+//! | [`compare`] | conditions on the current value |
 //! | [`multi`] | whole values of several keys |
 //! | [`range`] | parts of a value |
 //! | [`counter`] | values that are numbers |
+//! | [`increx`] | increments with bounds |
 //! | [`lcs`] | the longest common subsequence |
 
+mod compare;
 mod counter;
 mod expiry;
 mod get_set;
+mod increx;
 mod lcs;
 mod multi;
+mod options;
 pub(crate) mod range;
 
-use crate::command::{Flags, Group, Keys, Spec};
+pub(super) use compare::is_comparison;
+
+use crate::command::{Flags, Group, Keys, Spec, recent};
 
 const READ_FAST: Flags = Flags::FAST;
 const WRITE: Flags = Flags::DENYOOM;
@@ -28,6 +36,7 @@ const KEYS_AND_VALUES: Keys = Keys::Range { first: 1, last: -1, step: 2 };
 const RANGE_COST: &str = "O(N) where N is the length of the returned string. The complexity is ultimately \
     determined by the returned length, but because creating a substring from an existing string is very \
     cheap, it can be considered O(1) for small strings.";
+const DIGEST_COST: &str = "O(N) where N is the length of the value.";
 const SETRANGE_COST: &str = "O(1), not counting the time taken to copy the new string in place. Usually, this \
     string is very small so the amortized complexity is O(1). Otherwise, complexity is O(M) with M being the \
     length of the value argument.";
@@ -62,7 +71,9 @@ pub static COMMANDS: &[Spec] = &[
              exist.",
         )
         .syntax(
-            "key value [condition(NX | XX)@2.6.12] [GET@6.2.0] [expiration(EX seconds@2.6.12 | PX \
+            "key value [condition(NX | XX | IFEQ ifeq-value@8.4.0 | IFNE ifne-value@8.4.0 | IFDEQ \
+             ifdeq-digest@8.4.0 | IFDNE ifdne-digest@8.4.0)@2.6.12] \
+             [GET@6.2.0] [expiration(EX seconds@2.6.12 | PX \
              milliseconds@2.6.12 | EXAT unix-time-seconds@6.2.0 | PXAT unix-time-milliseconds@6.2.0 \
              | KEEPTTL@6.0.0)]",
         )
@@ -73,6 +84,7 @@ pub static COMMANDS: &[Spec] = &[
             ("6.0.0", "Added the `KEEPTTL` option."),
             ("6.2.0", "Added the `GET`, `EXAT` and `PXAT` option."),
             ("7.0.0", "Allowed the `NX` and `GET` options to be used together."),
+            ("8.4.0", "Added the `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` options."),
         ]),
     write("setnx", 3, get_set::setnx)
         .with(WRITE_FAST, "1.0.0", "O(1)", "Set the string value of a key only when the key doesn't exist.")
@@ -126,6 +138,27 @@ pub static COMMANDS: &[Spec] = &[
         )
         .key("RW access update")
         .note("RW and UPDATE because it changes the TTL"),
+    write("delex", -2, compare::delex)
+        .brought_by(recent::VERSION)
+        .with(
+            Flags::FAST,
+            "8.4.0",
+            DIGEST_COST,
+            "Deletes a key if its value or its digest meets a condition.",
+        )
+        .syntax(
+            "key [condition(IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest)]",
+        )
+        .key("RW delete variable_flags"),
+    write("delifeq", 3, compare::delifeq)
+        .brought_by(recent::VERSION)
+        .with(Flags::FAST, "9.0.0", DIGEST_COST, "Deletes a key if it holds the given string.")
+        .syntax("key value")
+        .key("RM delete"),
+    read("digest", 2, compare::digest)
+        .brought_by(recent::VERSION)
+        .with(READ_FAST, "8.4.0", DIGEST_COST, "Returns the 64-bit XXH3 hash of a string in hexadecimal.")
+        .syntax("key"),
     read("getrange", 4, range::getrange)
         .with(Flags::NONE, "2.4.0", RANGE_COST, "Returns a substring of the string stored at a key.")
         .syntax("key start end"),
@@ -192,6 +225,21 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax("data(key value)...")
         .key("OW insert"),
+    write("msetex", -4, multi::msetex)
+        .brought_by(recent::VERSION)
+        .keys(Keys::CountedPairs)
+        .with(
+            WRITE.or(Flags::MOVABLE_KEYS),
+            "8.4.0",
+            "O(N) where N is the number of keys to set.",
+            "Sets several strings atomically, with one condition and one expiration time.",
+        )
+        .syntax(
+            "numkeys data(key value)... [condition(NX | XX)] [expiration(EX seconds | PX milliseconds | \
+             EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL)]",
+        )
+        .key("OW update")
+        .tips("request_policy:multi_shard response_policy:all_succeeded"),
     write("incr", 2, counter::incr)
         .tells("incrby")
         .with(
@@ -242,6 +290,14 @@ pub static COMMANDS: &[Spec] = &[
              key doesn't exist.",
         )
         .syntax("key increment:double"),
+    write("increx", -2, increx::increx)
+        .brought_by(recent::VERSION)
+        .with(WRITE_FAST, "8.8.0", "O(1)", "Adds to a number within bounds, and sets its expiration time.")
+        .syntax(
+            "key [increment(BYFLOAT float:double | BYINT integer:integer)] [SATURATE] [LBOUND lowerbound] \
+             [UBOUND upperbound] [expiration(EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
+             unix-time-milliseconds | PERSIST)] [ENX]",
+        ),
     read("lcs", -3, lcs::lcs)
         .keys(Keys::TWO)
         .with(

@@ -81,6 +81,8 @@ pub struct Shown {
     pub database: u8,
     /// How many commands it has queued since `MULTI`; none outside of a transaction.
     pub queued: Option<usize>,
+    /// How many keys it watches.
+    pub watched: usize,
     /// It waits for an element.
     pub is_blocked: bool,
     /// How many channels, patterns and shard channels it is subscribed to.
@@ -137,6 +139,7 @@ impl Client {
                 commands: 0,
                 database: 0,
                 queued: None,
+                watched: 0,
                 is_blocked: false,
                 tracks: None,
                 subscriptions: [0; 3],
@@ -276,7 +279,7 @@ impl Client {
         let _ = write!(
             line,
             "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={flags} db={} sub={} psub={} ssub={} multi={} \
-             qbuf={} qbuf-free={} argv-mem={} multi-mem={} rbs={} rbp=0 obl={} oll={} omem={} tot-mem={} \
+             watch={} qbuf={} qbuf-free={} argv-mem={} multi-mem={} rbs={} rbp=0 obl={} oll={} omem={} tot-mem={} \
              events={events} cmd={last} user={user} redir={} resp={} lib-name={} lib-ver={} tot-cmds={}",
             self.id,
             self.address,
@@ -290,6 +293,7 @@ impl Client {
             shown.subscriptions[1],
             shown.subscriptions[2],
             shown.queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
+            shown.watched,
             holds.query,
             holds.query_free,
             holds.arguments,

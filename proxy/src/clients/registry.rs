@@ -66,6 +66,11 @@ impl Clients {
         })
     }
 
+    /// How many of them watch a key.
+    pub fn watching(&self) -> usize {
+        self.by_id.iter().filter(|entry| entry.value().shown().watched > 0).count()
+    }
+
     /// How many of them are subscribed to something.
     pub fn subscribers(&self) -> usize {
         self.by_id.iter().filter(|entry| entry.value().is_subscriber()).count()

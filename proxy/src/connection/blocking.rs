@@ -20,6 +20,11 @@ use crate::resp_error::RespError;
 
 /// When an XREAD that waits looks again which could not be read for now.
 const ANOTHER_LOOK: Duration = Duration::from_millis(100);
+/// The shortest and the longest pause between the local reads by which a blocked `XREADGROUP … CLAIM` finds claimable
+/// entries. The longest bounds the delay after `XNACK`, which does not change the key and so wakes nobody.
+const CLAIM_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+/// A pause is at least so many times as long as the read before it.
+const CLAIM_PAUSE_FACTOR: u32 = 20;
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs a command that waits if there is nothing for it yet.
@@ -114,36 +119,70 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         began: Instant,
     ) -> Result<Reply, Closed> {
         let deadline = wait.timeout.and_then(|timeout| began.checked_add(timeout));
-        let waiting = self.shared.blocked.wait(&self.client, self.session.database, wait);
-        self.client.shown().is_blocked = true;
-        let ended = self.until_answered(found, args, &waiting, deadline).await;
-        self.client.shown().is_blocked = false;
-        ended
+        let checks = wait.claim_checks();
+        loop {
+            let waiting = self.shared.blocked.wait(&self.client, self.session.database, wait.clone());
+            self.client.shown().is_blocked = true;
+            let ended = self.until_answered(found, args, &waiting, &checks, deadline).await;
+            self.client.shown().is_blocked = false;
+            drop(waiting);
+            if let Some(reply) = ended? {
+                return Ok(reply);
+            }
+            if let Some(reply) = self.take_now(found, args, &wait).await? {
+                return Ok(reply);
+            }
+        }
     }
 
+    /// How long to wait before the next check for claimable entries; none if there is one now.
+    async fn pause_before_claim(&self, checks: &[Vec<Bytes>]) -> Option<Duration> {
+        let (began, (shortest, mut pause)) = (Instant::now(), CLAIM_PAUSES);
+        let handle = &self.shared.handle;
+        for check in checks {
+            match handle.adapter().read(self.session.database, check.clone(), handle.now_ms()).await.reply {
+                Reply::Integer(0) => return None,
+                Reply::Integer(ms) => pause = pause.min(Duration::from_millis(ms.unsigned_abs())),
+                _ => {}
+            }
+        }
+        Some(pause.max(shortest).max(began.elapsed() * CLAIM_PAUSE_FACTOR))
+    }
+
+    /// The reply; none if the client has left the queue in order to claim pending entries.
     async fn until_answered(
         &mut self,
         found: Found,
         args: &[&[u8]],
         waiting: &Waiting,
+        claim_checks: &[Vec<Bytes>],
         deadline: Option<Instant>,
-    ) -> Result<Reply, Closed> {
+    ) -> Result<Option<Reply>, Closed> {
+        let mut next_check = (!claim_checks.is_empty()).then(|| Instant::now() + CLAIM_PAUSES.0);
         loop {
+            if next_check.is_some_and(|at| at <= Instant::now()) {
+                let pause = self.pause_before_claim(claim_checks).await;
+                let is_in_time = deadline.is_none_or(|deadline| Instant::now() < deadline);
+                if pause.is_none() && is_in_time && waiting.give_up() {
+                    return Ok(None);
+                }
+                next_check = Some(Instant::now() + pause.unwrap_or(CLAIM_PAUSES.0));
+            }
             if let Some(answer) = waiting.answer() {
                 if let Some(index) = answer.index {
                     self.session.wrote(index);
                     self.committed = Some(index);
                 }
-                return Ok(answer.reply);
+                return Ok(Some(answer.reply));
             }
             if let Some(moved) = self.redirect(found.spec, args)
                 && waiting.give_up()
             {
-                return Ok(moved);
+                return Ok(Some(moved));
             }
             let is_late = deadline.is_some_and(|deadline| deadline <= Instant::now());
             if is_late && waiting.give_up() {
-                return Ok(Reply::NullArray);
+                return Ok(Some(Reply::NullArray));
             }
             let has_turn = waiting.has_turn();
             let stand_by = async {
@@ -159,7 +198,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     stood => stood?,
                 },
                 // Who is late has its turn now, and is told when that ends.
-                () = at(deadline.filter(|_| !is_late)) => {}
+                () = at(deadline.filter(|_| !is_late).into_iter().chain(next_check).min()) => {}
             }
         }
     }

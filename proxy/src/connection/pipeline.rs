@@ -175,7 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let found = admitted?;
         // What is published in a transaction is in the log.
         let is_queued = publishes(found.spec) && self.session.transaction.is_some();
-        let needed = match command::version_of(found.spec, args) {
+        let needed = match command::recent::required_version(found.spec, args) {
             FIRST if is_queued || databases::rests_on_version(found.spec, args) => WITH_DATABASES,
             needed => needed,
         };

@@ -278,6 +278,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         shown.commands += self.counted.commands;
         shown.protocol = self.session.protocol;
         shown.queued = self.session.transaction.as_ref().map(|transaction| transaction.queued.len());
+        shown.watched = self.session.watched.keys.len();
         drop(shown);
         let group = std::mem::take(&mut self.counted.group);
         self.counted = Counted { group, ..Counted::default() };

@@ -21,6 +21,8 @@ struct Filter {
     local: Option<String>,
     kind: Option<Type>,
     user: Option<Vec<u8>>,
+    /// `MAXAGE`: only connections of at least this age, in seconds.
+    age: Option<u64>,
     skip_me: bool,
 }
 
@@ -29,6 +31,7 @@ impl Filter {
         !(self.skip_me && client.id == me)
             && self.kind.is_none_or(|kind| kind.is_of(client))
             && self.user.as_ref().is_none_or(|user| *user == name_of(client))
+            && self.age.is_none_or(|age| client.connected().elapsed().as_secs() >= age)
             && self.id.is_none_or(|id| id == client.id)
             && self.address.as_ref().is_none_or(|address| *address == client.address.to_string())
             && self.local.as_ref().is_none_or(|local| *local == client.local.to_string())
@@ -75,6 +78,10 @@ fn filter(users: &Table, config: &ClusterConfig, options: &[&[u8]]) -> Outcome<F
         if arg::is(name, "id") {
             let id = arg::parse_i64(value).and_then(|id| u64::try_from(id).ok()).filter(|id| *id > 0);
             filter.id = Some(id.ok_or(Stop::text("ERR client-id should be greater than 0"))?);
+        } else if arg::is(name, "maxage") {
+            arg::parse_i64(value).ok_or(Stop::text("ERR maxage is not an integer or out of range"))?;
+            let age = arg::int_at_least(value, 1, "ERR maxage should be greater than 0")?;
+            filter.age = Some(age.unsigned_abs());
         } else if arg::is(name, "type") {
             filter.kind = Some(Type::named(value)?);
         } else if arg::is(name, "addr") {

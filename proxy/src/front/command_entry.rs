@@ -40,8 +40,8 @@ pub(super) fn name(spec: &'static Spec, parent: Option<&Spec>) -> Bytes {
 /// The ten-element entry of `COMMAND INFO`.
 pub(super) fn entry(spec: &'static Spec, parent: Option<&Spec>) -> Reply {
     let (first, last, step) = spec.key_positions();
-    let is_movable =
-        spec.flags.has(Flags::MOVABLE_KEYS) || matches!(spec.keys, Keys::Counted { .. } | Keys::Found(_));
+    let is_movable = spec.flags.has(Flags::MOVABLE_KEYS)
+        || matches!(spec.keys, Keys::Counted { .. } | Keys::CountedPairs | Keys::Found(_));
     let flags = FLAGS.iter().filter(|(flag, _)| match *flag {
         Flags::MOVABLE_KEYS => is_movable,
         flag => spec.flags.has(flag),
@@ -137,8 +137,8 @@ fn key_spec(spec: &KeySpec) -> Reply {
         FindKeys::Range { last, step, limit } => {
             search("range", [("lastkey", last), ("keystep", step), ("limit", limit)].map(number).into())
         }
-        FindKeys::Counted => {
-            search("keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)].map(number).into())
+        FindKeys::Counted { step } => {
+            search("keynum", [("keynumidx", 0), ("firstkey", 1), ("keystep", step)].map(number).into())
         }
         FindKeys::Unknown => search("unknown", Vec::new()),
     };

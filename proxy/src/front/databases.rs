@@ -48,7 +48,7 @@ pub(crate) fn rests_on_version(spec: &Spec, args: &[&[u8]]) -> bool {
 
 /// Refuses a call that not every node may know.
 pub(crate) fn check_version(shared: &Shared, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
-    require_version(shared, command::version_of(spec, args))
+    require_version(shared, command::recent::required_version(spec, args))
 }
 
 /// Refuses what needs a later cluster version.

@@ -16,7 +16,7 @@ use crate::session::Session;
 use crate::users::{Place, Proof, Reason};
 
 /// The Redis version that clients are told: the one whose commands and replies are followed.
-pub(super) const REDIS_VERSION: &str = "7.2.0";
+pub(super) const REDIS_VERSION: &str = "7.4.0";
 
 const NO_PASSWORD: Stop = Stop::text(
     "ERR AUTH <password> called without any password configured for the default user. Are you sure your \

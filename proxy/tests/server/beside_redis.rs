@@ -167,7 +167,7 @@ async fn the_same_bytes_give_the_same_bytes() {
 /// Takes out what must differ: the version and the connection's ids.
 fn version_free(text: &str) -> String {
     const ID: &str = "$2\r\nid\r\n:";
-    let text = text.replace("$6\r\n7.0.15", "$5\r\n7.2.0");
+    let text = text.replace("$6\r\n7.0.15", "$5\r\n7.4.0");
     let digits = |text: &str| text.trim_start_matches(|digit: char| digit.is_ascii_digit()).to_owned();
     let mut parts = text.split(ID);
     let first = parts.next().unwrap_or_default().to_owned();

@@ -31,7 +31,9 @@ impl Chunk<'_> {
                 op::LOADNIL if a <= b => held[a..=b].fill(Held::Immutable),
                 op::NEWTABLE => held[a] = Held::Table,
                 op::SETTABLE | op::SETLIST if held[a] == Held::Table => {}
-                op::GETGLOBAL if main.string(instruction.bx()) == Some(b"redis") => held[a] = Held::Redis,
+                op::GETGLOBAL if matches!(main.string(instruction.bx()), Some(b"redis" | b"server")) => {
+                    held[a] = Held::Redis;
+                }
                 op::GETTABLE if held[b] == Held::Redis && field == Some(b"register_function") => {
                     held[a] = Held::RegisterFunction;
                 }

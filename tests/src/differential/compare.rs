@@ -28,7 +28,7 @@ pub enum Rule {
     Random,
     /// The same type of frame, or the same error.
     Type,
-    /// What Redis 7.0 does not know and Redis 7.2 does.
+    /// What Redis 7.0 does not know and later versions do.
     Newer,
     /// Serialized values, which each side must understand of the other.
     Payload,
@@ -58,10 +58,23 @@ pub fn rule(call: &Call) -> Rule {
         (b"dump", _) => Rule::Payload,
         (b"zrank" | b"zrevrank", _) if call.len() > 3 => Rule::Newer,
         (b"lpos", _) if call.iter().any(|arg| arg == b"-9223372036854775808") => Rule::Newer,
+        // Compared with Redis 8 in `tests/interop/commands`.
+        (b"bitcount", _) if call.len() == 3 || is_bad_bit_range(call, 2) => Rule::Newer,
+        (b"bitpos", _) if is_bad_bit_range(call, 3) => Rule::Newer,
+        (b"xread" | b"xreadgroup", _) if call.iter().any(|arg| arg == b"+") => Rule::Newer,
         (b"sort" | b"sort_ro", _) => sort_rule(call),
         (b"xinfo" | b"xpending" | b"xread" | b"xreadgroup", _) => Rule::Timeless,
         _ => Rule::Exact,
     }
+}
+
+/// Whether `[start [end [unit]]]` is malformed. Redis 7.0 says so only if the key holds a string.
+fn is_bad_bit_range(call: &Call, start: usize) -> bool {
+    call.iter().skip(start).enumerate().any(|(place, arg)| match place {
+        0 | 1 => adapter::command::arg::parse_i64(arg).is_none(),
+        2 => !arg.eq_ignore_ascii_case(b"bit") && !arg.eq_ignore_ascii_case(b"byte"),
+        _ => true,
+    })
 }
 
 /// The key of a sorted set of which a range of members is meant, as they are ordered among equal scores.

@@ -261,6 +261,13 @@ pub fn generate(rule: &str, seed: u64, payloads: &[Vec<u8>]) -> Call {
     maker.call
 }
 
+/// The same, but never made wrong on purpose. Its words may still be invalid.
+pub fn generate_well_formed(rule: &str, seed: u64) -> Call {
+    let mut maker = Maker { rng: SmallRng::seed_from_u64(seed), payloads: &[], call: Vec::new() };
+    maker.sequence(&rule.split_ascii_whitespace().collect::<Vec<_>>());
+    maker.call
+}
+
 struct Maker<'a> {
     rng: SmallRng,
     payloads: &'a [Vec<u8>],

@@ -22,11 +22,32 @@ const ABSENT: &[&str] = &[
     "cluster|setslot",
 ];
 
+/// Commands with options of later versions. `tests/interop/commands` compares those with Redis 8 and Valkey 9.
+const EXTENDED: &[&str] = &[
+    "bitcount",
+    "bitop",
+    "client|kill",
+    "geosearch",
+    "geosearchstore",
+    "hscan",
+    "set",
+    "xadd",
+    "xreadgroup",
+    "xtrim",
+    "zinter",
+    "zinterstore",
+    "zscan",
+    "zunion",
+    "zunionstore",
+];
+
 /// What is said otherwise here, and is meant so: a field, and the commands.
 const MEANT: &[(&str, &[&str])] = &[
-    // NOVALUES is of Redis 7.4.
-    ("arguments", &["hscan"]),
-    ("tokens", &["hscan"]),
+    ("arguments", EXTENDED),
+    ("history", EXTENDED),
+    ("tokens", EXTENDED),
+    // Scripts may call it since Redis 7.4.
+    ("flags", &["waitaof"]),
     // Without a misprint.
     ("summary", &["readwrite"]),
 ];
@@ -64,7 +85,7 @@ const SINCE_7_2: &[(&str, &[&str])] = &[
             "scan",
         ],
     ),
-    ("tokens", &["bitop", "client|kill", "zrank", "zrevrank"]),
+    ("tokens", &["zrank", "zrevrank"]),
 ];
 
 /// What is compared with a Redis before 7.2: the rest is words.

@@ -316,7 +316,7 @@ fn data_commands() -> HashSet<&'static str> {
 
 /// Whether a later Redis than 7.0 has brought it.
 fn is_newer(spec: &Spec) -> bool {
-    ["7.4.0", "8.0.0"].contains(&spec.since)
+    spec.since >= "7.4.0"
 }
 
 #[test]

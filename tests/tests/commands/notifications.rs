@@ -428,8 +428,8 @@ fn commands_that_run_others_tell_what_those_do() {
     // What is published is no change of a key, users are none of clients, and a user's command tells what it does.
     let known = ["raft.expire", "publish", "spublish", "raft.acl", "raft.as", "raft.source"];
     let others = writers().into_iter().filter(|(name, spec)| {
-        // This Redis has none that came later: see below.
-        !rules.contains(&name[..]) && !known.contains(&&name[..]) && !["7.4.0", "8.0.0"].contains(&spec.since)
+        // This Redis has none that came later: see below, and `tests/interop/commands`.
+        !rules.contains(&name[..]) && !known.contains(&&name[..]) && spec.since < "7.4.0"
     });
     let missing: Vec<String> =
         others.map(|(name, _)| name).filter(|name| !bench.heard_of.contains(name)).collect();

@@ -101,8 +101,15 @@ fn every_parameter_of_redis_is_known_and_takes_what_it_takes_there() {
     let unknown: BTreeSet<_> =
         known.keys().filter(|name| !name.contains('.') && !names.contains_key(*name)).collect();
     let newer = [
+        "aof-rewrite-cpulist",
+        "bgsave-cpulist",
+        "bio-cpulist",
         "cluster-announce-human-nodename",
+        "hide-user-data-from-log",
         "locale-collate",
+        "max-new-connections-per-cycle",
+        "max-new-tls-connections-per-cycle",
+        "server-cpulist",
         "set-max-listpack-entries",
         "set-max-listpack-value",
         "tls-auth-clients-user",

@@ -4,7 +4,7 @@ use super::pieces;
 use crate::Reply;
 use crate::command::arg::{int, is, meta_of};
 use crate::command::string::range::clip;
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Flow, Keyspace, Kind};
 
@@ -30,10 +30,26 @@ fn mask(byte_at: u64, first_bit: u64, end_bit: u64) -> u8 {
     (left & right) as u8
 }
 
-/// `BITCOUNT key [start end [BYTE | BIT]]`
+/// `BITCOUNT key [start [end [BYTE | BIT]]]`
 pub(super) fn bitcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
+    let mut range = call.from(2);
+    let to_end;
+    if recent::enabled(keyspace) {
+        if let [start] = range {
+            to_end = [*start, &b"-1"[..]];
+            range = &to_end;
+        }
+        // Since Redis 7.4, a bad range is an error whatever the key holds.
+        match range {
+            [] => {}
+            [start, end, unit @ ..] if unit.len() <= 1 => {
+                int(start).and(int(end)).and(counts_bits(unit.first()))?;
+            }
+            _ => return Err(text::SYNTAX),
+        }
+    }
     let Some(meta) = meta_of(keyspace, call.key(), Kind::String)? else { return Ok(Reply::Integer(0)) };
-    let bits = match call.from(2) {
+    let bits = match range {
         [] => Some((0, meta.len * 8)),
         [start, end, unit @ ..] if unit.len() <= 1 => {
             let (start, end) = (int(start)?, int(end)?);
@@ -75,17 +91,16 @@ pub(super) fn bitpos(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
         1 => true,
         _ => return Err(BIT_ARGUMENT),
     };
+    let args = call.from(3);
+    // Since Redis 7.4, a bad range is an error whatever the key holds.
+    if recent::enabled(keyspace) {
+        range_of_bitpos(args)?;
+    }
     let missing = || Ok(Reply::Integer(-1));
     let Some(meta) = meta_of(keyspace, call.key(), Kind::String)? else {
         return if wanted { missing() } else { Ok(Reply::Integer(0)) };
     };
-    let args = call.from(3);
-    if args.len() > 3 {
-        return Err(text::SYNTAX);
-    }
-    let start = args.first().map_or(Ok(0), |start| int(start))?;
-    let unit = if counts_bits(args.get(2))? { 1 } else { 8 };
-    let end = args.get(1).map_or(Ok(-1), |end| int(end))?;
+    let (start, end, unit) = range_of_bitpos(args)?;
     let Some((first, end)) = clip_each(start, end, meta.len * 8 / unit) else { return missing() };
     let (first, end) = (first * unit, end * unit);
     match find(keyspace, call.key(), wanted, first, end)? {
@@ -94,6 +109,17 @@ pub(super) fn bitpos(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
         None if !wanted && args.len() < 2 => Ok(Reply::count(end)),
         None => missing(),
     }
+}
+
+/// Reads `[start [end [BYTE | BIT]]]`: the two indices, and the bits of their unit.
+fn range_of_bitpos(args: &[&[u8]]) -> Outcome<(i64, i64, u64)> {
+    if args.len() > 3 {
+        return Err(text::SYNTAX);
+    }
+    let start = args.first().map_or(Ok(0), |start| int(start))?;
+    let unit = if counts_bits(args.get(2))? { 1 } else { 8 };
+    let end = args.get(1).map_or(Ok(-1), |end| int(end))?;
+    Ok((start, end, unit))
 }
 
 /// As [`clip`], but without its rule that of two indices from the end the start must not be behind the end

@@ -60,8 +60,8 @@ fn counts_and_positions_are_those_of_redis() {
         ("BITCOUNT k", &[12]),
         ("BITCOUNT k 5 30 bit", &[7]),
         ("BITCOUNT k -100 -99", &[8]),
-        ("BITCOUNT k -1 -3 foo", &[0]),
-        ("BITCOUNT missing a b foo", &[0]),
+        ("BITCOUNT k -1 -3", &[0]),
+        ("BITCOUNT k 0", &[12]),
         ("BITPOS k 0", &[12]),
         ("BITPOS k 1 2 -1", &[-1]),
         ("BITPOS k 0 9 13 bit", &[12]),
@@ -69,7 +69,7 @@ fn counts_and_positions_are_those_of_redis() {
         ("BITPOS ff 0 0 -1", &[-1]),
         ("BITPOS ff 0 5", &[-1]),
         ("BITPOS missing 0", &[0]),
-        ("BITPOS missing 1 a", &[-1]),
+        ("BITPOS missing 1 5", &[-1]),
         ("BITPOS empty 0", &[-1]),
     ]);
 }
@@ -130,7 +130,8 @@ fn bad_calls_are_answered_as_redis_answers_them() {
         ("SETBIT k 4294967296 0", "ERR bit offset is not an integer or out of range"),
         ("SETBIT hash 1 2", "ERR bit is not an integer or out of range"),
         ("GETBIT hash 1", "WRONGTYPE Operation against a key holding the wrong kind of value"),
-        ("BITCOUNT k 0", "ERR syntax error"),
+        ("BITCOUNT k -1 -3 foo", "ERR syntax error"),
+        ("BITPOS missing 1 a", "ERR value is not an integer or out of range"),
         ("BITCOUNT k a 1 foo", "ERR value is not an integer or out of range"),
         ("BITCOUNT k 0 1 foo", "ERR syntax error"),
         ("BITPOS hash 2", "ERR The bit argument must be 1 or 0."),
@@ -148,5 +149,19 @@ fn bad_calls_are_answered_as_redis_answers_them() {
         ),
     ] {
         assert_eq!(call(&mut keyspace, line), Reply::error(text), "{line}");
+    }
+}
+
+#[test]
+fn entries_before_cluster_version_5_check_ranges_as_redis_7_2_does() {
+    let mut keyspace = keyspace();
+    crate::KeyspaceMut::set_cluster_version(&mut keyspace, 4);
+    for (line, reply) in [
+        ("BITCOUNT k -1 -3 foo", Reply::Integer(0)),
+        ("BITCOUNT missing a b foo", Reply::Integer(0)),
+        ("BITPOS missing 1 a", Reply::Integer(-1)),
+        ("BITCOUNT k 0", Reply::error("ERR syntax error")),
+    ] {
+        assert_eq!(call(&mut keyspace, line), reply, "{line}");
     }
 }

@@ -164,7 +164,7 @@ impl OpenKey {
                     self.is_sent_whole = true;
                 }
                 GroupChange::Delivered(id, pending) => {
-                    let consumer = group::name_of(out.keyspace, key, group, pending.consumer)?;
+                    let consumer = group::owner_of(out.keyspace, key, group, &pending)?;
                     let (id, time, count) = (id.text(), out.time(pending.delivered), count(pending.count));
                     let claim: [&[u8]; 6] = [b"XCLAIM", key, name, &consumer, b"0", &id];
                     let options: [&[u8]; 6] = [b"TIME", &time, b"RETRYCOUNT", &count, b"FORCE", b"JUSTID"];

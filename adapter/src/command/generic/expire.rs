@@ -90,7 +90,8 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    fn parse(words: &[&[u8]]) -> Outcome<Self> {
+    /// The condition that all of the words make together.
+    pub(crate) fn parse(words: &[&[u8]]) -> Outcome<Self> {
         let mut condition = Self::default();
         for word in words {
             let Self { nx, xx, gt, lt } = Self::of(word).ok_or_else(|| unsupported(word))?;

@@ -1,4 +1,4 @@
-//! OBJECT. The storages here have encodings of their own, so ENCODING answers what Redis 7.2 with its default
+//! OBJECT. The storages here have encodings of their own, so ENCODING answers what Redis 7.4 with its default
 //! limits would choose for the value, as far as that can be told from the value alone.
 
 use super::rdb::listpack;

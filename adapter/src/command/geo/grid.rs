@@ -9,7 +9,7 @@ use super::trigonometry::{asin, cos, sin};
 /// The mean radius of the earth as Redis has it, metres.
 const RADIUS: f64 = 6_372_797.560_856;
 /// Radians of a degree.
-const RADIAN: f64 = std::f64::consts::PI / 180.0;
+pub(super) const RADIAN: f64 = std::f64::consts::PI / 180.0;
 
 /// The step of scores.
 pub(super) const FINEST: u32 = 26;
@@ -151,6 +151,13 @@ impl Cell {
     pub(super) fn scores(self) -> (f64, f64) {
         let shift = 2 * (FINEST - self.step);
         ((self.number() << shift) as f64, ((self.number() + 1) << shift) as f64)
+    }
+
+    /// The cells from this one to a cell in its north-east; none if they are more than `side` columns or rows.
+    pub(super) fn block_to(self, last: Self, side: u32) -> Option<Vec<Self>> {
+        let row = |row| (self.column..=last.column).map(move |column| Self { column, row, step: self.step });
+        let is_small = last.column - self.column < side && last.row - self.row < side;
+        is_small.then(|| (self.row..=last.row).flat_map(row).collect())
     }
 
     /// The cell so many columns to the east and rows to the north; behind the last is the first.

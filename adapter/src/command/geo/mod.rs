@@ -9,12 +9,14 @@
 //! | [`search`] | GEOSEARCH, GEORADIUS and their other forms |
 //! | [`query`] | what a search asks for, read from its arguments |
 //! | [`grid`] | places, cells and scores |
-//! | [`shape`] | the circle or the box that is searched |
+//! | [`shape`] | the area that is searched: a circle, a box or a polygon |
+//! | [`polygon`] | `BYPOLYGON` |
 //! | [`trigonometry`] | sines that are the same on every node |
 //! | [`read`] | arguments that all of them have, and how numbers are written |
 
 mod grid;
 mod places;
+mod polygon;
 mod query;
 mod read;
 mod search;
@@ -23,6 +25,8 @@ mod shape;
 #[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
 mod trigonometry;
+
+pub(super) use polygon::searches_polygon;
 
 use crate::command::{Flags, Group, Keys, Spec};
 
@@ -80,9 +84,10 @@ pub static COMMANDS: &[Spec] = &[
             "Queries a geospatial index for members inside an area of a box or a circle.",
         )
         .syntax(
-            "key from(FROMMEMBER member | FROMLONLAT(longitude latitude)) by(circle(BYRADIUS radius \
-             unit(M | KM | FT | MI)) | box(BYBOX width height unit(M | KM | FT | MI))) [order(ASC | \
-             DESC)] [count-block(COUNT count [ANY])] [WITHCOORD] [WITHDIST] [WITHHASH]",
+            "key [from(FROMMEMBER member | FROMLONLAT(longitude latitude))] by(circle(BYRADIUS radius \
+             unit(M | KM | FT | MI)) | box(BYBOX width height unit(M | KM | FT | MI)) \
+             | polygon(BYPOLYGON num-vertices:integer vertices(longitude latitude)...)@9.0.0) \
+             [order(ASC | DESC)] [count-block(COUNT count [ANY])] [WITHCOORD] [WITHDIST] [WITHHASH]",
         )
         .history(&[("7.0.0", "Added support for uppercase unit names.")]),
     Spec::write("geosearchstore", -8, G, search::geosearchstore)
@@ -96,9 +101,10 @@ pub static COMMANDS: &[Spec] = &[
              stores the result.",
         )
         .syntax(
-            "destination source from(FROMMEMBER member | FROMLONLAT(longitude latitude)) \
+            "destination source [from(FROMMEMBER member | FROMLONLAT(longitude latitude))] \
              by(circle(BYRADIUS radius unit(M | KM | FT | MI)) | box(BYBOX width height unit(M | KM \
-             | FT | MI))) [order(ASC | DESC)] [count-block(COUNT count [ANY])] [STOREDIST]",
+             | FT | MI)) | polygon(BYPOLYGON num-vertices:integer vertices(longitude latitude)...)@9.0.0) \
+             [order(ASC | DESC)] [count-block(COUNT count [ANY])] [STOREDIST]",
         )
         .key("OW update")
         .key("RO access")

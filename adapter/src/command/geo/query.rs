@@ -4,10 +4,11 @@
 //! looked up meanwhile.
 
 use super::grid::Place;
+use super::polygon::Polygon;
 use super::read;
-use super::shape::{Extent, Shape};
+use super::shape::{Area, Extent, Shape};
 use crate::command::arg::{int, is, meta_of};
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, Kind};
 
@@ -63,7 +64,7 @@ pub(super) struct Query<'a> {
     /// The sorted set.
     pub(super) key: &'a [u8],
     /// Where, and how far around; none if the sorted set is not there.
-    pub(super) area: Option<(Place, Shape)>,
+    pub(super) area: Option<Area>,
     /// The order that was asked for.
     pub(super) order: Option<Order>,
     /// The most members; 0 for all.
@@ -132,6 +133,7 @@ pub(super) fn parse<'a>(
 struct Options<'a> {
     center: Option<Place>,
     shape: Option<Shape>,
+    polygon: Option<Polygon>,
     from_member: bool,
     from_place: bool,
     order: Option<Order>,
@@ -167,6 +169,10 @@ impl<'a> Parser<'_, 'a> {
         let may_store = self.may_store && !is_search;
         let has_box = self.options.shape.is_some_and(|shape| matches!(shape.extent, Extent::Box { .. }));
         let options = &mut self.options;
+        // A polygon stands for both the center and the shape.
+        let takes_center = is_search && options.polygon.is_none();
+        let has_center = options.from_member || options.from_place || options.shape.is_some();
+        let takes_polygon = is_search && !has_center && recent::enabled(self.keyspace);
         match *rest {
             _ if is(word, "withdist") => options.with.distance = true,
             _ if is(word, "withhash") => options.with.hash = true,
@@ -185,25 +191,29 @@ impl<'a> Parser<'_, 'a> {
                 return Ok(1);
             }
             _ if self.form == Form::SearchStore && is(word, "storedist") => options.distances = true,
-            [member, ..] if is_search && !options.from_place && is(word, "frommember") => {
+            [member, ..] if takes_center && !options.from_place && is(word, "frommember") => {
                 options.from_member = true;
                 self.options.center = self.place_of(member)?;
                 return Ok(1);
             }
-            [longitude, latitude, ..] if is_search && !options.from_member && is(word, "fromlonlat") => {
+            [longitude, latitude, ..] if takes_center && !options.from_member && is(word, "fromlonlat") => {
                 options.center = Some(read::place(longitude, latitude)?);
                 options.from_place = true;
                 return Ok(2);
             }
-            [radius, unit, ..] if is_search && !has_box && is(word, "byradius") => {
+            [radius, unit, ..] if takes_center && !has_box && is(word, "byradius") => {
                 options.shape = Some(circle(radius, unit)?);
                 return Ok(2);
             }
             [width, height, unit, ..]
-                if is_search && (has_box || options.shape.is_none()) && is(word, "bybox") =>
+                if takes_center && (has_box || options.shape.is_none()) && is(word, "bybox") =>
             {
                 options.shape = Some(rectangle(width, height, unit)?);
                 return Ok(3);
+            }
+            [count, _, ..] if takes_polygon && is(word, "bypolygon") => {
+                let polygon = options.polygon.insert(Polygon::parse(count, &rest[1..])?);
+                return Ok(1 + 2 * polygon.size());
             }
             _ => return Err(text::SYNTAX),
         }
@@ -220,7 +230,7 @@ impl<'a> Parser<'_, 'a> {
                 "ERR {what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
             )));
         }
-        if matches!(form, Form::Search | Form::SearchStore) {
+        if matches!(form, Form::Search | Form::SearchStore) && options.polygon.is_none() {
             if !(options.from_member || options.from_place) {
                 return Err(Stop::say(format!(
                     "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {}",
@@ -237,9 +247,10 @@ impl<'a> Parser<'_, 'a> {
         if options.any && options.count == 0 {
             return Err(BAD_ANY);
         }
+        let around = options.center.zip(options.shape).map(|(center, shape)| Area::Around(center, shape));
         Ok(Query {
             key,
-            area: options.center.zip(options.shape).filter(|_| self.is_there),
+            area: options.polygon.map(Area::Inside).or(around).filter(|_| self.is_there),
             order: options.order,
             count: options.count,
             any: options.any,

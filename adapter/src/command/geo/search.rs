@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::grid::{Cell, Place};
 use super::query::{self, Form, Order, Query, With};
 use super::read;
-use super::shape::Shape;
+use super::shape::Area;
 use crate::Reply;
 use crate::command::{Call, zset};
 use crate::error::Outcome;
@@ -15,9 +15,12 @@ use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, ScoreStart};
 
 /// Bytes that could be gone through in the time that one distance takes.
 const DISTANCE_WORK: u64 = 512;
+/// The same for one edge of a polygon.
+const EDGE_WORK: u64 = 16;
 
 /// `GEOSEARCH key (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius unit | BYBOX width height unit)
-/// [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]`
+/// [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]`, or with `BYPOLYGON count longitude latitude …`
+/// for the center and the shape.
 pub(super) fn geosearch(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     answer(keyspace, &query::parse(keyspace, call, Form::Search, false)?)
 }
@@ -88,11 +91,11 @@ impl Found {
 
 /// What a search finds, in the order of its answer.
 fn find(keyspace: &dyn Keyspace, query: &Query<'_>) -> Outcome<Vec<Found>> {
-    let Some((center, shape)) = query.area else { return Ok(Vec::new()) };
+    let Some(area) = &query.area else { return Ok(Vec::new()) };
     let limit = if query.any { query.count } else { usize::MAX };
     let mut found = Vec::new();
-    for cell in shape.cells(center) {
-        visit(keyspace, query.key, cell, (center, shape), limit, &mut found)?;
+    for cell in area.cells() {
+        visit(keyspace, query.key, cell, area, limit, &mut found)?;
     }
     // The first so many mean the nearest, unless any will do.
     let order = query.order.or((query.count > 0 && !query.any).then_some(Order::Nearest));
@@ -107,7 +110,7 @@ fn find(keyspace: &dyn Keyspace, query: &Query<'_>) -> Outcome<Vec<Found>> {
         found.truncate(query.count);
     }
     for found in &mut found {
-        found.distance /= shape.unit;
+        found.distance /= area.unit();
     }
     Ok(found)
 }
@@ -117,7 +120,7 @@ fn visit(
     keyspace: &dyn Keyspace,
     key: &[u8],
     cell: Cell,
-    (center, shape): (Place, Shape),
+    area: &Area,
     limit: usize,
     found: &mut Vec<Found>,
 ) -> Outcome<()> {
@@ -129,9 +132,9 @@ fn visit(
         if score >= to {
             return Flow::Break(());
         }
-        keyspace.count_work(DISTANCE_WORK);
+        keyspace.count_work(DISTANCE_WORK + area.edges() * EDGE_WORK);
         let place = Place::of_score(score);
-        if let Some(distance) = shape.distance(center, place) {
+        if let Some(distance) = area.distance(place) {
             found.push(Found { member: Bytes::copy_from_slice(member), score, place, distance });
         }
         if found.len() < limit { Flow::Continue(()) } else { Flow::Break(()) }

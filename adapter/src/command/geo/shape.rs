@@ -1,9 +1,53 @@
-//! The circle or the box that is searched.
+//! The area that is searched.
 
 use super::grid::{Cell, FINEST, Place, SCORES};
+use super::polygon::Polygon;
 
 /// Half of the equator, metres: what the steps of cells are counted from.
 const HALF_EQUATOR: f64 = 20_037_726.37;
+
+/// Where a search looks.
+#[derive(Debug)]
+pub(super) enum Area {
+    /// In a circle or a box around a place.
+    Around(Place, Shape),
+    /// In a polygon.
+    Inside(Polygon),
+}
+
+impl Area {
+    /// The distance of a place from the center in metres, if it is inside.
+    pub(super) fn distance(&self, place: Place) -> Option<f64> {
+        match self {
+            Self::Around(center, shape) => shape.distance(*center, place),
+            Self::Inside(polygon) => polygon.distance(place),
+        }
+    }
+
+    /// The cells that cover it.
+    pub(super) fn cells(&self) -> Vec<Cell> {
+        match self {
+            Self::Around(center, shape) => shape.cells(*center),
+            Self::Inside(polygon) => polygon.cells(),
+        }
+    }
+
+    /// The unit of distances in replies, in metres.
+    pub(super) fn unit(&self) -> f64 {
+        match self {
+            Self::Around(_, shape) => shape.unit,
+            Self::Inside(_) => 1.0,
+        }
+    }
+
+    /// The number of edges that each place is tested against.
+    pub(super) fn edges(&self) -> u64 {
+        match self {
+            Self::Around(..) => 0,
+            Self::Inside(polygon) => polygon.size() as u64,
+        }
+    }
+}
 
 /// A shape on the earth.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -4,7 +4,7 @@ use super::expire::Form;
 use super::named::{self, BAD_COUNT};
 use crate::Reply;
 use crate::command::arg::{int, is, meta_of, parse_i64};
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
@@ -65,12 +65,16 @@ pub(super) fn hgetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     Ok(Reply::Array(replies))
 }
 
-/// `HSETEX key [FNX | FXX] [EX seconds | PX ms | EXAT time | PXAT ms-time | KEEPTTL] FIELDS numfields field value …`
+/// `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX ms | EXAT time | PXAT ms-time | KEEPTTL] FIELDS numfields field
+/// value …`
 pub(super) fn hsetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, now) = (call.key(), keyspace.now_ms());
-    let Options { time, condition, fields: pairs } =
+    let Options { time, condition, must_exist, fields: pairs } =
         Options::parse(&*keyspace, call.from(2), Wording::HSETEX, now)?;
-    meta_of(&*keyspace, key, Kind::Hash)?;
+    let meta = meta_of(&*keyspace, key, Kind::Hash)?;
+    if must_exist.is_some_and(|must_exist| must_exist != meta.is_some()) {
+        return Ok(Reply::Integer(0));
+    }
     if let Some(condition) = condition {
         let metas = gather(pairs.chunks_exact(2).map(|pair| keyspace.hash_meta(key, pair[0])))?;
         if metas.iter().any(|meta| meta.is_some() != (condition == Condition::AllExist)) {
@@ -160,12 +164,15 @@ type Args<'a, 'b> = &'a [&'b [u8]];
 struct Options<'a, 'b> {
     time: Option<Time>,
     condition: Option<Condition>,
+    /// Whether the key must exist (`XX`) or must not (`NX`).
+    must_exist: Option<bool>,
     fields: Args<'a, 'b>,
 }
 
 impl<'a, 'b> Options<'a, 'b> {
     fn parse(keyspace: &dyn Keyspace, mut args: Args<'a, 'b>, wording: Wording, now: u64) -> Outcome<Self> {
-        let (mut time, mut condition, mut fields) = (None, None, None);
+        let (mut time, mut condition, mut must_exist, mut fields) = (None, None, None, None);
+        let has_key_conditions = wording.has_conditions && recent::enabled(keyspace);
         while let [option, rest @ ..] = args {
             args = rest;
             if is(option, "fields") {
@@ -190,11 +197,16 @@ impl<'a, 'b> Options<'a, 'b> {
                 if condition.replace(wanted).is_some() {
                     return Err(TWO_CONDITIONS);
                 }
+            } else if has_key_conditions && (is(option, "nx") || is(option, "xx")) {
+                let wanted = is(option, "xx");
+                if must_exist.replace(wanted) == Some(!wanted) {
+                    return Err(text::SYNTAX);
+                }
             } else {
                 return Err(Stop::say(format!("ERR unknown argument: {}", text::shown(option))));
             }
         }
-        Ok(Self { time, condition, fields: fields.ok_or(NO_FIELDS)? })
+        Ok(Self { time, condition, must_exist, fields: fields.ok_or(NO_FIELDS)? })
     }
 }
 

@@ -2,10 +2,10 @@
 
 use super::named::{self, BAD_COUNT, BAD_COUNT_TO_EXPIRE};
 use crate::Reply;
-use crate::command::Call;
-use crate::command::arg::meta_of;
+use crate::command::arg::{is, meta_of, parse_i64};
 use crate::command::generic::Condition;
 use crate::command::wall_clock::{to_log_time, to_unix_time};
+use crate::command::{Call, recent};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{FieldMeta, Keyspace, KeyspaceMut, Kind, gather};
@@ -58,9 +58,11 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<R
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     let now = keyspace.now_ms();
     let deadline = form.deadline(&*keyspace, call.int(2)?, now)?;
-    let (condition, fields) = match Condition::of(call.arg(3)) {
-        Some(condition) => (condition, named::parse(call.from(4), BAD_COUNT_TO_EXPIRE)?),
-        None => (Condition::default(), named::parse(call.from(3), BAD_COUNT_TO_EXPIRE)?),
+    let free_form = free_form(call.from(3)).filter(|_| recent::enabled(keyspace));
+    let (condition, fields) = match (free_form, Condition::of(call.arg(3))) {
+        (Some(parsed), _) => parsed,
+        (None, Some(condition)) => (condition, named::parse(call.from(4), BAD_COUNT_TO_EXPIRE)?),
+        (None, None) => (Condition::default(), named::parse(call.from(3), BAD_COUNT_TO_EXPIRE)?),
     };
     if meta.is_none() {
         return Ok(Reply::Array(vec![NO_FIELD; fields.len()]));
@@ -86,6 +88,24 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<R
     let event = if deadline <= now { "hdel" } else { "hexpire" };
     keyspace.notify_of_change(Class::Hash, event, key);
     Ok(Reply::Array(replies))
+}
+
+/// The condition and the fields of a valid call that Redis 7.4 would reject: one with several conditions, as in Valkey, or
+/// with a condition after the fields, as in Redis 8. `args` follow the time.
+fn free_form<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(Condition, &'a [&'b [u8]])> {
+    let (before, rest) = args.split_at(args.iter().position(|word| is(word, "fields"))?);
+    let [_, count, rest @ ..] = rest else { return None };
+    let count = usize::try_from(parse_i64(count)?).ok().filter(|count| *count > 0)?;
+    let (fields, after) = rest.split_at_checked(count)?;
+    if before.len() <= 1 && after.is_empty() {
+        return None;
+    }
+    Some((Condition::parse(&[before, after].concat()).ok()?, fields))
+}
+
+/// Whether a call of `HEXPIRE` or its variants needs [`recent::VERSION`].
+pub(in crate::command) fn has_recent_conditions(args: &[&[u8]]) -> bool {
+    args.get(3..).and_then(free_form).is_some()
 }
 
 impl Form {

@@ -20,6 +20,16 @@ impl Extended {
     /// Zero: what a missing value counts as.
     pub const ZERO: Self = Self(X87DoubleExtended::ZERO);
 
+    /// The largest finite number.
+    pub fn largest() -> Self {
+        Self(X87DoubleExtended::largest())
+    }
+
+    /// The same magnitude with the other sign.
+    pub fn negated(self) -> Self {
+        Self(-self.0)
+    }
+
     /// Reads it as C's `strtold` does and Redis's `string2ld` accepts it: the whole text, no blanks, no NaN,
     /// nothing too large or too small. `inf` is accepted.
     pub fn parse(bytes: &[u8]) -> Option<Self> {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use script::{Flags, Function, Library};
+use script::{Api, Flags, Function, Library};
 
 use super::worker::{Worker, with_worker};
 use super::{in_database, in_database_mut, is_flush, scripts};
@@ -164,13 +164,18 @@ fn affected(keyspace: &dyn Keyspace, new: &[Library]) -> Outcome<Vec<Vec<u8>>> {
     Ok(names.map(|name| name.to_vec()).collect::<BTreeSet<_>>().into_iter().collect())
 }
 
+/// The newest API that a library may need if the running entry loads it.
+fn api(keyspace: &dyn Keyspace) -> Api {
+    if crate::command::recent::enabled(keyspace) { Api::Current } else { Api::Legacy }
+}
+
 /// `FUNCTION LOAD [REPLACE] code`
 pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let [options @ .., code] = call.from(2) else { return Err(NO_CODE) };
     if let Some(option) = options.iter().find(|option| !is(option, "replace")) {
         return Err(Stop::say(format!("ERR Unknown option given: {}", String::from_utf8_lossy(option))));
     }
-    let library = with_worker(|worker| worker.load(Bytes::copy_from_slice(code)))?;
+    let library = with_worker(|worker| worker.load(Bytes::copy_from_slice(code), api(keyspace)))?;
     let name = Reply::Bulk(library.name().clone());
     let policy = if options.is_empty() { Policy::Append } else { Policy::Replace };
     let is_there = || in_database(keyspace, FUNCTIONS, || keyspace.meta(&name_of(LIBRARY, library.name())));
@@ -277,7 +282,9 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         _ => return Err(text::bad_words("FUNCTION", call.arg(1))),
     };
     let sources = function_payload::decode(call.arg(2), keyspace.cluster_version())?;
-    let libraries = with_worker(|worker| sources.into_iter().map(|source| worker.load(source)).collect())?;
+    let api = api(keyspace);
+    let libraries =
+        with_worker(|worker| sources.into_iter().map(|source| worker.load(source, api)).collect())?;
     put(keyspace, libraries, policy).map(|()| Reply::OK)
 }
 

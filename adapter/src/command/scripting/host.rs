@@ -16,7 +16,8 @@ use crate::command::pubsub::publish_uncounted;
 use crate::command::random::Chance;
 use crate::command::zset::zscan_in_hash_order;
 use crate::command::{
-    self, Call, Flags, Group, Handler, ReadRoom, Spec, arg, generic, lookup, stream, subscribers, text,
+    self, Call, Flags, Group, Handler, ReadRoom, Spec, arg, generic, lookup, recent, stream, subscribers,
+    text,
 };
 use crate::error::{Outcome, Stop, StorageError};
 use crate::events::Gathered;
@@ -35,7 +36,7 @@ const WITH_ALL_THAT_WAIT: u16 = 4;
 const NOT_BEFORE: [&str; 6] = ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
 
 /// `INFO` in a script: the fields that are equal on all nodes. Changing it needs a new cluster version.
-const INFO: &str = "# Server\r\nredis_version:7.2.0\r\n\r\n# Replication\r\nrole:master\r\n";
+const INFO: &str = "# Server\r\nredis_version:7.4.0\r\n\r\n# Replication\r\nrole:master\r\n";
 
 /// The content, as a run may use it.
 pub(super) enum Data<'k> {
@@ -150,7 +151,8 @@ impl<'r, 'k> Commands<'r, 'k> {
         if !spec.arity_allows(args.len()) {
             return Err(ARITY);
         }
-        let is_too_early = self.terms.version < WITH_ALL_THAT_WAIT && NOT_BEFORE.contains(&spec.name);
+        let is_too_early = self.terms.version < WITH_ALL_THAT_WAIT && NOT_BEFORE.contains(&spec.name)
+            || self.terms.version < recent::VERSION && spec.name == "waitaof";
         if spec.flags.has(Flags::NOSCRIPT) || is_too_early {
             return Err(NOT_ALLOWED);
         }
@@ -189,10 +191,13 @@ impl<'r, 'k> Commands<'r, 'k> {
         match spec.handler {
             Handler::Front => self.front(spec, args),
             Handler::Read(_) if spec.flags.has(Flags::VIEW_ONLY) => Err(NOT_ALLOWED),
-            _ if stream::waits(args) => Err(Stop::say(format!(
-                "ERR {} command is not allowed with BLOCK option from scripts",
-                command::text::shown(args[0])
-            ))),
+            // Since Redis 7.4, they return at once instead.
+            _ if self.terms.version < recent::VERSION && stream::waits(args, false) => {
+                Err(Stop::say(format!(
+                    "ERR {} command is not allowed with BLOCK option from scripts",
+                    command::text::shown(args[0])
+                )))
+            }
             Handler::Read(run) => {
                 // What a script reads decides what it writes: every node must read the same.
                 let run = match (spec.name, self.terms.version) {
@@ -262,6 +267,10 @@ impl<'r, 'k> Commands<'r, 'k> {
             // It does not wait there, and no other node can be asked.
             ("wait", [_, count, timeout]) if self.terms.version >= 4 => {
                 arg::int(count).and(arg::int(timeout)).map(|_| Reply::Integer(0))
+            }
+            ("waitaof", [_, local, replicas, timeout]) => {
+                let numbers = arg::int(local).and(arg::int(replicas)).and(arg::int(timeout));
+                numbers.map(|_| Reply::Array(vec![Reply::Integer(0); 2]))
             }
             ("select", [_, number]) => {
                 let database = generic::number_of_database(number, self.terms.databases)?;

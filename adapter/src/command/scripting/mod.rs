@@ -141,6 +141,13 @@ static SUB_SCRIPT: &[Spec] = &[
         )
         .syntax("sha1...")
         .tips("request_policy:all_shards response_policy:agg_logical_and"),
+    Spec {
+        flags: Flags::NOSCRIPT.or(Flags::STALE),
+        ..Spec::read("show", 3, G, scripts::show).keys(Keys::None)
+    }
+    .brought_by(super::recent::VERSION)
+    .with(NONE, "8.0.0", "O(1)", "Returns the source of a script in the script cache.")
+    .syntax("sha1"),
     Spec { flags: Flags::NOSCRIPT, ..Spec::write("flush", -2, G, scripts::flush).keys(Keys::None) }
         .with(
             NONE,

@@ -111,6 +111,16 @@ pub(super) fn exists(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     })
 }
 
+/// `SCRIPT SHOW sha1`
+pub(super) fn show(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
+    let name = call.arg(2).to_ascii_lowercase();
+    let source = match name.len() {
+        40 => in_database(keyspace, SCRIPTS, || keyspace.string(&name))?,
+        _ => None,
+    };
+    source.map(Reply::Bulk).ok_or(Stop::text("NOSCRIPT No matching script."))
+}
+
 /// `SCRIPT FLUSH [ASYNC | SYNC]`
 pub(super) fn flush(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     if !is_flush(call.from(2)) {

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
-use script::{Failed, Interpreter, Library, Limit, Limits, Script};
+use script::{Api, Failed, Interpreter, Library, Limit, Limits, Script};
 
 use crate::Reply;
 use crate::error::{Outcome, Stop, StorageError};
@@ -113,18 +113,18 @@ impl Worker {
         if let Some(library) = self.libraries.get(&hash) {
             return Ok(library.clone());
         }
-        let library = self.load(source()?)?;
+        let library = self.load(source()?, Api::Current)?;
         self.libraries.insert(hash, library.clone());
         Ok(library)
     }
 
     /// Loads a library. What that may use is the same everywhere, and always: it is in no option.
-    pub(super) fn load(&mut self, source: Bytes) -> Outcome<Library> {
+    pub(super) fn load(&mut self, source: Bytes, newest: Api) -> Outcome<Library> {
         #[cfg(test)]
         {
             self.loads += 1;
         }
-        match self.interpreter.load(source) {
+        match self.interpreter.load_with(source, newest) {
             Err(Failed::OverLimit(Limit::Instructions)) => Err(LOAD_TIMEOUT),
             loaded => self.settle(loaded),
         }

@@ -2,11 +2,13 @@
 
 use super::entries::{self, Kept, Trim};
 use super::id::{Wanted, parse};
+use super::idempotence::{Message, Tracker, iid_of_content};
+use super::references::{self, Policy};
 use super::{Head, Id};
 use crate::Reply;
 use crate::command::arg::{self, is};
 use crate::command::wall_clock::to_unix_time;
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::KeyspaceMut;
@@ -22,6 +24,9 @@ const EXHAUSTED: Stop =
     Stop::text("ERR The stream has exhausted the last possible ID, unable to add more items");
 const TOO_SMALL: Stop =
     Stop::text("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+const TWO_PRODUCERS: Stop = Stop::text("ERR syntax error, IDMP/IDMPAUTO specified multiple times");
+const NOT_AUTOMATIC: Stop =
+    Stop::text("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
 const TOO_LARGE: Stop = Stop::text("ERR Elements are too large to be stored");
 /// What an entry may hold, bytes.
 const MOST_BYTES: usize = 1 << 30;
@@ -30,7 +35,10 @@ const ROUGH_LIMIT: u64 = 10_000;
 
 /// What XADD and XTRIM are told before the id.
 #[derive(Default)]
-struct Options {
+struct Options<'a> {
+    policy: Option<Policy>,
+    /// `IDMP pid iid`, or `IDMPAUTO pid`.
+    producer: Option<(&'a [u8], Option<&'a [u8]>)>,
     no_new_stream: bool,
     kept: Option<Kept>,
     is_rough: bool,
@@ -39,9 +47,10 @@ struct Options {
     id: Option<Wanted>,
 }
 
-impl Options {
-    /// Reads options up to the id of XADD, or all of them; answers what is behind.
-    fn parse<'c, 'a>(adds: bool, mut words: &'c [&'a [u8]]) -> Outcome<(Self, &'c [&'a [u8]])> {
+impl<'a> Options<'a> {
+    /// Reads options up to the id of XADD, or all of them; answers what is behind. `is_recent`: those of
+    /// [`recent::VERSION`] are accepted.
+    fn parse<'c>(adds: bool, is_recent: bool, mut words: &'c [&'a [u8]]) -> Outcome<(Self, &'c [&'a [u8]])> {
         let mut options = Self::default();
         while let [word, rest @ ..] = words {
             words = rest;
@@ -57,8 +66,21 @@ impl Options {
                 words = &rest[1..];
             } else if adds && is(word, "nomkstream") {
                 options.no_new_stream = true;
+            } else if let Some(policy) = Policy::named(word).filter(|_| is_recent && options.policy.is_none())
+            {
+                options.policy = Some(policy);
+            } else if adds && is_recent && is(word, "idmp") && rest.len() >= 2 {
+                options.set_producer(rest[0], Some(rest[1]))?;
+                words = &rest[2..];
+            } else if adds && is_recent && is(word, "idmpauto") && !rest.is_empty() {
+                options.set_producer(rest[0], None)?;
+                words = &rest[1..];
             } else if adds {
                 options.id = Some(Wanted::parse(word)?);
+                // Redis replicates an idempotent XADD with the whole id that it has chosen.
+                if options.producer.is_some() && matches!(options.id, Some(Wanted::At(_))) {
+                    return Err(NOT_AUTOMATIC);
+                }
                 break;
             } else {
                 return Err(text::SYNTAX);
@@ -68,8 +90,21 @@ impl Options {
         Ok((options, words))
     }
 
+    fn set_producer(&mut self, pid: &'a [u8], iid: Option<&'a [u8]>) -> Outcome<()> {
+        if self.producer.replace((pid, iid)).is_some() {
+            return Err(TWO_PRODUCERS);
+        }
+        let (option, missing) = match iid {
+            None if pid.is_empty() => ("IDMPAUTO", "producer"),
+            Some(_) if pid.is_empty() => ("IDMP", "producer"),
+            Some([]) => ("IDMP", "idempotent"),
+            _ => return Ok(()),
+        };
+        Err(Stop::say(format!("ERR syntax error, {option} requires a non-empty {missing} ID")))
+    }
+
     /// Reads `[~|=] threshold`.
-    fn parse_kept<'c, 'a>(&mut self, is_len: bool, words: &'c [&'a [u8]]) -> Outcome<&'c [&'a [u8]]> {
+    fn parse_kept<'c>(&mut self, is_len: bool, words: &'c [&'a [u8]]) -> Outcome<&'c [&'a [u8]]> {
         if self.kept.is_some() {
             return Err(BOTH);
         }
@@ -94,15 +129,32 @@ impl Options {
         }
     }
 
-    fn trim(&self) -> Option<Trim> {
+    /// Trims a stream if the options say so; returns the number of removed entries. The head is not saved.
+    fn trim(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head) -> Outcome<u64> {
+        let Some(to) = self.kept else { return Ok(0) };
         let roughly = self.is_rough.then(|| self.limit.unwrap_or(ROUGH_LIMIT));
-        self.kept.map(|to| Trim { to, roughly })
+        references::trim(keyspace, key, head, Trim { to, roughly }, self.policy.unwrap_or_default())
     }
 }
 
-/// `XADD key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value …]`
+/// Whether the words after the key of XADD (`adds`) or XTRIM need [`recent::VERSION`].
+pub(in crate::command) fn has_recent_options(adds: bool, words: &[&[u8]]) -> bool {
+    let is_plain = adds && words.first().is_some_and(|word| *word == b"*");
+    let is_recent = |options: Options<'_>| options.policy.is_some() || options.producer.is_some();
+    !is_plain && Options::parse(adds, true, words).is_ok_and(|(options, _)| is_recent(options))
+}
+
+/// Whether the words after the key of a replicated XADD are those of a duplicate. Redis replicates it although it has
+/// added nothing, and so with `*` instead of an id.
+pub(in crate::command) fn is_unapplied_duplicate(words: &[&[u8]]) -> bool {
+    let parsed = Options::parse(true, true, words);
+    parsed.is_ok_and(|(options, _)| options.producer.is_some() && options.id == Some(Wanted::Any))
+}
+
+/// `XADD key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMP pid iid | IDMPAUTO pid] [MAXLEN|MINID [=|~] threshold [LIMIT count]]
+/// *|id field value [field value …]`
 pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let (options, fields) = Options::parse(true, call.from(2))?;
+    let (options, fields) = Options::parse(true, recent::enabled(keyspace), call.from(2))?;
     let Some(wanted) = options.id.filter(|_| !fields.is_empty() && fields.len().is_multiple_of(2)) else {
         return Err(text::wrong_arity("xadd"));
     };
@@ -110,11 +162,24 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         return Err(ZERO);
     }
     let key = call.key();
-    let mut head = match Head::find(keyspace, key)? {
+    let found = Head::find(keyspace, key)?;
+    let mut head = match found {
         Some(head) => head,
         None if options.no_new_stream => return Ok(Reply::Null),
         None => Head::default(),
     };
+    let content = matches!(options.producer, Some((_, None))).then(|| iid_of_content(fields));
+    let content = content.unwrap_or_default();
+    let message = options.producer.map(|(pid, iid)| Message { pid, iid: iid.unwrap_or(&content) });
+    let mut tracker = Tracker::default();
+    if let (Some(message), Some(_)) = (message, found) {
+        tracker = Tracker::find(keyspace, key)?.unwrap_or_default();
+        if let (Wanted::Any, Some(id)) = (wanted, tracker.entry_of(keyspace, key, message)?) {
+            tracker.duplicates = tracker.duplicates.saturating_add(1);
+            tracker.save(keyspace, key)?;
+            return Ok(Reply::Bulk(id.text()));
+        }
+    }
     let id = new_id(&head, wanted, to_unix_time(&*keyspace)?(keyspace.now_ms()))?;
     if fields.iter().map(|field| field.len()).sum::<usize>() > MOST_BYTES {
         return Err(TOO_LARGE);
@@ -124,10 +189,11 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         head.save(keyspace, key)?;
     }
     entries::append(keyspace, key, &mut head, id, fields)?;
-    let trimmed = match options.trim() {
-        Some(trim) => trim.run(keyspace, key, &mut head)?,
-        None => 0,
-    };
+    if let Some(message) = message {
+        tracker.remember(keyspace, key, message, id)?;
+        tracker.save(keyspace, key)?;
+    }
+    let trimmed = options.trim(keyspace, key, &mut head)?;
     head.save(keyspace, key)?;
     keyspace.notify(Class::Stream, "xadd", key);
     if trimmed > 0 {
@@ -149,12 +215,11 @@ fn new_id(head: &Head, wanted: Wanted, now_ms: u64) -> Outcome<Id> {
     if id > head.last { Ok(id) } else { Err(TOO_SMALL) }
 }
 
-/// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`
+/// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED]`
 pub(super) fn xtrim(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let (options, _) = Options::parse(false, call.from(2))?;
-    let Some(trim) = options.trim() else { return Err(NO_STRATEGY) };
+    let (options, _) = Options::parse(false, recent::enabled(keyspace), call.from(2))?;
     let Some(mut head) = Head::find(keyspace, call.key())? else { return Ok(Reply::Integer(0)) };
-    let trimmed = trim.run(keyspace, call.key(), &mut head)?;
+    let trimmed = options.trim(keyspace, call.key(), &mut head)?;
     if trimmed > 0 {
         head.save(keyspace, call.key())?;
         keyspace.notify(Class::Stream, "xtrim", call.key());

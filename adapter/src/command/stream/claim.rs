@@ -43,7 +43,8 @@ impl Claim {
     ) -> Outcome<Reply> {
         // One that was pending for nobody counts as delivered once before.
         let count = before.map_or(1, |before| before.count);
-        let count = self.count.unwrap_or_else(|| count.saturating_add(u64::from(!self.only_ids)));
+        let count = if self.only_ids { count } else { Pending::count_after(keyspace, count) };
+        let count = self.count.unwrap_or(count);
         let now = Pending { consumer: self.caller, delivered: self.delivered, count };
         open.put(keyspace, entry.0, before, now)?;
         let now_ms = keyspace.now_ms();

@@ -118,6 +118,16 @@ pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Ra
     Ok(count)
 }
 
+/// The ids of a range, whose bytes do not matter.
+pub(super) fn ids(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Range) -> Outcome<Vec<Id>> {
+    let mut ids = Vec::new();
+    visit(keyspace, key, head, range, &mut |id, _| {
+        ids.push(id);
+        if (ids.len() as u64) < range.count { Flow::Continue(()) } else { Flow::Break(()) }
+    })?;
+    Ok(ids)
+}
+
 /// The id of the last entry.
 pub(super) fn last_id(keyspace: &dyn Keyspace, key: &[u8], head: &Head) -> Outcome<Option<Id>> {
     first_id(keyspace, key, head, &Range { direction: Direction::Backward, ..Range::ALL })
@@ -171,10 +181,15 @@ pub(super) fn delete(keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head
     if find(keyspace, key, id)?.is_none() {
         return Ok(false);
     }
-    keyspace.stream_remove(key, &entry_name(id))?;
-    head.len = head.len.checked_sub(1).ok_or_else(damaged)?;
+    remove(keyspace, key, head, id)?;
     head.max_deleted = head.max_deleted.max(id);
     Ok(true)
+}
+
+/// Removes an entry that exists, as trimming does: it does not count as deleted.
+pub(super) fn remove(keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head, id: Id) -> Outcome<()> {
+    head.len = head.len.checked_sub(1).ok_or_else(damaged)?;
+    keyspace.stream_remove(key, &entry_name(id))
 }
 
 /// Finds the first entry again after some were removed.
@@ -204,9 +219,14 @@ pub(super) enum Kept {
 const TOGETHER: u64 = 100;
 
 impl Trim {
+    /// The most entries that one call removes.
+    pub(super) fn limit(&self) -> u64 {
+        self.roughly.filter(|limit| *limit > 0).unwrap_or(u64::MAX)
+    }
+
     /// Removes what is to go; answers how many entries that were. The head is not saved.
     pub(super) fn run(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head) -> Outcome<u64> {
-        let limit = self.roughly.filter(|limit| *limit > 0).unwrap_or(u64::MAX);
+        let limit = self.limit();
         let excess = match self.to {
             Kept::Last(len) => head.len.saturating_sub(len).min(limit),
             Kept::From(id) if id > head.last => head.len.min(limit),

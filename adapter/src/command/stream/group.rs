@@ -195,17 +195,27 @@ pub(super) fn consumer(
 }
 
 /// The name of a consumer.
-pub(in crate::command) fn name_of(
-    keyspace: &dyn Keyspace,
-    key: &[u8],
-    group: &Group,
-    consumer: u64,
-) -> Outcome<Bytes> {
+fn name_of(keyspace: &dyn Keyspace, key: &[u8], group: &Group, consumer: u64) -> Outcome<Bytes> {
     keyspace.stream_get(key, &Part::Name(consumer).name(group.number))?.ok_or_else(damaged)
 }
 
+/// The name of the consumer that owns a pending entry; empty if the entry is released.
+pub(in crate::command) fn owner_of(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    group: &Group,
+    pending: &Pending,
+) -> Outcome<Bytes> {
+    pending.owner().map_or(Ok(Bytes::new()), |owner| name_of(keyspace, key, group, owner))
+}
+
 /// What is known of an entry that is pending.
-fn pending(keyspace: &dyn Keyspace, key: &[u8], group: &Group, id: Id) -> Outcome<Option<Pending>> {
+pub(super) fn pending(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    group: &Group,
+    id: Id,
+) -> Outcome<Option<Pending>> {
     let stored = keyspace.stream_get(key, &Part::Pending(id).name(group.number))?;
     stored.map(|stored| Pending::decode(&stored)).transpose()
 }

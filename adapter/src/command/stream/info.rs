@@ -3,11 +3,12 @@
 use super::entries::{self, Range};
 use super::group;
 use super::groups::no_group;
+use super::idempotence::Tracker;
 use super::records::{Consumer, Group};
 use super::{Head, Id};
 use crate::Reply;
 use crate::command::arg::{self, is};
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Keyspace};
 
@@ -77,6 +78,12 @@ pub(super) fn stream(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
         ("entries-added", Reply::count(head.added)),
         ("recorded-first-entry-id", Reply::Bulk(head.first.text())),
     ];
+    // These fields of Redis 8 appear only on streams that use idempotence.
+    if recent::enabled(keyspace)
+        && let Some(tracker) = Tracker::find(keyspace, key)?
+    {
+        fields.extend(tracker.info().map(|(name, value)| (name, Reply::count(value))));
+    }
     match full {
         None => {
             let edge = |direction| {
@@ -111,24 +118,26 @@ fn full_group(
     let pending = group::page(keyspace, key, &group, Id::MIN, count)?.into_iter().map(|(id, pending)| {
         Ok(Reply::Array(vec![
             Reply::Bulk(id.text()),
-            Reply::Bulk(group::name_of(keyspace, key, &group, pending.consumer)?),
+            Reply::Bulk(group::owner_of(keyspace, key, &group, &pending)?),
             Reply::count(pending.delivered),
             Reply::count(pending.count),
         ]))
     });
     let pending = pending.collect::<Outcome<_>>()?;
-    let consumers = group::consumers(keyspace, key, &group)?.into_iter();
-    let consumers =
-        consumers.map(|(name, consumer)| full_consumer(keyspace, key, &group, (name, consumer), count));
-    Ok(map(vec![
+    let consumers = group::consumers(keyspace, key, &group)?;
+    let released = group.pending.saturating_sub(consumers.iter().map(|(_, consumer)| consumer.pending).sum());
+    let consumers = consumers.into_iter().map(|named| full_consumer(keyspace, key, &group, named, count));
+    let mut fields = vec![
         ("name", Reply::Bulk(name)),
         ("last-delivered-id", Reply::Bulk(group.last.text())),
         ("entries-read", count_or_null(group.read)),
         ("lag", lag(head, &group)),
         ("pel-count", Reply::count(group.pending)),
-        ("pending", Reply::Array(pending)),
-        ("consumers", Reply::Array(consumers.collect::<Outcome<_>>()?)),
-    ]))
+    ];
+    fields.extend((released > 0).then(|| ("nacked-count", Reply::count(released))));
+    fields.push(("pending", Reply::Array(pending)));
+    fields.push(("consumers", Reply::Array(consumers.collect::<Outcome<_>>()?)));
+    Ok(map(fields))
 }
 
 fn full_consumer(

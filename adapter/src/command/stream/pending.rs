@@ -139,9 +139,7 @@ fn list(keyspace: &dyn Keyspace, key: &[u8], group: &Group, asked: &Asked<'_>) -
             if pending.idle(now_ms) >= asked.least_idle {
                 let name = match names.entry(pending.consumer) {
                     Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(place) => {
-                        place.insert(group::name_of(keyspace, key, group, pending.consumer)?)
-                    }
+                    Entry::Vacant(place) => place.insert(group::owner_of(keyspace, key, group, &pending)?),
                 };
                 found.push(row(id, &pending, name.clone(), now_ms));
             }
@@ -154,7 +152,7 @@ fn row(id: Id, pending: &Pending, consumer: bytes::Bytes, now_ms: u64) -> Reply 
     Reply::Array(vec![
         Reply::Bulk(id.text()),
         Reply::Bulk(consumer),
-        Reply::count(pending.idle(now_ms)),
+        pending.owner().map_or(Reply::Integer(-1), |_| Reply::count(pending.idle(now_ms))),
         Reply::count(pending.count),
     ])
 }

@@ -1,4 +1,4 @@
-//! XLEN, XRANGE, XREVRANGE, XDEL, XSETID.
+//! XLEN, XRANGE, XREVRANGE, XSETID.
 
 use super::entries::{self, Range};
 use super::id::{parse, parse_end, parse_start};
@@ -50,28 +50,6 @@ fn range(
     }
     let range = Range { from, to, direction, count, ..Range::ALL };
     entries::replies(&entries::read(keyspace, call.key(), &head, range)?)
-}
-
-/// `XDEL key id [id …]`
-pub(super) fn xdel(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let key = call.key();
-    let Some(mut head) = Head::find(keyspace, key)? else { return Ok(Reply::Integer(0)) };
-    let ids = call.from(2).iter().map(|id| parse(id, 0)).collect::<Outcome<Vec<Id>>>()?;
-    let (mut deleted, mut is_first) = (0, false);
-    for id in ids {
-        if entries::delete(keyspace, key, &mut head, id)? {
-            deleted += 1;
-            is_first |= id == head.first;
-        }
-    }
-    if deleted > 0 {
-        if is_first {
-            entries::find_first(keyspace, key, &mut head)?;
-        }
-        head.save(keyspace, key)?;
-        keyspace.notify(Class::Stream, "xdel", key);
-    }
-    Ok(Reply::Integer(deleted))
 }
 
 /// `XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]`

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::entries::{self, Range};
+use super::entries::{self, Entry, Range};
 use super::group::{self, OpenGroup};
 use super::id::parse;
-use super::records::{Group, Pending};
-use super::{Head, Id};
+use super::records::{Group, Pending, damaged, unpack_fields};
+use super::{Head, Id, idle};
 use crate::Reply;
 use crate::command::arg::{self, is};
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
@@ -17,6 +17,12 @@ const NOT_IN_XREAD: Stop =
     Stop::text("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.");
 const NO_NOACK: Stop =
     Stop::text("ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.");
+const NO_CLAIM: Stop =
+    Stop::text("ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.");
+const NO_PLUS: Stop = Stop::text(
+    "ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
+     specifying a proper ID, or use the > ID to get new messages. The + ID would just return an empty result set.",
+);
 const NO_GROUP: Stop = Stop::text("ERR Missing GROUP option for XREADGROUP");
 const NO_DOLLAR: Stop = Stop::text(
     "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
@@ -42,16 +48,25 @@ pub(in crate::command) struct ReadArgs<'a> {
     pub(in crate::command) group: Option<(&'a [u8], &'a [u8])>,
     /// For how long it waits if there is nothing; without a time for ever.
     pub(in crate::command) waits: Option<Option<Duration>>,
+    /// `CLAIM`: it first takes the entries that have been pending for so many milliseconds.
+    pub(in crate::command) claims: Option<u64>,
     count: u64,
     is_read_once: bool,
 }
 
 impl<'a> ReadArgs<'a> {
-    /// Reads them; the name of the command stands in front.
-    pub(in crate::command) fn parse(args: &'a [&'a [u8]]) -> Outcome<Self> {
+    /// Reads them; the name of the command stands in front. `has_claim`: that option is accepted.
+    pub(in crate::command) fn parse(args: &'a [&'a [u8]], has_claim: bool) -> Outcome<Self> {
         let in_group = args.first().is_some_and(|name| is(name, "xreadgroup"));
-        let mut parsed =
-            Self { keys: &[], ids: &[], group: None, waits: None, count: u64::MAX, is_read_once: false };
+        let mut parsed = Self {
+            keys: &[],
+            ids: &[],
+            group: None,
+            waits: None,
+            claims: None,
+            count: u64::MAX,
+            is_read_once: false,
+        };
         let mut words = args.get(1..).unwrap_or_default();
         while let [word, rest @ ..] = words {
             words = rest;
@@ -61,6 +76,12 @@ impl<'a> ReadArgs<'a> {
             } else if is(word, "count") && !rest.is_empty() {
                 // 0 and less are no limit.
                 parsed.count = u64::try_from(arg::int(rest[0])?).ok().filter(|n| *n > 0).unwrap_or(u64::MAX);
+                words = &rest[1..];
+            } else if has_claim && is(word, "claim") && !rest.is_empty() {
+                if !in_group {
+                    return Err(NO_CLAIM);
+                }
+                parsed.claims = Some(least_idle(rest[0])?);
                 words = &rest[1..];
             } else if is(word, "streams") && !rest.is_empty() {
                 if !rest.len().is_multiple_of(2) {
@@ -92,9 +113,14 @@ impl<'a> ReadArgs<'a> {
 }
 
 /// Whether a call of XREAD or XREADGROUP asks to wait.
-pub(in crate::command) fn waits(args: &[&[u8]]) -> bool {
+pub(in crate::command) fn waits(args: &[&[u8]], has_claim: bool) -> bool {
     let is_meant = args.first().is_some_and(|name| is(name, "xread") || is(name, "xreadgroup"));
-    is_meant && ReadArgs::parse(args).is_ok_and(|args| args.waits.is_some())
+    is_meant && ReadArgs::parse(args, has_claim).is_ok_and(|args| args.waits.is_some())
+}
+
+fn least_idle(text: &[u8]) -> Outcome<u64> {
+    let ms = arg::parse_i64(text).ok_or(Stop::text("ERR min-idle-time is not an integer or out of range"))?;
+    u64::try_from(ms).map_err(|_| Stop::text("ERR min-idle-time must be a positive integer"))
 }
 
 /// Milliseconds; 0 is for ever.
@@ -129,7 +155,7 @@ pub(super) fn keys(args: &[&[u8]]) -> Vec<usize> {
                 };
             }
             word if is(word, "group") => at += 3,
-            word if is(word, "block") || is(word, "count") => at += 2,
+            word if is(word, "block") || is(word, "count") || is(word, "claim") => at += 2,
             word if is(word, "noack") => at += 1,
             _ => break,
         }
@@ -144,11 +170,18 @@ fn answer(served: Vec<(Reply, Reply)>) -> Reply {
 
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key …] id [id …]`
 pub(super) fn xread(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    let args = ReadArgs::parse(call.args)?;
+    let args = ReadArgs::parse(call.args, recent::enabled(keyspace))?;
     let places = args.keys.iter().zip(args.ids);
     let places = places.map(|(key, id)| {
         let head = Head::find(keyspace, key)?;
-        Ok((*key, head, read_behind(head.as_ref(), id)?))
+        let behind = match (*id, &head) {
+            (b"+", None) if recent::enabled(keyspace) => Id::MIN,
+            (b"+", Some(head)) if recent::enabled(keyspace) => {
+                entries::last_id(keyspace, key, head)?.and_then(Id::previous).unwrap_or(Id::MIN)
+            }
+            _ => read_behind(head.as_ref(), id)?,
+        };
+        Ok((*key, head, behind))
     });
     let places = places.collect::<Outcome<Vec<_>>>()?;
     let mut served = Vec::new();
@@ -172,9 +205,10 @@ pub(in crate::command) fn read_behind(head: Option<&Head>, id: &[u8]) -> Outcome
     }
 }
 
-/// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key …] id [id …]`
+/// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key …]
+/// id [id …]`
 pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let args = ReadArgs::parse(call.args)?;
+    let args = ReadArgs::parse(call.args, recent::enabled(keyspace))?;
     let Some((name, consumer)) = args.group else { return Err(NO_GROUP) };
     let mut places = Vec::with_capacity(args.keys.len());
     for (key, id) in args.keys.iter().zip(args.ids) {
@@ -183,6 +217,7 @@ pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
         }
         places.push(match *id {
             b"$" => return Err(NO_DOLLAR),
+            b"+" if recent::enabled(keyspace) => return Err(NO_PLUS),
             b">" => None,
             // The greatest stands for new entries in Redis, too.
             id => Some(parse(id, 0)?).filter(|id| *id != Id::MAX),
@@ -200,7 +235,7 @@ pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
         let delivery = Delivery { key, head: &head, caller, args: &args };
         let entries = match behind {
             Some(id) => Some(delivery.again(keyspace, &mut open, id)?),
-            None => delivery.of_new(keyspace, &mut open)?,
+            None => delivery.of_available(keyspace, &mut open)?,
         };
         open.close(keyspace)?;
         served.extend(entries.map(|entries| (Reply::bulk(key), entries)));
@@ -232,6 +267,12 @@ fn no_such_group(key: &[u8], group: &[u8]) -> Stop {
     ))
 }
 
+/// An entry in a reply to `CLAIM`, with its idle time and the number of earlier deliveries.
+fn with_history((id, record): &Entry, idle: u64, deliveries: u64) -> Outcome<Reply> {
+    let fields = Reply::bulks(unpack_fields(record)?);
+    Ok(Reply::Array(vec![Reply::Bulk(id.text()), fields, Reply::count(idle), Reply::count(deliveries)]))
+}
+
 /// What a consumer gets of one stream.
 struct Delivery<'a> {
     key: &'a [u8],
@@ -241,14 +282,66 @@ struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
-    /// Entries that nobody in the group has got yet; none if there are none.
-    fn of_new(&self, keyspace: &mut dyn KeyspaceMut, open: &mut OpenGroup<'_>) -> Outcome<Option<Reply>> {
-        let Some(from) = open.group.last.next() else { return Ok(None) };
+    /// The entries that it claims, then new ones; none if there are none.
+    fn of_available(
+        &self,
+        keyspace: &mut dyn KeyspaceMut,
+        open: &mut OpenGroup<'_>,
+    ) -> Outcome<Option<Reply>> {
         let (most, bytes) = MOST_DELIVERED;
-        let range = Range { from, count: self.args.count.min(most), bytes, ..Range::ALL };
-        let entries = entries::read(keyspace, self.key, self.head, range)?;
+        let mut room = Range { count: self.args.count.min(most), bytes, ..Range::ALL };
+        let mut replies = match self.args.claims {
+            Some(least_idle) => self.of_idle(keyspace, open, least_idle, &mut room)?,
+            None => Vec::new(),
+        };
+        for entry in self.of_new(keyspace, open, room)? {
+            let is_detailed = self.args.claims.is_some();
+            replies.push(if is_detailed { with_history(&entry, 0, 0)? } else { entries::reply(&entry)? });
+        }
+        Ok((!replies.is_empty()).then_some(Reply::Array(replies)))
+    }
+
+    /// Claims idle entries, and subtracts them from the room.
+    fn of_idle(
+        &self,
+        keyspace: &mut dyn KeyspaceMut,
+        open: &mut OpenGroup<'_>,
+        least_idle: u64,
+        room: &mut Range,
+    ) -> Outcome<Vec<Reply>> {
+        let (now_ms, mut replies) = (keyspace.now_ms(), Vec::new());
+        for (id, before) in idle::longest(keyspace, self.key, &open.group, least_idle, room.count)? {
+            let record = entries::find(keyspace, self.key, id)?.ok_or_else(damaged)?;
+            let count = Pending::count_after(keyspace, before.count);
+            open.put(
+                keyspace,
+                id,
+                Some(before),
+                Pending { consumer: self.caller, delivered: now_ms, count },
+            )?;
+            open.consumer(keyspace, self.caller)?.active = Some(now_ms);
+            room.count -= 1;
+            room.bytes = room.bytes.saturating_sub(record.len());
+            replies.push(with_history(&(id, record), now_ms.saturating_sub(before.delivered), before.count)?);
+            if room.bytes == 0 {
+                room.count = 0;
+                break;
+            }
+        }
+        Ok(replies)
+    }
+
+    /// Entries that nobody in the group has got yet.
+    fn of_new(
+        &self,
+        keyspace: &mut dyn KeyspaceMut,
+        open: &mut OpenGroup<'_>,
+        room: Range,
+    ) -> Outcome<Vec<Entry>> {
+        let Some(from) = open.group.last.next() else { return Ok(Vec::new()) };
+        let entries = entries::read(keyspace, self.key, self.head, Range { from, ..room })?;
         if entries.is_empty() {
-            return Ok(None);
+            return Ok(entries);
         }
         let now_ms = keyspace.now_ms();
         for (id, _) in &entries {
@@ -263,7 +356,7 @@ impl Delivery<'_> {
         if !self.args.is_read_once {
             open.consumer(keyspace, self.caller)?.active = Some(now_ms);
         }
-        entries::replies(&entries).map(Some)
+        Ok(entries)
     }
 
     /// Entries that the consumer has got and not acknowledged.
@@ -277,7 +370,7 @@ impl Delivery<'_> {
                 replies.push(Reply::Array(vec![Reply::Bulk(id.text()), Reply::NullArray]));
                 continue;
             };
-            let count = before.count.saturating_add(1);
+            let count = Pending::count_after(keyspace, before.count);
             open.put(keyspace, id, Some(before), Pending { delivered: now_ms, count, ..before })?;
             bytes += record.len();
             replies.push(entries::reply(&(id, record))?);

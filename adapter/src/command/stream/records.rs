@@ -3,6 +3,7 @@
 //! | name | record |
 //! |---|---|
 //! | 0 | [`Head`] |
+//! | 0, more bytes | see [`idempotence`](super::idempotence) |
 //! | 1, id | the fields and values of an entry |
 //! | 2, name of a group | [`Group`] |
 //! | 3, number of the group, 0, name of a consumer | [`Consumer`] |
@@ -16,6 +17,7 @@ use bytes::Bytes;
 
 use super::Id;
 use crate::command::arg::meta_of;
+use crate::command::recent;
 use crate::error::{Outcome, Stop, StorageError};
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, STREAM_ENTRY};
 
@@ -99,7 +101,7 @@ pub(in crate::command) struct Group {
     pub(in crate::command) pending: u64,
     /// No entry before this one is pending.
     pub(in crate::command) first_pending: Id,
-    /// How many were ever pending.
+    /// How many were ever pending, plus how many were ever released.
     pub(in crate::command) delivered: u64,
 }
 
@@ -190,7 +192,7 @@ impl Consumer {
 /// An entry that a consumer has got and not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) struct Pending {
-    /// The number of the consumer.
+    /// The number of the consumer; see [`Pending::owner`].
     pub(in crate::command) consumer: u64,
     /// When it was delivered last, Unix milliseconds.
     pub(in crate::command) delivered: u64,
@@ -202,6 +204,9 @@ pub(in crate::command) struct Pending {
 const RELEASED: u64 = 1 << 63;
 
 impl Pending {
+    /// The highest delivery count. `XNACK … FATAL` sets it.
+    pub(super) const MOST_DELIVERIES: u64 = i64::MAX as u64;
+
     /// An entry without a consumer. Entries with a lower `order` are claimed first.
     pub(super) fn released(order: u64, count: u64) -> Self {
         Self { consumer: RELEASED | order, delivered: 0, count }
@@ -210,6 +215,12 @@ impl Pending {
     /// The number of its consumer; none if XNACK has released it.
     pub(in crate::command) fn owner(&self) -> Option<u64> {
         Some(self.consumer).filter(|number| number & RELEASED == 0)
+    }
+
+    /// A delivery count after one more delivery.
+    pub(super) fn count_after(keyspace: &dyn Keyspace, count: u64) -> u64 {
+        let most = if recent::enabled(keyspace) { Self::MOST_DELIVERIES } else { u64::MAX };
+        count.saturating_add(1).min(most)
     }
 
     pub(super) fn decode(stored: &[u8]) -> Outcome<Self> {
@@ -221,20 +232,20 @@ impl Pending {
         pack([self.consumer, self.delivered, self.count])
     }
 
-    /// For how long it has been idle, milliseconds.
+    /// For how long it has been idle, milliseconds. A released entry has been idle for ever.
     pub(super) fn idle(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.delivered)
+        self.owner().map_or(u64::MAX, |_| now_ms.saturating_sub(self.delivered))
     }
 }
 
 /// Stands for a number that there is not.
 const NONE: u64 = u64::MAX;
 
-fn pack<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
+pub(super) fn pack<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
     numbers.into_iter().flat_map(u64::to_be_bytes).collect()
 }
 
-fn unpack<const N: usize>(stored: &[u8]) -> Outcome<[u64; N]> {
+pub(super) fn unpack<const N: usize>(stored: &[u8]) -> Outcome<[u64; N]> {
     let (numbers, rest) = stored.as_chunks::<8>();
     let numbers: [[u8; 8]; N] = numbers.try_into().map_err(|_| damaged())?;
     if rest.is_empty() { Ok(numbers.map(u64::from_be_bytes)) } else { Err(damaged()) }

@@ -1,8 +1,8 @@
 //! The table of the stream commands.
 
-use crate::command::{Flags, Group, Keys, Spec};
+use crate::command::{Flags, Group, Keys, Spec, recent};
 
-use super::{add, claim, groups, info, pending, range, read};
+use super::{add, claim, delete, groups, idempotence, idle, info, pending, range, read, release};
 
 /// The cluster version that brought streams.
 pub(in crate::command) const VERSION: u16 = 4;
@@ -14,6 +14,7 @@ const SUB_KEY: Keys = Keys::Range { first: 2, last: 2, step: 1 };
 const WAITS: Flags = Flags::BLOCKING.or(Flags::MOVABLE_KEYS);
 const OF_SERVER: Flags = Flags::LOADING.or(Flags::STALE);
 
+const PER_ID_AND_GROUP: &str = "O(1) for each ID; with DELREF or ACKED, for each ID and consumer group.";
 const RANGE_COST: &str = "O(N) with N being the number of elements returned. If N is constant (e.g. always asking for the first 10 \
      elements with COUNT), you can consider it O(1).";
 const READ_GROUP_COST: &str = "For each stream mentioned: O(M) with M being the number of elements returned. If M is constant (e.g. always \
@@ -34,6 +35,16 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax("key group id...")
         .key("RW update"),
+    Spec::write("xackdel", -6, G, delete::xackdel)
+        .brought_by(recent::VERSION)
+        .with(
+            FAST,
+            "8.2.0",
+            PER_ID_AND_GROUP,
+            "Acknowledges pending messages and deletes them from the stream.",
+        )
+        .syntax("key group [condition(KEEPREF | DELREF | ACKED)] IDS(numids:integer id...)")
+        .key("RW update delete"),
     Spec::write("xadd", -5, G, add::xadd)
         .brought_by(VERSION)
         .with(
@@ -44,7 +55,8 @@ pub static COMMANDS: &[Spec] = &[
             "Appends a new message to a stream. Creates the key if it doesn't exist.",
         )
         .syntax(
-            "key [NOMKSTREAM@6.2.0] [trim(strategy(MAXLEN | MINID@6.2.0) [operator(equal== | \
+            "key [NOMKSTREAM@6.2.0] [condition(KEEPREF | DELREF | ACKED)@8.2.0] [idmp(IDMPAUTO pid | \
+             IDMP(pid iid))@8.6.0] [trim(strategy(MAXLEN | MINID@6.2.0) [operator(equal== | \
              approximately=~)] threshold [LIMIT count@6.2.0])] id-selector(auto-id=* | id) \
              data(field value)...",
         )
@@ -54,6 +66,8 @@ pub static COMMANDS: &[Spec] = &[
         .history(&[
             ("6.2.0", "Added the `NOMKSTREAM` option, `MINID` trimming strategy and the `LIMIT` option."),
             ("7.0.0", "Added support for the `<ms>-*` explicit ID form."),
+            ("8.2.0", "Added the `KEEPREF`, `DELREF` and `ACKED` options."),
+            ("8.6.0", "Added the `IDMP` and `IDMPAUTO` options."),
         ]),
     Spec::write("xautoclaim", -6, G, claim::xautoclaim)
         .brought_by(VERSION)
@@ -72,6 +86,11 @@ pub static COMMANDS: &[Spec] = &[
             "Added an element to the reply array, containing deleted entries the command cleared \
              from the PEL",
         )]),
+    Spec::write("xcfgset", -2, G, idempotence::xcfgset)
+        .brought_by(recent::VERSION)
+        .with(FAST, "8.6.0", "O(1)", "Sets how long and how many idempotent messages a stream remembers.")
+        .syntax("key [IDMP-DURATION idmp-duration:integer] [IDMP-MAXSIZE idmp-maxsize:integer]")
+        .key("RW update"),
     Spec::write("xclaim", -6, G, claim::xclaim)
         .brought_by(VERSION)
         .with(
@@ -87,7 +106,7 @@ pub static COMMANDS: &[Spec] = &[
         )
         .key("RW update")
         .tips("nondeterministic_output"),
-    Spec::write("xdel", -3, G, range::xdel)
+    Spec::write("xdel", -3, G, delete::xdel)
         .brought_by(VERSION)
         .with(
             FAST,
@@ -97,6 +116,37 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax("key id...")
         .key("RW delete"),
+    Spec::write("xdelex", -5, G, delete::xdelex)
+        .brought_by(recent::VERSION)
+        .with(
+            FAST,
+            "8.2.0",
+            PER_ID_AND_GROUP,
+            "Deletes messages, with control over their pending references.",
+        )
+        .syntax("key [condition(KEEPREF | DELREF | ACKED)] IDS(numids:integer id...)")
+        .key("RW delete"),
+    Spec::write("xidmprecord", 5, G, idempotence::xidmprecord)
+        .brought_by(recent::VERSION)
+        .with(FAST.or(Flags::DENYOOM), "8.6.2", "O(1)", "Records the idempotent ID of an existing message.")
+        .syntax("key pid iid stream-id")
+        .key("RW update"),
+    Spec::write("xnack", -7, G, release::xnack)
+        .brought_by(recent::VERSION)
+        .with(
+            FAST,
+            "8.8.0",
+            "O(1) for each ID.",
+            "Releases pending messages, so that any consumer can claim them.",
+        )
+        .syntax("key group mode(SILENT | FAIL | FATAL) IDS(numids:integer id...) [RETRYCOUNT count] [FORCE]")
+        .key("RW update"),
+    Spec::read(CLAIMABLE, 4, G, idle::claimable).brought_by(recent::VERSION).with(
+        Flags::INTERNAL.or(Flags::SLOW),
+        "7.4.0",
+        "O(N) with N being the number of pending entries.",
+        "The time until a pending entry of a group can be claimed",
+    ),
     Spec { subcommands: XGROUP, ..Spec::front("xgroup", -2, G, NONE) }.with(
         NONE,
         "5.0.0",
@@ -172,8 +222,8 @@ pub static COMMANDS: &[Spec] = &[
              until a message is available otherwise.",
         )
         .syntax(
-            "GROUP group-block(group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] \
-             STREAMS(key... id...)",
+            "GROUP group-block(group consumer) [COUNT count] [BLOCK milliseconds] \
+             [CLAIM min-idle-time:integer@8.4.0] [NOACK] STREAMS(key... id...)",
         )
         .keys_behind("STREAMS", 4, "RO access"),
     Spec::read("xrevrange", -4, G, range::xrevrange)
@@ -207,7 +257,7 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax(
             "key trim(strategy(MAXLEN | MINID@6.2.0) [operator(equal== | approximately=~)] threshold \
-             [LIMIT count@6.2.0])",
+             [LIMIT count@6.2.0] [condition(KEEPREF | DELREF | ACKED)@8.2.0])",
         )
         .key("RW delete")
         .tips("nondeterministic_output")
@@ -216,6 +266,8 @@ pub static COMMANDS: &[Spec] = &[
 
 /// The internal command that tells which groups have something to read.
 pub(super) const UNREAD: &str = "raft.unread";
+/// The internal command that tells a blocked `XREADGROUP … CLAIM` when to try again.
+pub(in crate::command) const CLAIMABLE: &str = "raft.claimable";
 
 static XGROUP: &[Spec] = &[
     Spec::write("create", -5, G, groups::create)

@@ -1,7 +1,7 @@
 //! The stream commands, where the differential test cannot show it.
 
 use crate::command::write;
-use crate::keyspace::{Keyspace, KeyspaceMut};
+use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
 use crate::memory::transcript::run;
 use crate::snapshot::digest_keyspace;
@@ -126,4 +126,54 @@ fn a_group_is_behind_by_what_it_has_not_read() {
     assert_eq!(lag(&mut keyspace), "Integer(2");
     all(&mut keyspace, &["XDEL s 21"]);
     assert_eq!(lag(&mut keyspace), "Null", "nobody can tell");
+}
+
+#[test]
+fn idempotent_messages_expire_and_their_records_are_freed() {
+    let records = |keyspace: &MemoryKeyspace| {
+        let mut count = 0;
+        let mut visit = |_: &[u8], _: &[u8]| {
+            count += 1;
+            Flow::Continue(())
+        };
+        keyspace.stream_visit(b"s", &[0, 1], &[1], Direction::Forward, &mut visit).unwrap();
+        count
+    };
+    let mut keyspace = MemoryKeyspace::new(1000);
+    for producer in 0..20 {
+        all(&mut keyspace, &[&format!("XADD s IDMP p{producer} i * f v")]);
+    }
+    assert_eq!(records(&keyspace), 60);
+    keyspace.set_now(100_999);
+    assert_eq!(run(&mut keyspace, "XADD s IDMP p3 i * f v"), "'1000-3'");
+    keyspace.set_now(101_000);
+    assert_eq!(run(&mut keyspace, "XADD s IDMP p3 i * f v"), "'101000-0'");
+    all(&mut keyspace, &["XCFGSET s IDMP-MAXSIZE 100"]);
+    // The other producers never return.
+    for message in 0..150 {
+        all(&mut keyspace, &[&format!("XADD s IDMP p3 m{message} * f v")]);
+    }
+    assert_eq!(records(&keyspace), 1 + 2 * 100);
+    // A replica takes the id that its source has chosen, even if it still remembers the message.
+    assert_eq!(run(&mut keyspace, "XADD s IDMP p3 m149 101001-0 f v"), "'101001-0'");
+    assert_eq!(all(&mut keyspace, &["COPY s t", "XADD t IDMP p3 m149 * f v"]), "'101001-0'");
+}
+
+#[test]
+fn claims_and_trimming_cross_pages() {
+    let mut keyspace = MemoryKeyspace::new(1000);
+    all(&mut keyspace, &["XGROUP CREATE s g 0 MKSTREAM"]);
+    for id in 1..=2500 {
+        all(&mut keyspace, &[&format!("XADD s {id} f v")]);
+    }
+    all(&mut keyspace, &["XREADGROUP GROUP g c COUNT 2400 STREAMS s >", "XCLAIM s g c 0 1500 IDLE 500"]);
+    all(&mut keyspace, &["XNACK s g FAIL IDS 3 2300 2000 7", "XDEL s 2000"]);
+    let claimed = run(&mut keyspace, "XREADGROUP GROUP g d COUNT 4 CLAIM 0 STREAMS s >");
+    let ids: Vec<&str> = claimed.split('\'').filter(|word| word.ends_with("-0")).collect();
+    assert_eq!(ids, ["2300-0", "7-0", "1500-0", "1-0"]);
+    all(&mut keyspace, &["XACK s g 300 1300 2399"]);
+    assert_eq!(run(&mut keyspace, "XTRIM s MAXLEN ~ 0 LIMIT 2 ACKED"), ":2");
+    assert_eq!(run(&mut keyspace, "XTRIM s MAXLEN 0 ACKED"), ":1");
+    assert_eq!(run(&mut keyspace, "XTRIM s MINID 2398 DELREF"), ":2394");
+    assert!(run(&mut keyspace, "XPENDING s g").starts_with("*[:3 '2000-0' '2400-0'"));
 }

@@ -50,7 +50,7 @@ pub(super) fn incrbyfloat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Ou
 }
 
 /// The number that a string holds; none if the key is missing.
-fn number<T>(
+pub(super) fn number<T>(
     keyspace: &dyn KeyspaceMut,
     key: &[u8],
     meta: Option<Meta>,

@@ -24,6 +24,11 @@ impl<'a> Expiry<'a> {
             .map(|(_, seconds, absolute)| Self { text, seconds, absolute })
     }
 
+    /// Whether both came from the same option. The last of those wins; different options exclude each other.
+    pub(super) fn same_option(&self, other: &Self) -> bool {
+        (self.seconds, self.absolute) == (other.seconds, other.absolute)
+    }
+
     /// The deadline, in log time. `command` is the name in the error's text.
     pub(super) fn deadline(&self, keyspace: &dyn Keyspace, command: &str) -> Outcome<u64> {
         let now_ms = keyspace.now_ms();

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 
 use super::expiry::Expiry;
+use super::options::SetOptions;
 use crate::Reply;
 use crate::command::arg::{is, meta_of};
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::Outcome;
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, Meta};
@@ -16,101 +17,48 @@ pub(super) fn get(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
 }
 
 /// The meta and the value of a key that must be a string if it is there.
-fn value_of(keyspace: &(impl Keyspace + ?Sized), key: &[u8]) -> Outcome<(Option<Meta>, Option<Bytes>)> {
+pub(super) fn value_of(
+    keyspace: &(impl Keyspace + ?Sized),
+    key: &[u8],
+) -> Outcome<(Option<Meta>, Option<Bytes>)> {
     let meta = meta_of(keyspace, key, Kind::String)?;
     let value = if meta.is_some() { keyspace.string(key)? } else { None };
     Ok((meta, value))
 }
 
 /// Says that a string was set, and whether it was given a deadline.
-fn notify_set(keyspace: &mut dyn KeyspaceMut, key: &[u8], expires: bool) {
+pub(super) fn notify_set(keyspace: &mut dyn KeyspaceMut, key: &[u8], expires: bool) {
     keyspace.notify(Class::String, "set", key);
     if expires {
         keyspace.notify(Class::Generic, "expire", key);
     }
 }
 
-/// What SET does about a key that is there, or is not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Condition {
-    Always,
-    IfMissing,
-    IfPresent,
-}
-
-/// The options of SET.
-struct SetOptions<'a> {
-    condition: Condition,
-    get: bool,
-    keep_deadline: bool,
-    expiry: Option<Expiry<'a>>,
-}
-
-impl<'a> SetOptions<'a> {
-    fn parse(mut args: &[&'a [u8]]) -> Outcome<Self> {
-        let mut options =
-            Self { condition: Condition::Always, get: false, keep_deadline: false, expiry: None };
-        while let [option, rest @ ..] = args {
-            args = rest;
-            if is(option, "nx") && options.condition != Condition::IfPresent {
-                options.condition = Condition::IfMissing;
-            } else if is(option, "xx") && options.condition != Condition::IfMissing {
-                options.condition = Condition::IfPresent;
-            } else if is(option, "get") {
-                options.get = true;
-            } else if is(option, "keepttl") && options.expiry.is_none() {
-                options.keep_deadline = true;
-            } else {
-                let (text, rest) = rest.split_first().ok_or(text::SYNTAX)?;
-                let expiry = Expiry::option(option, text).ok_or(text::SYNTAX)?;
-                if options.keep_deadline
-                    || options.expiry.is_some_and(|earlier| !earlier.same_option(&expiry))
-                {
-                    return Err(text::SYNTAX);
-                }
-                options.expiry = Some(expiry);
-                args = rest;
-            }
-        }
-        Ok(options)
-    }
-}
-
-impl Expiry<'_> {
-    /// Whether both came from the same option; the last of those wins, different ones exclude each other.
-    fn same_option(&self, other: &Self) -> bool {
-        (self.seconds, self.absolute) == (other.seconds, other.absolute)
-    }
-}
-
-/// `SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT … | PXAT … | KEEPTTL]`
+/// `SET key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] [EX seconds | PX milliseconds |
+/// EXAT … | PXAT … | KEEPTTL]`
 pub(super) fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, value) = (call.key(), call.arg(2));
-    let options = SetOptions::parse(call.from(3))?;
+    let options = SetOptions::parse(call.from(3), recent::enabled(keyspace))?;
     let deadline = options.expiry.map(|expiry| expiry.deadline(&*keyspace, "set")).transpose()?;
-    if options.condition == Condition::Always && !options.get && !options.keep_deadline {
+    if !options.reads_key() {
         // The common form needs to read nothing.
         keyspace.string_put(key, value, deadline)?;
         notify_set(keyspace, key, deadline.is_some());
         return Ok(Reply::OK);
     }
     let (meta, old) = if options.get { value_of(keyspace, key)? } else { (keyspace.meta(key)?, None) };
-    let refused = match options.condition {
-        Condition::Always => false,
-        Condition::IfMissing => meta.is_some(),
-        Condition::IfPresent => meta.is_none(),
-    };
-    if !refused {
-        let kept = meta.filter(|_| options.keep_deadline).and_then(|meta| meta.deadline);
-        keyspace.string_put(key, value, deadline.or(kept))?;
+    let is_allowed = options.allows(meta)
+        && options.comparison.map_or(Ok(true), |comparison| comparison.holds(keyspace, key, meta))?;
+    if is_allowed {
+        keyspace.string_put(key, value, deadline.or(options.kept_deadline(meta)))?;
         notify_set(keyspace, key, deadline.is_some());
     }
     Ok(if options.get {
         Reply::bulk_or_null(old)
-    } else if refused {
-        Reply::Null
-    } else {
+    } else if is_allowed {
         Reply::OK
+    } else {
+        Reply::Null
     })
 }
 

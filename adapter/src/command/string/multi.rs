@@ -1,8 +1,11 @@
 //! Whole values of several keys.
 
+use super::get_set::notify_set;
+use super::options::SetOptions;
 use crate::Reply;
+use crate::command::arg::parse_i64;
 use crate::command::{Call, text};
-use crate::error::Outcome;
+use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
 
@@ -30,6 +33,29 @@ pub(super) fn msetnx(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
         return Ok(Reply::Integer(0));
     }
     put_all(keyspace, pairs)?;
+    Ok(Reply::Integer(1))
+}
+
+/// `MSETEX numkeys key value [key value …] [NX | XX] [EX seconds | PX milliseconds | EXAT … | PXAT … | KEEPTTL]`
+pub(super) fn msetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
+    let count = parse_i64(call.arg(1)).filter(|count| (1..=i32::MAX.into()).contains(count));
+    let count = count.ok_or(Stop::text("ERR invalid numkeys value"))? as usize;
+    let split = call.from(2).split_at_checked(2 * count);
+    let (pairs, options) = split.ok_or(Stop::text("ERR wrong number of key-value pairs"))?;
+    let options = SetOptions::parse(options, false)?;
+    if options.get {
+        return Err(text::SYNTAX);
+    }
+    let deadline = options.expiry.map(|expiry| expiry.deadline(&*keyspace, "msetex")).transpose()?;
+    let meta_of = |pair: &[&[u8]]| if options.reads_key() { keyspace.meta(pair[0]) } else { Ok(None) };
+    let metas = gather(pairs.chunks_exact(2).map(meta_of))?;
+    if !metas.iter().all(|meta| options.allows(*meta)) {
+        return Ok(Reply::Integer(0));
+    }
+    for (pair, meta) in pairs.chunks_exact(2).zip(metas) {
+        keyspace.string_put(pair[0], pair[1], deadline.or(options.kept_deadline(meta)))?;
+        notify_set(keyspace, pair[0], deadline.is_some());
+    }
     Ok(Reply::Integer(1))
 }
 

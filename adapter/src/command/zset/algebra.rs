@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Reply;
 use crate::command::arg::{self, int_at_least, is};
-use crate::command::{Call, text};
+use crate::command::{Call, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Flow, Keyspace, KeyspaceMut, gather};
 
@@ -29,24 +29,31 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights of the sources that have the member.
+    Count,
 }
 
 impl Aggregate {
+    /// What a member's score in a source counts as, before it is weighted.
+    fn input(self, score: f64) -> f64 {
+        if matches!(self, Self::Count) { 1.0 } else { score }
+    }
+
     fn of(self, score: f64, other: f64) -> f64 {
         match self {
-            Self::Sum => number(score + other),
+            Self::Sum | Self::Count => number(score + other),
             Self::Min => score.min(other),
             Self::Max => score.max(other),
         }
     }
 }
 
-/// `ZUNION numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
+/// `ZUNION numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX|COUNT] [WITHSCORES]`
 pub(super) fn zunion(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     answer(keyspace, call, "zunion", Operation::Union)
 }
 
-/// `ZINTER numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]`
+/// `ZINTER numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX|COUNT] [WITHSCORES]`
 pub(super) fn zinter(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     answer(keyspace, call, "zinter", Operation::Inter)
 }
@@ -62,12 +69,12 @@ fn answer(keyspace: &dyn Keyspace, call: &Call<'_>, name: &str, operation: Opera
     Ok(if request.with_scores { with_scores(result) } else { members(result) })
 }
 
-/// `ZUNIONSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
+/// `ZUNIONSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX|COUNT]`
 pub(super) fn zunionstore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     answer_count(keyspace, call, "zunionstore", Operation::Union)
 }
 
-/// `ZINTERSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX]`
+/// `ZINTERSTORE destination numkeys key [key …] [WEIGHTS weight …] [AGGREGATE SUM|MIN|MAX|COUNT]`
 pub(super) fn zinterstore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     answer_count(keyspace, call, "zinterstore", Operation::Inter)
 }
@@ -100,6 +107,13 @@ pub(super) fn zintercard(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
     Ok(Reply::count(count.min(most)))
 }
 
+/// Whether the arguments from `numkeys` on say `AGGREGATE COUNT`.
+pub(in crate::command) fn aggregates_counts(args: &[&[u8]]) -> bool {
+    let keys = args.first().and_then(|count| usize::try_from(arg::parse_i64(count)?).ok());
+    let options = keys.and_then(|keys| args.get(keys + 1..)).unwrap_or_default();
+    options.windows(2).any(|pair| is(pair[0], "aggregate") && is(pair[1], "count"))
+}
+
 struct Request<'a> {
     operation: Operation,
     sources: Vec<Source<'a>>,
@@ -130,11 +144,11 @@ impl<'a> Request<'a> {
             keys.iter().zip(metas).map(|(key, meta)| Source::new(key, meta)).collect::<Outcome<Vec<_>>>()?;
         let mut request =
             Self { operation, sources, aggregate: Aggregate::Sum, with_scores: false, limit: 0 };
-        request.parse_options(options, stores)?;
+        request.parse_options(options, stores, recent::enabled(keyspace))?;
         Ok(request)
     }
 
-    fn parse_options(&mut self, mut options: &[&[u8]], stores: bool) -> Outcome<()> {
+    fn parse_options(&mut self, mut options: &[&[u8]], stores: bool, has_count: bool) -> Outcome<()> {
         let weighs = matches!(self.operation, Operation::Union | Operation::Inter);
         let counts = self.operation == Operation::InterCard;
         while let [option, rest @ ..] = options {
@@ -150,6 +164,7 @@ impl<'a> Request<'a> {
                     word if is(word, "sum") => Aggregate::Sum,
                     word if is(word, "min") => Aggregate::Min,
                     word if is(word, "max") => Aggregate::Max,
+                    word if has_count && is(word, "count") => Aggregate::Count,
                     _ => return Err(text::SYNTAX),
                 };
                 &rest[1..]
@@ -196,7 +211,7 @@ impl<'a> Request<'a> {
         gather(self.by_size().iter().map(|source| {
             source.visit(keyspace, |members| {
                 for (member, score) in members {
-                    let score = source.weighted(score);
+                    let score = source.weighted(self.aggregate.input(score));
                     scores
                         .entry(member)
                         .and_modify(|sum| *sum = self.aggregate.of(*sum, score))
@@ -220,7 +235,7 @@ impl<'a> Request<'a> {
         };
         smallest.visit(keyspace, |mut members| {
             for (_, score) in &mut members {
-                *score = smallest.weighted(*score);
+                *score = smallest.weighted(self.aggregate.input(*score));
             }
             for other in others {
                 let scores = other.scores(keyspace, &members)?;
@@ -229,7 +244,8 @@ impl<'a> Request<'a> {
                     .zip(scores)
                     .filter_map(|((member, score), other_score)| {
                         // Not a number stays so here: Redis lets a sum become 0 by it, and MIN and MAX pass it by.
-                        Some((member, self.aggregate.of(score, other.weight * other_score?)))
+                        let other_score = other.weight * self.aggregate.input(other_score?);
+                        Some((member, self.aggregate.of(score, other_score)))
                     })
                     .collect();
             }

@@ -58,8 +58,8 @@ pub(super) fn zlexcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Rep
     }
 }
 
-/// `ZSCAN key cursor [MATCH pattern] [COUNT count]`: Redis answers a small sorted set whole and by score, whatever
-/// `COUNT` says. Here too, at the beginning of an iteration: one that has begun goes on in hash order.
+/// `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`: Redis answers a small sorted set whole and by score,
+/// whatever `COUNT` says. Here too, at the beginning of an iteration: one that has begun goes on in hash order.
 pub(super) fn zscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let Some(args) = scan::parse_for_key(keyspace, call, Kind::SortedSet)? else {
         return Ok(scan::empty());
@@ -76,7 +76,7 @@ pub(super) fn zscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
                 if !is_small {
                     return Flow::Break(());
                 }
-                pager.offer(Point(0), member, |items| add_scored(items, member, score))
+                pager.offer(Point(0), member, |items| add_scored(items, member, score, args.names_only))
             },
         )?;
         if is_small {
@@ -86,10 +86,12 @@ pub(super) fn zscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     page_in_hash_order(keyspace, call.key(), &args)
 }
 
-fn add_scored(items: &mut Vec<Reply>, member: &[u8], score: f64) {
-    // Scores are bulk strings here, also in RESP3.
+fn add_scored(items: &mut Vec<Reply>, member: &[u8], score: f64, names_only: bool) {
     items.push(Reply::bulk(member));
-    items.push(Reply::Bulk(Bytes::from(format_f64(score))));
+    if !names_only {
+        // Scores are bulk strings here, also in RESP3.
+        items.push(Reply::Bulk(Bytes::from(format_f64(score))));
+    }
 }
 
 /// `ZSCAN` as it was before cluster version 4, small or not: what scripts of that time have read.
@@ -106,7 +108,7 @@ fn page_in_hash_order(keyspace: &dyn Keyspace, key: &[u8], args: &ScanArgs<'_>) 
     };
     let mut pager = Pager::new(args);
     keyspace.zset_visit(key, from, &mut |point, member, score| {
-        pager.offer(point, member, |items| add_scored(items, member, score))
+        pager.offer(point, member, |items| add_scored(items, member, score, args.names_only))
     })?;
     Ok(pager.reply())
 }

@@ -71,7 +71,7 @@ pub static COMMANDS: &[Spec] = &[
              the cursor to return back to 0. N is the number of elements inside the collection.",
             "Iterates over members and scores of a sorted set.",
         )
-        .syntax("key cursor [MATCH pattern] [COUNT count]")
+        .syntax("key cursor [MATCH pattern] [COUNT count] [NOSCORES]")
         .tips("nondeterministic_output"),
     Spec::read("zrandmember", -2, Group::SortedSet, read::zrandmember)
         .with(
@@ -275,7 +275,7 @@ pub static COMMANDS: &[Spec] = &[
              being the number of elements in the resulting sorted set.",
             "Returns the union of multiple sorted sets.",
         )
-        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX)] [WITHSCORES]"),
+        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]"),
     Spec::read("zinter", -3, Group::SortedSet, algebra::zinter)
         .keys(Keys::Counted { count: 1, extra: 0 })
         .with(
@@ -286,7 +286,7 @@ pub static COMMANDS: &[Spec] = &[
              set.",
             "Returns the intersect of multiple sorted sets.",
         )
-        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX)] [WITHSCORES]"),
+        .syntax("numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]"),
     Spec::read("zdiff", -3, Group::SortedSet, algebra::zdiff)
         .keys(Keys::Counted { count: 1, extra: 0 })
         .with(
@@ -316,7 +316,7 @@ pub static COMMANDS: &[Spec] = &[
              being the number of elements in the resulting sorted set.",
             "Stores the union of multiple sorted sets in a key.",
         )
-        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX)]")
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)]")
         .key("OW update")
         .key("RO access"),
     Spec::write("zinterstore", -4, Group::SortedSet, algebra::zinterstore)
@@ -329,7 +329,7 @@ pub static COMMANDS: &[Spec] = &[
              set.",
             "Stores the intersect of multiple sorted sets in a key.",
         )
-        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX)]")
+        .syntax("destination numkeys key... [WEIGHTS weight...] [AGGREGATE(SUM | MIN | MAX | COUNT@8.8.0)]")
         .key("OW update")
         .key("RO access"),
     Spec::write("zdiffstore", -4, Group::SortedSet, algebra::zdiffstore)

@@ -66,6 +66,7 @@ pub(super) fn clients(shared: &Shared, text: &mut String) {
             ("blocked_clients", &(shared.blocked.len() + shared.pause.waiting())),
             ("tracking_clients", &shared.tracking.totals().clients),
             ("pubsub_clients", &shared.clients.subscribers()),
+            ("watching_clients", &shared.clients.watching()),
             ("clients_in_timeout_table", &shared.blocked.with_timeout()),
             ("total_blocking_keys", &shared.blocked.keys()),
             ("total_blocking_keys_on_nokey", &shared.blocked.keys_of_groups()),

@@ -178,17 +178,28 @@ pub(super) fn put_id(body: &mut Vec<u8>, id: Id) {
 fn put_group(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], group: &Group) -> Outcome<()> {
     let pending = group::page(keyspace, key, group, Id::MIN, u64::MAX)?;
     put_length(body, pending.len() as u64);
-    for (id, pending) in pending {
+    for (id, pending) in &pending {
         body.extend_from_slice(&id.to_bytes());
         body.extend_from_slice(&pending.delivered.to_le_bytes());
         put_length(body, pending.count);
     }
-    let consumers = group::consumers(keyspace, key, group)?;
-    put_length(body, consumers.len() as u64);
-    for (name, consumer) in consumers {
-        put_string(body, &name);
-        body.extend_from_slice(&consumer.seen.to_le_bytes());
+    let mut consumers = Vec::new();
+    for (name, consumer) in group::consumers(keyspace, key, group)? {
         let ids = group::ids_of(keyspace, key, group, consumer.number, Id::MIN, u64::MAX)?;
+        consumers.push((name, consumer.seen, ids));
+    }
+    // This format needs an owner for every entry. Released ones go to the consumer with the empty name, which sorts first.
+    let released: Vec<Id> =
+        pending.iter().filter(|(_, pending)| pending.owner().is_none()).map(|(id, _)| *id).collect();
+    match consumers.first_mut() {
+        Some((name, _, ids)) if name.is_empty() => ids.extend(released),
+        _ if released.is_empty() => {}
+        _ => consumers.insert(0, (Bytes::new(), 0, released)),
+    }
+    put_length(body, consumers.len() as u64);
+    for (name, seen, ids) in consumers {
+        put_string(body, &name);
+        body.extend_from_slice(&seen.to_le_bytes());
         put_length(body, ids.len() as u64);
         ids.into_iter().for_each(|id| body.extend_from_slice(&id.to_bytes()));
     }

@@ -39,7 +39,7 @@ fn ours(spec: &Spec) -> (i64, Vec<String>, [i64; 3]) {
         Keys::None => [0, 0, 0],
         Keys::Range { first, last, step } => [first, last, step].map(i64::from),
         // The first key is told by position; the others are movable.
-        Keys::Counted { .. } | Keys::Found(_) => [1, 1, 1],
+        Keys::Counted { .. } | Keys::CountedPairs | Keys::Found(_) => [1, 1, 1],
     };
     (i64::from(spec.arity), flags.collect(), positions)
 }

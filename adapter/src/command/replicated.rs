@@ -1,0 +1,84 @@
+//! Adapts the commands in a replication stream or an AOF of Redis or Valkey, where executing them as a client's commands
+//! would fail or give another result.
+
+use bytes::Bytes;
+
+use super::arg::{is, parse_i64};
+use super::hash::LAST_DEADLINE;
+use super::number::format_u64;
+use super::stream;
+
+/// The command to execute for a replicated one; none if it has changed nothing at its source.
+pub fn translate(mut args: Vec<Bytes>) -> Option<Vec<Bytes>> {
+    match &mut args[..] {
+        [name, _, words @ ..] if is(name, "xadd") => {
+            let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
+            if stream::is_unapplied_duplicate(&words) {
+                return None;
+            }
+        }
+        [name, _, deadline, ..] if is(name, "hpexpireat") => clamp(deadline),
+        [name, ..] if is(name, "hsetex") => keep_last_expiry(&mut args),
+        _ => {}
+    }
+    Some(args)
+}
+
+/// Valkey accepts any deadline for a field. Here, as in Redis, the last one is in the year 4199.
+fn clamp(deadline: &mut Bytes) {
+    if parse_i64(deadline).is_some_and(|deadline| deadline > LAST_DEADLINE.cast_signed()) {
+        *deadline = format_u64(LAST_DEADLINE);
+    }
+}
+
+/// Valkey lets a client repeat an option of `HSETEX`, and replicates all of them. The last one counts.
+fn keep_last_expiry(args: &mut Vec<Bytes>) {
+    let Some(fields) = args.iter().skip(2).position(|word| is(word, "fields")).map(|at| at + 2) else {
+        return;
+    };
+    let is_timed = |word: &Bytes| ["ex", "px", "exat", "pxat"].iter().any(|option| is(word, option));
+    let Some(last) = (2..fields).rfind(|at| is_timed(&args[*at]) || is(&args[*at], "keepttl")) else {
+        return;
+    };
+    if is(&args[last], "pxat") {
+        clamp(&mut args[last + 1]);
+    }
+    for at in (2..last).rev() {
+        if is_timed(&args[at]) {
+            args.drain(at..(at + 2).min(last));
+        } else if is(&args[at], "keepttl") {
+            args.remove(at);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn split(line: &'static str) -> Vec<Bytes> {
+        line.split(' ').map(Bytes::from).collect()
+    }
+
+    #[test]
+    fn only_what_would_execute_differently_is_changed() {
+        for line in [
+            "SET k v",
+            "XADD s * idmp p",
+            "XADD s IDMP p i 5-0 f v",
+            "HPEXPIREAT h 5 FIELDS 1 f",
+            "HSETEX h FIELDS 2 ex 1 ex 2 PXAT 5",
+            "HSETEX h",
+        ] {
+            assert_eq!(translate(split(line)), Some(split(line)));
+        }
+        assert_eq!(translate(split("xadd s maxlen 5 idmpauto p * f v")), None);
+        for (line, expected) in [
+            ("hpexpireat h 9223372036854775807 fields 1 f", "hpexpireat h 70368744177663 fields 1 f"),
+            ("hsetex h ex 9 PXAT 99999999999999 fields 1 f v", "hsetex h PXAT 70368744177663 fields 1 f v"),
+            ("hsetex h keepttl keepttl fields 1 f v", "hsetex h keepttl fields 1 f v"),
+        ] {
+            assert_eq!(translate(split(line)), Some(split(expected)));
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! What clients of Redis 7.4 and 8 rely on besides replies to data commands.
+
+use std::process::Command;
+
+use tests::ask::wait_for;
+use tests::cluster::Cluster;
+use tests::engine::Engine;
+use tests::raw::Client;
+use tests::solo::Solo;
+
+use super::text;
+
+#[test]
+fn redis_py_caches_on_the_client_and_sees_writes_through_another_node() {
+    let cluster = Cluster::start(&[Engine::Embedded; 3]);
+    let python = std::env::var("PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/commands/client_side_caching.py");
+    let ports = [1, 2].map(|index| cluster.nodes[index].port.to_string());
+    let output = Command::new(python).arg(program).args(ports).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+fn the_server_is_redis_7_4_to_clients_and_scripts() {
+    let node = Solo::start(&[]);
+    let mut client = node.client();
+    assert_eq!(node.info("redis_version"), "7.4.0");
+    assert!(client.ask("HELLO 2").contains(r#""version", "7.4.0""#));
+    client.check(&[
+        (
+            "EVAL return{redis.REDIS_VERSION,redis.REDIS_VERSION_NUM,server==redis} 0",
+            r#"["7.4.0", :459776, :1]"#,
+        ),
+        ("XADD s 1 f v", r#""1-0""#),
+        ("EVAL return(server.call('XREAD','BLOCK',0,'STREAMS','s','$')) 0", "null"),
+        ("EVAL return#server.call('XREAD','BLOCK',0,'STREAMS','s','+') 0", ":1"),
+        ("EVAL return(server.call('WAITAOF',0,1,0)) 0", "[:0, :0]"),
+        ("CONFIG GET server-cpulist", r#"["server-cpulist", ""]"#),
+        ("CONFIG SET hide-user-data-from-log no", "+OK"),
+        ("CLIENT KILL MAXAGE 0", "-ERR maxage should be greater than 0"),
+        ("CLIENT KILL MAXAGE 100000", ":0"),
+        ("SCRIPT SHOW 0123456789012345678901234567890123456789", "-NOSCRIPT No matching script."),
+    ]);
+    let sha = text(&client.call(&[b"SCRIPT", b"LOAD", b"return 1"]));
+    assert_eq!(client.ask(&format!("SCRIPT SHOW {}", sha.to_uppercase())), r#""return 1""#);
+
+    let mut watcher = node.client();
+    let id = watcher.call(&[b"CLIENT", b"ID"]).integer().unwrap();
+    watcher.check(&[("WATCH a b", "+OK")]);
+    wait_for("the watched keys", || {
+        client.ask(&format!("CLIENT LIST ID {id}")).contains(" multi=-1 watch=2 ")
+    });
+    assert_eq!(node.info("watching_clients"), "1");
+    wait_for("the connection to be old enough", || {
+        client.ask(&format!("CLIENT KILL ID {id} MAXAGE 1")) == ":1"
+    });
+}
+
+#[test]
+fn blocked_readers_get_new_idle_and_released_entries() {
+    let cluster = Cluster::start(&[Engine::Embedded, Engine::StandIn, Engine::Embedded]);
+    let [mut writer, mut reader, mut observer] =
+        [0, 1, 1].map(|index| Client::connect(cluster.nodes[index].port));
+    let mut block = |reader: &mut Client, line: &str| {
+        observer.await_info("clients", "blocked_clients:0");
+        reader.say(line);
+        observer.await_info("clients", "blocked_clients:1");
+    };
+    // The id of the only entry in a reply, and the number of its earlier deliveries if the reply has one.
+    let received = |reader: &mut Client| {
+        let reply = reader.receive();
+        let entries = reply.items().first().unwrap_or_else(|| panic!("{reply:?}")).items()[1].items();
+        assert_eq!(entries.len(), 1, "{reply:?}");
+        (text(entries[0].items()[0]), entries[0].items().get(3).and_then(|count| count.integer()))
+    };
+    writer.check(&[("XGROUP CREATE s g 0 MKSTREAM", "+OK")]);
+
+    block(&mut reader, "XREAD BLOCK 0 STREAMS s +");
+    writer.check(&[("XADD s 1 f v", r#""1-0""#)]);
+    assert_eq!(received(&mut reader), ("1-0".to_owned(), None));
+
+    // Nothing but time makes the entry claimable.
+    writer.ask("XREADGROUP GROUP g stalled STREAMS s >");
+    reader.say("XREADGROUP GROUP g c BLOCK 0 CLAIM 500 STREAMS s >");
+    assert_eq!(received(&mut reader), ("1-0".to_owned(), Some(1)));
+
+    let patient = "XREADGROUP GROUP g c BLOCK 0 CLAIM 3600000 STREAMS s >";
+    block(&mut reader, patient);
+    writer.check(&[("XNACK s g FAIL IDS 1 1", ":1")]);
+    assert_eq!(received(&mut reader), ("1-0".to_owned(), Some(2)));
+
+    block(&mut reader, patient);
+    writer.check(&[("XADD s 2 f v", r#""2-0""#)]);
+    assert_eq!(received(&mut reader), ("2-0".to_owned(), Some(0)));
+    reader.check(&[("XREADGROUP GROUP g c BLOCK 50 CLAIM 3600000 STREAMS s >", "null-array")]);
+}

@@ -1,0 +1,136 @@
+//! The newer commands and options wait for cluster version 5.
+
+use adapter::Reply;
+use adapter::batch::{Batch, CommandBuffer};
+use adapter::command::run_batch;
+use adapter::memory::MemoryKeyspace;
+use tests::cluster::Cluster;
+use tests::engine::Engine;
+use tests::raw::Client;
+
+use super::{send, words};
+
+const SETUP: &[&str] = &["SET k v", "HSET h f v", "GEOADD z 1 1 m", "XADD s 1 f v", "XGROUP CREATE s g 0"];
+
+const SYNTAX: &str = "ERR syntax error";
+const BAD_ID: &str = "ERR Invalid stream ID specified as stream command argument";
+
+/// Writes with a newer option, and the error that cluster version 4 has for them.
+const WRITES: &[(&str, &str)] = &[
+    ("SET k w IFEQ v", SYNTAX),
+    ("BITOP ONE d k k", SYNTAX),
+    ("ZUNIONSTORE u 1 z AGGREGATE COUNT", SYNTAX),
+    ("GEOSEARCHSTORE u z BYPOLYGON 3 0 0 5 0 0 5", SYNTAX),
+    ("HSETEX h XX FIELDS 1 f w", "ERR unknown argument: XX"),
+    ("HEXPIRE h 9000 FIELDS 1 f NX", "ERR The `numfields` parameter must match the number of arguments"),
+    (
+        "HEXPIRE h 9000 NX NX FIELDS 1 f",
+        "ERR Mandatory argument FIELDS is missing or not at the right position",
+    ),
+    ("XADD s IDMP p i * f v", BAD_ID),
+    ("XADD s ACKED * f v", BAD_ID),
+    ("XTRIM s MAXLEN 2 DELREF", SYNTAX),
+    ("XREADGROUP GROUP g c CLAIM 5 STREAMS s >", SYNTAX),
+];
+
+/// The same for reads, whose replies a script can store.
+const READS: &[(&str, &str)] = &[
+    ("BITCOUNT k 0", SYNTAX),
+    ("ZSCAN z 0 NOSCORES", SYNTAX),
+    ("ZINTER 1 z AGGREGATE COUNT", SYNTAX),
+    ("XREAD STREAMS s +", BAD_ID),
+];
+
+const COMMANDS: &[&str] = &[
+    "DELEX k IFEQ x",
+    "DELIFEQ k x",
+    "INCREX n",
+    "MSETEX 1 a b",
+    "XACKDEL s g IDS 1 9",
+    "XCFGSET s IDMP-MAXSIZE 5",
+    "XDELEX s IDS 1 9",
+    "XNACK s g FAIL IDS 1 9",
+];
+
+const LIBRARY: &[u8] =
+    b"#!lua name=valkey\nserver.register_function('f', function() return server.call('GET', 'k') end)";
+
+/// The reply to a command in an entry of a cluster version.
+fn apply(version: u16, args: &[&[u8]]) -> Reply {
+    let mut commands = CommandBuffer::default();
+    for line in SETUP {
+        commands.push_in(Some(0), &line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+    }
+    commands.push_in(Some(0), args);
+    let batch = Batch::new(1000, 0, [&commands]).at_version(version);
+    run_batch(&mut MemoryKeyspace::new(1000), &batch, || true).unwrap().pop().unwrap()
+}
+
+#[test]
+fn an_old_entry_with_a_newer_option_replays_to_its_old_error() {
+    for (line, error) in WRITES.iter().chain(READS) {
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        assert_eq!(apply(4, &args), Reply::error(error), "{line}");
+        assert!(!apply(5, &args).is_error(), "{line}");
+    }
+    let bad_range: [&[u8]; 4] = [b"BITCOUNT", b"none", b"x", b"y"];
+    assert_eq!((apply(4, &bad_range), apply(5, &bad_range).is_error()), (Reply::Integer(0), true));
+    let load: [&[u8]; 3] = [b"FUNCTION", b"LOAD", LIBRARY];
+    assert_eq!((apply(4, &load).is_error(), apply(5, &load)), (true, Reply::bulk(b"valkey")));
+}
+
+/// Calls a command in a script that stores what it saw, so that nodes which disagree get different digests.
+fn in_script(client: &mut Client, line: &str) -> String {
+    let script = "local reply = redis.pcall(unpack(ARGV))
+        local seen = type(reply) == 'table' and reply.err or 'ok'
+        redis.call('RPUSH', 'seen', seen)
+        return seen";
+    super::text(&send(client, &[vec![b"EVAL".to_vec(), script.into(), b"0".to_vec()], words(line)].concat()))
+}
+
+/// `PREVIOUS_BIN` names the binary of the previous release. Without it, this program plays that part.
+#[test]
+fn a_mixed_cluster_agrees_until_it_is_finalized() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);
+    let previous = std::env::var_os("PREVIOUS_BIN").map(std::path::PathBuf::from);
+    (cluster.nodes[0].speaks, cluster.nodes[0].program) = (previous.is_none().then_some(4), previous);
+    cluster.launch_all();
+    let (mut old, mut new) = (Client::connect(cluster.nodes[0].port), Client::connect(cluster.nodes[1].port));
+    for line in SETUP {
+        assert!(!new.ask(line).starts_with('-'), "{line}");
+    }
+    let writes = || WRITES.iter().map(|(line, _)| line).chain(COMMANDS);
+    for line in writes() {
+        assert!(old.ask(line).starts_with("-ERR"), "{line}");
+        for line in [(*line).to_owned(), format!("RAFT.IF none 0 THEN {line}")] {
+            assert!(new.ask(&line).contains("once the cluster version is 5 or later"), "{line}");
+        }
+    }
+    for (line, error) in WRITES.iter().chain(READS) {
+        assert_eq!(in_script(&mut new, line), *error, "{line}");
+    }
+    for line in COMMANDS.iter().chain(&["DIGEST k", "XREAD BLOCK 5 STREAMS s 0", "WAITAOF 0 0 0"]) {
+        assert!(in_script(&mut new, line).starts_with("ERR"), "{line}");
+    }
+    let version = "EVAL redis.call('SET','version',redis.REDIS_VERSION)return(redis.REDIS_VERSION) 0";
+    new.check(&[(version, r#""7.2.0""#)]);
+    assert!(new.ask("EVAL return(server.call('SET','k','x')) 0").contains("nonexistent global variable"));
+    assert!(matches!(new.call(&[b"FUNCTION", b"LOAD", LIBRARY]), tests::differential::resp::Frame::Error(_)));
+    assert!(new.ask("ACL SETUSER app +script|show").starts_with("-ERR"));
+    cluster.settle();
+    cluster.assert_equal_digests();
+
+    cluster.stop(0);
+    (cluster.nodes[0].speaks, cluster.nodes[0].program) = (None, None);
+    cluster.launch(0);
+    tests::ask::wait_for("finalization", || !new.ask("RAFT.CLUSTER VERSION FINALIZE").starts_with('-'));
+    cluster.wait_for_newest_version();
+    for line in writes() {
+        assert!(!new.ask(line).starts_with('-'), "{line}");
+        assert_eq!(in_script(&mut new, line), "ok", "{line}");
+    }
+    new.call(&[b"FUNCTION", b"LOAD", LIBRARY]);
+    new.check(&[(version, r#""7.4.0""#), ("FCALL f 0", r#""w""#)]);
+    cluster.settle();
+    cluster.assert_equal_digests();
+}
