@@ -218,5 +218,6 @@ fn add_stream(keyspace: &mut dyn KeyspaceMut, key: &[u8], stream: rdb::stream::P
     for group in &stream.groups {
         group.add_to(keyspace, key, &mut head)?;
     }
+    stream.producers.add_to(keyspace, key)?;
     head.save(keyspace, key)
 }

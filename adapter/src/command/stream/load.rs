@@ -1,8 +1,9 @@
-//! Groups as a payload of RESTORE has them.
+//! Groups and producers as a payload of RESTORE has them.
 
 use bytes::Bytes;
 
 use super::group::OpenGroup;
+use super::idempotence::{Message, Tracker};
 use super::records::{Group, Pending};
 use super::{Head, Id};
 use crate::error::Outcome;
@@ -53,5 +54,38 @@ impl LoadedGroup {
             open.release(keyspace, id, None, count)?;
         }
         open.close(keyspace)
+    }
+}
+
+/// The state of a stream's idempotent producers, or a part of it.
+#[derive(Debug, Default)]
+pub(in crate::command) struct LoadedProducers {
+    /// `IDMP-DURATION` and `IDMP-MAXSIZE`.
+    pub(in crate::command) limits: Option<(u64, u64)>,
+    /// The producer, the idempotency id and the entry of each message, oldest first.
+    pub(in crate::command) messages: Vec<(Bytes, Bytes, Id)>,
+    /// How many messages were added, and how many were duplicates.
+    pub(in crate::command) counters: Option<(u64, u64)>,
+}
+
+impl LoadedProducers {
+    /// Adds it to a stream that exists. A stream that has never used idempotence gets no records.
+    pub(in crate::command) fn add_to(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<()> {
+        // Older payloads take no step here, so scripts that restore them cost what they did.
+        if self.limits.is_none() && self.messages.is_empty() && self.counters.is_none() {
+            return Ok(());
+        }
+        let before = Tracker::find(keyspace, key)?.unwrap_or_default();
+        let mut tracker = before.clone();
+        if let Some(limits) = self.limits {
+            (tracker.duration, tracker.max_size) = limits;
+        }
+        for (pid, iid, id) in &self.messages {
+            tracker.remember(keyspace, key, Message { pid, iid }, *id)?;
+        }
+        if let Some(counters) = self.counters {
+            (tracker.added, tracker.duplicates) = counters;
+        }
+        if tracker == before { Ok(()) } else { tracker.save(keyspace, key) }
     }
 }

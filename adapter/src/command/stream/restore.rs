@@ -7,12 +7,17 @@
 //! | `PENDING group (id time count)…` | the entries are pending, for no consumer yet |
 //! | `CONSUMER group name seen active id…` | the consumer exists and owns these pending entries; `active` may be -1 |
 //! | `RELEASED group id…` | these pending entries are released, in this order |
+//! | `PRODUCED pid (iid id)…` | the producer has added these entries, which may have been deleted since |
+//! | `COUNTERS added duplicates` | sets the counters of idempotent additions |
 
-use super::Id;
+use bytes::Bytes;
+
 use super::group::OpenGroup;
 use super::groups::no_group;
 use super::id::parse;
+use super::load::LoadedProducers;
 use super::records::{Group, Pending};
+use super::{Head, Id};
 use crate::Reply;
 use crate::command::arg::is;
 use crate::command::{self, Call, Flags, Spec, text};
@@ -43,6 +48,14 @@ fn xrestore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
             consumer(keyspace, key, group, name, (number(seen)?, active), &parse_ids(ids)?)
         }
         [group, ids @ ..] if is(part, "released") => released(keyspace, key, group, &parse_ids(ids)?),
+        [pid, messages @ ..] if is(part, "produced") => {
+            let messages = parse_messages(pid, messages)?;
+            producers(keyspace, key, &LoadedProducers { messages, ..LoadedProducers::default() })
+        }
+        [added, duplicates] if is(part, "counters") => {
+            let counters = Some((number(added)?, number(duplicates)?));
+            producers(keyspace, key, &LoadedProducers { counters, ..LoadedProducers::default() })
+        }
         _ => Err(text::SYNTAX),
     }?;
     Ok(Reply::OK)
@@ -106,4 +119,18 @@ fn released(keyspace: &mut dyn KeyspaceMut, key: &[u8], group: &[u8], ids: &[Id]
         }
     }
     open.close(keyspace)
+}
+
+fn parse_messages(pid: &[u8], words: &[&[u8]]) -> Outcome<Vec<(Bytes, Bytes, Id)>> {
+    let (messages, []) = words.as_chunks::<2>() else { return Err(text::SYNTAX) };
+    if pid.is_empty() || messages.iter().any(|[iid, _]| iid.is_empty()) {
+        return Err(text::SYNTAX);
+    }
+    let pid = Bytes::copy_from_slice(pid);
+    messages.iter().map(|[iid, id]| Ok((pid.clone(), Bytes::copy_from_slice(iid), parse(id, 0)?))).collect()
+}
+
+fn producers(keyspace: &mut dyn KeyspaceMut, key: &[u8], loaded: &LoadedProducers) -> Outcome<()> {
+    Head::find(keyspace, key)?.ok_or(text::NO_SUCH_KEY)?;
+    loaded.add_to(keyspace, key)
 }

@@ -9,8 +9,8 @@ use redis_protocol::resp2::types::BytesFrame;
 use super::super::client::{Client, Login};
 use super::super::failure::Failure;
 
-/// How long a node may be silent before another is tried.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// A node may be silent for this fraction of the timeout before another is tried.
+const ATTEMPTS: u32 = 3;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The error codes after which the same request may succeed later or elsewhere.
 const TRANSIENT: &[&str] =
@@ -80,7 +80,7 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Asks a node for the other members.
     pub(super) fn discover(address: &str, login: Login, timeout: Duration) -> Result<Self, Failure> {
-        let members = match members(&mut Client::connect(address, &login, PATIENCE.min(timeout))?) {
+        let members = match members(&mut Client::connect(address, &login, timeout / ATTEMPTS)?) {
             Err(Failure::Failed(text)) if text.starts_with("NOPERM") => Vec::new(),
             Err(Failure::Failed(text)) if text.starts_with("ERR unknown command") => {
                 return Err(Failure::Failed(format!("{address} is not a raft-proxy node")));
@@ -94,7 +94,7 @@ impl Cluster {
     }
 
     fn connect(&self, address: &str) -> Result<Client, Failure> {
-        let mut client = Client::connect(address, &self.login, PATIENCE.min(self.timeout))?;
+        let mut client = Client::connect(address, &self.login, self.timeout / ATTEMPTS)?;
         // Behind a tunnel, an advertised address may belong to something else.
         if address != self.addresses[0] && self.id.is_some() && id(&members(&mut client)?) != self.id {
             return Err(Failure::Failed(format!("{address} belongs to another cluster")));

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use adapter::command::arg::{is, parse_i64};
 use adapter::command::number::format_u64;
+use adapter::command::replicated;
 use adapter::keyspace::MOST_DATABASES;
 use adapter::{aof, rdb};
 use bytes::Bytes;
@@ -191,9 +192,17 @@ fn visit_aof(
                     each(Record { database, args: vec![name.into(), key.clone(), format_u64(ttl)], origin })?;
                 }
             }
+            // XIDMPRECORD would fail if the entry was deleted, which a server that loads the file ignores.
+            [name, key, message @ ..] if is(name, "xidmprecord") && message.len() == 3 => {
+                count += 1;
+                let start = ["RAFT.XRESTORE".into(), key.clone(), "PRODUCED".into()];
+                each(Record { database, args: [&start, message].concat(), origin })?;
+            }
             _ => {
                 count += 1;
-                each(Record { database, args, origin })?;
+                if let Some(args) = replicated::translate(args) {
+                    each(Record { database, args, origin })?;
+                }
             }
         }
     }

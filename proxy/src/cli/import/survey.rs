@@ -32,7 +32,7 @@ impl Survey {
             let keys: Vec<&[u8]> = spec.key_indices(&args).into_iter().map(|at| args[at]).collect();
             let rejected = |why: String| origin.failure(format!("{}: {why}", describe(&args)));
             check_limits(spec, database, &args, &keys, limits).map_err(rejected)?;
-            if has_content_to_check(spec) {
+            if has_content_to_check(spec, &args) {
                 rehearse(&args).map_err(rejected)?;
             } else if origin.is_logged()
                 && is_cheap(spec)
@@ -114,7 +114,7 @@ fn check_limits(
     if keys.iter().any(|key| key.starts_with(RESERVED)) {
         return Err(format!("keys that start with {} are reserved", shown(RESERVED)));
     }
-    let needed = command::version_of(spec, args);
+    let needed = command::recent::required_version(spec, args);
     if needed > cluster_version {
         return Err(format!(
             "it needs cluster version {needed}, but the cluster is at {cluster_version}; run `raft-proxy ctl version \
@@ -125,8 +125,9 @@ fn check_limits(
 }
 
 /// Whether the command carries a library or a document, which this server may reject although the source did not.
-fn has_content_to_check(spec: &Spec) -> bool {
-    spec.group == Group::Scripting && matches!(spec.name, "load" | "restore")
+fn has_content_to_check(spec: &Spec, args: &[&[u8]]) -> bool {
+    let is_document = spec.name == "json.set" && matches!(args[2], b"$" | b".");
+    is_document || spec.group == Group::Scripting && matches!(spec.name, "load" | "restore")
 }
 
 /// Whether running the command on no data takes little time and memory.

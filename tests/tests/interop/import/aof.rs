@@ -69,6 +69,13 @@ fn history(flavor: Flavor, preamble: &str) -> (Stock, PathBuf) {
          XADD stream MAXLEN ~ 120 * f v; MOVE int16 1; SELECT 7; SET flushed v; FLUSHDB; SET swapped v; SWAPDB 7 8;
          SELECT 9; SET sentinel v PX 200",
     );
+    match flavor {
+        Flavor::Redis7 => {}
+        Flavor::Redis8 => {
+            run(client, "XADD log IDMP p 1 * f v; XADD log IDMP p 1 * f v; MSETEX 2 a 1 b 2 EX 86400; INCR b")
+        }
+        Flavor::Valkey9 => run(client, "MSETEX 2 a 1 b 2 EX 86400; INCR b; SET c 1; DELIFEQ c 1"),
+    }
     // Everything else with a short TTL has expired before it.
     wait_for("the deadlines to pass", || client.ask("EXISTS sentinel") == ":0");
     // The AOF is written before this is answered.

@@ -92,7 +92,29 @@ fn streams(client: &mut Client, flavor: Flavor) {
     // The entries 1-1 and 7-1 stay pending.
     run(client, &format!("XDEL stream 1-1 7-1 250-1; PEXPIREAT stream {LATER}"));
     if flavor == Flavor::Redis8 {
-        //RELEASED run(client, "XNACK stream readers FAIL IDS 1 9-0; XNACK stream readers FATAL IDS 1 4-1");
-        //RELEASED run(client, "XADD orders 1-1 f v; XCFGSET orders IDMP-DURATION 86400; XADD orders IDMP shop 17 * f v");
+        run(client, "XNACK stream readers FAIL IDS 1 9-0; XNACK stream readers FATAL IDS 1 4-1");
+        run(client, "XADD orders 1-1 f v; XCFGSET orders IDMP-DURATION 86400 IDMP-MAXSIZE 50");
+        // The second is a duplicate, and the entry of the third is deleted.
+        run(client, "XADD orders IDMP shop 17 * f v; XADD orders IDMP shop 17 * f v");
+        let deleted = call(client, &[b"XADD", b"orders", b"IDMP", b"shop", b"18", b"*", b"f", b"v"]);
+        call(client, &[b"XDEL", b"orders", deleted.bytes().unwrap()]);
+    }
+}
+
+/// Checks that two servers which were filled as Redis 8 behave alike in what their contents do not show.
+pub(super) fn assert_same_stream_state(mut servers: [&mut Client; 2]) {
+    for line in [
+        "SELECT 0",
+        "XADD orders IDMP shop 17 * f v",
+        "XADD orders IDMP shop 18 * f v",
+        "XLEN orders",
+        // Claims the entry that was released first.
+        "XREADGROUP GROUP readers three COUNT 1 CLAIM 86400000 STREAMS stream >",
+    ] {
+        // A claimed entry has its id before its fields, and its idle time after them.
+        let replies = servers.each_mut().map(|client| client.ask(line));
+        let [theirs, ours] = replies.each_ref().map(|reply| reply.split("text").next().unwrap());
+        assert!(!theirs.starts_with('-'), "{line}: {theirs}");
+        assert_eq!(theirs, ours, "{line}");
     }
 }

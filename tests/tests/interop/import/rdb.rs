@@ -9,7 +9,7 @@ use tests::engine;
 use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
-use super::data::fill;
+use super::data::{assert_same_stream_state, fill};
 use super::{call, command, command_to, empty, empty_node, import, run, save, succeeded};
 
 /// Everything about the consumer groups of the stream, times included.
@@ -37,6 +37,9 @@ fn restore_accepts_every_payload() {
         }
         call(ours, &[b"FUNCTION", b"RESTORE", call(theirs, &[b"FUNCTION", b"DUMP"]).bytes().unwrap()]);
         assert_eq!(expected.differences(&contents::of(node.port)), "", "{flavor:?}");
+        if flavor == Flavor::Redis8 {
+            assert_same_stream_state([theirs, ours]);
+        }
         empty(ours);
     }
 }
@@ -62,8 +65,10 @@ fn an_rdb_file_is_imported_whole() {
         assert!(report.contains(&format!("The cluster has {} keys", expected.keys())), "{report}");
         assert_eq!(expected.differences(&contents::of(node.port)), "", "{flavor:?}");
         assert_eq!(ours.ask("FCALL hello 0"), server.client().ask("FCALL hello 0"));
-        if flavor == Flavor::Valkey9 {
-            assert_eq!(groups(ours), groups(&mut server.client()));
+        match flavor {
+            Flavor::Redis7 => {}
+            Flavor::Redis8 => assert_same_stream_state([&mut server.client(), ours]),
+            Flavor::Valkey9 => assert_eq!(groups(ours), groups(&mut server.client())),
         }
         empty(ours);
     }

@@ -22,7 +22,7 @@ use super::stream_decoder::{Part, StreamDecoder};
 use super::writer::{put_length, put_string};
 use super::{BAD_FORMAT, Dialect, types};
 use crate::command::stream::entries::{self, Entry, Range};
-use crate::command::stream::load::{LoadedConsumer, LoadedGroup};
+use crate::command::stream::load::{LoadedConsumer, LoadedGroup, LoadedProducers};
 use crate::command::stream::records::{Group, unpack_fields};
 use crate::command::stream::{Head, Id, group};
 use crate::error::Outcome;
@@ -54,6 +54,7 @@ pub(in super::super) struct Payload<'a> {
     /// What is known of the stream, but for its groups.
     pub(in super::super) head: Head,
     pub(in super::super) groups: Vec<LoadedGroup>,
+    pub(in super::super) producers: LoadedProducers,
 }
 
 impl<'a> Payload<'a> {
@@ -61,23 +62,29 @@ impl<'a> Payload<'a> {
     pub(in super::super) fn open(body: &'a [u8], dialect: Dialect) -> Outcome<Self> {
         let reader = &mut Reader::new(body);
         let mut decoder = StreamDecoder::open(reader.byte()?, dialect, reader)?;
-        let mut payload = Self { body, dialect, head: Head::default(), groups: Vec::new() };
-        let (mut repeated, mut groups) = (0_usize, Groups::default());
-        while decoder.step(reader, &mut |part| match part {
-            Part::Entry { shared_names, .. } => {
-                repeated = repeated.saturating_add(shared_names);
-                let is_too_much = repeated > ANY_REPEATED && repeated / MOST_REPEATED > body.len();
-                if is_too_much { Err(BAD_FORMAT) } else { Ok(()) }
+        let (mut head, mut groups, mut producers) =
+            (Head::default(), Groups::default(), LoadedProducers::default());
+        let mut repeated = 0_usize;
+        let mut collect = |part: Part<'_>| {
+            match part {
+                Part::Entry { shared_names, .. } => repeated = repeated.saturating_add(shared_names),
+                Part::Head(found) => head = found,
+                Part::Limits { duration, size } => producers.limits = Some((duration, size)),
+                Part::Produced { producer, token, id } => {
+                    repeated = repeated.saturating_add(producer.len());
+                    producers.messages.push((producer.clone(), token, id));
+                }
+                Part::Counters { added, duplicates } => producers.counters = Some((added, duplicates)),
+                part => groups.add(part).ok_or(BAD_FORMAT)?,
             }
-            Part::Head(head) => {
-                payload.head = head;
-                Ok(())
-            }
-            Part::Limits { .. } | Part::Produced { .. } | Part::Counters { .. } => Ok(()),
-            part => groups.add(part).ok_or(BAD_FORMAT),
-        })? {}
-        payload.groups = groups.loaded;
-        if reader.is_empty() && groups.unassigned.is_empty() { Ok(payload) } else { Err(BAD_FORMAT) }
+            let is_too_much = repeated > ANY_REPEATED && repeated / MOST_REPEATED > body.len();
+            if is_too_much { Err(BAD_FORMAT) } else { Ok(()) }
+        };
+        while decoder.step(reader, &mut collect)? {}
+        if !reader.is_empty() || !groups.unassigned.is_empty() {
+            return Err(BAD_FORMAT);
+        }
+        Ok(Self { body, dialect, head, groups: groups.loaded, producers })
     }
 
     /// Gives the entries in their order.

@@ -11,7 +11,6 @@ use crate::command::stream::{Head, Id, group};
 use crate::error::Outcome;
 
 /// A part of a stream, in the order in which they come. Times are Unix milliseconds.
-#[allow(dead_code, reason = "idempotent producers are not stored yet")]
 pub(super) enum Part<'a> {
     /// `shared_names` is the size of the field names that the entry shares with the first of its node.
     Entry {
@@ -160,7 +159,11 @@ impl StreamDecoder {
                 return Ok(Some(List::Produced));
             }
             List::Produced => {
-                each(Part::Produced { producer: &self.producer, token: name(source)?, id: id(source)? })?;
+                let (token, id) = (name(source)?, id(source)?);
+                if self.producer.is_empty() || token.is_empty() {
+                    return Err(BAD_FORMAT);
+                }
+                each(Part::Produced { producer: &self.producer, token, id })?;
             }
         }
         Ok(None)

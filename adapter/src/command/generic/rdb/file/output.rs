@@ -9,6 +9,7 @@ use super::super::stream_decoder::Part;
 use super::super::value::Item;
 use crate::command::hash::LAST_DEADLINE;
 use crate::command::number::{format_f64, format_u64};
+use crate::command::stream::idempotence::Tracker;
 use crate::error::Outcome;
 
 /// A command takes no further element once its arguments have this many bytes.
@@ -139,7 +140,23 @@ impl Output {
             }
             Part::Owned(id) => self.extend(XRESTORE, &self.consumer_prefix(), [id.text()]),
             Part::Released(id) => self.extend(XRESTORE, &[word("RELEASED"), self.group.clone()], [id.text()]),
-            Part::Limits { .. } | Part::Produced { .. } | Part::Counters { .. } => {}
+            Part::Limits { duration, size } => {
+                let Tracker { duration: usual_duration, max_size: usual_size, .. } = Tracker::default();
+                if (duration, size) != (usual_duration, usual_size) {
+                    let (duration, size) = (format_u64(duration), format_u64(size));
+                    self.push_on_key(
+                        "XCFGSET",
+                        [word("IDMP-DURATION"), duration, word("IDMP-MAXSIZE"), size],
+                    );
+                }
+            }
+            Part::Produced { producer, token, id } => {
+                self.extend(XRESTORE, &[word("PRODUCED"), producer.clone()], [token, id.text()]);
+            }
+            Part::Counters { added: 0, duplicates: 0 } => {}
+            Part::Counters { added, duplicates } => {
+                self.push_on_key(XRESTORE, [word("COUNTERS"), format_u64(added), format_u64(duplicates)]);
+            }
         }
         Ok(())
     }
