@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use adapter::aof;
 use adapter::command::{self, arg::is};
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::connection::{Pipeline, put_argument};
@@ -47,6 +48,14 @@ impl Batch {
     }
 }
 
+/// Plain `SET`s that become one `MSET`. It is held back until another command uses one of its keys.
+#[derive(Debug, Default)]
+struct Strings {
+    encoded: Vec<u8>,
+    arguments: usize,
+    keys: HashSet<u64>,
+}
+
 /// The batch that is being filled.
 #[derive(Debug, Default)]
 pub(super) struct Builder {
@@ -54,8 +63,7 @@ pub(super) struct Builder {
     footprint: Footprint,
     database: Option<u8>,
     arguments: usize,
-    /// The encoded keys and values of the latest plain `SET`s, which become one `MSET`, and their number.
-    strings: (Vec<u8>, usize),
+    strings: Strings,
     last_key: Option<u64>,
 }
 
@@ -65,12 +73,13 @@ impl Builder {
         let is_plain_set = args.len() == 3 && is(args[0], "set");
         let spec = command::resolve(args).ok().filter(|spec| !has_hidden_keys(spec));
         let keys = spec.map(|spec| spec.key_indices(args)).unwrap_or_default();
-        let first_key = keys.first().map(|at| xxh3_64(args[*at]));
+        let keys: SmallVec<[u64; 2]> = keys.into_iter().map(|at| xxh3_64(args[at])).collect();
+        let first_key = keys.first().copied();
         // Batches that share no key can be in flight together, so a batch rather ends between keys.
         let slack = if first_key == self.last_key { 2 } else { 1 };
         let is_full = self.pipeline.count >= COMMANDS * slack
             || self.arguments >= ARGUMENTS * slack
-            || self.pipeline.bytes.len() + self.strings.0.len() >= BYTES * slack;
+            || self.pipeline.bytes.len() + self.strings.encoded.len() >= BYTES * slack;
         let full = if is_full { self.finish() } else { None };
         if self.database.is_none() {
             self.pipeline.push(&[b"MULTI"]);
@@ -80,16 +89,19 @@ impl Builder {
             self.pipeline.select(database);
         }
         if is_plain_set {
-            args[1..].iter().for_each(|arg| put_argument(&mut self.strings.0, arg));
-            self.strings.1 += 2;
+            args[1..].iter().for_each(|arg| put_argument(&mut self.strings.encoded, arg));
+            self.strings.arguments += 2;
+            self.strings.keys.extend(first_key);
         } else {
-            self.end_strings();
+            if keys.is_empty() || keys.iter().any(|key| self.strings.keys.contains(key)) {
+                self.end_strings();
+            }
             self.pipeline.push(args);
         }
         self.arguments += args.len();
         self.last_key = first_key;
         self.footprint.is_everything |= keys.is_empty();
-        self.footprint.keys.extend(keys.iter().map(|at| xxh3_64(args[*at])));
+        self.footprint.keys.extend(keys);
         full
     }
 
@@ -101,9 +113,10 @@ impl Builder {
     }
 
     fn end_strings(&mut self) {
-        let (encoded, count) = &mut self.strings;
-        if *count > 0 {
-            self.pipeline.start(1 + std::mem::take(count));
+        let Strings { encoded, arguments, keys } = &mut self.strings;
+        if *arguments > 0 {
+            keys.clear();
+            self.pipeline.start(1 + std::mem::take(arguments));
             put_argument(&mut self.pipeline.bytes, b"MSET");
             self.pipeline.bytes.append(encoded);
         }

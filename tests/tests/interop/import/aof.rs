@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
+use rand::Rng;
 use tests::ask::wait_for;
 use tests::contents;
 use tests::raw::Client;
@@ -126,4 +127,49 @@ fn an_aof_loads_as_on_redis_8() {
 #[test]
 fn an_aof_loads_as_on_valkey_9() {
     directory_loads_as_on(Flavor::Valkey9);
+}
+
+/// The import merges and reorders commands, and runs batches together. None of that may show.
+#[test]
+fn random_commands_on_few_keys_give_what_they_gave_on_the_source() {
+    const LINES: [&str; 14] = [
+        "SET A N",
+        "SET A N",
+        "SET A N",
+        "SET A N PXAT 4102444800000",
+        "INCR A",
+        "APPEND A 1",
+        "DEL A B",
+        "RENAME A B",
+        "COPY A B REPLACE",
+        "MSET A N B N",
+        "PERSIST A",
+        "MOVE A D",
+        "SELECT D",
+        "SETNX A N",
+    ];
+    let server = Stock::start(Flavor::Redis8, &OPTIONS);
+    let (client, mut rng) = (&mut server.client(), tests::seed::rng());
+    for round in 0..60 {
+        // Each fifth of the file has its own keys, so only some batches overlap.
+        for _ in 0..100 {
+            let line = LINES[rng.random_range(0..LINES.len())];
+            let mut word = |word: &str| match word {
+                "A" | "B" => format!("key:{}:{}", round / 12, rng.random_range(0..150)),
+                "N" => rng.random_range(0..1000).to_string(),
+                "D" => rng.random_range(0..2).to_string(),
+                _ => word.to_owned(),
+            };
+            client.say(&line.split(' ').map(&mut word).collect::<Vec<_>>().join(" "));
+        }
+        // A command that fails is not logged.
+        (0..100).for_each(|_| drop(client.receive()));
+        if round == 30 {
+            run(client, "SWAPDB 0 1");
+        }
+    }
+    run(client, "PING");
+    let node = empty_node(&[]);
+    import(&server.dir().join("appendonlydir"), node.port);
+    contents::assert_equal(server.port, node.port);
 }
