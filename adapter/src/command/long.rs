@@ -46,13 +46,18 @@ fn cost(args: &[&[u8]]) -> Option<Cost> {
     COMMANDS.iter().find(|(name, _)| is_named(name)).map(|(_, cost)| *cost)
 }
 
-/// The call that a command of the log makes, if that may be long. It is cheap enough to ask of every command.
-pub(crate) fn candidate<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
+/// The call that a command of the log makes, inside `RAFT.ONCE` and its like.
+pub(crate) fn innermost<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
     let mut args = by::called(args);
     while args.first()?.get(..5).is_some_and(|prefix| prefix.eq_ignore_ascii_case(b"raft.")) {
         (_, args) = nested_call(resolve(args).ok()?, args).ok()??;
     }
-    cost(args).map(|_| args)
+    Some(args)
+}
+
+/// The same, if that call may be long. It is cheap enough to ask of every command.
+pub(crate) fn candidate<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
+    innermost(args).filter(|call| cost(call).is_some())
 }
 
 /// Whether a [`candidate`] is long on the present content.

@@ -20,6 +20,7 @@ use super::connection_state::{ConnectionState, LossReport, missing_value_message
 use super::fetcher::{FetchError, Fetcher};
 use super::import::KiwiImport;
 use super::list_locks::ListLocks;
+use super::prefetch;
 use super::read_ahead;
 use super::read_context::ReadContext;
 use super::snapshot_gate::SnapshotGate;
@@ -27,8 +28,8 @@ use super::snapshot_values::SnapshotValues;
 use super::value_cache::ValueCache;
 use super::write_behind::{Control, DetachRequest, InlineLimits, Worker};
 use crate::Reply;
-use crate::adapter::{Adapter, Detached, Fact, Health, ReadCall, ReadOutcome, Run, Snapshot};
-use crate::batch::LongArgument;
+use crate::adapter::{Adapter, Detached, Fact, Health, ReadCall, ReadOutcome, Run, Snapshot, Speculating};
+use crate::batch::{CommandBuffer, LongArgument, WholeUpload};
 use crate::command::adoption::LOADING;
 use crate::command::scripting;
 use crate::embedded::adapter::{applying, blocking};
@@ -392,6 +393,23 @@ impl Adapter for KiwiAdapter {
 
     async fn stage(&self, arrived: LongArgument<'_>) -> Result<(), StorageError> {
         self.index.stage(arrived).await
+    }
+
+    fn is_long(&self, commands: &CommandBuffer) -> bool {
+        !prefetch::large_sources(&self.index.store(), commands.commands()).is_empty()
+    }
+
+    async fn speculate(&self, upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
+        let sources = prefetch::large_sources(&self.index.store(), upload.commands());
+        if sources.is_empty() {
+            return Ok(None);
+        }
+        let fetcher = self.fetcher.clone();
+        Ok(Some(Box::pin(async move {
+            if let Err(error) = fetcher.fetch_all(sources).await {
+                tracing::debug!(%error, "values will be fetched when their command is applied");
+            }
+        })))
     }
 
     async fn unstage(&self) -> Result<(), StorageError> {

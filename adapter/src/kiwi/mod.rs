@@ -12,6 +12,7 @@
 //! | [`adapter`] | the adapter: applying and reading over the index, fetching missing values |
 //! | [`read_context`], [`value_cache`] | the remote values available to a command, and the cache behind them |
 //! | [`fetcher`], [`read_ahead`] | fetching values, many readers together, and before they are asked for |
+//! | [`prefetch`] | large keys that are fetched before a command moves or copies them |
 //! | [`list_locks`] | keeping fetches away from lists that a flush shifts |
 //! | [`write_behind`] | the write-behind worker: flushing changes to Kiwi in batches |
 //! | [`snapshot_gate`], [`snapshot_values`] | snapshots: keeping keys unchanged until scanned, and their values |
@@ -31,6 +32,7 @@ mod import;
 mod instances;
 mod list_locks;
 mod ownership;
+mod prefetch;
 mod read_ahead;
 mod read_context;
 mod snapshot_gate;

@@ -65,6 +65,16 @@ impl Search {
 }
 
 impl Store {
+    /// The content of a key and its length, if its values may be remote.
+    pub(crate) fn content_of(&self, key: &[u8]) -> Outcome<Option<(ContentId, u64)>> {
+        let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
+        let record = self.get(None, Family::Meta, &meta_key(key), decode)?.transpose()?;
+        Ok(record.and_then(|Record { kind, version, len, .. }| {
+            let content = ContentId { key: Bytes::copy_from_slice(key), kind, version: version? };
+            content.family().map(|_| (content, len))
+        }))
+    }
+
     /// Remote values of a key's content after a place of it; as many as one round of fetching takes.
     pub(crate) fn remote_values_in(
         &self,

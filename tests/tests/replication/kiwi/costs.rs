@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use nix::sys::signal::Signal;
 use redis::{Connection, cmd};
-use tests::ask::ask;
+use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI};
+use tests::raw::Client;
 
 fn on_each(test: impl Fn(&Cluster, &mut Connection)) {
     engine::on_each_kiwi(|engine| {
@@ -99,6 +101,32 @@ fn renaming_a_large_hash_fetches_it_in_large_requests() {
 }
 
 #[test]
+fn other_writes_continue_while_a_large_key_is_fetched_to_be_moved() {
+    engine::on_each_kiwi(|engine| {
+        let settings = [&ALL_ON_KIWI[..], &[("storage.timeout", "60s")]].concat();
+        let cluster = Cluster::start_with(&[engine], &settings);
+        let (mut mover, mut client) = (Client::connect(cluster.nodes[0].port), cluster.connect(0));
+        let pairs: Vec<(i32, i32)> = (0..3000).map(|number| (number, number)).collect();
+        for (command, reply) in [("RENAME from to", "+OK"), ("COPY from to", ":1")] {
+            ask::<()>(&mut client, "DEL from to").unwrap();
+            cmd("HSET").arg("from").arg(&pairs).exec(&mut client).unwrap();
+            cluster.settle();
+            cluster.kiwi(0).signal(Signal::SIGSTOP);
+            wait_for("Kiwi to stop", || tests::process::hangs(cluster.kiwi(0).pid()));
+            mover.say(command);
+            assert!(mover.hangs(), "{command} needs Kiwi");
+            let unrelated = ask::<()>(&mut client, "SET unrelated 1");
+            cluster.kiwi(0).signal(Signal::SIGCONT);
+            unrelated.unwrap();
+            assert_eq!(format!("{:?}", mover.receive()), reply);
+            let mut found: Vec<(i32, i32)> = ask(&mut client, "HGETALL to").unwrap();
+            found.sort_unstable();
+            assert!(found == pairs);
+        }
+    });
+}
+
+#[test]
 fn pushes_onto_a_long_list_are_coalesced() {
     on_each(|cluster, client| {
         let mut expected: Vec<u64> = (0..20_000).collect();
@@ -111,9 +139,7 @@ fn pushes_onto_a_long_list_are_coalesced() {
             expected.insert(0, number);
             // Other keys are not held back, and each push has a flush of its own.
             cmd("SET").arg("other").arg(number).exec(client).unwrap();
-            tests::ask::wait_for("a flush", || {
-                ask::<Option<u64>>(&mut kiwi, "GET other").unwrap() == Some(number)
-            });
+            wait_for("a flush", || ask::<Option<u64>>(&mut kiwi, "GET other").unwrap() == Some(number));
         }
         assert!(ask::<Vec<u64>>(client, "LRANGE list 0 -1").unwrap() == expected);
         cluster.settle();
