@@ -1,53 +1,40 @@
 //! Times as texts, in UTC.
 
+use chrono::{DateTime, NaiveDateTime, Utc};
+
+const COMPACT: &str = "%Y%m%dT%H%M%S%.3fZ";
+
 /// Unix milliseconds as `2026-01-31 23:59:59.123 UTC`.
 pub(crate) fn readable(ms: u64) -> String {
-    let (date, time) = parts(ms);
-    format!("{date} {time} UTC")
+    format(ms, "%F %T%.3f UTC")
 }
 
 /// Unix milliseconds as RFC 3339 has it: `2026-01-31T23:59:59.123Z`.
 pub(crate) fn rfc3339(ms: u64) -> String {
-    let (date, time) = parts(ms);
-    format!("{date}T{time}Z")
+    format(ms, "%FT%T%.3fZ")
 }
 
 /// The same without separators, for file names: `20260131T235959.123Z`.
 pub(crate) fn compact(ms: u64) -> String {
-    rfc3339(ms).replace(['-', ':'], "")
+    format(ms, COMPACT)
 }
 
 /// Reads what [`compact`] writes.
 pub(crate) fn parse_compact(text: &str) -> Option<u64> {
-    let time = chrono::NaiveDateTime::parse_from_str(text, "%Y%m%dT%H%M%S%.3fZ").ok()?;
+    let time = NaiveDateTime::parse_from_str(text, COMPACT).ok()?;
     time.and_utc().timestamp_millis().try_into().ok()
 }
 
 /// Reads a time of RFC 3339 in any zone, or what [`readable`] writes, as Unix milliseconds.
 pub(crate) fn parse_rfc3339(text: &str) -> Option<u64> {
-    let time = chrono::DateTime::parse_from_rfc3339(&text.trim().replace(" UTC", "Z")).ok()?;
+    let time = DateTime::parse_from_rfc3339(&text.trim().replace(" UTC", "Z")).ok()?;
     time.timestamp_millis().try_into().ok()
 }
 
-fn parts(ms: u64) -> (String, String) {
-    let (days, ms) = (ms / 86_400_000, ms % 86_400_000);
-    let (year, month, day) = date(days);
-    let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
-    let time = format!("{hour:02}:{minute:02}:{second:02}.{:03}", ms % 1000);
-    (format!("{year:04}-{month:02}-{day:02}"), time)
-}
-
-/// The date of a day since 1970-01-01. Years are counted from March on, so that the leap day ends one (Howard
-/// Hinnant's `civil_from_days`).
-fn date(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, next) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    (era * 400 + year + next, month, day)
+/// A time past the calendar's end, in the year 262142, is written as that end.
+fn format(ms: u64, pattern: &str) -> String {
+    let time = i64::try_from(ms).ok().and_then(DateTime::from_timestamp_millis);
+    time.unwrap_or(DateTime::<Utc>::MAX_UTC).format(pattern).to_string()
 }
 
 #[cfg(test)]
