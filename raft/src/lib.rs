@@ -25,7 +25,6 @@
 //! | [`read_index`] | one quorum round for all reads that wait |
 //! | [`lease`] | for how long nobody else can have been elected |
 //! | [`alarm`] | a timer that nearly never runs out |
-//! | [`concurrent`] | futures that run beside each other in one task |
 //! | [`freshness`] | how old what this node shows may be |
 //! | [`finishing`] | work that others rest on too, done in the task of whoever needs it first |
 //! | [`log_clock`] | the time that log entries carry, and that decides what has expired |
@@ -64,7 +63,6 @@ mod by_directory;
 pub mod checkpoint;
 pub mod codec;
 mod committed;
-mod concurrent;
 mod consensus;
 pub mod data_id;
 mod dedup;

@@ -26,12 +26,13 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 
 use crate::alarm::Alarm;
-use crate::concurrent::Concurrent;
 use crate::finishing::Finishing;
 use crate::types::NodeId;
 
@@ -168,36 +169,33 @@ impl Survey {
         self.order.extend(new);
 
         let mut rest = self.order.split_off(quorum.enough(&self.order)).into_iter();
-        let first = std::mem::take(&mut self.order);
-        let mut asked = Concurrent::default();
-        first.into_iter().for_each(|node| asked.add(node, ask(node)));
+        let mut silent = std::mem::take(&mut self.order);
+        let ask = move |node: NodeId| ask(node).map(move |answer| (node, answer));
+        let mut asked: FuturesUnordered<_> = silent.iter().copied().map(&ask).collect();
         let (mut yes, mut no) = (Vec::new(), Vec::new());
         let patience_ends = Instant::now() + self.patience;
         loop {
             let hurried = rest.len() > 0;
-            tokio::select! {
+            let answer = tokio::select! {
                 biased;
-                answer = asked.next() => match answer {
-                    Some((node, true)) => {
-                        quorum.grant(node);
-                        yes.push(node);
-                    }
-                    Some((node, false)) => {
-                        no.push(node);
-                        rest.by_ref().for_each(|node| asked.add(node, ask(node)));
-                    }
-                    None => {}
-                },
-                () = self.alarm.at(patience_ends), if hurried => {
-                    rest.by_ref().for_each(|node| asked.add(node, ask(node)));
-                }
+                answer = asked.next() => answer,
+                () = self.alarm.at(patience_ends), if hurried => None,
+            };
+            silent.retain(|node| answer.is_none_or(|(answered, _)| answered != *node));
+            if let Some((node, true)) = answer {
+                quorum.grant(node);
+                yes.push(node);
+            } else {
+                no.extend(answer.map(|(node, _)| node));
+                silent.extend(rest.as_slice());
+                asked.extend(rest.by_ref().map(&ask));
             }
             let reached = quorum.reached();
             if reached || asked.is_empty() {
                 // The quick first, then who was not needed, then the slow, then who said no.
                 self.order.extend(yes);
                 self.order.extend(rest);
-                self.order.extend(asked.keys());
+                self.order.extend(silent);
                 self.order.extend(no);
                 return reached;
             }

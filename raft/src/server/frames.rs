@@ -4,6 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use hyper::StatusCode;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
@@ -13,7 +15,6 @@ use tokio::time::{Instant, timeout};
 
 use super::{Failure, HEADER_TIMEOUT, Server, starting};
 use crate::alarm::Alarm;
-use crate::concurrent::Concurrent;
 use crate::network::frames::{
     Frame, FrameError, FrameReader, MAX_BODY_BYTES, MAX_QUESTIONS, Question, encode,
 };
@@ -28,7 +29,7 @@ impl Server {
         let Ok(parts) = upgraded.downcast::<TokioIo<Stream>>() else { return };
         let (reader, mut writer) = tokio::io::split(parts.io.into_inner());
         let mut frames = FrameReader::new(reader, &parts.read_buf);
-        let (mut answers, mut alarm, mut heard) = (Concurrent::default(), Alarm::default(), Instant::now());
+        let (mut answers, mut alarm, mut heard) = (FuturesUnordered::new(), Alarm::default(), Instant::now());
         loop {
             tokio::select! {
                 biased;
@@ -41,7 +42,7 @@ impl Server {
                 frame = frames.next(), if answers.len() < MAX_QUESTIONS => match frame {
                     Ok(Some(Frame { number, what, body })) => {
                         heard = Instant::now();
-                        answers.add(number, self.answer_frame(caller, what, body));
+                        answers.push(self.answer_frame(caller, what, body).map(move |answer| (number, answer)));
                     }
                     Err(FrameError::Malformed(error)) => {
                         let _ = send(&mut writer, 0, Err(error.into())).await;
