@@ -38,6 +38,8 @@ const POLL: Duration = Duration::from_millis(50);
 const SPARE_SLOTS: usize = 2;
 /// The size of a node's disk.
 const DISK_SIZE: &str = "256m";
+/// With a real Kiwi on it, which preallocates 224 MiB.
+const KIWI_DISK_SIZE: &str = "768m";
 /// How much the log grows between two snapshots.
 pub(super) const SNAPSHOT_LOG_BYTES: &str = "1MiB";
 /// Snapshots and purges of the log within seconds, and a Kiwi that is not waited for longer than it needs.
@@ -106,7 +108,8 @@ impl Deployment {
         let count = nodes + SPARE_SLOTS;
         let network =
             if ground.network { Some(Network::new(count).map_err(Failure::Machine)?) } else { None };
-        let slots = (0..count).map(|index| Slot::new(index, network.as_ref(), ground, dir));
+        let disk_size = if engine == Engine::Kiwi { KIWI_DISK_SIZE } else { DISK_SIZE };
+        let slots = (0..count).map(|index| Slot::new(index, network.as_ref(), ground, dir, disk_size));
         let slots = slots.collect::<Result<Vec<_>>>()?;
         let mut deployment =
             Self { slots, network, engine, clients: None, founders: nodes, next_id: nodes as u64 + 1 };
@@ -371,11 +374,17 @@ impl Deployment {
 }
 
 impl Slot {
-    fn new(index: usize, network: Option<&Network>, ground: &Ground, dir: &Path) -> Result<Self> {
+    fn new(
+        index: usize,
+        network: Option<&Network>,
+        ground: &Ground,
+        dir: &Path,
+        disk_size: &str,
+    ) -> Result<Self> {
         let disk = dir.join(format!("disk{}", index + 1));
         fs::create_dir_all(&disk)?;
         let mounted =
-            if ground.disks { Some(Disk::mount(&disk, DISK_SIZE).map_err(Failure::Machine)?) } else { None };
+            if ground.disks { Some(Disk::mount(&disk, disk_size).map_err(Failure::Machine)?) } else { None };
         let clock = ground.clocks.as_ref().map(|shim| {
             let clock = shim.clock(dir.join(format!("clock{}", index + 1)));
             (shim.environment(&clock), clock)
