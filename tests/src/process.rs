@@ -49,13 +49,21 @@ impl Drop for Parent {
 
 /// Whether every thread of a process is stopped.
 pub fn hangs(pid: u32) -> bool {
-    let Ok(threads) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return false };
+    thread_states(pid).is_some_and(|states| states.iter().all(|state| *state == Some('T')))
+}
+
+/// Whether a thread of a process is in uninterruptible sleep.
+pub fn waits_for_disk(pid: u32) -> bool {
+    thread_states(pid).is_some_and(|states| states.contains(&Some('D')))
+}
+
+/// The state of each thread, as in proc(5). None if the process is gone.
+fn thread_states(pid: u32) -> Option<Vec<Option<char>>> {
     // The state stands behind the name, which is in brackets.
-    let is_stopped = |path: std::path::PathBuf| {
-        let stat = std::fs::read_to_string(path.join("stat")).unwrap_or_default();
-        stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T'))
+    let state = |thread: std::fs::DirEntry| {
+        std::fs::read_to_string(thread.path().join("stat")).ok()?.rsplit_once(") ")?.1.chars().next()
     };
-    threads.flatten().all(|thread| is_stopped(thread.path()))
+    Some(std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten().map(state).collect())
 }
 
 /// A line of `/proc/<pid>/status` that is a number of kB, in bytes: `VmRSS`, `VmHWM`. None if the process is gone.

@@ -132,38 +132,37 @@ pub(super) fn measure(plan: &Plan, table: &mut Table) {
                 let rows: Vec<_> =
                     family.steps.iter().map(row).filter(|(name, _)| plan.includes(name)).collect();
                 if !rows.is_empty() {
-                    measure_rows(plan, table, family, Probe::start(live, &plan.settings()), pattern, &rows);
+                    measure_rows(plan, table, family, live, pattern, &rows);
                 }
             }
         }
     }
 }
 
+/// Samples each step on a new and on an aged collection in turn, so that the machine's speed affects both alike.
 fn measure_rows(
     plan: &Plan,
     table: &mut Table,
     family: &Family,
-    mut probe: Probe,
+    live: u64,
     pattern: Pattern,
     rows: &[(String, &str)],
 ) {
-    let cost = |probe: &mut Probe, step: &str, is_fresh: bool| {
-        let samples = (0..plan.rounds(9, 3)).map(|_| {
-            if is_fresh {
-                probe.reset(family.setup, family.add)?;
+    let [mut fresh, mut aged] = [(); 2].map(|()| Probe::start(live, &plan.settings()));
+    let aging = age(&mut aged, family, pattern, plan.options.passed);
+    let mut compare = |step: &str| {
+        let mut samples = [Vec::new(), Vec::new()];
+        for _ in 0..plan.rounds(9, 3) {
+            fresh.reset(family.setup, family.add)?;
+            for (probe, samples) in [&mut fresh, &mut aged].into_iter().zip(&mut samples) {
+                samples.push(probe.sample(step, plan.sample_time(0.3, 0.1), STEPS)?);
             }
-            probe.sample(step, plan.sample_time(0.3, 0.1), STEPS)
-        });
-        samples.collect::<Result<_, String>>().map(median)
+        }
+        let [fresh, aged] = samples.map(median);
+        Ok(Measured { details: vec![figure(fresh), figure(aged)], value: aged / fresh })
     };
-    let fresh: Vec<_> = rows.iter().map(|(_, step)| cost(&mut probe, step, true)).collect();
-    let aging = age(&mut probe, family, pattern, plan.options.passed);
-    for ((name, step), fresh) in rows.iter().zip(fresh) {
-        let measured = aging.clone().and(fresh).and_then(|fresh| {
-            let aged = cost(&mut probe, step, false)?;
-            Ok(Measured { details: vec![figure(fresh), figure(aged)], value: aged / fresh })
-        });
-        table.row(name, TARGET, measured);
+    for (name, step) in rows {
+        table.row(name, TARGET, aging.clone().and_then(|()| compare(step)));
     }
 }
 

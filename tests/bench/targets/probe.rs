@@ -15,6 +15,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tests::cluster::Cluster;
+use tests::process::waits_for_disk;
 use tests::raw::Client;
 
 use crate::data::{Data, Keys};
@@ -109,14 +110,14 @@ impl Probe {
     }
 }
 
-/// Waits, for ten seconds at most, until the processes use less than a tenth of a core.
+/// Waits, for ten seconds at most, until the processes use less than a tenth of a core and do not wait for the disk.
 pub(super) fn settle(pids: &[u32]) {
-    const INTERVAL: Duration = Duration::from_millis(100);
+    const INTERVAL: Duration = Duration::from_millis(200);
     let cpu = || pids.iter().copied().map(cpu_seconds).sum::<f64>();
-    for _ in 0..100 {
+    for _ in 0..50 {
         let before = cpu();
         sleep(INTERVAL);
-        if cpu() - before < 0.1 * INTERVAL.as_secs_f64() {
+        if cpu() - before < 0.1 * INTERVAL.as_secs_f64() && !pids.iter().copied().any(waits_for_disk) {
             return;
         }
     }
