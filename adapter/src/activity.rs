@@ -9,6 +9,8 @@ pub(crate) struct Sum {
     pub(crate) changes: u64,
     /// Keys that were found to have expired, and removed or replaced.
     pub(crate) expired: u64,
+    /// Keys that were evicted.
+    pub(crate) evicted: u64,
     /// Keys whose content is removed from the disk later.
     pub(crate) freed_later: u64,
 }
@@ -18,6 +20,7 @@ pub(crate) struct Sum {
 pub struct Activity {
     changes: AtomicU64,
     expired: AtomicU64,
+    evicted: AtomicU64,
     freed_later: AtomicU64,
     saved: AtomicU64,
 }
@@ -31,6 +34,11 @@ impl Activity {
     /// Keys that have expired.
     pub fn expired(&self) -> u64 {
         self.expired.load(Relaxed)
+    }
+
+    /// Keys that were evicted.
+    pub fn evicted(&self) -> u64 {
+        self.evicted.load(Relaxed)
     }
 
     /// Keys that are gone, and whose content was removed from the disk later, or still is.
@@ -54,6 +62,9 @@ impl Activity {
         }
         if done.expired > 0 {
             self.expired.fetch_add(done.expired, Relaxed);
+        }
+        if done.evicted > 0 {
+            self.evicted.fetch_add(done.evicted, Relaxed);
         }
         if done.freed_later > 0 {
             self.freed_later.fetch_add(done.freed_later, Relaxed);

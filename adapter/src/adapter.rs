@@ -256,6 +256,12 @@ pub trait Adapter: Send + Sync + 'static {
         self.health().bytes
     }
 
+    /// The uncompressed size of the live data, which falls as soon as a key is removed. None while it is not known: the
+    /// first call may start to measure it in the background.
+    fn live_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// The data takes more than it may: gives back in the background what removed data still takes.
     fn reclaim(&self) {}
 

@@ -85,6 +85,10 @@ pub enum Class {
     Expired,
     /// `n`: a key is new.
     New,
+    /// `d`: the types of Redis modules, which is JSON here.
+    Module,
+    /// `e`: a key was evicted.
+    Evicted,
 }
 
 /// What a listener waits for. Published messages, and that users have changed, are always told.
@@ -296,6 +300,11 @@ impl Gathered {
         if let Some(effects) = &mut self.effects {
             effects.extend(database, "HDEL", key, &[field]);
         }
+    }
+
+    /// The key that was just removed was evicted.
+    pub(crate) fn evicted(&mut self) {
+        self.sum.evicted += 1;
     }
 
     /// So many keys are gone, and their content is removed from the disk later.

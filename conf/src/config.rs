@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::consistency::Consistency;
 use crate::defaults::MIB;
+use crate::eviction::EvictionPolicy;
 use crate::keyspace_events::KeyspaceEvents;
 pub use crate::member::Member;
 pub use crate::memory_bound::MemoryBound;
@@ -332,6 +333,8 @@ pub struct Storage {
 pub struct Limits {
     /// What the data may take on a node's disk, bytes; zero for no bound.
     pub max_data_bytes: u64,
+    /// Which keys are removed above that size.
+    pub eviction_policy: EvictionPolicy,
     /// Databases that clients can select.
     pub databases: u8,
     /// What a script may do: instructions, and the work of library functions in the same unit.

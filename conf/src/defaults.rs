@@ -9,6 +9,7 @@ use crate::config::{
     Raft, RedisMode, Routing, Storage, StorageKind,
 };
 use crate::consistency::Consistency;
+use crate::eviction::EvictionPolicy;
 use crate::keyspace_events::KeyspaceEvents;
 use crate::memory_bound::MemoryBound;
 use crate::output_limits::OutputLimits;
@@ -118,6 +119,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             max_data_bytes: 0,
+            eviction_policy: EvictionPolicy::default(),
             databases: 16,
             script_instructions: 400_000_000,
             script_memory: 64 * MIB,

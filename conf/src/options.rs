@@ -8,6 +8,7 @@ use crate::config::{
     ClusterConfig, DebugCommands, Durability, FailureReplies, LogFormat, RedisMode, Routing, StorageKind,
 };
 use crate::consistency::Consistency;
+use crate::eviction::EvictionPolicy;
 use crate::expected::Expected;
 use crate::keyspace_events::KeyspaceEvents;
 use crate::redis_parameters::Remembered;
@@ -557,9 +558,13 @@ pub static OPTIONS: &[ConfigOption] = &[
         |c| c.limits.tracking_table_max_keys.to_string(),
         |c, t| put(&mut c.limits.tracking_table_max_keys, value::number(t, 0..=i64::MAX as u64).map(|n| n as usize))),
     live!("limits" "max_data_bytes", "size", "0 to 1048576GiB; 0 for no bound", Text,
-        "What the data may take on this node's disk. Beyond it this node's clients are answered OOM to what could add to it (Redis's maxmemory with noeviction).",
+        "The size limit of the data (Redis's maxmemory). Above it, keys are evicted or writes return OOM, as limits.eviction_policy says.",
         |c| value::write_size(c.limits.max_data_bytes),
         |c, t| put(&mut c.limits.max_data_bytes, value::size(t, 0..=GIB << 20))),
+    live!("limits" "eviction_policy", "policy", "noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl", Text,
+        "Which keys the leader evicts above limits.max_data_bytes (Redis's maxmemory-policy). It takes effect from cluster version 5.",
+        |c| c.limits.eviction_policy.name().to_owned(),
+        |c, t| put(&mut c.limits.eviction_policy, one_of(t, EvictionPolicy::ALL))),
     live!("limits" "client_output", "class hard soft seconds", "for normal, replica and pubsub, as Redis's client-output-buffer-limit", Text,
     "What a client may leave unread. At the hard limit it is closed, at the soft one if it has been there for so many seconds; 0 for no limit. Who is subscribed to something is in the class pubsub.",
     |c| c.limits.client_output.to_string(),

@@ -17,7 +17,8 @@ use crate::resp_error::RespError;
 use crate::respondent::{self, Topic};
 use crate::shared_state::PolledSet;
 
-const OPTIONS: [&str; 3] = ["limits.max_bulk_bytes", "limits.max_data_bytes", "listen.keyspace_events"];
+const OPTIONS: [&str; 4] =
+    ["limits.eviction_policy", "limits.max_bulk_bytes", "limits.max_data_bytes", "listen.keyspace_events"];
 /// A sorted set of `option=value`.
 const KEY: &[u8] = b"settings";
 /// The value that removes a cluster-wide setting.

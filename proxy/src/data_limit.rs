@@ -1,4 +1,5 @@
 //! Whether there is room for more data: `limits.max_data_bytes`, which is Redis's `maxmemory` with `noeviction`.
+//! Under any other policy, [`eviction`](crate::eviction) decides.
 //!
 //! The node whose client asks decides, before a command gets into the log: so what is in the log is done on every node
 //! alike, however much room each has. For a script the node writes its decision beside the script

@@ -20,6 +20,7 @@
 //! | [`blocked`] | clients that wait for an element of a list or a sorted set |
 //! | [`tracking`] | client-side caching: who is told that a key has changed |
 //! | [`data_limit`] | whether there is room for more data |
+//! | [`eviction`] | making room by removing keys |
 //! | [`pause`] | `CLIENT PAUSE` |
 //! | [`monitors`], [`slow_log`] | `MONITOR` and `SLOWLOG`; [`redacted`]: what they do not show |
 //! | [`script_calls`] | what scripts call |
@@ -60,6 +61,7 @@ mod cluster_settings;
 pub mod connection;
 mod data_limit;
 pub mod descriptors;
+mod eviction;
 mod follow;
 pub mod front;
 pub mod http;

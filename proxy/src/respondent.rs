@@ -8,6 +8,7 @@
 //! | 4 | cluster-wide settings have changed at a log index |
 //! | 5 | the address of the Sentinel listener |
 //! | 6 | the status of scheduled backups |
+//! | 7 | the keys in use, and whether there is room for writes |
 //!
 //! A question about anything else, or one that is malformed, is answered with nothing.
 
@@ -20,6 +21,7 @@ use raft::types::NodeId;
 
 use crate::blocked::Blocked;
 use crate::cluster_settings::ClusterSettings;
+use crate::eviction::Eviction;
 use crate::pubsub::{Heard, LogLink, Subscriptions};
 
 /// What a question is about.
@@ -38,6 +40,8 @@ pub(crate) enum Topic {
     Sentinel = 5,
     /// [`crate::backup::status`]
     Backup = 6,
+    /// [`crate::eviction`]
+    Eviction = 7,
 }
 
 /// A question about something.
@@ -58,16 +62,17 @@ pub(crate) struct Responder {
     pub(crate) blocked: Weak<Blocked>,
     pub(crate) in_log: Weak<LogLink>,
     pub(crate) settings: Weak<ClusterSettings>,
+    pub(crate) eviction: Weak<Eviction>,
     pub(crate) sentinel_address: Bytes,
     pub(crate) backups: Arc<crate::backup::status::Status>,
 }
 
 impl Responder {
     async fn answer(self, from: NodeId, mut question: Bytes) -> Option<Bytes> {
-        use Topic::{Backup, Blocked, PubSub, PubSubAfter, Sentinel, Settings};
+        use Topic::{Backup, Blocked, Eviction, PubSub, PubSubAfter, Sentinel, Settings};
         let code = question.try_get_u8().ok()?;
         Some(
-            match [PubSub, Blocked, PubSubAfter, Settings, Sentinel, Backup]
+            match [PubSub, Blocked, PubSubAfter, Settings, Sentinel, Backup, Eviction]
                 .into_iter()
                 .find(|topic| *topic as u8 == code)?
             {
@@ -83,6 +88,7 @@ impl Responder {
                 }
                 Sentinel => self.sentinel_address,
                 Backup => self.backups.encode()?,
+                Eviction => self.eviction.upgrade()?.respond(&question),
             },
         )
     }

@@ -112,6 +112,7 @@ impl Server {
         tasks.spawn(resume(Arc::clone(&shared.adoption), shared.handle.clone()));
         tasks.spawn(Arc::clone(&shared.pubsub.in_log).run());
         tasks.spawn(Arc::clone(&shared.settings).run());
+        tasks.spawn(Arc::clone(&shared.eviction).run());
         tasks.spawn(sentinel::watch(self.shared()));
         tasks.spawn(shedding::run(self.shared()));
         tasks.spawn(crate::follow::run(self.shared()));

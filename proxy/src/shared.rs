@@ -20,6 +20,7 @@ use crate::clients::Clients;
 use crate::cluster_settings::ClusterSettings;
 use crate::connection::SliceQueue;
 use crate::data_limit::DataLimit;
+use crate::eviction::Eviction;
 use crate::front::sentinel::{self, Sentinel};
 use crate::metrics;
 use crate::metrics::latency::Latency;
@@ -70,6 +71,8 @@ pub struct Shared {
     pub(crate) replicas: Arc<Replicas>,
     /// How much data there is.
     data_limit: DataLimit,
+    /// What makes room for more.
+    pub(crate) eviction: Arc<Eviction>,
     /// Whether they wait (`CLIENT PAUSE`).
     pub(crate) pause: Pause,
     /// Those of them that are in a long pipeline of reads.
@@ -127,7 +130,9 @@ impl Shared {
         let (users, blocked) = (Users::new(handle.clone(), config.clone()), Blocked::new(handle.clone()));
         let settings = ClusterSettings::new(handle.clone(), Arc::clone(&reloader));
         let backups = Arc::new(backup::status::Status::new(&config.load()));
+        let eviction = Eviction::new(handle.clone(), config.clone());
         let responder = Responder {
+            eviction: Arc::downgrade(&eviction),
             backups: Arc::clone(&backups),
             subscriptions,
             heard: Arc::default(),
@@ -163,6 +168,7 @@ impl Shared {
             tracking,
             replicas,
             data_limit: DataLimit::default(),
+            eviction,
             pause: Pause::default(),
             slices: SliceQueue::new(config.load().node.worker_threads()),
             stalls: Stalls::default(),
@@ -200,9 +206,11 @@ impl Shared {
         self.version.load(Relaxed) >= version
     }
 
-    /// Whether the data takes more than `limits.max_data_bytes`.
+    /// Whether the data takes more than `limits.max_data_bytes`, and no eviction makes room.
     pub(crate) fn is_full(&self) -> bool {
-        self.data_limit.is_passed(self.config.load().limits.max_data_bytes, self.handle.adapter())
+        let config = self.config.load();
+        let is_passed = || self.data_limit.is_passed(config.limits.max_data_bytes, self.handle.adapter());
+        self.eviction.is_full(&config).unwrap_or_else(is_passed)
     }
 
     /// The cluster version, as far as this node has applied the log.

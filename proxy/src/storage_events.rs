@@ -68,5 +68,7 @@ fn letter(class: Class) -> u8 {
         Class::Stream => b't',
         Class::Expired => b'x',
         Class::New => b'n',
+        Class::Module => b'd',
+        Class::Evicted => b'e',
     }
 }

@@ -48,6 +48,7 @@ pub(crate) fn to_lua(lua: &Lua, run: &Run, reply: Reply) -> mlua::Result<Value> 
         Reply::Lists(entries) => nested(lua, run, entries)?,
         // No command that a script can call has any.
         Reply::Attributed(both) => to_lua(lua, run, both.1)?,
+        Reply::ByProtocol(both) => to_lua(lua, run, if resp3 { both.1 } else { both.0 })?,
         Reply::Map(entries) | Reply::Pairs(entries) => {
             list(lua, run, entries.into_iter().flat_map(|(k, v)| [k, v]).collect())?
         }

@@ -48,6 +48,8 @@ pub enum Reply {
     Lists(Vec<(Reply, Reply)>),
     /// A reply with what a client may know of it besides (`DEBUG PROTOCOL attrib`); in RESP2 the reply alone.
     Attributed(Box<(Vec<(Reply, Reply)>, Reply)>),
+    /// A reply for RESP2 and one for RESP3, where neither follows from the other (`JSON.TYPE`). From cluster version 5.
+    ByProtocol(Box<(Reply, Reply)>),
 }
 
 impl Reply {
@@ -107,6 +109,7 @@ impl Reply {
                 let attributes = both.0.iter().map(|(key, value)| key.size() + value.size());
                 attributes.fold(16 + both.1.size(), usize::saturating_add)
             }
+            Self::ByProtocol(both) => both.0.size().max(both.1.size()),
             _ => 32,
         }
     }

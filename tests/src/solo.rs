@@ -55,6 +55,11 @@ impl Solo {
         self
     }
 
+    /// Its data directory.
+    pub fn data_dir(&self) -> std::path::PathBuf {
+        self.dir.path().join("data")
+    }
+
     /// Starts the process.
     pub fn launch(&mut self) {
         let log = File::options().create(true).append(true).open(self.log_path()).unwrap();
@@ -64,7 +69,7 @@ impl Solo {
             .args(["-c", &format!("{limit}exec \"$@\""), "sh"])
             .arg(binary())
             .args(["serve", "--until-stdin-closes", "--node-data-dir"])
-            .arg(self.dir.path().join("data"))
+            .arg(self.data_dir())
             .args(["--listen-resp", &format!("127.0.0.1:{}", self.port)])
             .args(["--listen-http", &self.http])
             .stdin(Stdio::piped());

@@ -1,7 +1,7 @@
 //! Reads whose time does not follow from how much they read.
 
 use super::arg::parse_i64;
-use super::{Group, Spec};
+use super::{Group, Spec, json};
 
 /// Up to this many random picks take no longer than a brief read.
 const FEW_PICKS: u64 = 1024;
@@ -17,6 +17,7 @@ pub(crate) fn computes_long(spec: &Spec, args: &[&[u8]]) -> bool {
             .get(2)
             .and_then(|count| parse_i64(count))
             .is_some_and(|count| count.unsigned_abs() > FEW_PICKS),
+        _ if spec.group == Group::Json => json::may_search(args),
         _ => spec.group == Group::Scripting,
     }
 }

@@ -12,6 +12,7 @@ pub mod by;
 pub mod cluster;
 pub(crate) mod effects;
 pub(crate) mod effort;
+pub mod eviction;
 pub mod follow;
 pub mod generic;
 pub mod geo;
@@ -20,6 +21,7 @@ pub mod hash;
 pub mod hyperloglog;
 mod in_batch;
 pub mod introspection;
+pub mod json;
 pub mod key_spec;
 pub mod list;
 pub(crate) mod long;
@@ -86,6 +88,7 @@ pub static GROUPS: &[&[Spec]] = &[
     geo::COMMANDS,
     hyperloglog::COMMANDS,
     stream::COMMANDS,
+    json::COMMANDS,
     blocking::COMMANDS,
     adoption::COMMANDS,
     follow::COMMANDS,
@@ -94,6 +97,7 @@ pub static GROUPS: &[&[Spec]] = &[
     pubsub::COMMANDS,
     scripting::COMMANDS,
     by::COMMANDS,
+    eviction::COMMANDS,
 ];
 
 static BY_NAME: LazyLock<HashMap<&'static [u8], &'static Spec, BytesHash>> =

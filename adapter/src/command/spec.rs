@@ -176,7 +176,7 @@ impl Keys {
 }
 
 /// The ACL categories: Redis's in its order, and that of the commands that Redis does not have.
-pub const CATEGORIES: [&str; 22] = [
+pub const CATEGORIES: [&str; 23] = [
     "@keyspace",
     "@read",
     "@write",
@@ -198,6 +198,7 @@ pub const CATEGORIES: [&str; 22] = [
     "@connection",
     "@transaction",
     "@scripting",
+    "@json",
     "@raft",
 ];
 
@@ -212,6 +213,7 @@ pub enum Group {
     Geo,
     Hash,
     HyperLogLog,
+    Json,
     List,
     PubSub,
     Scripting,
@@ -235,6 +237,7 @@ impl Group {
             Self::Geo => "geo",
             Self::Hash => "hash",
             Self::HyperLogLog => "hyperloglog",
+            Self::Json => "json",
             Self::List => "list",
             Self::PubSub => "pubsub",
             Self::Scripting => "scripting",
@@ -256,6 +259,7 @@ impl Group {
             Self::Geo => "@geo",
             Self::Hash => "@hash",
             Self::HyperLogLog => "@hyperloglog",
+            Self::Json => "@json",
             Self::List => "@list",
             Self::Scripting => "@scripting",
             Self::Set => "@set",
@@ -272,6 +276,7 @@ impl Group {
         match self {
             Self::Bitmap | Self::HyperLogLog | Self::String => Class::String,
             Self::Hash => Class::Hash,
+            Self::Json => Class::Module,
             Self::List => Class::List,
             Self::Set => Class::Set,
             Self::Geo | Self::SortedSet => Class::SortedSet,

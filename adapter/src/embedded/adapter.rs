@@ -31,6 +31,7 @@ use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 use crate::embedded::reads::{lent, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
+use crate::embedded::recount::Recounter;
 use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
 use crate::embedded::speculation::{self, Speculator};
@@ -56,6 +57,8 @@ pub struct EmbeddedAdapter {
     sweeper: Sweeper,
     /// Likewise.
     reclaimer: Reclaimer,
+    /// Likewise.
+    recounter: Recounter,
     /// Likewise.
     upkeep: Upkeep,
     store: Arc<ArcSwap<Store>>,
@@ -170,7 +173,15 @@ impl EmbeddedAdapter {
         let upkeep =
             Upkeep::start(Shared(Arc::clone(&store), Arc::clone(&writer))).map_err(OpenError::io(dir))?;
         upkeep.serve(&store.load());
-        let adapter = Self { sweeper, reclaimer, upkeep, store, writer, listeners: Listeners::default() };
+        let adapter = Self {
+            sweeper,
+            reclaimer,
+            recounter: Recounter::default(),
+            upkeep,
+            store,
+            writer,
+            listeners: Listeners::default(),
+        };
         if !adapter.store.load().state().databases.dropped().is_empty() {
             adapter.start_sweeping();
         }
@@ -515,6 +526,10 @@ impl Adapter for EmbeddedAdapter {
 
     fn data_bytes(&self) -> u64 {
         self.store.load().live_bytes()
+    }
+
+    fn live_bytes(&self) -> Option<u64> {
+        self.recounter.live_bytes(Shared(Arc::clone(&self.store), Arc::clone(&self.writer)))
     }
 
     fn reclaim(&self) {

@@ -38,6 +38,7 @@ pub(crate) mod keyspace;
 pub(crate) mod offload;
 pub(crate) mod reads;
 mod reclaim;
+mod recount;
 pub(crate) mod slow_reads;
 pub(crate) mod snapshot;
 mod speculation;

@@ -15,6 +15,8 @@
 //! * **Emptiness.** A collection that loses its last element is a missing key. Only a stream stays.
 //! * **Streams** are sorted maps of small records here. What the names and the records mean is up to
 //!   [`command::stream`](crate::command::stream).
+//! * **JSON documents** are such maps too, of the chunks of their text ([`command::json`](crate::command::json)). The
+//!   stream primitives serve both ([`Kind::has_records`]).
 //! * **Deadlines** survive every change of a value, except [`KeyspaceMut::string_put`], which is given the new
 //!   one, and the removal of the key.
 //! * **Revisions.** Every change of a key (its value, an element, its deadline) gives it the revision that was set
@@ -61,6 +63,8 @@ pub enum Kind {
     Hash,
     /// Entries by id, and the groups that read them.
     Stream,
+    /// A JSON document.
+    Json,
 }
 
 impl Kind {
@@ -73,7 +77,13 @@ impl Kind {
             Self::SortedSet => "zset",
             Self::Hash => "hash",
             Self::Stream => "stream",
+            Self::Json => "ReJSON-RL",
         }
+    }
+
+    /// Whether its content is a sorted map of records, which the stream primitives read and write.
+    pub const fn has_records(self) -> bool {
+        matches!(self, Self::Stream | Self::Json)
     }
 
     /// The number that stands for it in stored records and in snapshots; it never changes. Below 128.
@@ -85,6 +95,7 @@ impl Kind {
             Self::SortedSet => 4,
             Self::Hash => 5,
             Self::Stream => 6,
+            Self::Json => 7,
         }
     }
 
@@ -97,6 +108,7 @@ impl Kind {
             4 => Some(Self::SortedSet),
             5 => Some(Self::Hash),
             6 => Some(Self::Stream),
+            7 => Some(Self::Json),
             _ => None,
         }
     }
@@ -107,8 +119,8 @@ impl Kind {
 pub struct Meta {
     /// The type of its value.
     pub kind: Kind,
-    /// Bytes of a string, elements of a collection, entries of a stream. Of a hash, fields that have expired and are not
-    /// yet removed included: see [`Keyspace::hash_len`].
+    /// Bytes of a string, elements of a collection, entries of a stream, chunks of a JSON document. Of a hash, fields
+    /// that have expired and are not yet removed included: see [`Keyspace::hash_len`].
     pub len: u64,
     /// When the key expires, Unix milliseconds.
     pub deadline: Option<u64>,
@@ -286,6 +298,10 @@ pub trait Keyspace {
 
     /// The meta of a key; none if it is missing or expired.
     fn meta(&self, key: &[u8]) -> Outcome<Option<Meta>>;
+    /// What an existing key with this meta counts for in the live data, bytes.
+    fn footprint(&self, key: &[u8], meta: &Meta) -> Outcome<u64> {
+        Ok(key.len() as u64 + meta.len)
+    }
     /// Says that a command goes through so many bytes beside those that it reads and writes here. Counted where that
     /// is limited: in scripts.
     fn count_work(&self, _bytes: u64) {}
@@ -530,7 +546,11 @@ pub trait KeyspaceMut: Keyspace {
 
     /// Says that a stream has changed, and how many entries it has now. Makes it if the key is missing: before its first
     /// record.
-    fn stream_save(&mut self, key: &[u8], len: u64) -> Outcome<()>;
+    fn stream_save(&mut self, key: &[u8], len: u64) -> Outcome<()> {
+        self.records_save(key, Kind::Stream, len)
+    }
+    /// The same for any type that [has records](Kind::has_records).
+    fn records_save(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()>;
     /// Sets a record of a stream that is there.
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()>;
     /// The same for a name that the stream does not have, which spares a look-up.

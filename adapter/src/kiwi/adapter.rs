@@ -522,6 +522,10 @@ impl Adapter for KiwiAdapter {
         self.index.data_bytes()
     }
 
+    fn live_bytes(&self) -> Option<u64> {
+        self.index.live_bytes()
+    }
+
     fn reclaim(&self) {
         self.index.reclaim();
     }

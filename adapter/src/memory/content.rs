@@ -130,9 +130,10 @@ impl Hash {
     }
 }
 
-/// A stream: its records by name.
-#[derive(Clone, Debug, Default)]
+/// A stream or a JSON document: its records by name.
+#[derive(Clone, Debug)]
 pub(super) struct Stream {
+    kind: Kind,
     /// The number of entries.
     pub(super) len: u64,
     pub(super) records: BTreeMap<Bytes, Bytes>,
@@ -157,7 +158,7 @@ impl Value {
             Kind::Set => Self::Set(BTreeSet::new()),
             Kind::SortedSet => Self::SortedSet(SortedSet::default()),
             Kind::Hash => Self::Hash(Hash::default()),
-            Kind::Stream => Self::Stream(Stream::default()),
+            Kind::Stream | Kind::Json => Self::Stream(Stream { kind, len: 0, records: BTreeMap::new() }),
         }
     }
 
@@ -168,7 +169,7 @@ impl Value {
             Self::Set(_) => Kind::Set,
             Self::SortedSet(_) => Kind::SortedSet,
             Self::Hash(_) => Kind::Hash,
-            Self::Stream(_) => Kind::Stream,
+            Self::Stream(stream) => stream.kind,
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A line is `<command> => <reply>`, the reply as RESP3 writes it: `+OK`, `-ERR …`, `:1`, `,1.5`, `_`, `'bulk'`,
 //! `*[…]` an array, `~[…]` a set. A pair of a reply that RESP2 flattens is an array here. The null array is `_`.
+//! Where RESP2 has a reply of its own, that comes first, followed by `or`.
 
 use super::MemoryKeyspace;
 use crate::Reply;
@@ -50,6 +51,7 @@ fn shown(reply: &Reply) -> String {
             replies.sort();
             format!("~[{}]", replies.join(" "))
         }
+        Reply::ByProtocol(both) => format!("{} or {}", shown(&both.0), shown(&both.1)),
         other => format!("{other:?}"),
     }
 }

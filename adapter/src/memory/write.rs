@@ -408,8 +408,8 @@ impl KeyspaceMut for MemoryKeyspace {
         Ok(())
     }
 
-    fn stream_save(&mut self, key: &[u8], len: u64) -> Outcome<()> {
-        if let Some(Value::Stream(stream)) = self.created(key, Kind::Stream) {
+    fn records_save(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()> {
+        if let Some(Value::Stream(stream)) = self.created(key, kind) {
             stream.len = len;
             self.touch(key);
         }

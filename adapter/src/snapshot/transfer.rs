@@ -118,7 +118,7 @@ fn walk_collection(
         Kind::List => {
             keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| note(sink.element(element)))
         }
-        Kind::Stream => {
+        Kind::Stream | Kind::Json => {
             let mut entries = 0;
             let mut visit = |name: &[u8], record: &[u8]| {
                 entries += u64::from(is_stream_entry(name));
@@ -236,7 +236,7 @@ impl Load<'_> {
 
     fn put_record(&mut self, name: &[u8], record: &[u8]) -> Outcome<bool> {
         if self.last_name.is_empty() {
-            self.keyspace.stream_save(&self.key, 0)?;
+            self.keyspace.records_save(&self.key, self.kind, 0)?;
         }
         // Names ascend, and none is empty.
         let is_new = name > &self.last_name[..];
@@ -248,8 +248,8 @@ impl Load<'_> {
     }
 
     fn end(&mut self) -> Outcome<bool> {
-        if self.kind == Kind::Stream {
-            self.keyspace.stream_save(&self.key, self.written)?;
+        if self.kind.has_records() {
+            self.keyspace.records_save(&self.key, self.kind, self.written)?;
         }
         if self.kind != Kind::String {
             if self.deadline.is_some() {

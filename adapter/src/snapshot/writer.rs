@@ -147,7 +147,7 @@ impl<W: Write> ContentSink for SnapshotWriter<W> {
     }
 
     fn record(&mut self, name: &[u8], record: &[u8]) -> Result<(), StorageError> {
-        self.item(Kind::Stream)?;
+        self.item(self.open.filter(|kind| kind.has_records()).ok_or_else(misuse)?)?;
         self.bytes(name)?;
         self.bytes(record)?;
         self.digest.record(name, record)

@@ -47,23 +47,12 @@ const POSITIVE: Form = Number(1, I32);
 const LONG: Form = Number(0, i64::MAX);
 const PORT: Form = Number(0, 65_535);
 const BYTES: Form = Memory(0);
-const POLICIES: &[&str] = &[
-    "volatile-lru",
-    "volatile-lfu",
-    "volatile-random",
-    "volatile-ttl",
-    "allkeys-lru",
-    "allkeys-lfu",
-    "allkeys-random",
-    "noeviction",
-];
 
 const ADVERTISED: &str = "advertise.resp says what clients are told, and is read when the node starts";
 const CONSISTENCY: &str = "raft.consistency says which reads a node answers by itself";
 const ELECTIONS: &str = "raft.election_timeout_min says it, and is read when the node starts";
 const KEEPALIVE: &str = "a silent client is looked after every 300 seconds";
 const MAJORITY: &str = "a write is always on a majority of the nodes, and waits for no other number";
-const NO_EVICTION: &str = "no key is ever evicted: at maxmemory writes are refused";
 const NO_TLS: &str = "the options of [tls] say what is spoken";
 const OOM_SCORE: &str = "the node leaves that to the operating system";
 const ORDER: &str = "texts are ordered by their bytes, the same on all nodes";
@@ -171,7 +160,6 @@ pub static PARAMETERS: &[Parameter] = &[
     kept("max-new-connections-per-cycle", "10", Number(1, 1000)),
     kept("max-new-tls-connections-per-cycle", "1", Number(1, 1000)),
     kept("maxmemory-eviction-tenacity", "10", Number(0, 100)),
-    only("maxmemory-policy", "noeviction", OneOf(POLICIES), NO_EVICTION),
     kept("maxmemory-samples", "5", POSITIVE),
     kept("min-replicas-max-lag", "10", COUNT).also("min-slaves-max-lag"),
     only("min-replicas-to-write", "0", COUNT, MAJORITY).also("min-slaves-to-write"),
@@ -299,10 +287,10 @@ mod tests {
 
     #[test]
     fn a_value_that_would_be_untrue_is_refused_with_the_reason() {
-        let policy = by_name("maxmemory-policy").unwrap();
-        assert_eq!(policy.read("NoEviction").unwrap(), "noeviction");
-        assert_eq!(policy.read("allkeys-lru").unwrap_err(), NO_EVICTION);
-        assert!(policy.read("lru").unwrap_err().starts_with("argument(s) must be one of the following: "));
+        let score = by_name("oom-score-adj").unwrap();
+        assert_eq!(score.read("No").unwrap(), "no");
+        assert_eq!(score.read("relative").unwrap_err(), OOM_SCORE);
+        assert!(score.read("high").unwrap_err().starts_with("argument(s) must be one of the following: "));
         assert_eq!(by_name("slaveof").unwrap().never(), Some(IMMUTABLE));
     }
 }

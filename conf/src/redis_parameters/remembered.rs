@@ -34,6 +34,10 @@ impl Remembered {
                 return Err(format!("parameters of Redis written name=value; {item:?} is none").into());
             };
             let name = name.trim();
+            // It is `limits.eviction_policy`. Files from before that may have the only value that it could have.
+            if name.eq_ignore_ascii_case("maxmemory-policy") && value.eq_ignore_ascii_case("noeviction") {
+                continue;
+            }
             let parameter = by_name(name)
                 .ok_or_else(|| Expected::from(format!("parameters of Redis; {name} is none")))?;
             let value = value.replace("%2C", ",").replace("%25", "%");
@@ -77,6 +81,7 @@ mod tests {
         assert_eq!(remembered.value(hz), "20");
         remembered.set(hz, "10".to_owned());
         assert!(!remembered.to_string().contains("hz"));
+        assert_eq!(Remembered::parse("maxmemory-policy=noeviction").unwrap(), Remembered::default());
         for bad in ["hz", "hz=x", "colour=red", "maxmemory-policy=allkeys-lru", "daemonize=yes"] {
             assert!(Remembered::parse(bad).is_err(), "{bad}");
         }

@@ -16,7 +16,8 @@ use super::flags::read_passphrase;
 use super::stream;
 use crate::utc;
 
-const KINDS: [Kind; 6] = [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream];
+const KINDS: [Kind; 7] =
+    [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream, Kind::Json];
 
 /// What is said of a backup that a node could not confirm to be up to date.
 pub(super) const WITHOUT_QUORUM: &str = "taken without a quorum: acknowledged writes may be missing";

@@ -59,6 +59,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         for index in 0..requests.len() {
             args.clear();
             args.extend(requests.args(index));
+            if self.shared.eviction.holds_writes()
+                && find(&args).is_ok_and(|found| self.needs_room(&found, &args))
+            {
+                self.run_group(&mut group, requests).await?;
+                Box::pin(self.shared.eviction.wait_for_room()).await;
+            }
             self.look_at_user().await?;
             // What the proxy answers itself goes on: without the others, too, a node can be told what to do.
             let is_data = |spec: &Spec| spec.name == READ || !matches!(spec.handler, Handler::Front);
@@ -94,6 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             let admitted = self.with_version(admitted, &args).await;
             if let Ok(found) = &admitted {
+                self.shared.eviction.note_use(self.session.database, found.spec, &args);
                 self.publishes_in_log |=
                     matches!(found.spec.handler, Handler::Nested(_)) || self.session.transaction.is_some();
                 if let Some(keys) = self.note_keys(found.spec, &args) {
@@ -220,6 +227,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             None => data_limit::adds(spec, args),
             Some(transaction) if spec.name == "exec" || once::runs_exec(args) => transaction.adds_to_data,
             Some(_) => parent.is_some() || !["discard", "quit", "reset"].contains(&spec.name),
+        }
+    }
+
+    /// Whether a call waits while eviction is behind. A transaction waits at `EXEC`, and any script may add data.
+    fn needs_room(&self, found: &Found, args: &[&[u8]]) -> bool {
+        let is_nested = matches!(found.spec.handler, Handler::Nested(_));
+        match self.session.transaction {
+            Some(_) => (is_nested || found.spec.name == "exec") && self.adds_to_data(found, args),
+            None => is_nested || self.adds_to_data(found, args),
         }
     }
 

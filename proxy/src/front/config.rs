@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use adapter::command::{arg, glob, text};
+use adapter::command::{arg, eviction, glob, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 use conf::options::ConfigOption;
@@ -102,6 +102,14 @@ async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
     if !of_cluster.is_empty() && is_replicated(shared).await? {
         settings.retain(|(_, setting)| cluster_wide(setting).is_none_or(|(_, value)| value != UNSET));
     } else {
+        // Before the cluster version that has settings, nothing is evicted either.
+        let evicts = |(option, value): &(&ConfigOption, String)| {
+            option.name() == "limits.eviction_policy"
+                && ![UNSET, "noeviction"].iter().any(|off| value.eq_ignore_ascii_case(off))
+        };
+        if of_cluster.iter().any(evicts) && shared.is_clustered() {
+            databases::require_version(shared, eviction::VERSION)?;
+        }
         of_cluster.clear();
     }
     let (names, mut settings): (Vec<String>, Vec<Setting>) = settings.into_iter().unzip();

@@ -7,7 +7,10 @@ use std::borrow::Cow;
 use conf::options::{self, OPTIONS};
 use conf::redis_parameters::{self, IMMUTABLE, PARAMETERS, PROTECTED, Parameter, Reason, memory, one_of};
 use conf::value::{write_memory, write_numbers};
-use conf::{ClusterConfig, Consistency, Durability, KeyspaceEvents, MemoryBound, OutputLimits, Routing};
+use conf::{
+    ClusterConfig, Consistency, Durability, EvictionPolicy, KeyspaceEvents, MemoryBound, OutputLimits,
+    Routing,
+};
 
 use crate::reload::Setting;
 
@@ -106,6 +109,15 @@ const ALIASES: &[Alias] = &[
             None => {
                 bytes(given, 0, 1024 * GIB).map_err(|_| "argument must be a memory or percent value".into())
             }
+        },
+    },
+    Alias {
+        name: "maxmemory-policy",
+        option: "limits.eviction_policy",
+        get: |c| c.limits.eviction_policy.name().to_owned(),
+        read: |given| {
+            let names: Vec<_> = EvictionPolicy::ALL.iter().map(|(name, _)| *name).collect();
+            one_of(given, &names).map(str::to_owned)
         },
     },
     Alias {

@@ -155,6 +155,8 @@ pub static CATALOG: &[Metric] = &[
     kiwi("raft_proxy_storage_waiting_changes_limit", Gauge, "Alias of raft_proxy_storage_pending_changes_limit."),
     kiwi("raft_proxy_storage_waves_total", Counter, "Alias of raft_proxy_storage_flushes_total."),
     every("raft_proxy_expired_keys_total", Counter, "Keys that were removed because their deadline had passed."),
+    every("raft_proxy_evicted_keys_total", Counter, "Keys that were evicted to keep the data within its limit."),
+    every("raft_proxy_eviction_tracked_keys", Gauge, "Keys whose use is remembered for an LRU or LFU policy."),
     every("raft_proxy_expire_duration_seconds", Histogram(LATENCY), "How long it took to remove some of them, on the leader.").sparse(),
     every("raft_proxy_keyspace_hits_total", Counter, "Keys that reads have looked for on this node and found."),
     every("raft_proxy_keyspace_misses_total", Counter, "Keys that they have not found."),

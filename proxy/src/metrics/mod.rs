@@ -70,6 +70,7 @@ pub fn publish(node: &Handle) {
     let activity = node.adapter().listeners().activity();
     metrics::gauge!("raft_proxy_unsaved_changes").set(activity.unsaved() as f64);
     metrics::counter!("raft_proxy_expired_keys_total").absolute(activity.expired());
+    metrics::counter!("raft_proxy_evicted_keys_total").absolute(activity.evicted());
     publish_facts(node.adapter().facts());
     publish_process();
 }

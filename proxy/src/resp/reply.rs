@@ -76,6 +76,7 @@ pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Output) {
         Reply::Map(entries) => pairs(entries, false, protocol, out),
         Reply::Pairs(entries) => pairs(entries, resp3, protocol, out),
         Reply::Lists(entries) => pairs(entries, !resp3, protocol, out),
+        Reply::ByProtocol(both) => encode(if resp3 { &both.1 } else { &both.0 }, protocol, out),
         Reply::Attributed(both) => {
             let (attributes, reply) = &**both;
             if resp3 {

@@ -87,6 +87,8 @@ pub struct Stats {
     reads: Histogram,
     /// Keys that had expired when the counts were set back.
     expired_before: AtomicU64,
+    /// The same for evicted keys.
+    evicted_before: AtomicU64,
     /// Keys that had been freed later.
     freed_before: AtomicU64,
 }
@@ -112,6 +114,7 @@ impl Stats {
             writes: metrics::histogram!("raft_proxy_write_duration_seconds"),
             reads: metrics::histogram!("raft_proxy_read_duration_seconds"),
             expired_before: AtomicU64::new(0),
+            evicted_before: AtomicU64::new(0),
             freed_before: AtomicU64::new(0),
         }
     }
@@ -166,6 +169,11 @@ impl Stats {
         activity.expired().saturating_sub(self.expired_before.load(Ordering::Relaxed))
     }
 
+    /// How many keys were evicted since the counts were reset.
+    pub fn evicted(&self, activity: &Activity) -> u64 {
+        activity.evicted().saturating_sub(self.evicted_before.load(Ordering::Relaxed))
+    }
+
     /// Of how many keys the content was left to be removed later, since the counts were set back.
     pub fn freed_later(&self, activity: &Activity) -> u64 {
         activity.freed_later().saturating_sub(self.freed_before.load(Ordering::Relaxed))
@@ -190,6 +198,7 @@ impl Stats {
         self.by_command.reset();
         self.by_kind.reset();
         self.expired_before.store(activity.expired(), Ordering::Relaxed);
+        self.evicted_before.store(activity.evicted(), Ordering::Relaxed);
         self.freed_before.store(activity.freed_later(), Ordering::Relaxed);
     }
 }

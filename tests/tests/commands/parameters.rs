@@ -29,7 +29,6 @@ const MEANT: &[(&str, &str)] = &[
     ("locale-collate", "texts are ordered by their bytes"),
     ("loglevel", "7.0 has one word less"),
     ("masterauth", "a password is not shown"),
-    ("maxmemory-policy", "no key is evicted"),
     ("min-replicas-to-write", "a write is on a majority"),
     ("min-slaves-to-write", "a write is on a majority"),
     ("oom-score-adj", "the node leaves that to the operating system"),
@@ -145,8 +144,8 @@ fn values_are_set_together_or_not_at_all_and_refused_with_the_reason() {
     };
     for (line, reply) in [
         (
-            "CONFIG SET hz 40 maxmemory-policy allkeys-lru",
-            failed("maxmemory-policy", "no key is ever evicted: at maxmemory writes are refused"),
+            "CONFIG SET hz 40 oom-score-adj yes",
+            failed("oom-score-adj", "the node leaves that to the operating system"),
         ),
         ("CONFIG SET maxmemory-policy noeviction appendfsync always", "+OK".to_owned()),
         (

@@ -35,6 +35,7 @@ const APPLICATIONS: &[&[&str]] = &[
     &["django_redis_cache.py"],
     &["ioredis_multi.cjs"],
     &["node_redis_cache.cjs"],
+    &["node_redis_json.cjs", "redis_py_json.py"],
     &["node_redis_multi.cjs"],
     &["redis_py_pipelines.py"],
     &["socket_io_adapter.cjs"],

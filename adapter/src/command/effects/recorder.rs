@@ -15,7 +15,7 @@ use crate::events::{Class, Gathered};
 use crate::keyspace::following::{Following, Replay};
 use crate::keyspace::{
     CLOCK_OFFSET, ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FUNCTIONS,
-    FieldMeta, FieldMetaVisitor, FieldVisitor, Flow, KeyVisitor, Keyspace, KeyspaceMut, MOST_DATABASES,
+    FieldMeta, FieldMetaVisitor, FieldVisitor, Flow, KeyVisitor, Keyspace, KeyspaceMut, Kind, MOST_DATABASES,
     MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor, SHARED_STATE, ScoreStart,
     ScoreVisitor,
 };
@@ -162,6 +162,7 @@ impl Keyspace for Recorder<'_> {
         fn count_work(bytes: u64) -> ();
         fn metered_version() -> Option<u16>;
         fn cluster_version() -> u16;
+        fn footprint(key: &[u8], meta: &Meta) -> Outcome<u64>;
         fn fetch_all(key: &[u8]) -> Outcome<()>;
         fn is_loading() -> Outcome<bool>;
         fn following() -> Outcome<Following>;
@@ -462,8 +463,12 @@ impl KeyspaceMut for Recorder<'_> {
     }
 
     fn stream_save(&mut self, key: &[u8], len: u64) -> Outcome<()> {
+        self.records_save(key, Kind::Stream, len)
+    }
+
+    fn records_save(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()> {
         self.before_records(key, |_, _| Ok(()));
-        self.inner.stream_save(key, len)
+        self.inner.records_save(key, kind, len)
     }
 
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {

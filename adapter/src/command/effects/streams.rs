@@ -2,12 +2,14 @@
 //!
 //! Each change is seen before it is made. Entries are recorded at once, and the consumers and pending entries of a
 //! group when the group is saved, which gives its name. A new stream is sent whole when its command has finished. So is
-//! one with a change that no command of Redis repeats.
+//! one with a change that no command of Redis repeats, and every JSON document.
 
 use bytes::Bytes;
 
 use super::recorder::{Output, digits};
 use crate::command::generic::export::stream_without_entries;
+use crate::command::generic::json_payload;
+use crate::command::json;
 use crate::command::stream::names::{Name, Record};
 use crate::command::stream::records::{Group, Pending, unpack_fields};
 use crate::command::stream::{Head, Id, entries, group};
@@ -125,6 +127,13 @@ impl OpenKey {
         }
         let Some(meta) = out.keyspace.meta(&self.key)? else { return Ok(()) };
         let deadline = meta.deadline.map_or_else(|| digits(0), |deadline| out.time(deadline));
+        if meta.kind == Kind::Json {
+            // Not `JSON.SET`: on a replica without the module, an unknown command would abort the whole transaction.
+            let payload = json_payload(&json::text(out.keyspace, &self.key)?);
+            out.push(&[b"DEL", &self.key]);
+            out.push(&[b"RESTORE", &self.key, &deadline, &payload, b"REPLACE", b"ABSTTL"]);
+            return Ok(());
+        }
         send_stream(out, &self.key, &deadline)
     }
 

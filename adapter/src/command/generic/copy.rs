@@ -91,7 +91,7 @@ impl Copying<'_> {
             }
             return keyspace.string_put(self.to, &value, meta.deadline);
         }
-        if meta.kind == Kind::Stream {
+        if meta.kind.has_records() {
             return self.copy_stream(keyspace, meta, exists);
         }
         keyspace.fetch_all(self.from)?;
@@ -116,7 +116,7 @@ impl Copying<'_> {
         if exists {
             keyspace.remove(self.to)?;
         }
-        stream::copy(keyspace, (self.source, self.from), (self.target, self.to), meta.len)?;
+        stream::copy(keyspace, (self.source, self.from), (self.target, self.to), meta)?;
         if meta.deadline.is_some() { keyspace.set_deadline(self.to, meta.deadline) } else { Ok(()) }
     }
 }
@@ -150,7 +150,7 @@ impl Contents {
         let mut page = Self { items: Vec::new(), bytes: 0, last: None, next: None };
         match kind {
             // They are copied in ways of their own.
-            Kind::String | Kind::Stream => {}
+            Kind::String | Kind::Stream | Kind::Json => {}
             Kind::List => {
                 keyspace.list_visit(key, place.index, Direction::Forward, &mut |index, element| {
                     page.offer_element(index, element)

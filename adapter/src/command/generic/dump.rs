@@ -7,7 +7,7 @@ use crate::Reply;
 use crate::command::arg::{self, int_at_least, is};
 use crate::command::stream::entries;
 use crate::command::wall_clock::{to_log_time, to_unix_time};
-use crate::command::{Call, hash, text};
+use crate::command::{Call, hash, json, text};
 use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, ScoreStart};
@@ -63,6 +63,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
         }
         Kind::Hash => body = encode_hash(keyspace, key)?,
         Kind::Stream => rdb::stream::put(&mut body, keyspace, key)?,
+        Kind::Json => rdb::json::put(&mut body, &json::text(keyspace, key)?),
     }
     Ok(body)
 }
@@ -97,7 +98,7 @@ fn start(body: &mut Vec<u8>, kind: u8, meta: &Meta) {
     put_length(body, meta.len);
 }
 
-/// The options of RESTORE that matter here; IDLETIME and FREQ are checked, but there is no eviction to use them.
+/// The options of RESTORE that matter here; IDLETIME and FREQ are checked, but eviction does not use them.
 #[derive(Default)]
 struct Options {
     replace: bool,
@@ -146,7 +147,8 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     let (body, dialect) = rdb::open(call.arg(3), keyspace.cluster_version())?;
     let is_stream = rdb::stream::is_stream(body, dialect);
     let stream = is_stream.then(|| rdb::stream::Payload::open(body, dialect)).transpose()?;
-    if stream.is_none() {
+    let document = rdb::json::open(body, dialect)?;
+    if stream.is_none() && document.is_none() {
         value::check(body, dialect)?;
     }
     let now = keyspace.now_ms();
@@ -167,9 +169,10 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         }
         deadline => {
             // Nothing is there if all fields of a hash have expired.
-            let is_there = match stream {
-                Some(stream) => add_stream(keyspace, key, stream).map(|()| true)?,
-                None => decode(keyspace, key, body, dialect)?,
+            let is_there = match (stream, document) {
+                (Some(stream), _) => add_stream(keyspace, key, stream).map(|()| true)?,
+                (_, Some(document)) => document.store(keyspace, key).map(|()| true)?,
+                (None, None) => decode(keyspace, key, body, dialect)?,
             };
             if is_there {
                 if deadline.is_some() {

@@ -34,6 +34,8 @@ pub(crate) use rdb::functions as function_payload;
 pub(in crate::command) use rdb::version_of as version_of_payload;
 pub(in crate::command) use sort::{sort_for_script, sort_ro_for_script};
 
+pub(in crate::command) use rdb::json::payload as json_payload;
+
 const G: Group = Group::Generic;
 /// The name of the internal command that removes keys which are due.
 pub(super) const EXPIRE_DUE: &str = "raft.expire";

@@ -43,7 +43,7 @@ pub(super) fn help(_keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply>
     Ok(Reply::Array(HELP.iter().copied().map(Reply::status).collect()))
 }
 
-/// `OBJECT FREQ key`: nothing here evicts, so no frequency is kept.
+/// `OBJECT FREQ key`: the storage keeps no frequency.
 pub(super) fn freq(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     match keyspace.meta(call.arg(2))? {
         Some(_) => Err(NO_LFU),
@@ -72,6 +72,7 @@ pub(super) fn encoding(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
         Kind::SortedSet => sorted_set(keyspace, key, &meta)?,
         Kind::Hash => hash(keyspace, key, &meta)?,
         Kind::Stream => "stream",
+        Kind::Json => "raw",
     };
     Ok(Reply::bulk(name.as_bytes()))
 }

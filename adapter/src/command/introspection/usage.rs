@@ -2,7 +2,7 @@
 //! what the engine keeps beside each of its elements.
 
 use crate::Reply;
-use crate::command::{Call, arg, text};
+use crate::command::{Call, arg, json, text};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Keyspace, Kind, Point};
 
@@ -45,6 +45,7 @@ pub(super) fn usage(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     let mut sample = Sample { most, count: 0, bytes: 0 };
     match meta.kind {
         Kind::String => return Ok(Reply::count(KEY + key.len() as u64 + meta.len)),
+        Kind::Json => return Ok(Reply::count(KEY + key.len() as u64 + json::stored_len(keyspace, key)?)),
         Kind::List => {
             keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| sample.add(element.len()))?;
         }

@@ -13,8 +13,8 @@ use crate::error::Outcome;
 use crate::events::{Class, Gathered};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FieldMeta, FieldMetaVisitor,
-    Flow, KeyVisitor, Keyspace, KeyspaceMut, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point,
-    RecordVisitor, ScoreStart, ScoreVisitor,
+    Flow, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor, Order, PairVisitor,
+    Point, RecordVisitor, ScoreStart, ScoreVisitor,
 };
 
 /// What a look at a key costs, or a change of it, in instructions of Lua.
@@ -302,7 +302,7 @@ where
         fn zset_put(key: &[u8], member: &[u8], score: f64) -> Outcome<Option<f64>>;
         fn zset_remove(key: &[u8], member: &[u8]) -> Outcome<Option<f64>>;
         fn list_trim(key: &[u8], start: u64, end: u64) -> Outcome<()>;
-        fn stream_save(key: &[u8], len: u64) -> Outcome<()>;
+        fn records_save(key: &[u8], kind: Kind, len: u64) -> Outcome<()>;
         fn stream_remove(key: &[u8], name: &[u8]) -> Outcome<()>;
     }
 

@@ -4,22 +4,22 @@ use bytes::Bytes;
 
 use super::records::behind;
 use crate::error::Outcome;
-use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, STREAM_END};
+use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Meta, STREAM_END};
 
 /// A page is full at so many records …
 const PAGE_RECORDS: usize = 1024;
 /// … or so many bytes, whichever comes first.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Copies a stream with `len` entries to a key that is missing. Both say their databases.
+/// Copies a stream or a JSON document to a key that is missing. Both say their databases.
 pub(in crate::command) fn copy(
     keyspace: &mut dyn KeyspaceMut,
     (source, from): (u8, &[u8]),
     (target, to): (u8, &[u8]),
-    len: u64,
+    meta: &Meta,
 ) -> Outcome<()> {
     keyspace.select(target);
-    keyspace.stream_save(to, len)?;
+    keyspace.records_save(to, meta.kind, meta.len)?;
     let mut next = Vec::new();
     loop {
         keyspace.select(source);

@@ -8,6 +8,7 @@
 //! ```
 //! The low three bits of the flags are the kind, or 7 for an extended record. Only stores in
 //! [`FORMAT_EXTENDED`](super::state::FORMAT_EXTENDED) have these; a collection's record is extended by its next write.
+//! The record of a JSON document, whose kind is 7 too, is always extended.
 
 use crate::embedded::db::entries::{put_varint, take_varint};
 use crate::embedded::db::schema::{Family, MIDDLE, take_u64};
@@ -157,7 +158,7 @@ impl Record {
         match self.kind {
             _ if self.is_packed => &[],
             Kind::String => &[Family::Chunks],
-            Kind::List | Kind::Stream => &[Family::Elements],
+            Kind::List | Kind::Stream | Kind::Json => &[Family::Elements],
             Kind::Set => &[Family::Members],
             Kind::SortedSet if self.ranked == 0 => &[Family::Members, Family::Scores],
             Kind::SortedSet if self.ranked == self.len => &[Family::Members, Family::Chunks],
@@ -167,13 +168,13 @@ impl Record {
         }
     }
 
-    /// The family that holds values, which may be remote; sets, sorted sets and streams have none.
+    /// The family that holds values, which may be remote; sets, sorted sets, streams and JSON have none.
     pub(crate) const fn values(kind: Kind) -> Option<Family> {
         match kind {
             Kind::String => Some(Family::Chunks),
             Kind::List => Some(Family::Elements),
             Kind::Hash => Some(Family::Fields),
-            Kind::Set | Kind::SortedSet | Kind::Stream => None,
+            Kind::Set | Kind::SortedSet | Kind::Stream | Kind::Json => None,
         }
     }
 
@@ -184,7 +185,7 @@ impl Record {
 
     /// Whether [`Record::head`] is stored.
     fn has_head(&self) -> bool {
-        matches!(self.kind, Kind::List | Kind::Stream) || self.has_tree()
+        self.kind == Kind::List || self.kind.has_records() || self.has_tree()
     }
 
     /// The encoding, followed by the value of a short string or the body of a packed collection.

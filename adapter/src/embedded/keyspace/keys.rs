@@ -161,9 +161,9 @@ impl Txn<'_> {
         Ok(record.and_then(|record| record.version.map(|version| (record, version))))
     }
 
-    /// Notes whose content is about to change, where parts of it are flushed elsewhere: of streams none are.
+    /// Notes whose content is about to change, where parts of it are flushed elsewhere: of streams and JSON none are.
     pub(crate) fn note_owner(&mut self, key: &[u8], record: &Record) {
-        if let Some(version) = record.version.filter(|_| record.kind != Kind::Stream) {
+        if let Some(version) = record.version.filter(|_| !record.kind.has_records()) {
             self.source.note_owner(version, key);
         }
     }
@@ -452,9 +452,9 @@ impl KeyspaceMut for Txn<'_> {
         let key = &*self.name(key)?;
         self.trim(key, start, end)
     }
-    fn stream_save(&mut self, key: &[u8], len: u64) -> Outcome<()> {
+    fn records_save(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()> {
         let key = &*self.name(key)?;
-        self.save_stream(key, len)
+        self.save_records(key, kind, len)
     }
 
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {

@@ -16,7 +16,7 @@ use crate::keyspace::following::Following;
 use crate::keyspace::ranks::{rank_by_walk, select_by_walk};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
-    KeyVisitor, Keyspace, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
+    KeyVisitor, Keyspace, Kind, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
     ScoreStart, ScoreVisitor, stored_clock_offset,
 };
 
@@ -71,6 +71,14 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
     fn meta(&self, key: &[u8]) -> Outcome<Option<Meta>> {
         let key = &*self.name(key)?;
         Ok(self.record(key)?.map(|record| record.meta()))
+    }
+
+    fn footprint(&self, key: &[u8], meta: &Meta) -> Outcome<u64> {
+        let name = &*self.name(key)?;
+        // A string's weight follows from its length, which spares a lookup.
+        let record =
+            if meta.kind == Kind::String { Some(Record::inline(meta.len)) } else { self.record(name)? };
+        Ok(record.map_or(0, |record| record.weight(name)))
     }
 
     fn fetch_all(&self, key: &[u8]) -> Outcome<()> {

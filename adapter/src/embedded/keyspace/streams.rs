@@ -9,9 +9,13 @@ use crate::error::Outcome;
 use crate::keyspace::{Kind, is_stream_entry};
 
 impl Txn<'_> {
-    /// Saves the record of a stream's key, made anew if it is missing.
-    pub(crate) fn save_stream(&mut self, key: &[u8], len: u64) -> Outcome<()> {
-        let (old, record) = self.collection(key, Kind::Stream)?;
+    /// Saves the record of a stream or a JSON document, and creates it if it is missing.
+    pub(crate) fn save_records(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()> {
+        // Only an extended record has room for this type's code.
+        if kind == Kind::Json {
+            self.source.extend_format();
+        }
+        let (old, record) = self.collection(key, kind)?;
         let new = Record { len, head: record.head.saturating_add(1), ..record };
         self.save(key, old, Some(new), NO_VALUE)
     }

@@ -66,7 +66,9 @@ impl ContentId {
             Kind::Hash => Part::Field(self.version, Bytes::copy_from_slice(split_member_key(stored)?.1)),
             Kind::String => Part::Piece(self.version, split_place_key(stored)?),
             Kind::List => Part::Element(self.version, split_place_key(stored)?),
-            Kind::Set | Kind::SortedSet | Kind::Stream => return Err(damaged("a value of what has none")),
+            Kind::Set | Kind::SortedSet | Kind::Stream | Kind::Json => {
+                return Err(damaged("a value of what has none"));
+            }
         };
         Ok(ValueId { key: self.key.clone(), part })
     }

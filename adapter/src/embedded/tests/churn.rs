@@ -187,6 +187,22 @@ fn a_collection_is_packed_while_small_and_again_once_it_has_shrunk() {
 }
 
 #[test]
+fn the_size_for_eviction_forgets_what_older_content_took_on_disk() {
+    let mut node = Node::at(OLD);
+    node.apply((0..1000).map(|n| format!("RPUSH l{n} {n:0100}")));
+    assert_eq!(node.adapter.live_bytes(), None);
+    node.version = NEW;
+    node.call("SET k value");
+    node.apply((0..1000).map(|n| format!("DEL l{n}")));
+    assert!(node.adapter.store_for_tests().state().live_bytes > 10_000);
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while node.adapter.live_bytes().is_none() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    assert_eq!(node.adapter.live_bytes(), Some(32 + 1 + 5));
+}
+
+#[test]
 fn nothing_is_written_in_the_new_format_before_finalization() {
     let node = Node::at(OLD);
     node.apply(["HSET h f v", "SADD s 1", "ZADD z 1 m", "RPUSH l e", "XADD x * f v"].map(str::to_owned));

@@ -160,7 +160,7 @@ impl Scanner {
             Kind::SortedSet => "ZCARD",
             Kind::Hash => "HLEN",
             // Never asked for: see `KINDS`.
-            Kind::Stream => "XLEN",
+            Kind::Stream | Kind::Json => "XLEN",
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
         let Some(pieces) = pieces else { return Ok(len) };

@@ -164,9 +164,9 @@ impl<'c, 's> Planner<'c, 's> {
                 let same = placement.filter(|placement| placement.version == version && !has_moved);
                 let content = Content { key, kind, version, head, len, packed };
                 match (kind, same) {
-                    (Kind::Stream, Some(_)) => Ok(()),
-                    (Kind::Stream, None) => {
-                        self.keep_here(key, version);
+                    (Kind::Stream | Kind::Json, Some(_)) => Ok(()),
+                    (Kind::Stream | Kind::Json, None) => {
+                        self.keep_here(key, kind, version);
                         Ok(())
                     }
                     (Kind::List, placement) => self.add_list(&content, placement, parts),
@@ -178,11 +178,10 @@ impl<'c, 's> Planner<'c, 's> {
         }
     }
 
-    /// Streams stay in the index. What Kiwi has had under the key is no more.
-    fn keep_here(&mut self, key: &[u8], version: u64) {
+    /// Streams and JSON documents stay in the index. What Kiwi has had under the key is no more.
+    fn keep_here(&mut self, key: &[u8], kind: Kind, version: u64) {
         self.deletes.push(&[key]);
-        let placement =
-            Placement { version, kind: Kind::Stream, head: 0, len: 0, upto: None, pending_op: None };
+        let placement = Placement { version, kind, head: 0, len: 0, upto: None, pending_op: None };
         self.plan.placements.push((key.to_vec(), Some(placement)));
     }
 

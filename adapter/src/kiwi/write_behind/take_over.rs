@@ -125,6 +125,6 @@ fn placement_of(state: &KeyState) -> Option<Placement> {
         Kind::Hash | Kind::String => {
             Some(Placement { upto: Some(version_start(version).into_vec()), ..whole })
         }
-        Kind::Stream => None,
+        Kind::Stream | Kind::Json => None,
     }
 }

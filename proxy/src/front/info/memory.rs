@@ -2,7 +2,6 @@
 //! both: what is used and what is resident are the same.
 
 use conf::MemoryBound;
-use conf::redis_parameters::by_name;
 
 use super::lines;
 use crate::metrics::resident_now_and_most;
@@ -54,7 +53,6 @@ pub(super) fn write(shared: &Shared, scripts: i64, text: &mut String) {
     let config = shared.config.load();
     let most = config.limits.max_data_bytes;
     let freed = shared.stats.freed_later(shared.handle.adapter().listeners().activity());
-    let policy = by_name("maxmemory-policy").map(|policy| config.redis.parameters.value(policy));
     lines(
         text,
         &[
@@ -74,7 +72,7 @@ pub(super) fn write(shared: &Shared, scripts: i64, text: &mut String) {
             ("number_of_cached_scripts", &scripts),
             ("maxmemory", &most),
             ("maxmemory_human", &human(most)),
-            ("maxmemory_policy", &policy.unwrap_or_default()),
+            ("maxmemory_policy", &config.limits.eviction_policy.name()),
             ("mem_fragmentation_ratio", &"1.00"),
             ("mem_fragmentation_bytes", &0),
             ("mem_not_counted_for_evict", &0),

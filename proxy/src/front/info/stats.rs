@@ -33,7 +33,7 @@ pub(super) fn write(shared: &Shared, text: &mut String) {
             ("expired_keys", &expired),
             ("expired_stale_perc", &"0.00"),
             ("expired_time_cap_reached_count", &0),
-            ("evicted_keys", &0),
+            ("evicted_keys", &stats.evicted(shared.handle.adapter().listeners().activity())),
             ("evicted_clients", &shared.clients.memory.evicted()),
             ("total_eviction_exceeded_time", &0),
             ("current_eviction_exceeded_time", &0),

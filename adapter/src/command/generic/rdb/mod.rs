@@ -15,6 +15,7 @@ pub mod export;
 pub(crate) mod file;
 pub(crate) mod functions;
 pub(super) mod intset;
+pub(super) mod json;
 pub(super) mod listpack;
 pub(super) mod lzf;
 mod module;

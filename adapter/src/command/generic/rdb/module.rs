@@ -14,12 +14,12 @@ use crate::error::Outcome;
 /// Redis 8.6 puts this opcode and the metadata of modules in front of a value's type.
 pub(super) const KEY_METADATA: u8 = 243;
 
-const END: u64 = 0;
+pub(super) const END: u64 = 0;
 const SIGNED: u64 = 1;
 const UNSIGNED: u64 = 2;
 const FLOAT: u64 = 3;
 const DOUBLE: u64 = 4;
-const STRING: u64 = 5;
+pub(super) const STRING: u64 = 5;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
@@ -37,13 +37,13 @@ impl ModuleType {
         Ok(Self { name, encoding: id & 1023 })
     }
 
-    /// Whether its values are JSON documents, stored as text.
+    /// Whether its values are JSON documents: text, or CBOR in encoding 4.
     pub(super) fn is_json(&self) -> bool {
-        self.name == "ReJSON-RL" && matches!(self.encoding, 2 | 3)
+        self.name == "ReJSON-RL" && matches!(self.encoding, 2..=4)
     }
 }
 
-/// The text of a value whose type [is JSON](ModuleType::is_json).
+/// The bytes of a value whose type [is JSON](ModuleType::is_json).
 pub(super) fn read_json<'a>(source: &mut impl Source<'a>) -> Outcome<Element<'a>> {
     if source.count()? != STRING {
         return Err(BAD_FORMAT);

@@ -59,7 +59,7 @@ fn reply(rows: Vec<Option<Bytes>>) -> Reply {
 fn rows(keyspace: &dyn Keyspace, key: &[u8], options: &Options<'_>) -> Outcome<Vec<Option<Bytes>>> {
     let metas = gather([Some(key), options.store].into_iter().flatten().map(|key| keyspace.meta(key)))?;
     let Some(meta) = metas[0] else { return Ok(Vec::new()) };
-    if matches!(meta.kind, Kind::String | Kind::Hash | Kind::Stream) {
+    if matches!(meta.kind, Kind::String | Kind::Hash | Kind::Stream | Kind::Json) {
         return Err(text::WRONG_TYPE);
     }
     // A stored result must not depend on the order of a set in memory: Redis sorts it after all.

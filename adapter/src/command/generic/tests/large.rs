@@ -79,13 +79,17 @@ fn fill(ours: &mut MemoryKeyspace, key: &[u8], kind: Kind, len: u32) {
             Kind::SortedSet => ours.zset_put(key, name, f64::from(number) / 3.0).map(drop).unwrap(),
             Kind::Hash => ours.hash_put(key, name, b"value").map(drop).unwrap(),
             Kind::Stream => drop(command::write(ours, &[b"XADD", key, b"*", name, b"value"], 1).unwrap()),
+            Kind::Json => {
+                let text = format!("{:?}", "x".repeat(20 * len as usize));
+                return drop(command::write(ours, &[b"JSON.SET", key, b"$", text.as_bytes()], 1).unwrap());
+            }
         }
     }
 }
 
 #[test]
 fn copies_of_many_pages_are_whole_and_take_the_place_and_the_deadline() {
-    for kind in [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream] {
+    for kind in [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream, Kind::Json] {
         for len in [1, 1023, 1024, 1025, 5000] {
             let mut ours = keyspace();
             fill(&mut ours, b"from", kind, len);

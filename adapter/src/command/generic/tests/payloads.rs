@@ -353,3 +353,25 @@ fn damaged_values_never_panic_and_a_refused_one_changes_nothing() {
     }
     assert!(refused > 1000, "only {refused} were damaged enough");
 }
+
+#[test]
+fn json_documents_have_the_payloads_of_redisjson() {
+    let mut ours = MemoryKeyspace::new(1);
+    // Dumped by Redis 8.8 with RedisJSON 2.8.
+    let theirs = b"\x07\x81E\xe2R8\xdf\x91,\x03\x05\x07{\"a\":1}\x00\x0e\x00h\xec\xcd\xcc\x17\xe2/\xed";
+    assert_eq!(run(&mut ours, &[b"restore", b"d", b"0", theirs]), b"+OK\r\n");
+    let dumped = command::read(&ours, &[b"dump", b"d"], 1).unwrap();
+    assert_eq!(dumped, Reply::Bulk(rdb::seal(theirs[..theirs.len() - 10].to_vec())));
+    let restore = |ours: &mut MemoryKeyspace, encoding: u8, field: &[u8]| {
+        let payload = rdb::seal([&theirs[..9], &[encoding, 5, field.len() as u8], field, &[0]].concat());
+        run(ours, &[b"restore", b"d", b"5000", &payload, b"replace"])
+    };
+    assert_eq!(restore(&mut ours, 4, b"\xa1\x61a\xd8\x40\x42\x01\x02"), b"+OK\r\n");
+    for (encoding, field) in [(3, &b"{"[..]), (3, b""), (4, b"{}"), (5, b"{}")] {
+        assert!(restore(&mut ours, encoding, field).starts_with(b"-ERR"));
+    }
+    assert_eq!(run(&mut ours, &[b"json.get", b"d"]), b"$11\r\n{\"a\":[1,2]}\r\n");
+    assert_eq!(run(&mut ours, &[b"pttl", b"d"]), b":5000\r\n");
+    ours.set_cluster_version(4);
+    assert_eq!(restore(&mut ours, 3, b"{}"), b"-ERR Bad data format\r\n");
+}

@@ -37,7 +37,7 @@ impl Overlay<'_> {
             }
             // How many records it has is not known. Where it has changed often, one range is cheaper than a look.
             Kind::Stream => record.len.max(record.head.saturating_sub(MIDDLE)),
-            Kind::Set | Kind::SortedSet | Kind::Hash => record.len,
+            Kind::Set | Kind::SortedSet | Kind::Hash | Kind::Json => record.len,
         };
         for family in record.families() {
             self.drop_range(*family, version_start(version), version_start(version + 1), count)?;

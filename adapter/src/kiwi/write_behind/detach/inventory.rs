@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
 use crate::error::StorageError;
-use crate::keyspace::{Kind, MOST_DATABASES};
+use crate::keyspace::MOST_DATABASES;
 use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent};
 use crate::snapshot::{ContentSink, KeyHead};
 
@@ -121,7 +121,7 @@ impl ContentSink for Inventory {
         if let Some(due_at) = head.deadline.into_iter().chain(field_deadline).min() {
             self.due_at.insert(name_of(self.databases.id(self.database), &key).to_vec(), due_at);
         }
-        let is_on_kiwi = self.database == 0 && head.kind != Kind::Stream;
+        let is_on_kiwi = self.database == 0 && !head.kind.has_records();
         if is_on_kiwi {
             self.fingerprint.add(head.kind, &key, &content);
             self.deadlines.extend(head.deadline.map(|deadline| (key.clone(), deadline)));

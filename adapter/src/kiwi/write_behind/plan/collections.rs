@@ -158,7 +158,7 @@ impl Planner<'_, '_> {
                     }
                 }
             }
-            Kind::List | Kind::Stream => {}
+            Kind::List | Kind::Stream | Kind::Json => {}
         }
         Ok(())
     }

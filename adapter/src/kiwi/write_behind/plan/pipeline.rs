@@ -29,7 +29,7 @@ impl<'a> Pipeline<'a> {
             Kind::Hash => (b"HMSET", b"HDEL"),
             Kind::Set => (b"SADD", b"SREM"),
             Kind::SortedSet => (b"ZADD", b"ZREM"),
-            Kind::String | Kind::List | Kind::Stream => (b"", b""),
+            Kind::String | Kind::List | Kind::Stream | Kind::Json => (b"", b""),
         };
         let (puts, removes) =
             (RequestPacker::new(&[put, content.key]), RequestPacker::new(&[remove, content.key]));

@@ -5,8 +5,8 @@
 //! Valkey hash with deadlines := count | (field | value | deadline i64, or -1)*
 //! ```
 
-use super::super::types;
 use super::super::writer::{put_length, put_score, put_string, put_time};
+use super::super::{json, types};
 use super::stream::StreamEncoder;
 use super::{Plan, Summary, Target};
 use crate::effects::{LATEST_FIELD_DEADLINE, unix_ms};
@@ -24,7 +24,7 @@ const LONG_LENGTH: u8 = 0x81;
 /// What must be known before a value can be written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Shape {
-    /// The bytes of a string, the nodes of a stream, or the elements of another collection.
+    /// The bytes of a string or a document, the nodes of a stream, or the elements of another collection.
     count: u64,
     /// The earliest deadline of a field that is written, in log time.
     earliest: Option<u64>,
@@ -81,6 +81,7 @@ impl Value {
                 self.field_deadlines += 1;
                 self.add_field(field, value, Some(deadline).filter(|_| self.target.has_field_deadlines()));
             }
+            Item::Record(_, chunk) if self.kind == Kind::Json => self.add(Item::Chunk(chunk))?,
             Item::Record(name, stored) => {
                 if let Some(stream) = &mut self.stream {
                     stream.add(&mut self.body, name, stored)?;
@@ -113,6 +114,9 @@ impl Value {
         if let Some(stream) = self.stream.take() {
             self.shape.count = stream.finish(&mut self.body, summary)?;
         }
+        if self.kind == Kind::Json {
+            json::put_end(&mut self.body);
+        }
         Ok(Some(self.shape).filter(|shape| shape.count > 0 || self.kind != Kind::Hash))
     }
 
@@ -127,11 +131,15 @@ impl Value {
             Kind::Hash if self.target == Target::Valkey9 => VALKEY_HASH_TIMED,
             Kind::Hash => types::HASH_TIMED,
             Kind::Stream => types::STREAM_2,
+            Kind::Json => types::MODULE,
         };
         out.push(kind);
         put_string(out, key);
         if let Some(earliest) = shape.earliest.filter(|_| kind == types::HASH_TIMED) {
             put_time(out, self.field_time(earliest));
+        }
+        if self.kind == Kind::Json {
+            json::put_start(out);
         }
         put_length(out, shape.count);
     }

@@ -24,7 +24,7 @@ use super::module::{self, ModuleType};
 use super::reader::{Source, StringHeader};
 use super::stream_decoder::StreamDecoder;
 use super::value::Decoder;
-use super::{BAD_FORMAT, Dialect, dialect, stream, types};
+use super::{BAD_FORMAT, Dialect, dialect, json, stream, types};
 use crate::command::arg::MAX_STRING;
 use crate::command::number::format_u64;
 use crate::error::{Outcome, Stop};
@@ -291,7 +291,14 @@ impl<R: Read> Commands<R> {
                         self.unsupported_key(&format!("has the module type {name} (encoding {encoding})"))
                     );
                 }
-                let text = module::read_json(&mut self.input)?.into_owned().into();
+                let text = match json::decode(&module, &module::read_json(&mut self.input)?) {
+                    Err(Stop::Error(reason)) => {
+                        return Err(self.unsupported_key(&format!(
+                            "is an invalid or oversized JSON document ({reason})"
+                        )));
+                    }
+                    text => text?.into_bytes().into(),
+                };
                 self.output.push_on_key("JSON.SET", [word("$"), text]);
                 self.end_value();
             }

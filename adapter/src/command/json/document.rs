@@ -1,0 +1,153 @@
+//! Documents in a keyspace: the compact text in numbered chunks, which are the records of a [`Kind::Json`] key.
+
+use serde_json::Value;
+
+use super::budget::{Budget, MAX_BYTES, MAX_VALUES, TOO_LARGE};
+use super::cbor;
+use super::format::{Style, Writer};
+use super::parse::Parsed;
+use crate::command::arg::meta_of;
+use crate::error::Outcome;
+use crate::events::Class;
+use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Kind, STREAM_END, STREAM_ENTRY};
+
+/// Bytes of every chunk but the last.
+const CHUNK: usize = 16 * 1024;
+
+fn chunk_name(number: u64) -> [u8; 5] {
+    let [a, b, c, d] = (number as u32).to_be_bytes();
+    [STREAM_ENTRY, a, b, c, d]
+}
+
+/// The compact text of the document at a key that has one.
+pub fn text(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
+    let mut text = Vec::new();
+    match keyspace.meta(key)?.map_or(0, |meta| meta.len) {
+        // A lookup is cheaper than a scan.
+        1 => text.extend_from_slice(&keyspace.stream_get(key, &chunk_name(0))?.unwrap_or_default()),
+        _ => {
+            keyspace.stream_visit(key, &chunk_name(0), STREAM_END, Direction::Forward, &mut |_, chunk| {
+                text.extend_from_slice(chunk);
+                Flow::Continue(())
+            })?
+        }
+    }
+    Ok(text)
+}
+
+/// The length of that text.
+pub(crate) fn stored_len(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<u64> {
+    let full = keyspace.meta(key)?.map_or(0, |meta| meta.len.saturating_sub(1));
+    let last = keyspace.stream_get(key, &chunk_name(full))?.unwrap_or_default();
+    Ok(full * CHUNK as u64 + last.len() as u64)
+}
+
+/// The compact text of a document that is within the limits.
+#[derive(Debug, Default)]
+pub(crate) struct Text(Vec<u8>);
+
+impl Text {
+    /// Of any JSON text.
+    pub(crate) fn parse(text: &[u8]) -> Outcome<Self> {
+        let mut budget = Budget::default();
+        Self::of(&Parsed::new(text, &mut budget)?.value, &mut budget)
+    }
+
+    /// Of RedisJSON's binary form.
+    pub(crate) fn from_cbor(bytes: &[u8]) -> Outcome<Self> {
+        Self::of(&cbor::decode(bytes)?, &mut Budget::default())
+    }
+
+    fn of(value: &Value, budget: &mut Budget) -> Outcome<Self> {
+        let mut writer = Writer::new(Style::default(), budget);
+        writer.value(value)?;
+        if writer.values > MAX_VALUES || writer.text.len() > MAX_BYTES {
+            return Err(TOO_LARGE);
+        }
+        Ok(Self(writer.text))
+    }
+
+    /// The text at a key; none if that is missing.
+    pub(super) fn load(keyspace: &dyn Keyspace, key: &[u8], budget: &mut Budget) -> Outcome<Option<Self>> {
+        if meta_of(keyspace, key, Kind::Json)?.is_none() {
+            return Ok(None);
+        }
+        let text = text(keyspace, key)?;
+        budget.spend_bytes(text.len())?;
+        Ok(Some(Self(text)))
+    }
+
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.0
+    }
+
+    pub(super) fn to_value(&self, budget: &mut Budget) -> Outcome<Value> {
+        Ok(Parsed::new(&self.0, budget)?.value)
+    }
+
+    /// Stores it at a key that is missing or has a document. The deadline stays.
+    pub(crate) fn store(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<()> {
+        self.store_over(keyspace, key, &Self::default())
+    }
+
+    /// The same, without writing the chunks that are equal in the text that the key has now.
+    fn store_over(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], old: &Self) -> Outcome<()> {
+        let (had, has) =
+            (keyspace.meta(key)?.map_or(0, |meta| meta.len), self.0.len().div_ceil(CHUNK) as u64);
+        keyspace.records_save(key, Kind::Json, has)?;
+        let mut old = old.0.chunks(CHUNK);
+        for (number, chunk) in (0..).zip(self.0.chunks(CHUNK)) {
+            if number >= had {
+                keyspace.stream_insert(key, &chunk_name(number), chunk)?;
+            } else if old.next() != Some(chunk) {
+                keyspace.stream_put(key, &chunk_name(number), chunk)?;
+            }
+        }
+        (has..had).try_for_each(|number| keyspace.stream_remove(key, &chunk_name(number)))
+    }
+}
+
+/// A document that a command works on.
+pub(super) struct Document {
+    pub(super) root: Value,
+    /// What is stored; empty if it was not read.
+    stored: Text,
+}
+
+impl Document {
+    /// One that replaces whatever document the key has.
+    pub(super) fn new(root: Value) -> Self {
+        Self { root, stored: Text::default() }
+    }
+
+    /// The document at a key; none if that is missing.
+    pub(super) fn load(keyspace: &dyn Keyspace, key: &[u8], budget: &mut Budget) -> Outcome<Option<Self>> {
+        let Some(stored) = Text::load(keyspace, key, budget)? else { return Ok(None) };
+        Ok(Some(Self { root: stored.to_value(budget)?, stored }))
+    }
+
+    /// Checks the limits. Nothing is written yet.
+    pub(super) fn finish(self, budget: &mut Budget) -> Outcome<Change> {
+        Ok(Change { new: Text::of(&self.root, budget)?, old: self.stored })
+    }
+}
+
+/// A change that can no longer be refused.
+pub(super) struct Change {
+    old: Text,
+    new: Text,
+}
+
+impl Change {
+    /// Writes it, and raises the keyspace notification.
+    pub(super) fn save(
+        &self,
+        keyspace: &mut dyn KeyspaceMut,
+        key: &[u8],
+        event: &'static str,
+    ) -> Outcome<()> {
+        self.new.store_over(keyspace, key, &self.old)?;
+        keyspace.notify(Class::Module, event, key);
+        Ok(())
+    }
+}

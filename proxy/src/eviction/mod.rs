@@ -1,0 +1,240 @@
+//! Eviction: `limits.eviction_policy`, which is Redis's `maxmemory-policy`.
+//!
+//! The leader measures the data, chooses keys ([`evictor`]) and removes them through the log. Ten times a second each
+//! node sends the keys that its clients have used to all others ([`usage`]), and the leader answers with a [`Verdict`] on
+//! writes. Under `noeviction`, a command only reads two flags here.
+
+mod evictor;
+mod usage;
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use adapter::Spec;
+use adapter::command::eviction::VERSION;
+use bytes::Bytes;
+use conf::{ClusterConfig, EvictionOrder, EvictionPolicy, Live};
+use raft::Handle;
+use raft::proxies::LeaderPlace;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+
+use self::evictor::Evictor;
+use self::usage::{Recent, Usage};
+use crate::respondent::{self, Topic};
+
+/// How often usage is shared and the data is measured.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// How often a follower asks the leader while writes wait.
+const WAITING_INTERVAL: Duration = Duration::from_millis(10);
+/// How often the configuration is checked while eviction is off.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a member may take to answer, and a write may wait for room.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Commands that look at a key without using it.
+const LOOKS: &[&str] =
+    &["encoding", "exists", "expiretime", "freq", "idletime", "pexpiretime", "pttl", "ttl", "type", "usage"];
+
+/// What the leader says about writes that add data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Admit = 0,
+    /// They outrun eviction.
+    Wait = 1,
+    /// The data is above the limit, and the policy allows no key to be evicted.
+    Refuse = 2,
+    /// The leader evicts nothing, so each node applies its own limit.
+    Off = 3,
+}
+
+/// A policy that evicts, and its limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Settings {
+    policy: EvictionPolicy,
+    order: EvictionOrder,
+    limit: u64,
+}
+
+impl Settings {
+    fn of(config: &ClusterConfig) -> Option<Self> {
+        let (policy, limit) = (config.limits.eviction_policy, config.limits.max_data_bytes);
+        policy.order().filter(|_| limit > 0).map(|order| Self { policy, order, limit })
+    }
+}
+
+/// See the module.
+pub(crate) struct Eviction {
+    handle: Handle,
+    config: Live,
+    /// The last verdict, and this node's settings at that time.
+    verdict: watch::Sender<Option<(Settings, Verdict)>>,
+    /// Whether that verdict is [`Verdict::Wait`].
+    holds_writes: AtomicBool,
+    /// Whether the policy needs to know which keys are used.
+    tracks_usage: AtomicBool,
+    turned_on: Notify,
+    recent: Recent,
+    usage: Mutex<Usage>,
+}
+
+impl Eviction {
+    pub(crate) fn new(handle: Handle, config: Live) -> Arc<Self> {
+        Arc::new(Self {
+            handle,
+            config,
+            verdict: watch::Sender::new(None),
+            holds_writes: AtomicBool::new(false),
+            tracks_usage: AtomicBool::new(false),
+            turned_on: Notify::new(),
+            recent: Recent::default(),
+            usage: Mutex::default(),
+        })
+    }
+
+    /// Whether writes that add data are refused; none if that is not up to eviction.
+    pub(crate) fn is_full(&self, config: &ClusterConfig) -> Option<bool> {
+        let settings = Settings::of(config)?;
+        match *self.verdict.borrow() {
+            Some((known, Verdict::Off)) if known == settings => None,
+            Some((known, verdict)) if known == settings => Some(verdict == Verdict::Refuse),
+            _ if self.handle.cluster_version() < VERSION => None,
+            _ => {
+                self.turned_on.notify_waiters();
+                Some(false)
+            }
+        }
+    }
+
+    /// Whether writes that add data should call [`Self::wait_for_room`].
+    pub(crate) fn holds_writes(&self) -> bool {
+        self.holds_writes.load(Relaxed)
+    }
+
+    /// Waits until eviction has caught up, but not for long.
+    pub(crate) async fn wait_for_room(&self) {
+        let mut verdicts = self.verdict.subscribe();
+        let has_room = verdicts.wait_for(|verdict| !matches!(verdict, Some((_, Verdict::Wait))));
+        // The write goes ahead either way.
+        drop(timeout(PATIENCE, has_room).await);
+    }
+
+    /// Notes that a client uses the keys of a call.
+    pub(crate) fn note_use(&self, database: u8, spec: &Spec, args: &[&[u8]]) {
+        if self.tracks_usage.load(Relaxed) && !LOOKS.contains(&spec.name) {
+            let keys = spec.key_indices(args).into_iter().filter_map(|index| args.get(index));
+            keys.for_each(|key| self.recent.push(usage::hash(database, key)));
+        }
+    }
+
+    /// Takes the keys that another node's clients have used, and returns this node's verdict.
+    pub(crate) fn respond(&self, hashes: &[u8]) -> Bytes {
+        self.record(hashes);
+        let verdict = match (Settings::of(&self.config.load()), *self.verdict.borrow()) {
+            (None, _) => Verdict::Off,
+            (Some(settings), Some((known, verdict))) if known == settings => verdict,
+            (Some(_), _) => Verdict::Admit,
+        };
+        vec![verdict as u8].into()
+    }
+
+    /// Never returns.
+    pub(crate) async fn run(self: Arc<Self>) {
+        tokio::join!(self.share_usage(), self.evict());
+    }
+
+    /// The settings in force; none before the cluster version allows eviction.
+    fn settings(&self) -> Option<Settings> {
+        Settings::of(&self.config.load()).filter(|_| self.handle.cluster_version() >= VERSION)
+    }
+
+    fn leader(&self) -> LeaderPlace {
+        self.handle.proxies().leader().borrow().place
+    }
+
+    fn usage(&self) -> MutexGuard<'_, Usage> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn record(&self, hashes: &[u8]) {
+        if !hashes.is_empty() && self.tracks_usage.load(Relaxed) {
+            let index = self.handle.adapter().applied().position.index;
+            self.usage().record(hashes, index);
+        }
+    }
+
+    fn publish(&self, verdict: Option<(Settings, Verdict)>) {
+        self.holds_writes.store(matches!(verdict, Some((_, Verdict::Wait))), Relaxed);
+        self.verdict.send_if_modified(|known| std::mem::replace(known, verdict) != verdict);
+    }
+
+    /// Sleeps while eviction is off, or until a write finds that it has been turned on.
+    async fn idle(&self) {
+        drop(timeout(IDLE_INTERVAL, self.turned_on.notified()).await);
+    }
+
+    /// Every node keeps the usage of all, so that a new leader knows it.
+    async fn share_usage(&self) {
+        let tracked = metrics::gauge!("raft_proxy_eviction_tracked_keys");
+        loop {
+            let settings = self.settings();
+            let tracks =
+                settings.is_some_and(|it| matches!(it.order, EvictionOrder::Lru | EvictionOrder::Lfu));
+            if self.tracks_usage.swap(tracks, Relaxed) && !tracks {
+                *self.usage() = Usage::default();
+            }
+            tracked.set(self.usage().entries() as f64);
+            let Some(settings) = settings else {
+                self.idle().await;
+                continue;
+            };
+            let (hashes, leader) = (self.recent.take(), self.leader());
+            self.record(&hashes);
+            let question = respondent::question(Topic::Eviction, &hashes);
+            for member in self.handle.others() {
+                if !hashes.is_empty() && leader != LeaderPlace::Member(member) {
+                    let (handle, question) = (self.handle.clone(), question.clone());
+                    tokio::spawn(async move { handle.ask(member, question, PATIENCE).await });
+                }
+            }
+            let verdict = match leader {
+                LeaderPlace::Here => None,
+                LeaderPlace::Nowhere => Some(Verdict::Admit),
+                LeaderPlace::Member(leader) => {
+                    let answer = self.handle.ask(leader, question, PATIENCE).await.unwrap_or_default();
+                    let is_answer = |verdict: &Verdict| answer[..] == [*verdict as u8];
+                    [Verdict::Wait, Verdict::Refuse, Verdict::Off]
+                        .into_iter()
+                        .find(is_answer)
+                        .or(Some(Verdict::Admit))
+                }
+            };
+            if let Some(verdict) = verdict {
+                self.publish(Some((settings, verdict)));
+            }
+            sleep(if verdict == Some(Verdict::Wait) { WAITING_INTERVAL } else { INTERVAL }).await;
+        }
+    }
+
+    async fn evict(&self) {
+        let mut evictor = Evictor::default();
+        loop {
+            let Some(settings) = self.settings() else {
+                evictor = Evictor::default();
+                self.publish(None);
+                self.idle().await;
+                continue;
+            };
+            // A follower asks too, so that its storage has measured the data before it leads.
+            let size = self.handle.adapter().live_bytes();
+            if self.leader() != LeaderPlace::Here {
+                evictor = Evictor::default();
+            } else if evictor.round(self, settings, size).await {
+                continue;
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+}
