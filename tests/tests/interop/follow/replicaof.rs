@@ -20,7 +20,7 @@ fn settled(node: &mut Client, line: &str) -> String {
     let mut reply = String::new();
     wait_for(line, || {
         reply = node.ask(line);
-        !reply.starts_with("-TIMEOUT") && !reply.starts_with("-CLUSTERDOWN")
+        !["-TIMEOUT", "-CLUSTERDOWN", "-LOADING"].iter().any(|code| reply.starts_with(code))
     });
     reply
 }
@@ -160,6 +160,37 @@ fn what_cannot_be_applied_stops_at_its_offset_with_an_alarm() {
         assert_eq!(settled(&mut node, "REPLICAOF NO ONE"), "+OK");
     }
     wait_for("the alarm to clear", || !has_alarm());
+}
+
+#[test]
+fn following_needs_cluster_version_5_and_survives_a_restart() {
+    let stock = Stock::start(Flavor::Redis7, &[]);
+    let mut source = stock.client();
+    let mut cluster = Cluster::prepare(&[Embedded], &[]);
+    cluster.nodes[0].speaks = Some(4);
+    cluster.launch_all();
+    let restart = |cluster: &mut Cluster| {
+        cluster.stop(0);
+        cluster.launch_all();
+        Client::connect(cluster.nodes[0].port)
+    };
+    let mut node = Client::connect(cluster.nodes[0].port);
+    assert_has(&settled(&mut node, &format!("REPLICAOF 127.0.0.1 {}", stock.port)), &["cluster version 5"]);
+    assert_eq!(settled(&mut node, "REPLICAOF NO ONE"), "+OK");
+
+    cluster.nodes[0].speaks = None;
+    let mut node = restart(&mut cluster);
+    wait_for("version 5", || !node.ask("RAFT.CLUSTER VERSION FINALIZE").starts_with('-'));
+    follow(&mut node, stock.port);
+    await_drained(&mut source, &mut node);
+    source.check(&[("INCR n", ":1")]);
+    await_drained(&mut source, &mut node);
+    let mut node = restart(&mut cluster);
+    assert_eq!(settled(&mut node, "INCR n"), READONLY);
+    source.check(&[("INCR n", ":2")]);
+    await_drained(&mut source, &mut node);
+    assert_eq!(settled(&mut node, "GET n"), "\"2\"");
+    assert_eq!(info(&mut source, "sync_full"), "1");
 }
 
 #[test]
