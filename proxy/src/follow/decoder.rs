@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::time::{Duration, Instant};
 
 use adapter::command::follow::{self, Link, Steps};
-use adapter::command::{self, arg};
+use adapter::command::{self, arg, recent, replicated};
 use adapter::{Reply, aof, rdb};
 use bytes::Bytes;
 use tokio::sync::mpsc::Sender;
@@ -128,7 +128,7 @@ impl Decoder {
             } else if is_exec || is("ping") || is("replconf") {
                 Vec::new()
             } else {
-                self.admit(args)?
+                self.admit(replicated::translate(args).unwrap_or_default())?
             };
             if let Some(steps) = transaction.as_mut().filter(|_| !is_exec) {
                 steps.push(self.database, args, None);
@@ -160,7 +160,7 @@ impl Decoder {
         check_size(call.len(), call.iter().map(|arg| arg.len()).sum())?;
         let spec = follow::check(&call).map_err(Link::Stopped)?;
         let refuse = |reason: &str| Err(Link::Stopped(format!("command '{}' {reason}", spec.name)));
-        if command::version_of(spec, &call) > self.cluster_version {
+        if recent::required_version(spec, &call) > self.cluster_version {
             return refuse("needs a later cluster version");
         }
         if let Err(Reply::Error(error)) =

@@ -112,6 +112,18 @@ pub(super) fn round(flavor: Flavor, n: u64) -> Vec<String> {
         lines.push(format!("HEXPIRE w:hash {DAY} FIELDS 1 f{k}"));
         lines.push(format!("HSETEX w:fields EX {DAY} FIELDS 2 a {n} b{k} {n}"));
         lines.push("HGETEX w:fields PERSIST FIELDS 1 a".to_owned());
+        lines.push(format!("MSETEX 2 w:one {n} w:two {k} EX {DAY}"));
+        lines.push(format!("SET w:one x IFEQ {n} KEEPTTL"));
+    }
+    match flavor {
+        Flavor::Redis7 => {}
+        Flavor::Redis8 => lines.extend([
+            "DELEX w:two IFEQ 3".to_owned(),
+            format!("INCREX w:limited BYINT 2 EX {DAY}"),
+            // Most of them are duplicates, which Redis replicates all the same.
+            format!("XADD w:once IDMP producer {k} * n {n}"),
+        ]),
+        Flavor::Valkey9 => lines.push("DELIFEQ w:two 3".to_owned()),
     }
     lines.extend(["MULTI", "INCR w:debit", "SELECT 0", "DECR w:credit", "EXEC"].map(str::to_owned));
     lines
