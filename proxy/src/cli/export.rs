@@ -79,7 +79,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let mut file = if is_piped { None } else { Some(backup::make_unfinished(path)?) };
     let directory = if is_piped { std::env::temp_dir() } else { backup::directory(path).to_owned() };
     let source = Source::new(args, &directory)?;
-    let plan = source.read("checking", |snapshot| Plan::new(snapshot, target, Scope::Everything))?;
+    let plan = source.read("checking", |snapshot| Plan::new(snapshot, target, Scope::Live))?;
     let field_ttls = plan.summary().field_ttls;
     if field_ttls > 0 && !target.has_field_deadlines() && !drops {
         return Err(Failure::Failed(format!(

@@ -94,7 +94,11 @@ pub(crate) async fn sync(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<O
             return Err(Stop::say(format!("NOMASTERLINK {reason}")));
         }
     };
-    let scope = if handshake.is_functions_only { Scope::Functions } else { Scope::Everything };
+    let scope = match (handshake.is_functions_only, handshake.is_rdb_only) {
+        (true, _) => Scope::Functions,
+        (false, true) => Scope::Live,
+        (false, false) => Scope::Stored,
+    };
     handshake.sync = Some(Box::new(FullSync { snapshot, target, scope, joined, acknowledges }));
     context.session.closing = true;
     shared.stats.full_syncs.add(1);

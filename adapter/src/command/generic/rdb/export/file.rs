@@ -57,7 +57,7 @@ impl<'a> Pass<'a> {
 
     pub(super) fn run(mut self, snapshot: impl Read) -> Result<Plan, Error> {
         let mut reader = SnapshotReader::new(snapshot)?;
-        let now_ms = reader.header().applied.now_ms;
+        let now_ms = self.plan.scope.cutoff(reader.header());
         self.found.summary.index = reader.header().applied.position.index;
         self.out.put(self.plan.magic())?;
         let (mut database, mut key) = (0, Vec::new());
@@ -79,7 +79,7 @@ impl<'a> Pass<'a> {
                 // The content of a key that is left out.
                 _ => continue,
             };
-            let is_wanted = self.plan.scope == Scope::Everything && is_live(head.deadline, now_ms);
+            let is_wanted = self.plan.scope != Scope::Functions && is_live(head.deadline, now_ms);
             if key == ADOPTION {
                 return Err(Error::Adopting);
             } else if library_name(database, &key).is_some() {
@@ -112,7 +112,7 @@ impl<'a> Pass<'a> {
         place: (u8, &[u8]),
         head: &KeyHead,
     ) -> Result<(), Error> {
-        let mut value = Value::new(head.kind, self.plan, reader.header().applied.now_ms);
+        let mut value = Value::new(head.kind, self.plan, self.plan.scope.cutoff(reader.header()));
         let (mut is_large, mut planned) = (false, None);
         loop {
             match reader.next_item()? {

@@ -3,8 +3,7 @@
 //! The snapshot is read twice. An RDB file puts its version and the size of each value first, while a snapshot reveals
 //! them last, and the clock offset anywhere. [`Plan::new`] collects these, and [`Plan::write`] uses them.
 //!
-//! Hidden databases are left out, except the function libraries. So are keys and fields that had expired at the
-//! snapshot's time.
+//! Hidden databases are left out, except the function libraries.
 
 mod file;
 mod stream;
@@ -16,7 +15,7 @@ pub(in crate::command) use stream::stream_without_entries;
 
 use crate::effects::{Effects, Encoded, is_visible, unix_ms};
 use crate::error::{Stop, StorageError};
-use crate::snapshot::{Item, SnapshotReader};
+use crate::snapshot::{Header, Item, SnapshotReader};
 use file::Pass;
 use value::Shape;
 
@@ -63,10 +62,20 @@ impl Target {
 /// What a file includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Keys and function libraries.
-    Everything,
+    /// Function libraries, and the keys and fields that had not expired at the snapshot's time.
+    Live,
+    /// Also those that have expired. A replica needs them: while the cluster follows another server, a write of that
+    /// server may still extend their time.
+    Stored,
     /// Only the libraries.
     Functions,
+}
+
+impl Scope {
+    /// What has a deadline up to this log time is left out.
+    fn cutoff(self, header: &Header) -> u64 {
+        if self == Self::Stored { 0 } else { header.applied.now_ms }
+    }
 }
 
 /// Why a snapshot was not converted.
@@ -161,7 +170,7 @@ impl Plan {
         mut send: impl FnMut(Encoded) -> io::Result<()>,
     ) -> Result<(), Error> {
         let mut reader = SnapshotReader::new(snapshot)?;
-        let now_ms = reader.header().applied.now_ms;
+        let now_ms = self.scope.cutoff(reader.header());
         let empty = || Effects::without_transactions(usize::MAX);
         let (mut commands, mut database, mut hash) = (empty(), 0, None);
         loop {
