@@ -14,6 +14,7 @@ use super::closed::Closed;
 use super::exchange::{Event, exchange};
 use super::state::Connection;
 use crate::clients::Directive;
+use crate::lookup::find;
 use crate::replicas::Replica;
 use crate::replicas::handshake::FullSync;
 use crate::replicas::transfer::{Part, Transfer};
@@ -95,7 +96,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if self.client.directive() != Directive::Serve || is_complete && self.output.is_empty() {
                 return Err(Closed::Asked);
             }
-            self.look_at_user().await?;
+            self.check_permission(&link).await?;
             let wants_part = link.phase != Phase::Streaming && self.output.len() <= ROOM;
             let unsent = if is_complete { 0 } else { ROOM };
             let Self { stream, parser, output, sending, client, .. } = self;
@@ -109,6 +110,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 part = transfer.next(), if wants_part => self.add_part(&mut link, part.ok_or(Closed::Asked)?)?,
                 _ = ticks.tick() => self.keep_alive(&mut link)?,
             }
+        }
+    }
+
+    /// Ends the connection if its user may no longer send the command that began it.
+    async fn check_permission(&mut self, link: &Link<'_>) -> Result<(), Closed> {
+        if self.session.users_seen == self.shared.users.changes() {
+            return Ok(());
+        }
+        self.look_at_user().await?;
+        let args: &[&[u8]] = if link.acknowledges { &[b"psync", b"?", b"-1"] } else { &[b"sync"] };
+        let is_allowed = find(args).is_ok_and(|found| self.not_allowed(&found, args).is_none());
+        if is_allowed {
+            Ok(())
+        } else {
+            Err(Closed::Replication("its user has lost the permission".to_owned()))
         }
     }
 

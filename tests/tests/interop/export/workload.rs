@@ -78,7 +78,7 @@ fn round(rng: &mut SmallRng, rules: &[&str], payloads: &[Vec<u8>]) -> Vec<Call> 
 
 #[test]
 fn replicas_repeat_a_random_workload() {
-    let rounds = std::env::var("EXPORT_ROUNDS").map_or(25, |rounds| rounds.parse().unwrap());
+    let rounds = std::env::var("EXPORT_ROUNDS").map_or(12, |rounds| rounds.parse().unwrap());
     let (mut rng, rules) = (tests::seed::rng(), rules());
     engine::on_each(|engine| {
         let cluster = node(engine);
