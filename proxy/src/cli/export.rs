@@ -164,10 +164,14 @@ fn report(plan: &Plan, target: Target, is_json: bool) -> String {
         report["servers"] = servers.into();
         return report.to_string();
     }
-    let Summary { index, bytes, keys, databases, libraries, .. } = plan.summary();
+    let Summary { index, bytes, keys, databases, libraries, json_documents, .. } = plan.summary();
+    let module = match json_documents {
+        0 => String::new(),
+        count => format!(" The server needs the JSON module for {count} documents."),
+    };
     format!(
         "Exported {keys} keys and {libraries} function libraries at log index {index}, in {bytes} bytes.\n\
-         The file loads on {}, with `databases` set to at least {}.",
+         The file loads on {}, with `databases` set to at least {}.{module}",
         servers.join(", "),
         databases.max(&1),
     )

@@ -1,6 +1,7 @@
 //! RDB files and stock replicas, checked with the real servers.
 
 mod access;
+mod features;
 mod files;
 mod replicas;
 mod sample;

@@ -13,7 +13,8 @@ use super::value::{Shape, Value};
 use super::{Error, Plan, Scope, Summary, is_live};
 use crate::command::scripting::library_name;
 use crate::effects::{is_visible, unix_ms};
-use crate::keyspace::{CLOCK_OFFSET, SHARED_STATE};
+use crate::keyspace::following::{self, Following};
+use crate::keyspace::{CLOCK_OFFSET, Kind, SHARED_STATE};
 use crate::reserved::ADOPTION;
 use crate::snapshot::{Item, KeyHead, SnapshotReader};
 
@@ -75,13 +76,19 @@ impl<'a> Pass<'a> {
                     self.found.clock_offset = offset as i64;
                     continue;
                 }
+                Item::Scored(_, code) if database == SHARED_STATE && key == following::KEY => {
+                    if Following::from_code(code as u8) == Following::Loading {
+                        return Err(Error::Loading);
+                    }
+                    continue;
+                }
                 Item::End(_) => break,
                 // The content of a key that is left out.
                 _ => continue,
             };
             let is_wanted = self.plan.scope != Scope::Functions && is_live(head.deadline, now_ms);
             if key == ADOPTION {
-                return Err(Error::Adopting);
+                return Err(Error::Loading);
             } else if library_name(database, &key).is_some() {
                 self.library(&mut reader)?;
             } else if is_wanted && is_visible(database, &key) {
@@ -163,6 +170,7 @@ impl<'a> Pass<'a> {
         value.put_start(&mut encoded, key, shape);
         let summary = &mut self.found.summary;
         summary.keys += 1;
+        summary.json_documents += u64::from(head.kind == Kind::Json);
         summary.databases = summary.databases.max(u16::from(database) + 1);
         self.out.put(&encoded)
     }

@@ -88,8 +88,8 @@ pub enum Error {
     #[error("cannot write: {0}")]
     Output(#[from] io::Error),
     /// The data is incomplete.
-    #[error("the cluster is still adopting a Kiwi's data")]
-    Adopting,
+    #[error("the cluster is still loading the data of a Kiwi or of another server")]
+    Loading,
     /// The two passes disagree.
     #[error("the snapshot changed while it was read")]
     Changed,
@@ -119,6 +119,8 @@ pub struct Summary {
     pub libraries: u64,
     /// The fields that have a deadline, whether or not the target can store it.
     pub field_ttls: u64,
+    /// The JSON documents, which need a module.
+    pub json_documents: u64,
     /// The streams with values that old and new servers pack differently.
     pub version_specific_streams: u64,
     /// The streams whose state of idempotent producers is left out.
