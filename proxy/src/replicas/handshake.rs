@@ -1,14 +1,15 @@
 //! `REPLCONF`, `SYNC` and `PSYNC`.
 
 use adapter::command::arg::{self, is};
-use adapter::command::{adoption, text};
+use adapter::command::text;
 use adapter::error::Outcome;
 use adapter::export::{Scope, Target};
 use adapter::{Reply, Stop};
+use bytes::Bytes;
 use raft::backup::Begun;
 
 use super::{Joined, Replica};
-use crate::front::{Context, is_loading};
+use crate::front::Context;
 use crate::resp_error::RespError;
 
 /// What a client has said with `REPLCONF`.
@@ -74,8 +75,10 @@ pub(crate) async fn sync(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<O
     if handshake.is_functions_only && !handshake.is_rdb_only {
         return Err(Stop::text("ERR a filtered RDB file needs REPLCONF rdb-only 1"));
     }
-    if is_loading(shared).await {
-        return Err(adoption::LOADING);
+    // Any read fails while the data is incomplete.
+    let probe = shared.handle.adapter().read(0, vec![Bytes::from_static(b"dbsize")], 0).await;
+    if let Reply::Error(text) = probe.reply {
+        return Err(Stop::Error(text));
     }
     // A replica is sent the field deadlines afterwards, but a file must hold them.
     let target =

@@ -71,7 +71,7 @@ impl OpenKey {
                 self.implied.added += 1;
             }
             Record::Group(name, group) => self.put_group(out, name, &group)?,
-            Record::ConsumerName(group) => {
+            Record::ConsumerByNumber(group) => {
                 self.waiting.push((group, GroupChange::ConsumerAdded(stored.to_vec())))
             }
             Record::Pending(group, id, pending) => {
@@ -96,7 +96,7 @@ impl OpenKey {
                 self.waiting.push((group, GroupChange::ConsumerRemoved(name.to_vec())))
             }
             Name::Pending(group, id) => self.waiting.push((group, GroupChange::Acknowledged(id))),
-            Name::Head | Name::ConsumerName(_) | Name::Owned(..) | Name::Idempotence | Name::Index => {}
+            Name::Head | Name::ConsumerByNumber(_) | Name::Owned(..) | Name::Idempotence | Name::Index => {}
         }
         Ok(())
     }

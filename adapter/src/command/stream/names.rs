@@ -13,7 +13,7 @@ pub(in crate::command) enum Name<'a> {
     Entry(Id),
     Group(&'a [u8]),
     Consumer(u64, &'a [u8]),
-    ConsumerName(u64),
+    ConsumerByNumber(u64),
     Pending(u64, Id),
     /// With the number of the consumer.
     Owned(u64, u64, Id),
@@ -31,7 +31,7 @@ impl<'a> Name<'a> {
             [2, name @ ..] => Self::Group(name),
             [3, rest @ ..] => match number(rest)? {
                 (group, [0, name @ ..]) => Self::Consumer(group, name),
-                (group, [1, ..]) => Self::ConsumerName(group),
+                (group, [1, ..]) => Self::ConsumerByNumber(group),
                 (group, [2, rest @ ..]) => Self::Pending(group, id(rest)?),
                 (group, [3, rest @ ..]) => {
                     let (consumer, rest) = number(rest)?;
@@ -57,7 +57,7 @@ pub(in crate::command) enum Record<'a> {
     Entry(Id),
     Group(&'a [u8], Group),
     Consumer(u64, &'a [u8], Consumer),
-    ConsumerName(u64),
+    ConsumerByNumber(u64),
     Pending(u64, Id, Pending),
     Owned(u64, u64, Id),
     Index,
@@ -71,7 +71,7 @@ impl<'a> Record<'a> {
             Name::Entry(id) => Self::Entry(id),
             Name::Group(name) => Self::Group(name, Group::decode(stored)?),
             Name::Consumer(group, name) => Self::Consumer(group, name, Consumer::decode(stored)?),
-            Name::ConsumerName(group) => Self::ConsumerName(group),
+            Name::ConsumerByNumber(group) => Self::ConsumerByNumber(group),
             Name::Pending(group, id) => Self::Pending(group, id, Pending::decode(stored)?),
             Name::Owned(group, consumer, id) => Self::Owned(group, consumer, id),
             Name::Index => Self::Index,

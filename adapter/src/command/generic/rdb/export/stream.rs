@@ -76,7 +76,7 @@ impl StreamEncoder {
             }
             Record::Pending(group, id, pending) => self.group(out, group)?.add_pending(out, id, &pending),
             Record::Owned(group, consumer, id) => self.group(out, group)?.add_owned(out, consumer, id),
-            Record::ConsumerName(_) | Record::Index => {}
+            Record::ConsumerByNumber(_) | Record::Index => {}
         }
         Ok(())
     }
