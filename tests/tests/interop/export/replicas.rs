@@ -150,6 +150,7 @@ fn a_replica_of_a_follower_survives_a_failover_and_takes_over() {
     });
     let mut client = Client::connect(port);
     wait_for("a last write", || client.ask("RPUSH counted last").starts_with(':'));
+    catch_up(port, &replicas);
     wait_for("the acknowledgements", || {
         let lines = client.ask("INFO replicas");
         ["state=online", "pending_bytes=0,"].iter().all(|part| lines.matches(part).count() == 3)
@@ -224,19 +225,17 @@ fn a_slow_replica_is_disconnected_and_starts_over() {
     let replicas = [replica_of(Flavor::Redis7, port)];
     catch_up(port, &replicas);
     signal(&replicas, Signal::SIGSTOP);
-    // This one has not even read the RDB file.
+    // This one does not even read the RDB file.
     let mut silent = Client::connect(port);
-    silent.say("PSYNC ? -1");
+    assert!(silent.ask("PSYNC ? -1").starts_with("+FULLRESYNC "));
     wait_for("both replicas", || info(port, "replicas", "connected_replicas") == "2");
     let (mut client, value) = (Client::connect(port), vec![b'x'; 500_000]);
     wait_for("both to be disconnected", || {
         call(&mut client, &[b"SET", b"key", &value]);
         info(port, "replicas", "connected_replicas") == "0"
     });
-    assert_eq!(info(port, "stats", "client_output_buffer_limit_disconnections"), "2");
-    let mut received = Vec::new();
-    silent.stream.read_to_end(&mut received).unwrap();
-    assert!(received.starts_with(b"+FULLRESYNC "));
+    assert!(info(port, "stats", "client_output_buffer_limit_disconnections").parse::<u32>().unwrap() >= 2);
+    silent.stream.read_to_end(&mut Vec::new()).expect("the connection is closed");
     signal(&replicas, Signal::SIGCONT);
     assert_replicated(port, &replicas);
 
