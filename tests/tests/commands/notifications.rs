@@ -413,6 +413,10 @@ fn commands_that_run_others_tell_what_those_do() {
     bench.same(&["RAFT.ONCE", &session, "1", "HSET", "once", "f", "v"], &[(0, &["HSET", "once", "f", "v"])]);
     bench.hidden(&["RAFT.SESSION", "CLOSE", &session]);
 
+    let create = ["XGROUP", "CREATE", "imported", "g", "0", "MKSTREAM"];
+    bench.same(&create, &[(0, &create)]);
+    bench.hidden(&["RAFT.XRESTORE", "imported", "PENDING", "g", "1-1", "5", "1"]);
+
     let Reply::Bulk(functions) = bench.hidden(&["FUNCTION", "DUMP"]) else {
         panic!("FUNCTION DUMP answers bytes")
     };
@@ -426,7 +430,8 @@ fn commands_that_run_others_tell_what_those_do() {
 
     let rules: BTreeSet<String> = RULES.iter().map(|rule| name_of(rule)).collect();
     // What is published is no change of a key, users are none of clients, and a user's command tells what it does.
-    let known = ["raft.expire", "publish", "spublish", "raft.acl", "raft.as", "raft.source"];
+    // `tests/interop/eviction` checks the notifications of evictions.
+    let known = ["raft.expire", "raft.evict", "publish", "spublish", "raft.acl", "raft.as", "raft.source"];
     let others = writers().into_iter().filter(|(name, spec)| {
         // This Redis has none that came later: see below, and `tests/interop/commands`.
         !rules.contains(&name[..]) && !known.contains(&&name[..]) && spec.since < "7.4.0"
