@@ -290,7 +290,7 @@ local n = 0 return load(function() n = n + 1 if n == 1 then return "return " els
 return collectgarbage("count") > 0
 return collectgarbage("bad")
 return collectgarbage()
-local t={} for k in pairs(_G) do if k ~= "os" and k ~= "__redis__err__handler" then t[#t+1]=k end end table.sort(t) return t
+local t={} for k in pairs(_G) do if k ~= "os" and k ~= "server" and k ~= "__redis__err__handler" then t[#t+1]=k end end table.sort(t) return t
 local t={} for _,l in ipairs{"cjson","struct","bit","cmsgpack","string","table","coroutine","math"} do for k in pairs(_G[l]) do t[#t+1]=l.."."..k end end table.sort(t) return t
 if
 return return

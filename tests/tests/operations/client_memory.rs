@@ -244,7 +244,9 @@ fn client_list_says_of_a_connection_what_redis_says_of_it() {
     let (mut at_redis, mut at_node) = (Client::connect(redis.1), node.client());
     let (redis_id, node_id) = (id(&mut at_redis), id(&mut at_node));
     let theirs = fields(&at_redis.ask("CLIENT LIST"), &redis_id);
-    let ours = fields(&at_node.ask("CLIENT LIST"), &node_id);
+    let mut ours = fields(&at_node.ask("CLIENT LIST"), &node_id);
+    // This field came with Redis 7.4.
+    ours.retain(|(name, _)| name != "watch" || theirs.iter().any(|(theirs, _)| theirs == name));
     let names = |fields: &[(String, String)]| fields.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
     assert_eq!(names(&ours)[..theirs.len()], names(&theirs)[..]);
     for ((name, our), (_, their)) in ours.iter().zip(&theirs) {
