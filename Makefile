@@ -156,7 +156,7 @@ failover: export ENGINES ?= embedded
 failover: python node
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
 
-# The long form of the migration that `make test` runs with 1 MB. It needs three times its size in memory.
+# The long form of the migration that `make test` runs with 300 kB. It needs three times its size in memory.
 .PHONY: drill
 drill: export DRILL_MB ?= 2048
 drill: export DRILL_MAX_PAUSE_MS ?= 2000

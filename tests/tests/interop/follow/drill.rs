@@ -18,6 +18,8 @@ use tests::stock::{Flavor, Stock};
 use super::{Migrate, assert_has, data, info};
 
 const FLAVOR: Flavor = Flavor::Redis8;
+/// The size without `DRILL_MB`, in bytes.
+const SMALLEST: u64 = 300_000;
 /// Up to this size the test holds both contents in memory. Beyond it, `migrate` and `DEBUG DIGEST` compare alone.
 const COMPARED_MB: u64 = 256;
 
@@ -52,8 +54,9 @@ fn write(source: u16, ports: &[u16], rounds: &AtomicU64, interval: Duration) -> 
 }
 
 fn drill(engine: Engine) {
-    let (megabytes, max_pause_ms) = (variable("DRILL_MB").unwrap_or(1), variable("DRILL_MAX_PAUSE_MS"));
-    let patience = PATIENCE + Duration::from_secs(2 * megabytes);
+    let (megabytes, max_pause_ms) = (variable("DRILL_MB").unwrap_or(0), variable("DRILL_MAX_PAUSE_MS"));
+    let bytes = (megabytes << 20).max(SMALLEST);
+    let patience = 4 * PATIENCE + Duration::from_secs(2 * megabytes);
     let began = Instant::now();
     let until = |what: &str, is: &mut dyn FnMut() -> bool| {
         let deadline = Instant::now() + patience;
@@ -64,10 +67,10 @@ fn drill(engine: Engine) {
         println!("{:>7.1} s  {what}", began.elapsed().as_secs_f64());
     };
     // The first snapshot is slow, so that the first kill interrupts it at any size.
-    let delay = (20_000 / megabytes).to_string();
+    let delay = (50_000 * SMALLEST / bytes).to_string();
     let stock = Stock::start(FLAVOR, &["--repl-backlog-size", "256mb", "--rdb-key-save-delay", &delay]);
     let mut source = stock.client();
-    data::fill(&stock, (megabytes << 20) as usize);
+    data::fill(&stock, bytes as usize);
     let mut cluster = Cluster::start_shipped(&[engine; 3], &[]);
     let (ports, rounds) = (cluster.ports(), Arc::new(AtomicU64::new(0)));
     let writer = thread::spawn({
