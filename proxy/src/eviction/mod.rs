@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use adapter::Spec;
+use adapter::command::Flags;
 use adapter::command::eviction::VERSION;
 use bytes::Bytes;
 use conf::{ClusterConfig, EvictionOrder, EvictionPolicy, Live};
@@ -123,10 +124,19 @@ impl Eviction {
 
     /// Notes that a client uses the keys of a call.
     pub(crate) fn note_use(&self, database: u8, spec: &Spec, args: &[&[u8]]) {
-        if self.tracks_usage.load(Relaxed) && !LOOKS.contains(&spec.name) {
-            let keys = spec.key_indices(args).into_iter().filter_map(|index| args.get(index));
-            keys.for_each(|key| self.recent.push(usage::hash(database, key)));
+        if !self.tracks_usage.load(Relaxed) || LOOKS.contains(&spec.name) {
+            return;
         }
+        let keys = spec.key_indices(args);
+        // The revision of a key that is written says when, and more exactly than a report.
+        let is_written =
+            keys.len() == 1 && spec.flags.has(Flags::DENYOOM) && !spec.flags.has(Flags::MOVABLE_KEYS);
+        if is_written && self.config.load().limits.eviction_policy.order() == Some(EvictionOrder::Lru) {
+            return;
+        }
+        keys.into_iter()
+            .filter_map(|index| args.get(index))
+            .for_each(|key| self.recent.push(usage::hash(database, key)));
     }
 
     /// Takes the keys that another node's clients have used, and returns this node's verdict.

@@ -57,6 +57,8 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
         let leader = cluster.leader();
         let connect = |after: usize| Client::connect(cluster.nodes[(leader + after) % 3].port);
         let (mut client, mut tracker, mut listener) = (connect(1), connect(2), connect(2));
+        tracker.ask("HELLO 3");
+        tracker.check(&[("DBSIZE", ":0"), ("CLIENT TRACKING ON", "+OK")]);
         let script = client.ask("SCRIPT LOAD return(7)").replace('"', "");
         let limit = format!("maxmemory {}", ROOM * KEY_BYTES);
         client.check(&[
@@ -72,8 +74,7 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
             connect(node).await_info("memory", "maxmemory_policy:allkeys-lru");
         }
         listener.ask("PSUBSCRIBE __keyevent@*__:evicted");
-        tracker.ask("HELLO 3");
-        tracker.check(&[("CLIENT TRACKING ON", "+OK"), ("GET cached", "\"v\"")]);
+        tracker.check(&[("GET cached", "\"v\"")]);
         for first in (0..WRITTEN).step_by(50) {
             fill(&mut client, first..first + 50, no_options);
         }
