@@ -8,16 +8,16 @@ use adapter::{Adapter, CommandBuffer};
 use bytes::Bytes;
 use conf::Consistency;
 
+use crate::apply::checkpoint::DigestError;
+use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, Begun, TakeError};
-use crate::boxed::Boxed;
-use crate::checkpoint::DigestError;
-use crate::committed::{Committed, LateReplies};
 pub use crate::error::{ProposeError, ReadError};
 use crate::health::HealthView;
 pub use crate::membership::change::{Change, ChangeError};
-use crate::proxies::{Proxies, Unanswered};
+use crate::network::proxies::{Proxies, Unanswered};
+use crate::report::status::{MemberStatus, NodeStatus};
 use crate::state_machine::Mark;
-use crate::status::{MemberStatus, NodeStatus};
+use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
 /// Where a client's command for the leader goes.

@@ -19,16 +19,16 @@ use openraft::{RaftNetwork, RaftNetworkFactory, ServerState, Snapshot};
 use tokio::sync::watch;
 
 use crate::TypeConfig;
-use crate::awaited::Awaited;
+use crate::apply::awaited::Awaited;
 use crate::consensus::{Means, RaftConsensus};
-use crate::elections::Elections;
-use crate::leadership::Leadership;
-use crate::lease::Lease;
-use crate::log_clock::LogClock;
+use crate::election::leadership::Leadership;
+use crate::election::state::Elections;
 use crate::log_store::{LogStore, Options};
 use crate::network::credentials::Credentials;
 use crate::network::peers::Peers;
+use crate::read::lease::Lease;
 use crate::state_machine::{Keeper, KiwiStateMachine, Progress};
+use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Peer, Raft, Vote};
 
 type RpcError = RPCError<NodeId, Peer, RaftError<NodeId>>;

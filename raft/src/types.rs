@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use adapter::{Batch, Reply};
 use serde::{Deserialize, Serialize};
 
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 
 /// A node's id.
 pub type NodeId = u64;

@@ -10,9 +10,9 @@ use openraft::RaftLogReader as _;
 use tokio::sync::watch;
 
 use super::TakeError;
-use crate::by_directory::ByDirectory;
-use crate::checkpoint::Checkpointer;
+use crate::apply::checkpoint::Checkpointer;
 use crate::codec::encode_entry;
+use crate::data_dir::by_directory::ByDirectory;
 use crate::log_store::LogReader;
 use crate::state_machine::history::{self, History};
 use crate::state_machine::{Mark, MarkError, Progress};

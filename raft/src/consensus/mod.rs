@@ -18,22 +18,22 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use tokio::time::error::Elapsed;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
-use crate::applying::{self, Applying};
-use crate::awaited::Awaited;
-use crate::boxed::Boxed;
-use crate::committed::Committed;
+use crate::apply::applying::{self, Applying};
+use crate::apply::awaited::Awaited;
+use crate::apply::committed::Committed;
 use crate::dedup::{Outstanding, Ticket, encode_label};
+use crate::election::leadership::{Leadership, Patience};
+use crate::election::majority;
 use crate::error::ProposeError;
-use crate::leadership::{Leadership, Patience};
-use crate::lease::Lease;
-use crate::log_clock::LogClock;
 use crate::log_store::LogStore;
-use crate::majority;
 use crate::network::message::Proposed;
 use crate::network::path;
 use crate::network::pool::CallError;
 use crate::network::wire;
 use crate::proposer::{Consensus, LARGE, Outcome, Route, allowance};
+use crate::read::lease::Lease;
+use crate::task::boxed::Boxed;
+use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft, Vote};
 
 /// See the module.

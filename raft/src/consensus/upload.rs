@@ -8,9 +8,9 @@ use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{Duration, sleep};
 
 use super::RaftConsensus;
-use crate::boxed::Boxed;
 use crate::proposer::{Outcome, Route};
 use crate::state_machine::Mark;
+use crate::task::boxed::Boxed;
 use crate::version;
 
 /// Bytes of a piece of what is too large for one entry: so many are on every disk in a moment.

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
     use crate::health::link::Measured;
     use crate::health::report::LinkReport;
-    use crate::log_clock::ClockReport;
+    use crate::time::log_clock::ClockReport;
 
     fn key_of(cluster_id: &str, secret: &str) -> Key {
         let mut config = conf::ClusterConfig::default();

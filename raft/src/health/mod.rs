@@ -39,11 +39,11 @@ use self::datagram::{Beat, Datagrams, Key};
 use self::judge::{Evidence, Steady};
 use self::link::Link;
 use self::report::{LinkReport, Message, Report, Reports};
-use crate::log_clock::{ClockReport, LogClock, Skews};
 use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
 use crate::network::wire::{self, Malformed};
+use crate::time::log_clock::{ClockReport, LogClock, Skews};
 use crate::types::NodeId;
 
 /// The longest that an answer is waited for, if the interval is longer.

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::alarms::Alarm;
 use super::link::Measured;
 use super::view::Fault;
-use crate::log_clock::ClockReport;
 use crate::network::wire::{self, Malformed};
+use crate::time::log_clock::ClockReport;
 use crate::types::NodeId;
 
 /// More links in a report than a cluster can have members: the report is not taken.

@@ -7,7 +7,7 @@ use super::disk::{Disk, Recovered};
 use super::error::OpenError;
 use super::extent::{Extent, Reach, ReadError};
 use super::options::Options;
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 
 /// Makes sure that the log is the one that is meant, and all there, before anything is written to it; a new one is
 /// given its id.

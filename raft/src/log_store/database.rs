@@ -30,7 +30,7 @@ use super::journal::{self, End, Journal, ReadError};
 use super::options::Options;
 use super::{key, window};
 use crate::codec::{decode_entry, encode_entry};
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 use crate::types::{Entry, LogId};
 
 const ENTRIES: &str = "entries";

@@ -29,7 +29,7 @@ use super::extent::Reach;
 use super::options::Options;
 use super::reader::budget;
 use super::segments::{self, Index, Loaded, Segments, State};
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 use crate::types::{Entry, LogId, Vote};
 
 /// What the log knows when it is opened.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use adapter::rocksdb_failure::{self, Cause};
 
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 
 /// What to do about a node that has lost what it has promised.
 const ADVICE: &str = "A node that votes without all that it has acknowledged can undo writes. Put the data directory back as it \

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::by_directory::ByDirectory;
+use crate::data_dir::by_directory::ByDirectory;
 use crate::types::LogId;
 
 static HOLDS: ByDirectory<LogHold> = ByDirectory::new();

@@ -83,7 +83,7 @@ use self::timing::Timing;
 use self::window::Window;
 use self::writer::{Done, Job, Writer};
 use crate::TypeConfig;
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 use crate::types::{Entry, LogId, NodeId, StorageError, Vote};
 use adapter::durable_file;
 

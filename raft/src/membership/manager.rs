@@ -18,7 +18,7 @@ use super::plan::{self, Action};
 use super::transfer::{Manner, Transfer};
 use crate::consensus::RaftConsensus;
 use crate::discovery::roll::Roll;
-use crate::leadership::Leadership;
+use crate::election::leadership::Leadership;
 use crate::proposer::Route;
 use crate::state_machine::{Mark, Progress};
 use crate::types::{NodeId, Peer, Raft, TargetRole};

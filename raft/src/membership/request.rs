@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use super::change::{Change, ChangeError, View};
-use crate::leadership::{Leadership, Patience};
+use crate::election::leadership::{Leadership, Patience};
 use crate::network::pool::CallError;
 use crate::network::{path, wire};
 use crate::proposer::Route;

@@ -27,16 +27,16 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::change::TransferError;
-use crate::elections::Elections;
+use crate::election::leadership::{Leadership, STATUS_TIMEOUT};
+use crate::election::state::Elections;
 use crate::health::alarms::impair_leading;
-use crate::leadership::{Leadership, STATUS_TIMEOUT};
-use crate::lease::Lease;
 use crate::log_store::LogStore;
 use crate::network::message::StatusReport;
 use crate::network::{path, wire};
 use crate::proposer::{Consensus, Proposer, Route};
-use crate::read_index::Quorum;
-use crate::status::NodeStatus;
+use crate::read::index::Quorum;
+use crate::read::lease::Lease;
+use crate::report::status::NodeStatus;
 use crate::types::{NodeId, Raft, Vote};
 
 /// A target that lacks more entries than this is waited for before anything stops.

@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 use super::pool::{CallError, Pool};
 use super::{path, wire};
-use crate::leadership::Leadership;
-use crate::lease::Lease;
-use crate::majority;
+use crate::election::leadership::Leadership;
+use crate::election::majority;
+use crate::read::lease::Lease;
 use crate::types::{NodeId, Vote};
 
 /// See the module.

@@ -8,13 +8,13 @@ use std::time::Duration;
 use adapter::CommandBuffer;
 use serde::{Deserialize, Serialize};
 
-use crate::committed::Committed;
-use crate::data_id::DataId;
+use crate::apply::committed::Committed;
+use crate::data_dir::data_id::DataId;
 use crate::dedup::Ticket;
 use crate::error::ProposeError;
-use crate::read_index::Refused;
-use crate::remote_clock::Reading;
-use crate::status::NodeStatus;
+use crate::read::index::Refused;
+use crate::report::status::NodeStatus;
+use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Vote};
 
 /// A node's answer to `/status`.

@@ -20,6 +20,7 @@
 //! | [`contact`] | why a leader without a majority stops its heartbeats |
 //! | [`message`] | questions and answers between nodes, besides those of Raft itself |
 //! | [`snapshot`] | a snapshot's way from file to file |
+//! | [`proxies`] | requests between the proxies of different nodes |
 //!
 //! What a node answers is in [`crate::server`].
 //!
@@ -30,6 +31,7 @@
 pub mod client;
 pub mod fuzz;
 pub mod peers;
+pub mod proxies;
 
 pub(crate) mod body;
 pub(crate) mod commits;

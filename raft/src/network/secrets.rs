@@ -15,7 +15,7 @@ use arc_swap::ArcSwap;
 use conf::{ClusterConfig, Live};
 
 use super::secret::Key;
-use crate::beat::beat;
+use crate::time::beat::beat;
 
 /// How often is looked whether connections are still good. The second look that finds one wanting closes it.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);

@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::boxed::Boxed;
+use crate::task::boxed::Boxed;
 
 /// Something that is sent, and its answer. Whoever waits for the answer does the sending; while nobody waits, a task of
 /// its own does. Dropping it ends that.

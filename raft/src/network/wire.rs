@@ -6,7 +6,7 @@
 //! append  := vote | log id? prev | log id? commit | matched u64 | count u32 | entry frame * count  (see crate::codec)
 //! vote    := term u64 | node u64 | committed u8
 //! log id? := present u8 | term u64 | node u64 | index u64
-//! propose := process u64 | deadline u64 | count u32 | group * count | label?  (see crate::remote_clock, crate::dedup)
+//! propose := process u64 | deadline u64 | count u32 | group * count | label?  (see crate::time::remote_clock, crate::dedup)
 //! group   := milliseconds before the deadline u32 | commands u32 | length u32 | bytes
 //! appended := the answer, in postcard | promise, milliseconds, in postcard
 //! status  := the report, in postcard | busy, milliseconds, in postcard | (alarms, pace)?, in postcard
@@ -27,8 +27,8 @@ use super::version::{Bodies, Version};
 use crate::TypeConfig;
 use crate::codec::decode_entry;
 use crate::dedup::decode_label;
-use crate::remote_clock::Reading;
-use crate::status::Busy;
+use crate::report::status::Busy;
+use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Vote};
 
 /// Bytes of an append body before its entries, in version 1; and of what stands there besides from version 2 on.
@@ -261,7 +261,8 @@ mod tests {
     fn a_status_has_its_earlier_format_and_then_says_how_busy_the_node_is() {
         let storage = adapter::Health { ok: true, detail: String::new(), bytes: 0 };
         let config = conf::ClusterConfig::default();
-        let mut status = crate::status::NodeStatus::of_process(&config, storage, std::time::Instant::now());
+        let mut status =
+            crate::report::status::NodeStatus::of_process(&config, storage, std::time::Instant::now());
         (status.process_id, status.busy) = (77, Busy::from_millis(99));
         let body =
             encode_status(&StatusReport { status, matched: None, leads: true, removed: false, pace: None });

@@ -27,8 +27,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::error::StartError;
-use crate::data_id::DataId;
-use crate::leadership::STATUS_TIMEOUT;
+use crate::data_dir::data_id::DataId;
+use crate::election::leadership::STATUS_TIMEOUT;
 use crate::network::message::{Beginning, Introduction, Stage};
 use crate::network::path;
 use crate::network::peers::Peers;

@@ -14,7 +14,7 @@
 //! any more. It hears of it here: from anybody who has applied its removal, because no id is ever used again.
 //! Learners ask for that alone.
 //!
-//! What the node has promised to leaders is kept in [`crate::elections`].
+//! What the node has promised to leaders is kept in [`crate::election::state`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,15 +25,15 @@ use openraft::ServerState;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout_at};
 
-use crate::elections::Elections;
+use crate::election::leadership::Leadership;
+use crate::election::majority;
+use crate::election::state::Elections;
 use crate::health::alarms::{Alarms, impair_leading};
-use crate::leadership::Leadership;
-use crate::lease::Lease;
 use crate::log_store::LogStore;
-use crate::majority;
 use crate::network::message::{PreVote, PreVoteAnswer};
 use crate::network::{path, wire};
-use crate::read_index::Quorum;
+use crate::read::index::Quorum;
+use crate::read::lease::Lease;
 use crate::types::{NodeId, Raft, Vote};
 
 /// How often the timer is looked at while no leader is heard.

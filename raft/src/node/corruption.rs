@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::error::StartError;
 use super::replacement::{self, CONDEMNED};
-use crate::identity::Identity;
+use crate::data_dir::identity::Identity;
 
 /// How long a start waits for the other members to replace this node.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -19,7 +19,7 @@ use conf::ClusterConfig;
 
 use super::error::StartError;
 use super::{bootstrap, divergence, refusal, replacement};
-use crate::identity::{self, Identity, IdentityError, STANDALONE};
+use crate::data_dir::identity::{self, Identity, IdentityError, STANDALONE};
 use crate::membership::change::Joined;
 use crate::types::{Members, NodeId, Peer};
 use adapter::durable_file;

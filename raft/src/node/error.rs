@@ -1,6 +1,6 @@
 //! Why a node cannot start.
 
-use crate::identity::IdentityError;
+use crate::data_dir::identity::IdentityError;
 use crate::network::credentials::CredentialsError;
 use crate::types::NodeId;
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use metrics::{Counter, Histogram};
 
-use crate::read_index::Index;
+use crate::read::index::Index;
 use crate::types::NodeId;
 
 /// What the rounds of read indices bring.

@@ -65,8 +65,8 @@ pub use self::corruption::{note_if_corrupt, repair};
 pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
 use self::unclustered::Unclustered;
-use crate::boxed::Boxed;
 use crate::handle::Handle;
+use crate::task::boxed::Boxed;
 
 /// A member of a cluster.
 pub struct Node;

@@ -12,7 +12,7 @@ use super::enrollment::How;
 use super::error::StartError;
 use super::rejoin::Returning;
 use super::{conflict, refusal};
-use crate::identity::{self, Identity};
+use crate::data_dir::identity::{self, Identity};
 use crate::log_store::{LogStore, Options};
 use crate::network::message::{Asker, Beginning, Introduction, Stage};
 use crate::network::peers::Peers;

@@ -2,8 +2,8 @@
 //!
 //! | level | what is waited for |
 //! |---|---|
-//! | linearizable | a round of [`crate::read_index`], and the apply of its index |
-//! | lease | the same, where the leader's [`crate::lease`] stands for the round |
+//! | linearizable | a round of [`crate::read::index`], and the apply of its index |
+//! | lease | the same, where the leader's [`crate::read::lease`] stands for the round |
 //! | session | the apply of what the session has seen |
 //! | bounded | nothing, if [`Freshness`] is within the bound; else a round |
 //! | eventual | nothing |
@@ -19,21 +19,21 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::measures::RoundMeasures;
-use crate::applying::Applying;
-use crate::boot_clock;
+use crate::apply::applying::Applying;
+use crate::election::leadership::{Leadership, Patience};
+use crate::election::majority;
 use crate::error::ReadError;
-use crate::freshness::Freshness;
-use crate::leadership::{Leadership, Patience};
-use crate::lease::Lease;
 use crate::log_store::LogStore;
-use crate::majority;
+use crate::network::proxies::LeaderPlace;
 use crate::network::{message, path, wire};
 use crate::proposer::Route;
-use crate::proxies::LeaderPlace;
-use crate::read_index::{Index, Quorum, ReadIndex, Refused, Survey};
+use crate::read::freshness::Freshness;
+use crate::read::index::{Index, Quorum, ReadIndex, Refused, Survey};
+use crate::read::lease::Lease;
+use crate::read::watermark::Watermark;
 use crate::state_machine::Progress;
+use crate::time::boot_clock;
 use crate::types::{NodeId, Vote};
-use crate::watermark::Watermark;
 
 /// A peer that has not answered by then is not waited for alone any more.
 const PATIENCE: Duration = Duration::from_millis(10);

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::bootstrap::{Answers, ask_all};
 use super::error::StartError;
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 use crate::network::message::Stage;
 use crate::network::peers::Peers;
 use crate::types::{LogId, Members, NodeId, Vote};

@@ -16,9 +16,9 @@ use tokio::time::{Instant, sleep};
 
 use super::enrollment::{self, Enrollment};
 use super::error::StartError;
+use crate::data_dir::identity::{EXTENT_FILE, Identity};
 use crate::discovery::roll::Roll;
 use crate::discovery::{self, NodeDiscovery};
-use crate::identity::{EXTENT_FILE, Identity};
 use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
 use crate::network::pool::{CallError, Pool};

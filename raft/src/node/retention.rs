@@ -21,10 +21,10 @@ use conf::Live;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use crate::beat::beat;
 use crate::log_store::LogStore;
 use crate::network::matched::Matched;
 use crate::state_machine::{Footprint, Keeper, Progress};
+use crate::time::beat::beat;
 use crate::types::{LogId, Raft};
 
 /// How often the size of the log is looked at.

@@ -9,15 +9,15 @@ use adapter::{Adapter, Reply, command};
 use metrics::Histogram;
 use tokio::time::sleep;
 
-use crate::active_expiry;
-use crate::beat::beat;
+use crate::apply::active_expiry;
+use crate::election::leadership::Leadership;
 use crate::error::ProposeError;
 use crate::failure;
 use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
-use crate::leadership::Leadership;
-use crate::log_clock::{LogClock, Millis};
 use crate::proposer::{Consensus, Proposer, Route};
+use crate::time::beat::beat;
+use crate::time::log_clock::{LogClock, Millis};
 use crate::types::{NodeId, Raft};
 
 /// How often expired keys are looked for.

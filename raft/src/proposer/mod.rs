@@ -35,12 +35,12 @@ use tokio::sync::{Notify, OwnedRwLockWriteGuard, OwnedSemaphorePermit, Semaphore
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use self::limits::Limits;
-use crate::applying::Applying;
-use crate::committed::{Committed, LateReplies};
+use crate::apply::applying::Applying;
+use crate::apply::committed::{Committed, LateReplies};
 use crate::dedup::{Outstanding, Ticket};
+use crate::election::majority::next_check;
 use crate::error::ProposeError;
-use crate::finishing::Finishing;
-use crate::majority::next_check;
+use crate::task::finishing::Finishing;
 use crate::types::NodeId;
 use group::{Group, Source};
 pub(crate) use outcome::Outcome;

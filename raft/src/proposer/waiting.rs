@@ -6,10 +6,10 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::group::State;
-use crate::applying::{self, Applying};
-use crate::committed::Committed;
+use crate::apply::applying::{self, Applying};
+use crate::apply::committed::Committed;
+use crate::election::majority::next_check;
 use crate::error::ProposeError;
-use crate::majority::next_check;
 
 /// A group that is proposed and not yet answered.
 pub(crate) struct Waiting {

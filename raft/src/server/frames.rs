@@ -14,11 +14,11 @@ use tokio::io::{AsyncWriteExt, WriteHalf};
 use tokio::time::{Instant, timeout};
 
 use super::{Failure, HEADER_TIMEOUT, Server, starting};
-use crate::alarm::Alarm;
 use crate::network::frames::{
     Frame, FrameError, FrameReader, MAX_BODY_BYTES, MAX_QUESTIONS, Question, encode,
 };
 use crate::network::gate::Caller;
+use crate::time::alarm::Alarm;
 
 /// A caller that takes none of an answer for so long is not answered any more.
 const STALLED: Duration = Duration::from_secs(10);

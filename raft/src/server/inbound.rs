@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::boxed::Boxed;
 use crate::health::HealthMonitor;
 use crate::health::alarms::Alarms;
 use crate::log_store::durable::Durable;
@@ -11,9 +10,10 @@ use crate::network::message::{
     Announced, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer, Replicated,
     StatusReport, Witness,
 };
+use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
-use crate::proxies::Proxies;
 use crate::state_machine::KeepError;
+use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
 /// This node's log is shorter than it has been: the node has ended.

@@ -56,7 +56,7 @@ use tokio::net::TcpListener;
 
 use self::inbound::Inbound;
 use self::receive::{ReceiveError, Receiving};
-use crate::elections::Elections;
+use crate::election::state::Elections;
 use crate::health::alarms::Kind;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
@@ -67,7 +67,7 @@ use crate::network::message::Introduction;
 use crate::network::pool::{BodyError, read_body};
 use crate::network::wire::{self, Malformed};
 use crate::network::{MAX_IDLE_AGE, path};
-use crate::remote_clock::Reading;
+use crate::time::remote_clock::Reading;
 use crate::types::Peer;
 
 /// A request's head must be here in this time, and a connection may be idle as long.

@@ -10,12 +10,12 @@ use openraft::raft::{AppendEntriesResponse, VoteRequest};
 use super::inbound::Inbound;
 use super::{Failure, Server, stopping};
 use crate::health::alarms::Kind;
-use crate::logger::RaftLogger;
 use crate::network::frames::Question;
 use crate::network::gate::Caller;
 use crate::network::matched::Asked;
 use crate::network::message::{self, PreVote};
 use crate::network::wire;
+use crate::report::logger::RaftLogger;
 use crate::types::NodeId;
 
 impl Server {

@@ -17,12 +17,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::inbound::{Inbound, OtherHistory};
 use crate::health::alarms::Kind;
-use crate::logger::RaftLogger;
 use crate::network::body::Outgoing;
 use crate::network::snapshot::form::{
     BUSY, DONE, Head, MAX_HEAD_BYTES, SIGN_OF_LIFE_INTERVAL, STALLED_AFTER, UNKNOWN_LENGTH,
 };
 use crate::network::wire;
+use crate::report::logger::RaftLogger;
 use crate::state_machine::reserve::Reserve;
 use crate::types::{LogId, NodeId, SnapshotFile};
 

@@ -12,7 +12,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::*;
-use crate::boxed::Boxed;
 use crate::discovery::NodeDiscovery;
 use crate::health::HealthMonitor;
 use crate::log_store::durable::Durable;
@@ -23,10 +22,11 @@ use crate::network::message::{
     Announced, Forwarded, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer, Replicated, StatusReport,
 };
 use crate::network::pool::{CallError, Pool};
+use crate::network::proxies::Proxies;
 use crate::network::snapshot;
 use crate::network::traffic::Traffic;
-use crate::proxies::Proxies;
 use crate::state_machine::KeepError;
+use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 
 const SECRET: &str = "a secret of the tests";

@@ -3,7 +3,7 @@
 use adapter::{Batch, Reply};
 
 use super::mark::MarkError;
-use crate::committed::Committed;
+use crate::apply::committed::Committed;
 use crate::dedup::{Outstanding, Part, Table, Ticket, decode_label};
 
 /// The groups of one batch, each with whether it is applied. A batch without tickets has none.

@@ -13,15 +13,15 @@ use super::digests::Digests;
 use super::files::Files;
 use super::history::History;
 use super::mark::Mark;
-use crate::applying::Applying;
-use crate::awaited::Awaited;
-use crate::checkpoint::Checkpointer;
+use crate::apply::applying::Applying;
+use crate::apply::awaited::Awaited;
+use crate::apply::checkpoint::Checkpointer;
 use crate::health::alarms::Alarms;
 use crate::log_store::LogReader;
-use crate::logger::RaftLogger;
+use crate::read::watermark::Watermark;
+use crate::report::logger::RaftLogger;
 use crate::types::LogId;
 use crate::version;
-use crate::watermark::Watermark;
 
 /// How far the local storage is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

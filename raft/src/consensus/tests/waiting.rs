@@ -9,7 +9,7 @@ use conf::ClusterConfig;
 use openraft::raft::AppendEntriesRequest;
 
 use super::super::*;
-use crate::elections::Elections;
+use crate::election::state::Elections;
 use crate::log_store::Options;
 use crate::network::client::RaftNetworkClients;
 use crate::network::credentials::Credentials;

@@ -28,7 +28,7 @@ use adapter::durable_file;
 use self::form::{Header, Record};
 pub(super) use self::replay::{ReadError, replay};
 use super::append_file::AppendFile;
-use crate::data_id::DataId;
+use crate::data_dir::data_id::DataId;
 
 /// Where the files are.
 pub(super) fn path(directory: &Path, which: usize) -> PathBuf {

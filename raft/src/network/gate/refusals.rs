@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::listener::Guesses;
 use crate::network::credentials::Verdict;
 use crate::network::version::Versions;
-use crate::observer::{self, Observed};
+use crate::report::observer::{self, Observed};
 
 /// At most one line of a kind in the log in this time.
 const LOG_EVERY: Duration = Duration::from_secs(10);

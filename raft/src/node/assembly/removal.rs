@@ -15,9 +15,9 @@ use conf::Live;
 use tokio::time::sleep;
 
 use super::survey::{Seen, members};
+use crate::data_dir::identity::Identity;
 use crate::discovery::roll::Roll;
 use crate::failure;
-use crate::identity::Identity;
 use crate::node::error::StartError;
 use crate::node::replacement::{MEMBER_FILES, failed};
 use crate::types::NodeId;

@@ -1,5 +1,5 @@
 //! What happens to a member, as seen from outside: in openraft's metrics and the health of the storage. What each event
-//! says is in [`crate::logger`].
+//! says is in [`crate::report::logger`].
 
 mod transition;
 
@@ -11,10 +11,10 @@ use conf::Live;
 use openraft::metrics::RaftDataMetrics;
 use tokio::sync::watch;
 
-use crate::beat::beat;
-use crate::leadership::Leadership;
-use crate::logger::{RaftLogger, place, tell};
-use crate::observer::{self, Observed};
+use crate::election::leadership::Leadership;
+use crate::report::logger::{RaftLogger, place, tell};
+use crate::report::observer::{self, Observed};
+use crate::time::beat::beat;
 use crate::types::{NodeId, Raft, ServerMetrics};
 use transition::{Seen, Transition, transitions};
 

@@ -3,7 +3,7 @@
 
 use openraft::ServerState;
 
-use crate::leadership::Leadership;
+use crate::election::leadership::Leadership;
 use crate::types::{LogId, NodeId, ServerMetrics};
 
 /// A node's standing.

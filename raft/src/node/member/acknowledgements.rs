@@ -9,7 +9,7 @@ use conf::Durability;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Member;
-use crate::leadership::Patience;
+use crate::election::leadership::Patience;
 use crate::network::message::Replicated;
 use crate::network::{path, wire};
 use crate::proposer::Route;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::Member;
 use crate::handle::Lead;
 use crate::proposer::Route;
-use crate::status::MemberStatus;
+use crate::report::status::MemberStatus;
 
 /// How long a member has to answer.
 const GLANCE_TIMEOUT: Duration = Duration::from_millis(250);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::Member;
-use crate::boxed::Boxed;
 use crate::error::ProposeError;
 use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
@@ -13,15 +12,16 @@ use crate::network::message::{
     Announced, Answers, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer,
     Replicated, StatusReport, Witness,
 };
+use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
 use crate::node::conflict;
 use crate::node::error::StartError;
 use crate::node::rejoin::longer_log;
 use crate::proposer::Waiting;
-use crate::proxies::Proxies;
-use crate::remote_clock::Reading;
 use crate::server::inbound::{Inbound, OtherHistory, ShorterLog};
 use crate::state_machine::KeepError;
+use crate::task::boxed::Boxed;
+use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
 impl Inbound for Member {

@@ -6,7 +6,7 @@ use conf::FailureReplies;
 use tokio::time::{Instant, timeout};
 
 use super::Member;
-use crate::majority::{CHECK_INTERVAL, is_quorum};
+use crate::election::majority::{CHECK_INTERVAL, is_quorum};
 
 impl Member {
     /// Publishes whether this member has a majority, for as long as it exists.

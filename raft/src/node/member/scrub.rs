@@ -11,11 +11,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::Member;
+use crate::election::leadership::STATUS_TIMEOUT;
+use crate::election::majority::is_quorum;
 use crate::failure;
 use crate::health::alarms::Kind;
-use crate::leadership::STATUS_TIMEOUT;
 use crate::log_store::LogReader;
-use crate::majority::is_quorum;
 use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
 use crate::node::corruption;

@@ -11,20 +11,20 @@ use tokio::time::Instant;
 
 use super::Member;
 use super::saving::snapshot_all;
+use crate::apply::checkpoint::DigestError;
+use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, Begun, TakeError};
-use crate::boxed::Boxed;
-use crate::checkpoint::DigestError;
-use crate::committed::{Committed, LateReplies};
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
 use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::path;
 use crate::network::pool::CallError;
+use crate::network::proxies::{Proxies, Unanswered};
 use crate::node::reads::applied_index;
-use crate::proxies::{Proxies, Unanswered};
+use crate::report::status::{MemberStatus, NodeStatus};
 use crate::state_machine::Mark;
-use crate::status::{MemberStatus, NodeStatus};
+use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
 impl Member {

@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout};
 use super::Member;
 use crate::membership::change::TransferError;
 use crate::membership::transfer::Manner;
+use crate::network::proxies::{Leader, LeaderPlace};
 use crate::proposer::Route;
-use crate::proxies::{Leader, LeaderPlace};
 use crate::types::NodeId;
 
 /// How long what is under way may take to be answered.

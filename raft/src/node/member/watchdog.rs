@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::Member;
+use crate::election::majority::is_quorum;
 use crate::health::alarms::Kind;
-use crate::majority::is_quorum;
 use crate::membership::transfer::{Manner, is_fit};
 use crate::network::message::StatusReport;
 use crate::node::fitness::{SLOW_WRITE, STALLED_AFTER, Wait, writes_faster};

@@ -7,14 +7,15 @@ use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use super::{RETRY, Unclustered};
+use crate::data_dir::identity;
 use crate::discovery::roll::Roll;
+use crate::failure;
 use crate::membership::change::{ChangeError, Joined};
 use crate::node::assembly::survey::survey;
 use crate::node::assembly::{self, Step, removal};
 use crate::node::enrollment::{self, Enrollment, How};
 use crate::node::error::StartError;
 use crate::node::replacement;
-use crate::{failure, identity};
 
 /// Every how many rounds an unchanged reason to wait is logged again.
 const NOTICE_EVERY: u32 = 60;

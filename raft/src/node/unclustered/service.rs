@@ -10,16 +10,16 @@ use bytes::Bytes;
 use conf::Consistency;
 
 use super::Unclustered;
+use crate::apply::checkpoint::DigestError;
+use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, Begun, TakeError};
-use crate::boxed::Boxed;
-use crate::checkpoint::DigestError;
-use crate::committed::{Committed, LateReplies};
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
 use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
-use crate::proxies::{Proxies, Unanswered};
-use crate::status::{MemberStatus, NodeStatus};
+use crate::network::proxies::{Proxies, Unanswered};
+use crate::report::status::{MemberStatus, NodeStatus};
+use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 use crate::version;
 

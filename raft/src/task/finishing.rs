@@ -12,7 +12,7 @@ use std::task::{Context, Poll};
 
 use tokio::runtime::Handle;
 
-use crate::boxed::Boxed;
+use crate::task::boxed::Boxed;
 
 /// See the module. Done when it is awaited to its end, and in a task of its own when it is dropped before.
 pub(crate) struct Finishing(Option<Boxed<'static, ()>>);

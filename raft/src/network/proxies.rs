@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use crate::boxed::Boxed;
+use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
 /// Who leads, as far as a node has heard lately.

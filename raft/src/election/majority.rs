@@ -1,6 +1,6 @@
 //! Whether this node is in contact with a majority of the voters.
 //!
-//! A member checks this continuously and publishes the result in [`Proxies`](crate::proxies::Proxies). With
+//! A member checks this continuously and publishes the result in [`Proxies`](crate::network::proxies::Proxies). With
 //! `listen.failure_replies = "retryable"`, requests at a node without a majority end before their deadline, so that
 //! clients move on.
 
@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use tokio::time::{Duration, Instant};
 
-use crate::boot_clock;
-use crate::leadership::Leadership;
-use crate::lease::Lease;
+use crate::election::leadership::Leadership;
+use crate::read::lease::Lease;
+use crate::time::boot_clock;
 use crate::types::{NodeId, Vote};
 
 /// How often a member checks for a majority, and how often a waiting request looks at the result.

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::boot_clock::{self, Moment};
+use crate::time::boot_clock::{self, Moment};
 use crate::types::NodeId;
 
 /// A reading older than this is not relied on: in this time clocks drift apart by some milliseconds.

@@ -1,7 +1,7 @@
 //! What a node has heard of leaders and candidates, and what it has promised them.
 //!
 //! **Promises.** A node that takes a leader's append promises to vote for nobody else for a time, itself included: a
-//! leader's lease ([`crate::lease`]) rests on that. openraft keeps it towards candidates and in its own timer. Whatever
+//! leader's lease ([`crate::read::lease`]) rests on that. openraft keeps it towards candidates and in its own timer. Whatever
 //! else has the node stand must go through [`Elections::stand_for_election`], which keeps it here; only a leader that
 //! gives up leading, and so has no lease any more, may release its followers from it.
 //!

@@ -40,7 +40,7 @@ pub struct RaftLogger {
 macro_rules! tell {
     ($level:ident, $event:literal, $node:expr, $term:expr, $index:expr, $message:literal $(, $($field:tt)+)?) => {
         tracing::$level!(
-            target: $crate::logger::TARGET, event = $event, node = $node, term = $term, index = $index, $($($field)+,)? $message
+            target: $crate::report::logger::TARGET, event = $event, node = $node, term = $term, index = $index, $($($field)+,)? $message
         )
     };
 }

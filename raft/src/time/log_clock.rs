@@ -31,7 +31,7 @@ use adapter::clock::unix_time;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::boot_clock;
+use crate::time::boot_clock;
 use crate::types::NodeId;
 
 /// The log's time may gain or lose one part in so many on the monotonic clock.

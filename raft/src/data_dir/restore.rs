@@ -18,7 +18,7 @@ use adapter::{StorageError, durable_file};
 use conf::ClusterConfig;
 use openraft::{CommittedLeaderId, Membership};
 
-use crate::identity::{self, IdentityError, RESTORING, STANDALONE};
+use crate::data_dir::identity::{self, IdentityError, RESTORING, STANDALONE};
 use crate::node::enrollment::members;
 use crate::node::error::StartError;
 use crate::state_machine::Mark;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use adapter::{Health, Speculating};
 use tokio::sync::watch;
 
-use crate::status::Busy;
+use crate::report::status::Busy;
 
 /// A run that takes longer is one to wait for, and for so long behind it those that it held up are waited for.
 const LONG: Duration = Duration::from_millis(500);

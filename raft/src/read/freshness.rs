@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::boot_clock::{self, Moment};
+use crate::time::boot_clock::{self, Moment};
 
 /// The last moment of which it is known that everything answered before it is here; nanoseconds since the machine was
 /// started, 0 for none.

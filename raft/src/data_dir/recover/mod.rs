@@ -30,7 +30,7 @@ use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
-use crate::identity::{self, Identity, IdentityError, RECOVERING, STANDALONE};
+use crate::data_dir::identity::{self, Identity, IdentityError, RECOVERING, STANDALONE};
 use crate::log_store::{LogStore, OpenError, Options};
 use crate::node::refusal;
 use crate::state_machine::checkpoints;

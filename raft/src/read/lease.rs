@@ -2,14 +2,14 @@
 //!
 //! A follower that takes an AppendEntries promises to vote for nobody, itself included, for
 //! `raft.election_timeout_max` from then on; its answer says for how long. openraft keeps that promise towards
-//! candidates, also after a restart, and [`crate::elections`] keeps it for the node's own standing. So with the
+//! candidates, also after a restart, and [`crate::election::state`] keeps it for the node's own standing. So with the
 //! promises of a quorum no other leader can be elected before the earliest of them has run out: every election
 //! needs one of those voters, or this leader itself, who gives its vote away only by writing down another vote,
 //! which whoever asks for the lease looks at last.
 //!
 //! **Clocks.** A promise begins when the request arrives, which the leader does not know; it counts from the moment
 //! before it *sent* the request. Of the promised time it counts on only `1 − raft.max_clock_drift`, because the
-//! follower's clock may be the faster one. Its own is [`crate::boot_clock`], which counts a suspended machine's time.
+//! follower's clock may be the faster one. Its own is [`crate::time::boot_clock`], which counts a suspended machine's time.
 //!
 //! **Transfer.** A leader that has somebody else elected voids the promises. So its lease ends for good
 //! ([`Lease::revoke`]) before anybody is asked to stand, also if nobody is elected then.
@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::boot_clock::Moment;
+use crate::time::boot_clock::Moment;
 use crate::types::{NodeId, Vote};
 
 /// See the module.

@@ -3,7 +3,7 @@
 //! A read is linearizable if it sees every write that was answered before it began, and every write that another read
 //! was answered with before it began. The leader guarantees that without an entry in the log, in a *round*:
 //!
-//! 1. It notes its vote V, which must be committed and its own, and R, its [`watermark`](crate::watermark): what any
+//! 1. It notes its vote V, which must be committed and its own, and R, its [`watermark`](crate::read::watermark): what any
 //!    storage may show of the log by now. It must have applied an entry of its own term: only then does it know of
 //!    everything that earlier leaders have committed.
 //! 2. It asks voters whether V is still the highest vote that they have seen. With a quorum of yeses (its own
@@ -32,8 +32,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 
-use crate::alarm::Alarm;
-use crate::finishing::Finishing;
+use crate::task::finishing::Finishing;
+use crate::time::alarm::Alarm;
 use crate::types::NodeId;
 
 /// Why there is no read index.

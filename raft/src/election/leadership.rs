@@ -1,7 +1,7 @@
 //! Who leads, as this node last heard, and the way to ask the leader.
 //!
 //! openraft names the last leader until there is another one. [`Leadership`] names it only as long as it is heard
-//! ([`crate::elections`]), and names none while this node is giving up leading.
+//! ([`crate::election::state`]), and names none while this node is giving up leading.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,17 +12,17 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant, timeout_at};
 
-use crate::elections::Elections;
+use crate::election::state::Elections;
 use crate::network::body::Outgoing;
 use crate::network::message::{Proposed, StatusReport};
 use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
+use crate::network::proxies::{Leader, LeaderPlace};
 use crate::network::wire;
 use crate::proposer::Route;
-use crate::proxies::{Leader, LeaderPlace};
-use crate::read_index::Voters;
-use crate::remote_clock::{Reading, RemoteClocks};
+use crate::read::index::Voters;
+use crate::time::remote_clock::{Reading, RemoteClocks};
 use crate::types::{LogId, NodeId, Peer, Raft, ServerMetrics};
 use crate::version;
 
@@ -60,7 +60,7 @@ pub(crate) struct Leadership {
     silence: Duration,
     /// This node is giving up leading: it takes nothing new on.
     paused: Arc<AtomicBool>,
-    /// See [`crate::majority`].
+    /// See [`crate::election::majority`].
     fails_fast: Arc<AtomicBool>,
     clocks: Arc<RemoteClocks>,
     /// The voters, and the log entry that says so.

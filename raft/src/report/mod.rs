@@ -1,0 +1,11 @@
+//! What a node reports about itself.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | [`status`] | its state, for peers and operators |
+//! | [`logger`] | Raft events as structured log lines |
+//! | [`observer`] | callbacks for the audit log |
+
+pub mod logger;
+pub mod observer;
+pub mod status;
