@@ -21,7 +21,6 @@
 //! | [`events`] | what happens to it, as lines of the log |
 //! | [`retention`] | how much of the log is kept |
 //! | [`upkeep`] | what a member does by itself |
-//! | [`cluster_map`] | the last look at the cluster, for clients |
 //! | [`measures`] | numbers that are counted where they happen |
 //! | [`error`] | why a node cannot start |
 //!
@@ -33,7 +32,6 @@ mod assembly;
 mod backlog;
 mod bootstrap;
 pub(crate) mod campaign;
-mod cluster_map;
 mod conflict;
 pub(crate) mod corruption;
 mod divergence;

@@ -1,17 +1,19 @@
-//! On how many disks a log entry is, as Raft's own replication tells: for WAIT and WAITAOF.
+//! Counts the disks that hold a log entry, for WAIT and WAITAOF.
 //!
-//! The leader knows how far each follower's log, on its disk, matches its own. Another node asks the leader, which
-//! answers once the followers are enough; a node that finds no leader knows of itself alone.
+//! The leader knows how far each follower's durable log matches its own. Other nodes ask the leader, which replies once
+//! enough followers have the entry. Without a leader, a node counts only itself.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use conf::Durability;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::Member;
+use super::replica::Replica;
 use crate::election::leadership::Patience;
 use crate::network::message::Replicated;
 use crate::network::{path, wire};
+use crate::node::reads::Reads;
 use crate::proposer::Route;
 
 /// The longest that the leader is asked at a time; it may stop leading meanwhile.
@@ -23,7 +25,13 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often this node's log is looked at.
 const SYNC_PAUSE: Duration = Duration::from_millis(2);
 
-impl Member {
+/// Counts and waits for the durable copies of an entry.
+pub(super) struct Acknowledgements {
+    pub(super) replica: Arc<Replica>,
+    pub(super) reads: Arc<Reads>,
+}
+
+impl Acknowledgements {
     /// Waits until `wanted` members besides the leader have an entry that is committed, or for that long; how many
     /// are known to have it.
     pub(super) async fn acknowledged(&self, index: u64, wanted: usize, patience: Duration) -> usize {
@@ -31,7 +39,7 @@ impl Member {
         let mut known = 0;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let heard = match self.leadership.route() {
+            let heard = match self.replica.leadership.route() {
                 Route::Here => Some(self.wait_for_followers(index, wanted, left.min(ASK_FOR)).await),
                 Route::To(leader) => self.ask_leader(leader, index, wanted, left.min(ASK_FOR)).await,
                 Route::Nowhere => None,
@@ -47,7 +55,7 @@ impl Member {
 
     /// As [`Self::acknowledged`] for a node that asks; none if this node does not lead.
     pub(super) async fn replicated_here(&self, question: Replicated) -> Option<u32> {
-        if self.leadership.route() != Route::Here {
+        if self.replica.leadership.route() != Route::Here {
             return None;
         }
         let budget = Duration::from_millis(question.budget_ms.into()).min(ASK_FOR);
@@ -56,7 +64,7 @@ impl Member {
     }
 
     async fn wait_for_followers(&self, index: u64, wanted: usize, patience: Duration) -> usize {
-        let mut metrics = self.raft.data_metrics();
+        let mut metrics = self.replica.raft.data_metrics();
         let mut known = 0;
         // Ends early if openraft does, and the node with it.
         let _ = timeout(patience, async {
@@ -75,13 +83,13 @@ impl Member {
         let Some(replication) = &metrics.replication else { return 0 };
         let has =
             |matched: &Option<crate::types::LogId>| matched.is_some_and(|matched| matched.index >= index);
-        replication.iter().filter(|(node, matched)| **node != self.id && has(matched)).count()
+        replication.iter().filter(|(node, matched)| **node != self.replica.id && has(matched)).count()
     }
 
     /// Whether this node, were another the leader, would have a committed entry. With two voters or more, some node
     /// besides the one that leads must have it.
     fn is_follower_with(&self, index: u64) -> bool {
-        self.leadership.voters().iter().all(|config| config.len() > 1) && self.is_synced(index)
+        self.replica.leadership.voters().iter().all(|config| config.len() > 1) && self.is_synced(index)
     }
 
     async fn ask_leader(&self, leader: u64, index: u64, wanted: usize, patience: Duration) -> Option<usize> {
@@ -92,7 +100,7 @@ impl Member {
         };
         let deadline = Instant::now() + patience + TRAVEL;
         let question = (path::REPLICATED, wire::encode(&question));
-        let answer = self.leadership.ask(leader, question, deadline, Patience::NONE).await.ok()?;
+        let answer = self.replica.leadership.ask(leader, question, deadline, Patience::NONE).await.ok()?;
         let count = wire::decode::<Option<u32>>(&answer).ok()??;
         usize::try_from(count).ok()
     }
@@ -100,7 +108,7 @@ impl Member {
     /// Waits until an entry that is committed is synced to this node's own disk; whether it is in time.
     pub(super) async fn synced(&self, index: u64, patience: Duration) -> bool {
         let deadline = Instant::now() + patience;
-        if self.config.load().raft.durability != Durability::Fsync {
+        if self.replica.config.load().raft.durability != Durability::Fsync {
             return false;
         }
         let waited = timeout_at(deadline, async {
@@ -115,8 +123,8 @@ impl Member {
     /// Whether a committed entry is on this node's disk. What is applied is what was committed; a log may hold another
     /// entry at an index that is not.
     fn is_synced(&self, index: u64) -> bool {
-        self.config.load().raft.durability == Durability::Fsync
+        self.replica.config.load().raft.durability == Durability::Fsync
             && self.reads.applied_upto() >= index
-            && self.log.durable_upto() >= index
+            && self.replica.log.durable_upto() >= index
     }
 }

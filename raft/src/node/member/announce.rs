@@ -1,16 +1,17 @@
-//! Where the members are reached, kept true.
+//! Keeps this member's addresses in the membership up to date.
 //!
-//! The membership says for every member where the other nodes and where clients reach it. A member that finds itself
-//! described otherwise than it describes itself tells the leader, which commits the change. So every node knows all
-//! addresses, and an address that has changed is followed: its node comes up, finds the others where they were, and
-//! tells. What it may change is its own description: nobody gains or loses a vote by it.
+//! The membership holds each member's Raft and client address. A member whose entry differs from its configuration
+//! tells the leader, which commits the change. A node that restarts at a new address therefore contacts its peers at
+//! their known addresses, and they learn its new one. A member can change only its own entry, and never a vote.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Member, spawn};
+use super::replica::Replica;
+use crate::data_dir::data_id::DataId;
+use crate::membership::manager::ConfigChangeManager;
 use crate::network::message::Announced;
 use crate::network::pool::CallError;
 use crate::network::wire::Malformed;
@@ -18,16 +19,16 @@ use crate::network::{path, wire};
 use crate::proposer::Route;
 use crate::types::{NodeId, Peer};
 
-/// How often a member looks at how it is described, besides whenever something about the cluster has changed.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
-/// The first and the longest wait before it tells again.
+/// How often a member checks its entry, in addition to after every cluster change.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// The first and the longest delay before a retry.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
 /// How long one node has to answer, besides the time that a change may take to be committed.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest `host:port`: a name of 255 bytes, in brackets, and a port.
 const MAX_ADDRESS_BYTES: usize = 263;
 
-/// Why nobody could be told where this node is.
+/// Why an announcement failed.
 #[derive(Debug, thiserror::Error)]
 enum AnnounceError {
     #[error("there is nobody to tell")]
@@ -40,10 +41,10 @@ enum AnnounceError {
     Malformed(#[from] Malformed),
 }
 
-/// Where this node tells the others it is.
+/// The addresses that this node advertises.
 pub(super) fn own_place(config: &conf::ClusterConfig) -> Peer {
     let reachable = |address: String| {
-        // What listens on every address is reached under none that it knows of.
+        // A wildcard address cannot be advertised.
         let is_unspecified = address.parse().is_ok_and(|at: std::net::SocketAddr| at.ip().is_unspecified());
         if is_unspecified { String::new() } else { address }
     };
@@ -54,24 +55,29 @@ pub(super) fn own_place(config: &conf::ClusterConfig) -> Peer {
     }
 }
 
-impl Member {
-    /// Tells the leader where this member is, whenever the membership says otherwise. For ever.
-    pub(super) async fn keep_announced(member: Weak<Self>) {
+/// Announces this member's addresses and, on the leader, commits those of the others.
+pub(super) struct Announcer {
+    pub(super) replica: Arc<Replica>,
+    pub(super) data: DataId,
+    pub(super) manager: Arc<ConfigChangeManager>,
+}
+
+impl Announcer {
+    /// Announces this member's addresses whenever the membership has different ones.
+    pub(super) async fn run(self: Arc<Self>) {
         let (mut pause, longest) = PAUSE;
-        // One for all rounds: what a copy has seen is its own.
-        let Some(mut leadership) = member.upgrade().map(|this| this.leadership.clone()) else { return };
+        // Each clone tracks the changes that it has seen, so all rounds share one.
+        let mut leadership = self.replica.leadership.clone();
         loop {
-            let Some(this) = member.upgrade() else { return };
-            if this.is_announced() {
+            if self.is_announced() {
                 pause = PAUSE.0;
-                drop(this);
                 tokio::select! {
                     goes_on = leadership.changed() => if !goes_on { return },
-                    () = sleep(LOOK_AGAIN) => {}
+                    () = sleep(CHECK_INTERVAL) => {}
                 }
                 continue;
             }
-            match this.announce().await {
+            match self.announce().await {
                 Ok(Announced::Committed) => {}
                 Ok(Announced::LedBy(_)) => tracing::debug!("no leader yet to tell where this node is"),
                 Ok(Announced::Refused(reason)) => {
@@ -79,41 +85,42 @@ impl Member {
                 }
                 Err(error) => tracing::debug!(%error, "the leader cannot be told where this node is"),
             }
-            drop(this);
             sleep(pause).await;
             pause = (pause * 2).min(longest);
         }
     }
 
-    /// Whether the membership says of this member what it says itself; of somebody who is no member nothing is said.
+    /// Whether this node's entry is up to date. A non-member has no entry to update.
     fn is_announced(&self) -> bool {
-        let Some(known) = self.leadership.place(self.id) else { return true };
+        let Some(known) = self.replica.leadership.place(self.replica.id) else { return true };
         known == self.own_place_beside(&known)
     }
 
-    /// What this member says of itself. What it does not know stays as it is.
+    /// This member's entry. An address that it cannot advertise keeps its `known` value.
     fn own_place_beside(&self, known: &Peer) -> Peer {
-        let own = own_place(&self.config.load());
+        let own = own_place(&self.replica.config.load());
         let or = |own: String, known: &str| if own.is_empty() { known.to_owned() } else { own };
         let (raft, resp) = (or(own.raft, &known.raft), or(own.resp, &known.resp));
         Peer { raft, resp, target: known.target, data: Some(self.data) }
     }
 
     async fn announce(&self) -> Result<Announced, AnnounceError> {
-        let Some(known) = self.leadership.place(self.id) else { return Ok(Announced::Committed) };
+        let Some(known) = self.replica.leadership.place(self.replica.id) else {
+            return Ok(Announced::Committed);
+        };
         let place = self.own_place_beside(&known);
-        let ask = match self.leadership.route() {
-            Route::Here => return Ok(self.set_place(self.id, place).await),
+        let ask = match self.replica.leadership.route() {
+            Route::Here => return Ok(self.set_place(self.replica.id, place).await),
             Route::To(leader) => vec![leader],
             // A node whose address has changed may be one that no leader reaches: it asks who leads.
-            Route::Nowhere => self.leadership.others(),
+            Route::Nowhere => self.replica.leadership.others(),
         };
         let mut last = Err(AnnounceError::NobodyToTell);
         for node in ask {
             last = self.announce_to(node, &place).await;
             if let Ok(Announced::LedBy(Some(leader))) = last
                 && leader != node
-                && leader != self.id
+                && leader != self.replica.id
             {
                 last = self.announce_to(leader, &place).await;
             }
@@ -125,14 +132,14 @@ impl Member {
     }
 
     async fn announce_to(&self, node: NodeId, place: &Peer) -> Result<Announced, AnnounceError> {
-        let pool = self.leadership.peer(node).ok_or(AnnounceError::NoMember(node))?;
-        let deadline = Instant::now() + self.config.load().raft.request_timeout + ANSWER_TIMEOUT;
+        let pool = self.replica.leadership.peer(node).ok_or(AnnounceError::NoMember(node))?;
+        let deadline = Instant::now() + self.replica.request_timeout() + ANSWER_TIMEOUT;
         Ok(wire::decode(&pool.call(path::ANNOUNCE, wire::encode(place), deadline).await?)?)
     }
 
-    /// What another member says of itself.
+    /// Handles another member's announcement.
     pub(super) async fn place_announced(&self, node: NodeId, place: Peer) -> Announced {
-        match self.leadership.route() {
+        match self.replica.leadership.route() {
             Route::Here => {}
             Route::To(leader) => return Announced::LedBy(Some(leader)),
             Route::Nowhere => return Announced::LedBy(None),
@@ -151,10 +158,5 @@ impl Member {
             Ok(()) => Announced::Committed,
             Err(error) => Announced::Refused(error.to_string()),
         }
-    }
-
-    pub(super) fn spawn_announcer(self: &Arc<Self>) {
-        let announcer = spawn(Self::keep_announced(Arc::downgrade(self)));
-        self.tasks().push(announcer);
     }
 }

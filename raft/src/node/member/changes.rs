@@ -1,29 +1,46 @@
-//! What a member does about the members: changes and transfers that are asked for here, and nodes that want to join.
+//! Handles requests for membership changes, leadership transfers, joins and version finalization.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Member;
+use super::cluster_map::ClusterMap;
+use super::replica::Replica;
+use crate::consensus::RaftConsensus;
+use crate::election::state::Elections;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
+use crate::membership::manager::ConfigChangeManager;
 use crate::membership::request;
-use crate::membership::transfer::Manner;
+use crate::membership::transfer::{Manner, Transfer};
 use crate::network::path;
+use crate::network::peers::Peers;
 use crate::types::NodeId;
 
-/// How long a node that is to come in has to prove itself.
+/// How long a joining node has to authenticate.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(2500);
 
-impl Member {
-    /// Has the leader take a change on.
+/// Routes these requests to the leader, and runs them there.
+pub(super) struct Changes {
+    pub(super) replica: Arc<Replica>,
+    pub(super) peers: Peers,
+    pub(super) elections: Arc<Elections>,
+    pub(super) manager: Arc<ConfigChangeManager>,
+    pub(super) transfer: Arc<Transfer<RaftConsensus>>,
+    pub(super) cluster_map: Arc<ClusterMap>,
+}
+
+impl Changes {
+    /// Submits a change to the leader.
     pub(super) async fn ask_for(&self, change: &Change) -> Result<NodeId, ChangeError> {
-        let timeout = self.config.load().raft.request_timeout;
+        let timeout = self.replica.request_timeout();
         let question = (path::CHANGE, change);
-        request::at_leader(&self.leadership, timeout, question, || self.take_on(change)).await
+        request::at_leader(&self.replica.leadership, timeout, question, || self.take_on(change)).await
     }
 
-    /// Takes a change on, as the leader. A node that is named by its address must be there first, and know the
-    /// secret: a typing error is told, and changes nothing. Whoever is there learns a nonce.
+    /// Accepts a change, on the leader. A node named by address must be reachable and know the secret, so a mistyped
+    /// address is reported and changes nothing. The probe reveals only a nonce.
     pub(super) async fn take_on(&self, change: &Change) -> Result<NodeId, ChangeError> {
         if let Some((id, raft)) = self.manager.newcomer(change).await? {
             let probed = self.peers.probe(id, &raft, Instant::now() + PROBE_TIMEOUT).await;
@@ -32,51 +49,59 @@ impl Member {
         self.manager.accept(change).await
     }
 
-    /// Has a change made, and waits for its end; for an addition, until the node is a learner.
+    /// Submits a change and waits until it is complete; for an addition, until the node is a learner.
     pub(super) async fn change(&self, change: Change) -> Result<NodeId, ChangeError> {
         if self.elections.is_removed() {
             return Err(ChangeError::NoCluster);
         }
         let id = self.ask_for(&change).await?;
-        request::ended(&self.leadership, &change, id, || self.manager.view()).await?;
-        self.cluster_map.forget().await;
+        request::ended(&self.replica.leadership, &change, id, || self.manager.view()).await?;
+        self.cluster_map.invalidate().await;
         Ok(id)
     }
 
-    /// Has the leader raise the cluster version.
+    /// Asks the leader to raise the cluster version.
     pub(super) async fn finalize(&self) -> Result<u16, ChangeError> {
         if self.elections.is_removed() {
             return Err(ChangeError::NoCluster);
         }
-        let timeout = self.config.load().raft.request_timeout;
+        let timeout = self.replica.request_timeout();
         let question = (path::FINALIZE, &());
-        request::at_leader(&self.leadership, timeout, question, || self.manager.finalize()).await
+        request::at_leader(&self.replica.leadership, timeout, question, || self.manager.finalize()).await
     }
 
-    /// Has `target`, or another voter, lead.
+    /// Finalizes the version of a cluster that this node has just formed.
+    pub(super) async fn finalize_new(&self) {
+        if self.manager.is_new.load(Ordering::Relaxed) && self.finalize().await.is_ok() {
+            self.manager.is_new.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// Transfers leadership to `target`, or to any other voter.
     pub(super) async fn transfer_to(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
-        let timeout = self.config.load().raft.request_timeout;
+        let timeout = self.replica.request_timeout();
         let here = || async { self.transfer_here(target).await };
-        let leader = request::at_leader(&self.leadership, timeout, (path::TRANSFER, &target), here).await;
-        self.cluster_map.forget().await;
+        let leader =
+            request::at_leader(&self.replica.leadership, timeout, (path::TRANSFER, &target), here).await;
+        self.cluster_map.invalidate().await;
         leader
     }
 
     pub(super) async fn transfer_here(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
-        Ok(self.transfer.run(target, self.config.load().raft.request_timeout, Manner::Orderly).await?)
+        Ok(self.transfer.run(target, self.replica.request_timeout(), Manner::Orderly).await?)
     }
 
-    /// Lets a node in that has no data and no cluster.
+    /// Admits a node that has no data and no cluster.
     pub(super) async fn let_in(&self, join: Join) -> Result<Joined, ChangeError> {
         self.check_version(&join)?;
         let id =
             self.ask_for(&Change::Add { id: join.id, raft: join.raft, fresh: true, force: false }).await?;
-        tracing::info!(node = self.id, joins = id, "a node joins");
+        tracing::info!(node = self.replica.id, joins = id, "a node joins");
         Ok(self.joined(id))
     }
 
     pub(super) fn check_version(&self, join: &Join) -> Result<(), ChangeError> {
-        let version = self.cluster_version();
+        let version = self.replica.cluster_version();
         if join.newest_version < version {
             return Err(ChangeError::Refused(format!(
                 "this cluster's version is {version}, and the program of the node that would join knows versions up to {}: \
@@ -87,15 +112,11 @@ impl Member {
         Ok(())
     }
 
-    /// What the node that has joined under this id is told.
+    /// The reply to the node that has joined with this ID.
     pub(super) fn joined(&self, id: NodeId) -> Joined {
-        let metrics = self.raft.server_metrics();
+        let metrics = self.replica.raft.server_metrics();
         let membership = metrics.borrow().membership_config.membership().clone();
         let members = membership.nodes().map(|(id, peer)| (*id, peer.clone())).collect();
-        Joined { id, cluster_id: self.cluster_id.clone(), members }
-    }
-
-    pub(super) fn membership_view(&self) -> Option<View> {
-        self.manager.view()
+        Joined { id, cluster_id: self.replica.cluster_id.clone(), members }
     }
 }

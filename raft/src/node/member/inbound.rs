@@ -1,11 +1,11 @@
-//! What its peers ask of a member.
+//! Dispatches the requests of peers to a member's parts.
 
 use std::sync::Arc;
 
 use super::Member;
 use crate::error::ProposeError;
 use crate::health::HealthMonitor;
-use crate::health::alarms::{Alarms, Kind};
+use crate::health::alarms::Alarms;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
 use crate::network::message::{
@@ -15,8 +15,6 @@ use crate::network::message::{
 use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
 use crate::node::conflict;
-use crate::node::error::StartError;
-use crate::node::rejoin::longer_log;
 use crate::proposer::Waiting;
 use crate::server::inbound::{Inbound, OtherHistory, ShorterLog};
 use crate::state_machine::KeepError;
@@ -30,24 +28,15 @@ impl Inbound for Member {
     }
 
     fn vote(&self) -> Vote {
-        self.log.current_vote().unwrap_or_default()
+        self.replica.vote()
     }
 
     fn durable(&self) -> &Durable {
-        self.log.durable()
+        self.replica.log.durable()
     }
 
     fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog> {
-        // What a snapshot brought is applied before the log is given up for it.
-        let applied = self.progress.borrow().applied;
-        let end = self.log.last_log_id().max(applied).map_or(0, |last| last.index);
-        // A later leader may have removed entries; it has had this node's vote first.
-        if matched <= end || self.vote() != leader {
-            return Ok(());
-        }
-        let how = longer_log(leader.leader_id.node_id, matched, end);
-        self.refuse(StartError::OlderCopy { node: self.id, how });
-        Err(ShorterLog)
+        self.refusal.check_log(leader, matched)
     }
 
     fn check_history(
@@ -55,28 +44,11 @@ impl Inbound for Member {
         leader: Vote,
         entries: &mut dyn Iterator<Item = LogId>,
     ) -> Result<(), OtherHistory> {
-        if self.alarms.is_raised(Kind::Refused) {
-            return Err(OtherHistory);
-        }
-        let applied = self.progress.borrow().applied;
-        let Some(committed) = self.log.committed().max(applied) else { return Ok(()) };
-        // Read after the commit: only a leader from this vote on must have that entry.
-        if leader.leader_id < self.vote().leader_id.max(committed.leader_id) {
-            return Ok(());
-        }
-        let Some(entry) = Iterator::find(&mut &mut *entries, |entry| conflict::excludes(committed, *entry))
-        else {
-            return Ok(());
-        };
-        let leader = leader.leader_id.node_id;
-        let how =
-            format!("it has committed the entry {committed}, and node {leader}, which leads, has {entry}");
-        self.refuse(StartError::Conflict { node: self.id, how });
-        Err(OtherHistory)
+        self.refusal.check_history(leader, entries)
     }
 
     fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>> {
-        Box::pin(conflict::witness(&self.log, index))
+        Box::pin(conflict::witness(&self.replica.log, index))
     }
 
     fn hashes(&self, after: &[u64]) -> Vec<Option<u64>> {
@@ -84,7 +56,7 @@ impl Inbound for Member {
     }
 
     fn rejoin(&self, join: Join, cluster_id: String) -> Boxed<'_, Result<Joined, ChangeError>> {
-        Box::pin(async move { self.let_back_in(join, &cluster_id).await })
+        Box::pin(async move { self.rejoins.let_back_in(join, &cluster_id).await })
     }
 
     fn propose(&self, follower: NodeId, groups: Vec<Forwarded>) -> Boxed<'_, Proposed> {
@@ -125,7 +97,7 @@ impl Inbound for Member {
     }
 
     fn replicated(&self, question: Replicated) -> Boxed<'_, Option<u32>> {
-        Box::pin(self.replicated_here(question))
+        Box::pin(self.acknowledgements.replicated_here(question))
     }
 
     fn alarms(&self) -> &Alarms {
@@ -133,14 +105,14 @@ impl Inbound for Member {
     }
 
     fn may_apply(&self, committed: Option<LogId>) -> Option<LogId> {
-        let applied = self.progress.borrow().applied;
+        let applied = self.replica.applied();
         self.backlog
-            .limit(applied, self.log.appended_bytes())
+            .limit(applied, self.replica.log.appended_bytes())
             .map_or(committed, |limit| committed.min(Some(limit)))
     }
 
     fn holds_committed(&self, entry: LogId) {
-        self.backlog.note(entry, self.log.appended_bytes());
+        self.backlog.note(entry, self.replica.log.appended_bytes());
     }
 
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
@@ -156,11 +128,11 @@ impl Inbound for Member {
     }
 
     fn report(&self, asker: NodeId) -> StatusReport {
-        self.status_report(asker)
+        self.reporter.status_report(asker)
     }
 
     fn introduction(&self, asker: NodeId) -> Introduction {
-        self.introduce_to(asker)
+        self.introducer.introduce_to(asker)
     }
 
     fn health(&self) -> &HealthMonitor {
@@ -172,7 +144,7 @@ impl Inbound for Member {
     }
 
     fn announced(&self, member: NodeId, place: Peer) -> Boxed<'_, Announced> {
-        Box::pin(self.place_announced(member, place))
+        Box::pin(self.announcer.place_announced(member, place))
     }
 
     fn digests(&self, behind: &[u64]) -> Vec<Option<u64>> {
@@ -184,15 +156,15 @@ impl Inbound for Member {
     }
 
     fn join(&self, join: Join) -> Boxed<'_, Result<Joined, ChangeError>> {
-        Box::pin(self.let_in(join))
+        Box::pin(self.changes.let_in(join))
     }
 
     fn change(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        Box::pin(async move { self.take_on(&change).await })
+        Box::pin(async move { self.changes.take_on(&change).await })
     }
 
     fn transfer(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        Box::pin(self.transfer_here(target))
+        Box::pin(self.changes.transfer_here(target))
     }
 
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
@@ -200,6 +172,6 @@ impl Inbound for Member {
     }
 
     fn view(&self) -> Option<View> {
-        self.membership_view()
+        self.manager.view()
     }
 }

@@ -1,11 +1,12 @@
-//! What a node tells one that starts: how it is itself, and what it knows of the other.
+//! What a member tells a starting node: its own state, and what it knows about that node.
 //!
-//! A node that is still opening its data answers nothing here: what it will turn out to be is not known, and it is
-//! waited for.
+//! A node that is still opening its data does not answer, because its state is not known yet. The caller waits for it.
 
-use super::Member;
-use crate::network::message::{Asker, Introduction, Stage};
-use crate::state_machine::Mark;
+use std::sync::Arc;
+
+use super::replica::Replica;
+use crate::data_dir::data_id::DataId;
+use crate::network::message::{Asker, Beginning, Introduction, Stage};
 use crate::types::{LogId, NodeId};
 
 /// Whether a log holds nothing that was ever proposed. Nobody is elected in term 0: what is of it is what a cluster
@@ -14,12 +15,19 @@ pub(super) fn is_beginning(last: Option<LogId>) -> bool {
     last.is_none_or(|last| last.leader_id.term == 0)
 }
 
-impl Member {
+/// Answers nodes that are starting.
+pub(super) struct Introducer {
+    pub(super) replica: Arc<Replica>,
+    pub(super) data: DataId,
+    /// The cluster's initial state, if this member is a founder.
+    pub(super) beginning: Option<Beginning>,
+}
+
+impl Introducer {
     pub(super) fn introduce_to(&self, asker: NodeId) -> Introduction {
-        let mark = Mark::of(&self.adapter.applied().position);
-        let removed = mark.is_ok_and(|mark| mark.has_lost(asker));
-        let applied = self.progress.borrow().applied;
-        let metrics = self.raft.metrics();
+        let removed = self.replica.has_removed(asker);
+        let applied = self.replica.applied();
+        let metrics = self.replica.raft.metrics();
         let metrics = metrics.borrow();
         let membership = metrics.membership_config.membership();
         let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&asker)?);
@@ -29,7 +37,7 @@ impl Member {
             matched: matched.map(|log_id| log_id.index),
         };
         let stage = match &self.beginning {
-            Some(beginning) if is_beginning(self.log.last_log_id()) => {
+            Some(beginning) if is_beginning(self.replica.log.last_log_id()) => {
                 Stage::Empty { beginning: beginning.clone(), runs: true }
             }
             _ => {
@@ -38,6 +46,6 @@ impl Member {
                 Stage::Member { leads, voters: membership.get_joint_config().clone() }
             }
         };
-        Introduction { data: self.data, vote: self.log.current_vote().unwrap_or_default(), stage, asker }
+        Introduction { data: self.data, vote: self.replica.vote(), stage, asker }
     }
 }

@@ -1,31 +1,40 @@
 //! How a member notices that it has lost contact with the majority. An ordinary election is not such a loss.
 
-use std::sync::Weak;
+use std::sync::Arc;
 
 use conf::FailureReplies;
 use tokio::time::{Instant, timeout};
 
-use super::Member;
+use super::replica::Replica;
+use super::report::Reporter;
 use crate::election::majority::{CHECK_INTERVAL, is_quorum};
+use crate::network::proxies::Proxies;
+use crate::node::reads::Reads;
 
-impl Member {
-    /// Publishes whether this member has a majority, for as long as it exists.
-    pub(super) async fn watch_majority(member: Weak<Self>) {
-        let Some(mut changes) = member.upgrade().map(|member| member.leadership.clone()) else { return };
+/// Publishes whether this member is in contact with a majority.
+pub(super) struct MajorityWatch {
+    pub(super) replica: Arc<Replica>,
+    pub(super) reads: Arc<Reads>,
+    pub(super) proxies: Arc<Proxies>,
+    pub(super) reporter: Arc<Reporter>,
+}
+
+impl MajorityWatch {
+    pub(super) async fn run(self) {
+        let mut changes = self.replica.leadership.clone();
         let mut leaderless_since = None;
         while timeout(CHECK_INTERVAL, changes.changed()).await != Ok(false) {
-            let Some(member) = member.upgrade() else { return };
-            let has_majority = if member.reads.has_confirmed_leader().await {
+            let has_majority = if self.reads.has_confirmed_leader().await {
                 leaderless_since = None;
                 true
             } else {
                 let since = *leaderless_since.get_or_insert_with(Instant::now);
                 // A leader may be elected while the members are being asked.
-                member.expects_leader(since).await || member.reads.has_confirmed_leader().await
+                self.expects_leader(since).await || self.reads.has_confirmed_leader().await
             };
-            let is_retryable = member.config.load().listen.failure_replies == FailureReplies::Retryable;
-            member.leadership.set_fails_fast(is_retryable && !has_majority);
-            match (member.proxies.set_majority(has_majority), has_majority) {
+            let is_retryable = self.replica.config.load().listen.failure_replies == FailureReplies::Retryable;
+            self.replica.leadership.set_fails_fast(is_retryable && !has_majority);
+            match (self.proxies.set_majority(has_majority), has_majority) {
                 (true, false) => tracing::warn!("this node has lost contact with the majority"),
                 (true, true) => tracing::info!("this node is in contact with a majority again"),
                 (false, _) => {}
@@ -35,18 +44,17 @@ impl Member {
 
     /// Whether an election that began at `since` can be expected to end soon.
     async fn expects_leader(&self, since: Instant) -> bool {
-        let silence = self.leadership.silence();
-        if !self.proxies.has_majority() || since.elapsed() > self.config.load().raft.request_timeout + silence
-        {
+        let silence = self.replica.leadership.silence();
+        if !self.proxies.has_majority() || since.elapsed() > self.replica.request_timeout() + silence {
             return false;
         }
         // A leader has waited for two election timeouts by now, a follower for one.
-        if self.leadership.leader() != Some(self.id) && since.elapsed() < silence {
+        if self.replica.leadership.leader() != Some(self.replica.id) && since.elapsed() < silence {
             return true;
         }
-        let members = self.ask_members(silence).await;
+        let members = self.reporter.ask_members(silence).await;
         let reachable: Vec<_> =
             members.iter().filter(|member| member.node.is_some()).map(|member| member.id).collect();
-        is_quorum(&self.leadership.voters(), &reachable)
+        is_quorum(&self.replica.leadership.voters(), &reachable)
     }
 }

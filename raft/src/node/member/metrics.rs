@@ -1,27 +1,46 @@
-//! A member's numbers, for operators. What happens often is counted where it happens; the rest is looked up here when
-//! somebody asks. The names are those of etcd and TiKV, where they have one.
+//! Publishes a member's metrics. Frequent events are counted where they happen; the rest is read here on each scrape.
+//! Names follow etcd and TiKV where those have an equivalent.
 
-use super::Member;
-use crate::health::alarms::Kind;
-use crate::health::{LinkState, MemberState};
+use std::sync::Arc;
+
+use super::replica::Replica;
+use super::report::Reporter;
+use crate::consensus::RaftConsensus;
+use crate::health::alarms::{Alarms, Kind};
+use crate::health::{HealthMonitor, LinkState, MemberState};
+use crate::node::measures::LeaderChanges;
+use crate::proposer::Proposer;
 use crate::types::NodeId;
 
-impl Member {
-    pub(super) fn set_metrics(&self) {
+/// The sources of the metrics.
+pub(super) struct Metrics {
+    pub(super) replica: Arc<Replica>,
+    pub(super) reporter: Arc<Reporter>,
+    pub(super) health: Arc<HealthMonitor>,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) proposer: Arc<Proposer<RaftConsensus>>,
+    pub(super) leader_changes: Arc<LeaderChanges>,
+}
+
+impl Metrics {
+    pub(super) fn publish(&self) {
         let gauge = |name: &'static str, value: f64| metrics::gauge!(name).set(value);
         let count = |name: &'static str, value: u64| metrics::counter!(name).absolute(value);
         let flag = |name: &'static str, value: bool| gauge(name, f64::from(u8::from(value)));
-        let status = self.node_status();
+        let status = self.reporter.node_status();
         flag("raft_proxy_has_leader", status.leader.is_some());
-        flag("raft_proxy_is_leader", status.leader == Some(self.id));
+        flag("raft_proxy_is_leader", status.leader == Some(self.replica.id));
         count("raft_proxy_leader_changes_seen_total", self.leader_changes.count());
         gauge("raft_proxy_term", status.term as f64);
-        count("raft_proxy_proposals_committed_total", self.log.committed().map_or(0, |last| last.index));
+        count(
+            "raft_proxy_proposals_committed_total",
+            self.replica.log.committed().map_or(0, |last| last.index),
+        );
         count("raft_proxy_proposals_applied_total", status.applied);
         gauge("raft_proxy_log_last_index", status.last_log as f64);
         gauge("raft_proxy_log_purged_index", status.purged as f64);
         gauge("raft_proxy_snapshot_index", status.snapshot as f64);
-        gauge("raft_proxy_log_bytes", self.log.log_bytes() as f64);
+        gauge("raft_proxy_log_bytes", self.replica.log.log_bytes() as f64);
         // Counted where it happens, which may be never.
         metrics::counter!("raft_proxy_proposals_failed_total").increment(0);
         metrics::counter!("raft_proxy_proposals_retried_total").increment(0);
@@ -57,13 +76,13 @@ impl Member {
         }
         metrics::gauge!("raft_proxy_log_time_skew_seconds")
             .set(view.log_time_skew_ms.unwrap_or_default() as f64 / 1000.0);
-        let others = view.members.iter().map(|member| member.id).filter(|id| *id != self.id);
+        let others = view.members.iter().map(|member| member.id).filter(|id| *id != self.replica.id);
         self.set_replication_metrics(others);
     }
 
     /// How far the others' logs are, as far as the leader knows.
     fn set_replication_metrics(&self, others: impl Iterator<Item = NodeId>) {
-        let metrics = self.raft.metrics();
+        let metrics = self.replica.raft.metrics();
         let (replication, last) = {
             let metrics = metrics.borrow();
             (metrics.replication.clone(), metrics.last_log_index.unwrap_or(0))

@@ -1,130 +1,176 @@
-//! A running member of a cluster: what it consists of, and what it does when it is asked.
+//! A running cluster member.
 //!
-//! | module | what it says |
+//! [`Member`] owns the parts and the background tasks, and dispatches requests. Each part is a type that holds its own
+//! state and the handles that it needs. No part refers back to `Member`.
+//!
+//! | Module | Purpose |
 //! |---|---|
-//! | this one | what it consists of |
-//! | [`start`] | how it is put together and set going |
-//! | [`service`] | what clients ask of it |
-//! | [`inbound`] | what its peers ask of it |
-//! | [`announce`] | where the members are reached, kept true |
-//! | [`changes`] | members that come and go, and leaders that change, as asked for |
-//! | [`comparison`] | whether its storage holds what the others' hold |
-//! | [`glance`] | what clients are told of the cluster at once |
-//! | [`acknowledgements`] | on how many disks a log entry is |
-//! | [`introduction`] | what it tells a node that starts |
-//! | [`majority`] | whether it is in contact with a majority |
-//! | [`report`] | what it says of itself, and asks of the others |
-//! | [`saving`] | a snapshot of all that was applied |
-//! | [`metrics`] | its numbers, for operators |
-//! | [`scrub`] | whether its files are intact |
-//! | [`rejoining`] | how it lets a node replace the member at the same address |
-//! | [`watchdog`] | whether its disk and storage let it lead |
-//! | [`shutdown`] | how it leaves for a while |
-//!
-//! Each of them is a part of `impl Member`. They import the struct from here, and this file imports none of them.
+//! | [`start`] | opens the data and starts Raft |
+//! | [`wiring`] | builds the parts and spawns the tasks |
+//! | [`service`] | dispatches the requests of clients |
+//! | [`inbound`] | dispatches the requests of peers |
+//! | [`replica`] | the handles that the parts share |
+//! | [`acknowledgements`] | counts the durable copies of an entry |
+//! | [`announce`] | keeps addresses in the membership up to date |
+//! | [`changes`] | membership changes, joins and leadership transfers |
+//! | [`rejoining`] | replaces a member by a node at the same address |
+//! | [`introduction`] | answers starting nodes |
+//! | [`report`] | the status of this member and of the others |
+//! | [`cluster_map`] | the leader and the reachable members, for clients |
+//! | [`metrics`] | publishes metrics |
+//! | [`saving`] | takes a snapshot on request |
+//! | [`resignation`] | gives up leadership |
+//! | [`refusal`] | stops a member that contradicts its cluster |
+//! | [`comparison`] | task: detects diverged data |
+//! | [`majority`] | task: detects loss of contact with the majority |
+//! | [`scrub`] | task: detects corrupt files |
+//! | [`watchdog`] | task: detects a slow disk or storage |
 
 mod acknowledgements;
 mod announce;
 mod changes;
+mod cluster_map;
 mod comparison;
-mod glance;
 mod inbound;
 mod introduction;
 mod majority;
 mod metrics;
+mod refusal;
 mod rejoining;
+mod replica;
 mod report;
+mod resignation;
 mod saving;
 mod scrub;
 mod service;
-mod shutdown;
 mod start;
 mod watchdog;
+mod wiring;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::Duration;
 
-use adapter::Adapter;
-use conf::Live;
-use tokio::sync::watch;
+use adapter::CommandBuffer;
+use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::apply::applying::Applying;
+use self::acknowledgements::Acknowledgements;
+use self::announce::Announcer;
+use self::changes::Changes;
+use self::cluster_map::ClusterMap;
+use self::introduction::Introducer;
+use self::metrics::Metrics;
+use self::refusal::Refusal;
+use self::rejoining::Rejoins;
+use self::replica::Replica;
+use self::report::Reporter;
+use self::resignation::Resignation;
 use crate::apply::checkpoint::Checkpointer;
+use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::Backups;
 use crate::consensus::RaftConsensus;
-use crate::data_dir::data_id::DataId;
-use crate::election::leadership::Leadership;
 use crate::election::state::Elections;
+use crate::error::ProposeError;
 use crate::health::HealthMonitor;
 use crate::health::alarms::Alarms;
-use crate::log_store::LogStore;
 use crate::membership::manager::ConfigChangeManager;
-use crate::membership::transfer::Transfer;
 use crate::network::commits::Commits;
-use crate::network::matched::Matched;
-use crate::network::message::Beginning;
 use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
 use crate::node::backlog::Backlog;
 use crate::node::campaign::Campaign;
-use crate::node::cluster_map::ClusterMap;
-use crate::node::measures::LeaderChanges;
 use crate::node::reads::Reads;
 use crate::proposer::Proposer;
 use crate::state_machine::history::History;
-use crate::state_machine::{Digests, Keeper, Progress};
+use crate::state_machine::{Digests, Keeper};
+use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
-use crate::types::{NodeId, Raft};
 
-/// What a running member consists of.
+/// How long a shutdown waits for the writes in flight.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a shutdown waits for openraft to stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A running member.
 pub(super) struct Member {
-    id: NodeId,
-    /// Which data directory it has.
-    data: DataId,
-    /// What its cluster began with, if it is one of those that formed it.
-    beginning: Option<Beginning>,
-    cluster_id: String,
-    config: Live,
-    started: Instant,
-    adapter: Arc<dyn Adapter>,
-    clock: Arc<LogClock>,
-    raft: Raft,
-    log: LogStore,
-    peers: Peers,
-    leadership: Leadership,
-    health: Arc<HealthMonitor>,
-    alarms: Arc<Alarms>,
-    backlog: Backlog,
-    progress: watch::Receiver<Progress>,
+    replica: Arc<Replica>,
+
+    // Writes and reads.
     proposer: Arc<Proposer<RaftConsensus>>,
     reads: Arc<Reads>,
-    busy: Arc<Applying>,
+    clock: Arc<LogClock>,
     commits: Arc<Commits>,
-    matched: Arc<Matched>,
-    transfer: Arc<Transfer<RaftConsensus>>,
-    manager: Arc<ConfigChangeManager>,
+    backlog: Backlog,
+    acknowledgements: Acknowledgements,
+
+    // Peers, elections and membership.
+    peers: Peers,
+    proxies: Arc<Proxies>,
     elections: Arc<Elections>,
     campaign: Arc<Campaign>,
+    resignation: Arc<Resignation>,
+    manager: Arc<ConfigChangeManager>,
+    changes: Arc<Changes>,
+    rejoins: Rejoins,
+    announcer: Arc<Announcer>,
+    introducer: Introducer,
+
+    // Snapshots and integrity.
     checkpointer: Arc<Checkpointer>,
     keeper: Keeper,
+    backups: Backups,
     digests: Arc<Digests>,
     history: Arc<History>,
-    backups: Backups,
-    proxies: Arc<Proxies>,
-    cluster_map: ClusterMap,
-    stopping: Arc<AtomicBool>,
-    /// It gives up leading, for now or for good.
-    yielding: Arc<AtomicBool>,
-    /// It has tried to transfer leadership for a shutdown.
-    has_resigned: AtomicBool,
-    leader_changes: Arc<LeaderChanges>,
-    /// Ends with the member.
+    refusal: Arc<Refusal>,
+
+    // Monitoring.
+    health: Arc<HealthMonitor>,
+    alarms: Arc<Alarms>,
+    reporter: Arc<Reporter>,
+    cluster_map: Arc<ClusterMap>,
+    metrics: Metrics,
+
+    /// Aborted on shutdown, or when the member is dropped.
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
 impl Member {
+    fn propose_as_member(
+        &self,
+        commands: CommandBuffer,
+        late: Option<LateReplies>,
+    ) -> Boxed<'_, Result<Committed, ProposeError>> {
+        if self.elections.is_removed() {
+            return Box::pin(std::future::ready(Err(ProposeError::NoCluster)));
+        }
+        Box::pin(self.proposer.propose_tracked(commands, late))
+    }
+
+    /// Answers the writes in flight, gives up leadership, stops Raft and closes the storage.
+    async fn leave(&self) {
+        self.proposer.close();
+        self.proposer.drain(Instant::now() + DRAIN_TIMEOUT).await;
+        if !self.resignation.begin_stopping() {
+            return;
+        }
+        self.resignation.resign().await;
+        // No elections of our own any more, and nothing more to apply.
+        self.replica.raft.runtime_config().elect(false);
+        match timeout(STOP_TIMEOUT, self.replica.raft.shutdown()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "Raft has not ended well"),
+            Err(_) => tracing::warn!("Raft has not ended in time"),
+        }
+        self.tasks().clear();
+        match self.replica.adapter.flush().await {
+            Ok(position) => tracing::info!(index = position.index, "the storage is flushed"),
+            Err(error) => {
+                tracing::error!(%error, "the storage could not be flushed; the log will bring it up to date")
+            }
+        }
+        self.replica.adapter.close().await;
+    }
+
     fn tasks(&self) -> std::sync::MutexGuard<'_, Vec<AbortOnDropHandle<()>>> {
         self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
     }

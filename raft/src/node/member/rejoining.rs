@@ -1,36 +1,48 @@
 //! The members' side of a [replacement](crate::node::replacement).
 
+use std::sync::Arc;
+
 use conf::Consistency;
 use tokio::time::Instant;
 
-use super::Member;
-use super::changes::PROBE_TIMEOUT;
+use super::changes::{Changes, PROBE_TIMEOUT};
+use super::replica::Replica;
 use crate::membership::change::{Change, ChangeError, Join, Joined};
+use crate::network::peers::Peers;
+use crate::node::reads::Reads;
 use crate::types::{NodeId, Peer, TargetRole};
 use crate::version;
 
 /// An id that no member has, so that only a node without a cluster passes a probe for it.
 const NOBODY: NodeId = NodeId::MAX;
 
-impl Member {
+/// Admits nodes that replace a member at the same address.
+pub(super) struct Rejoins {
+    pub(super) replica: Arc<Replica>,
+    pub(super) changes: Arc<Changes>,
+    pub(super) peers: Peers,
+    pub(super) reads: Arc<Reads>,
+}
+
+impl Rejoins {
     /// Gives the place of the member at the joining node's address to that node, under a new id. `cluster_id` is the
     /// cluster that it is configured for, or empty.
     pub(super) async fn let_back_in(&self, join: Join, cluster_id: &str) -> Result<Joined, ChangeError> {
         let refused = |why: &str| Err(ChangeError::Refused(why.to_owned()));
-        if !cluster_id.is_empty() && cluster_id != self.cluster_id {
+        if !cluster_id.is_empty() && cluster_id != self.replica.cluster_id {
             return refused("this is another cluster");
         }
         // A refusal is final, so it must not come from a member that lags.
-        if self.leadership.leader().is_none()
+        if self.replica.leadership.leader().is_none()
             || self.reads.barrier(Consistency::Linearizable, 0).await.is_err()
         {
             return Err(ChangeError::NoLeader);
         }
-        if self.cluster_version() < version::WITH_REJOIN {
+        if self.replica.cluster_version() < version::WITH_REJOIN {
             return refused("rejoining needs cluster version 5");
         }
-        self.check_version(&join)?;
-        let membership = self.leadership.metrics().membership_config.membership().clone();
+        self.changes.check_version(&join)?;
+        let membership = self.replica.leadership.metrics().membership_config.membership().clone();
         let there: Vec<(&NodeId, &Peer)> =
             membership.nodes().filter(|(_, peer)| peer.raft == join.raft).collect();
         let Some(&(&old, peer)) = there.last() else { return refused("no member has this node's address") };
@@ -45,18 +57,19 @@ impl Member {
             // An earlier replacement may have acknowledged entries before it lost its data too.
             _ if there.len() > 1 => {
                 if !votes {
-                    self.change(Change::Remove { id: old, force: false }).await?;
+                    self.changes.change(Change::Remove { id: old, force: false }).await?;
                 }
                 return Err(ChangeError::Busy("an earlier replacement is ending".to_owned()));
             }
             TargetRole::Voter if votes => {
-                self.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?
+                self.changes.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?
             }
             TargetRole::Voter | TargetRole::Learner if !votes => {
-                self.change(Change::Remove { id: old, force: false }).await?;
-                let id = self.ask_for(&Change::Add { id: 0, raft, fresh: true, force: false }).await?;
+                self.changes.change(Change::Remove { id: old, force: false }).await?;
+                let id =
+                    self.changes.ask_for(&Change::Add { id: 0, raft, fresh: true, force: false }).await?;
                 if peer.target == TargetRole::Learner {
-                    self.ask_for(&Change::Demote { id, force: false }).await?;
+                    self.changes.ask_for(&Change::Demote { id, force: false }).await?;
                 }
                 id
             }
@@ -67,6 +80,6 @@ impl Member {
             new = id,
             "a member without usable data is replaced by a new node at its address"
         );
-        Ok(self.joined(id))
+        Ok(self.changes.joined(id))
     }
 }

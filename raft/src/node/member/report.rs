@@ -1,62 +1,72 @@
-//! What a member says of itself, and asks of the others.
+//! This member's status, and status requests to the other members.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::Member;
+use super::replica::Replica;
+use crate::apply::applying::Applying;
 use crate::election::leadership::STATUS_TIMEOUT;
-use crate::health::{RosterSource, Watched};
+use crate::election::state::Elections;
+use crate::health::alarms::Alarms;
+use crate::health::{HealthMonitor, RosterSource, Watched};
 use crate::network::message::{Pace, StatusReport};
+use crate::network::peers::Peers;
 use crate::network::{path, wire};
 use crate::report::status::{MemberStatus, NodeStatus, Role};
-use crate::state_machine::Mark;
 use crate::types::{NodeId, Peer, Raft};
 
 /// How long a member that has not answered the health monitor may take to answer after all.
 const DOWN_TIMEOUT: Duration = Duration::from_millis(50);
 
-impl Member {
+/// Collects status reports.
+pub(super) struct Reporter {
+    pub(super) replica: Arc<Replica>,
+    pub(super) started: std::time::Instant,
+    pub(super) peers: Peers,
+    pub(super) elections: Arc<Elections>,
+    pub(super) health: Arc<HealthMonitor>,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) busy: Arc<Applying>,
+}
+
+impl Reporter {
     pub(super) fn node_status(&self) -> NodeStatus {
-        let progress = *self.progress.borrow();
-        let metrics = self.raft.metrics();
+        let progress = *self.replica.progress.borrow();
+        let metrics = self.replica.raft.metrics();
         let metrics = metrics.borrow();
-        let config = self.config.load();
-        let storage = self.adapter.health();
+        let config = self.replica.config.load();
+        let storage = self.replica.adapter.health();
         NodeStatus {
-            id: self.id,
-            cluster_id: self.cluster_id.clone(),
+            id: self.replica.id,
+            cluster_id: self.replica.cluster_id.clone(),
             role: if self.elections.is_removed() { Role::Removed } else { role(metrics.state) },
             term: metrics.current_term,
-            leader: self.leadership.leader(),
+            leader: self.replica.leadership.leader(),
             last_log: metrics.last_log_index.unwrap_or(0),
             applied: progress.applied.map_or(0, |applied| applied.index),
             snapshot: progress.snapshot.map_or(0, |snapshot| snapshot.index),
             purged: metrics.purged.map_or(0, |purged| purged.index),
-            cluster_version: self.cluster_version(),
+            cluster_version: self.replica.cluster_version(),
             busy: self.busy.busy(&storage),
             alarms: self.alarms.active(),
             ..NodeStatus::of_process(&config, storage, self.started)
         }
     }
 
-    /// The cluster version, as far as this node has applied.
-    pub(super) fn cluster_version(&self) -> u16 {
-        Mark::of(&self.adapter.applied().position).map_or(0, |mark| mark.version)
-    }
-
     pub(super) fn status_report(&self, asker: NodeId) -> StatusReport {
         let status = self.node_status();
-        let applied = self.progress.borrow().applied;
-        let metrics = self.raft.metrics();
+        let applied = self.replica.applied();
+        let metrics = self.replica.raft.metrics();
         let metrics = metrics.borrow();
         let leads = metrics.state.is_leader()
             && applied.is_some_and(|applied| applied.leader_id.term == metrics.current_term);
         let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&asker)?);
-        let removed = Mark::of(&self.adapter.applied().position).is_ok_and(|mark| mark.has_lost(asker));
-        let log_write = self.log.durable().recent_writes().map(|writes| writes.median);
+        let removed = self.replica.has_removed(asker);
+        let log_write = self.replica.log.durable().recent_writes().map(|writes| writes.median);
         let pace = Some(Pace { log_write, long_run: self.busy.last_long_run() });
         StatusReport { status, matched: matched.map(|log_id| log_id.index), leads, removed, pace }
     }
@@ -67,21 +77,21 @@ impl Member {
 
     /// The members as the membership describes them. Only this node has a status.
     pub(super) fn known_members(&self) -> Vec<MemberStatus> {
-        let membership = self.raft.server_metrics().borrow().membership_config.membership().clone();
+        let membership = self.replica.raft.server_metrics().borrow().membership_config.membership().clone();
         let voters: Vec<NodeId> = membership.voter_ids().collect();
         let member = |(&id, peer): (&NodeId, &Peer)| {
             let Peer { raft, resp, .. } = peer.clone();
-            let node = (id == self.id).then(|| self.node_status());
+            let node = (id == self.replica.id).then(|| self.node_status());
             MemberStatus { id, voter: voters.contains(&id), raft, resp, connected_ms: 0, node }
         };
         membership.nodes().map(member).collect()
     }
 
-    /// Asks all members how they are; each has this long to answer.
+    /// Requests the status of all members, with a timeout of `patience` for each.
     pub(super) async fn ask_members(&self, patience: Duration) -> Vec<MemberStatus> {
         let mut asking = JoinSet::new();
         let (mut members, others): (Vec<_>, Vec<_>) =
-            self.known_members().into_iter().partition(|member| member.id == self.id);
+            self.known_members().into_iter().partition(|member| member.id == self.replica.id);
         for mut member in others {
             let id = member.id;
             let pool = self.peers.at(id, &member.raft);

@@ -3,18 +3,19 @@
 //! A corrupt snapshot is made again from the storage. With a corrupt log or storage, the node exits to be
 //! [rebuilt](crate::node::corruption), but only while the other voters are a healthy majority.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
-use super::Member;
+use super::replica::Replica;
+use super::resignation::Resignation;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::election::majority::is_quorum;
 use crate::failure;
-use crate::health::alarms::Kind;
+use crate::health::alarms::{Alarms, Kind};
 use crate::log_store::LogReader;
 use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
@@ -62,19 +63,26 @@ fn scrub(keeper: &Keeper, log: &LogReader, all: bool) -> Option<Damage> {
     log.map(|(_, error)| Damage::Data(format!("the log: {error}"))).or(snapshot)
 }
 
-impl Member {
-    /// Runs as long as the member exists. `unsent` is notified when a snapshot could not be sent.
-    pub(super) async fn keep_scrubbed(member: Weak<Self>, unsent: Arc<Notify>) {
+/// Runs scrubs and repairs what they find.
+pub(super) struct Scrubber {
+    pub(super) replica: Arc<Replica>,
+    pub(super) keeper: Keeper,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) resignation: Arc<Resignation>,
+}
+
+impl Scrubber {
+    /// `unsent` is notified when a snapshot could not be sent.
+    pub(super) async fn run(self, unsent: Arc<Notify>) {
         let (mut last, mut longest, mut suspected) = (Instant::now(), FIRST_AFTER, None::<Instant>);
         let mut corrupt_data = None;
         loop {
             let is_unsent = timeout(CHECK_INTERVAL, unsent.notified()).await.is_ok();
-            let Some(this) = member.upgrade() else { return };
-            let interval = this.config.load().raft.scrub_interval;
+            let interval = self.replica.config.load().raft.scrub_interval;
             let is_due = !interval.is_zero() && last.elapsed() >= interval.min(longest);
             let is_suspect = is_unsent && suspected.is_none_or(|at| at.elapsed() >= SUSPICION_INTERVAL);
             if is_due || is_suspect {
-                let (keeper, log) = (this.keeper.clone(), this.log.reader());
+                let (keeper, log) = (self.keeper.clone(), self.replica.log.reader());
                 // Only what a second reading finds too is acted on.
                 let confirmed =
                     move || scrub(&keeper, &log, is_due).and_then(|_| scrub(&keeper, &log, is_due));
@@ -87,15 +95,15 @@ impl Member {
                 }
                 match found {
                     Some(Damage::Data(detail)) => corrupt_data = Some(detail),
-                    Some(Damage::Snapshot(detail)) => this.renew_snapshot(&detail).await,
+                    Some(Damage::Snapshot(detail)) => self.renew_snapshot(&detail).await,
                     None => {}
                 }
-                this.alarms.set(Kind::Corrupt, corrupt_data.as_ref());
+                self.alarms.set(Kind::Corrupt, corrupt_data.as_ref());
             }
             if let Some(detail) = &corrupt_data
-                && this.can_be_rebuilt().await
+                && self.can_be_rebuilt().await
             {
-                return this.exit_for_repair(detail).await;
+                return self.exit_for_repair(detail).await;
             }
         }
     }
@@ -104,7 +112,7 @@ impl Member {
     async fn renew_snapshot(&self, detail: &str) {
         self.alarms.raise(Kind::Corrupt, detail);
         let mut made = self.keeper.made();
-        while self.raft.trigger().snapshot().await.is_ok() && !made.has_changed().unwrap_or(true) {
+        while self.replica.raft.trigger().snapshot().await.is_ok() && !made.has_changed().unwrap_or(true) {
             if timeout(CHECK_INTERVAL, made.changed()).await.is_ok() {
                 break;
             }
@@ -113,8 +121,8 @@ impl Member {
 
     /// Whether the other voters are a healthy majority. Two corrupt nodes see each other's alarm, and both stay.
     async fn can_be_rebuilt(&self) -> bool {
-        if !corruption::is_repairable(&self.config.load())
-            || self.cluster_version() < crate::version::WITH_REJOIN
+        if !corruption::is_repairable(&self.replica.config.load())
+            || self.replica.cluster_version() < crate::version::WITH_REJOIN
         {
             return false;
         }
@@ -122,17 +130,18 @@ impl Member {
             is_fit(&report.status)
                 && report.status.alarms.iter().all(|alarm| alarm.name != Kind::Corrupt.name())
         };
-        let reports = self.leadership.reports(STATUS_TIMEOUT).await;
+        let reports = self.replica.leadership.reports(STATUS_TIMEOUT).await;
         let sound: Vec<NodeId> =
             reports.iter().filter(|(_, report)| is_sound(report)).map(|(id, _)| *id).collect();
-        is_quorum(&self.leadership.voters(), &sound)
+        is_quorum(&self.replica.leadership.voters(), &sound)
     }
 
     async fn exit_for_repair(&self, detail: &str) {
-        let others = self.leadership.others().into_iter();
-        let members: Vec<String> = others.filter_map(|id| Some(self.leadership.place(id)?.raft)).collect();
-        corruption::note(&self.config.load(), &members);
-        self.resign().await;
+        let others = self.replica.leadership.others().into_iter();
+        let members: Vec<String> =
+            others.filter_map(|id| Some(self.replica.leadership.place(id)?.raft)).collect();
+        corruption::note(&self.replica.config.load(), &members);
+        self.resignation.resign().await;
         failure::fail(format!(
             "this node's files are corrupt; start it again to rebuild it from its peers: {detail}"
         ));

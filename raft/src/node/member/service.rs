@@ -1,6 +1,5 @@
-//! What clients ask of a member.
+//! Dispatches the requests of clients to a member's parts.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use adapter::snapshot::Digest;
@@ -27,19 +26,6 @@ use crate::state_machine::Mark;
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
-impl Member {
-    fn propose_as_member(
-        &self,
-        commands: CommandBuffer,
-        late: Option<LateReplies>,
-    ) -> Boxed<'_, Result<Committed, ProposeError>> {
-        if self.elections.is_removed() {
-            return Box::pin(std::future::ready(Err(ProposeError::NoCluster)));
-        }
-        Box::pin(self.proposer.propose_tracked(commands, late))
-    }
-}
-
 impl Service for Member {
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
         self.propose_as_member(commands, None)
@@ -54,11 +40,11 @@ impl Service for Member {
     }
 
     fn roster(&self) -> Vec<MemberStatus> {
-        self.known_members()
+        self.reporter.known_members()
     }
 
     fn step_down(&self) -> Boxed<'_, ()> {
-        Box::pin(self.resign())
+        Box::pin(self.resignation.resign())
     }
 
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>> {
@@ -77,11 +63,11 @@ impl Service for Member {
     }
 
     fn wait_replicated(&self, index: u64, wanted: usize, timeout: Duration) -> Boxed<'_, usize> {
-        Box::pin(self.acknowledged(index, wanted, timeout))
+        Box::pin(self.acknowledgements.acknowledged(index, wanted, timeout))
     }
 
     fn wait_synced(&self, index: u64, timeout: Duration) -> Boxed<'_, bool> {
-        Box::pin(self.synced(index, timeout))
+        Box::pin(self.acknowledgements.synced(index, timeout))
     }
 
     fn now_ms(&self) -> u64 {
@@ -93,7 +79,7 @@ impl Service for Member {
     }
 
     fn cluster_version(&self) -> u16 {
-        Self::cluster_version(self)
+        self.replica.cluster_version()
     }
 
     fn proxies(&self) -> &Proxies {
@@ -101,7 +87,7 @@ impl Service for Member {
     }
 
     fn others(&self) -> Vec<NodeId> {
-        self.leadership.others()
+        self.replica.leadership.others()
     }
 
     fn ask(
@@ -111,7 +97,7 @@ impl Service for Member {
         patience: Duration,
     ) -> Boxed<'_, Result<Bytes, Unanswered>> {
         Box::pin(async move {
-            let pool = self.leadership.peer(member).ok_or(Unanswered::NotSent)?;
+            let pool = self.replica.leadership.peer(member).ok_or(Unanswered::NotSent)?;
             let answer = pool.call(path::PROXY, question, Instant::now() + patience).await;
             answer.map_err(|error| match error {
                 CallError::NotSent { .. } => Unanswered::NotSent,
@@ -121,11 +107,11 @@ impl Service for Member {
     }
 
     fn status(&self) -> NodeStatus {
-        self.node_status()
+        self.reporter.node_status()
     }
 
     fn members(&self) -> Boxed<'_, Vec<MemberStatus>> {
-        Box::pin(self.member_statuses())
+        Box::pin(self.reporter.member_statuses())
     }
 
     fn health_view(&self) -> HealthView {
@@ -133,42 +119,47 @@ impl Service for Member {
     }
 
     fn publish_metrics(&self) {
-        self.set_metrics();
+        self.metrics.publish();
     }
 
     fn glance(&self) -> Boxed<'_, Vec<MemberStatus>> {
-        Box::pin(self.glance_around())
+        Box::pin(self.cluster_map.members())
     }
 
     fn lead(&self) -> Lead {
-        self.sure_lead()
+        self.cluster_map.sure_lead()
     }
 
     fn make_snapshot(&self) -> Boxed<'_, ()> {
         // openraft does not listen while it makes another one, so somebody asks again. It ends with the node.
-        tokio::spawn(snapshot_all(self.raft.clone(), self.keeper.clone(), self.progress.clone()));
+        tokio::spawn(snapshot_all(
+            self.replica.raft.clone(),
+            self.keeper.clone(),
+            self.replica.progress.clone(),
+        ));
         Box::pin(std::future::ready(()))
     }
 
     fn save(&self) -> Boxed<'_, bool> {
-        Box::pin(snapshot_all(self.raft.clone(), self.keeper.clone(), self.progress.clone()))
+        Box::pin(snapshot_all(self.replica.raft.clone(), self.keeper.clone(), self.replica.progress.clone()))
     }
 
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
-        Box::pin(self.checkpointer.digest_at(index, self.config.load().raft.request_timeout))
+        Box::pin(self.checkpointer.digest_at(index, self.replica.request_timeout()))
     }
 
     fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>> {
         Box::pin(async {
             self.reads.barrier(Consistency::Linearizable, 0).await?;
-            let applied = applied_index(&self.progress.borrow());
+            let applied = applied_index(&self.replica.progress.borrow());
             let snapshot = self.checkpointer.snapshot().await?;
             if snapshot.applied().position.index < applied {
                 return Err(TakeError::Behind);
             }
             let mark =
                 Mark::of(&snapshot.applied().position).map_err(StorageError::engine("take a snapshot"))?;
-            self.backups.begin(snapshot, mark.origin(Bytes::copy_from_slice(self.cluster_id.as_bytes())))
+            self.backups
+                .begin(snapshot, mark.origin(Bytes::copy_from_slice(self.replica.cluster_id.as_bytes())))
         })
     }
 
@@ -177,11 +168,11 @@ impl Service for Member {
     }
 
     fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        Box::pin(self.change(change))
+        Box::pin(self.changes.change(change))
     }
 
     fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        Box::pin(self.transfer_to(target))
+        Box::pin(self.changes.transfer_to(target))
     }
 
     fn init_cluster(&self, _id: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
@@ -193,15 +184,11 @@ impl Service for Member {
     }
 
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        Box::pin(self.finalize())
+        Box::pin(self.changes.finalize())
     }
 
     fn finalize_new(&self) -> Boxed<'_, ()> {
-        Box::pin(async {
-            if self.manager.is_new.load(Ordering::Relaxed) && self.finalize().await.is_ok() {
-                self.manager.is_new.store(false, Ordering::Relaxed);
-            }
-        })
+        Box::pin(self.changes.finalize_new())
     }
 
     fn shutdown(&self) -> Boxed<'_, ()> {

@@ -1,16 +1,17 @@
 //! A member checks its own disk and storage. It raises alarms, and hands leadership over if it holds up writes.
 
 use std::collections::BTreeMap;
-use std::sync::Weak;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::Member;
+use super::replica::Replica;
+use super::resignation::Resignation;
+use crate::consensus::RaftConsensus;
 use crate::election::majority::is_quorum;
-use crate::health::alarms::Kind;
-use crate::membership::transfer::{Manner, is_fit};
+use crate::health::alarms::{Alarms, Kind};
+use crate::membership::transfer::{Transfer, is_fit};
 use crate::network::message::StatusReport;
 use crate::node::fitness::{SLOW_WRITE, STALLED_AFTER, Wait, writes_faster};
 use crate::node::reads::applied_index;
@@ -29,35 +30,42 @@ const DOWN_CHECKS: u32 = 6;
 
 type Reports = BTreeMap<NodeId, StatusReport>;
 
-impl Member {
-    /// Runs as long as the member exists.
-    pub(super) async fn run_watchdog(member: Weak<Self>) {
+/// Checks this member's disk and storage periodically.
+pub(super) struct Watchdog {
+    pub(super) replica: Arc<Replica>,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) transfer: Arc<Transfer<RaftConsensus>>,
+    pub(super) resignation: Arc<Resignation>,
+}
+
+impl Watchdog {
+    pub(super) async fn run(self) {
         let (mut wait, mut unusable) = (None, 0);
         loop {
             sleep(INTERVAL).await;
-            let Some(member) = member.upgrade() else { return };
-            let applied = applied_index(&member.progress.borrow());
-            let committed = member.log.committed().map_or(0, |committed| committed.index);
+            let applied = applied_index(&self.replica.progress.borrow());
+            let committed = self.replica.log.committed().map_or(0, |committed| committed.index);
             wait = Wait::next(wait, applied, committed, INTERVAL);
-            let storage = member.adapter.health();
+            let storage = self.replica.adapter.health();
             unusable = if storage.ok { 0 } else { unusable + 1 };
-            member.alarms.set(Kind::StorageDown, (unusable >= DOWN_CHECKS).then_some(storage.detail));
-            let leads = member.leadership.route() == Route::Here;
-            member.check_fitness(wait, applied, leads && unusable >= UNUSABLE_CHECKS).await;
+            self.alarms.set(Kind::StorageDown, (unusable >= DOWN_CHECKS).then_some(storage.detail));
+            let leads = self.replica.leadership.route() == Route::Here;
+            self.check_fitness(wait, applied, leads && unusable >= UNUSABLE_CHECKS).await;
         }
     }
 
     async fn check_fitness(&self, wait: Option<Wait>, applied: u64, is_unusable: bool) {
-        let log = self.log.durable();
+        let log = self.replica.log.durable();
         let hung =
             log.is_stalled(HUNG_WRITE).then(|| format!("a log write has taken more than {HUNG_WRITE:?}"));
         self.alarms.set(Kind::StalledDisk, hung);
         let wait = wait.filter(|wait| wait.lasted >= STALLED_AFTER);
         let write = log.recent_writes().map(|writes| writes.fastest).filter(|write| *write >= SLOW_WRITE);
         let is_suspect = wait.is_some() || write.is_some() || is_unusable;
-        let reports = if is_suspect { self.leadership.reports(PATIENCE).await } else { Reports::new() };
+        let reports =
+            if is_suspect { self.replica.leadership.reports(PATIENCE).await } else { Reports::new() };
 
-        let wait = wait.filter(|_| applied_index(&self.progress.borrow()) == applied);
+        let wait = wait.filter(|_| applied_index(&self.replica.progress.borrow()) == applied);
         let ahead = select(&reports, |report| {
             wait.zip(report.pace).is_some_and(|(wait, pace)| wait.is_outrun_by(report.status.applied, pace))
         });
@@ -70,7 +78,7 @@ impl Member {
             write.zip(report.pace).is_some_and(|(own, pace)| writes_faster(own, pace))
         });
         // Otherwise this disk is part of every majority, whoever leads.
-        if !is_quorum(&self.leadership.voters(), &faster) {
+        if !is_quorum(&self.replica.leadership.voters(), &faster) {
             faster.clear();
         }
         let slow = write.filter(|_| !faster.is_empty());
@@ -80,7 +88,7 @@ impl Member {
         self.alarms.set(Kind::SlowDisk, slow.as_ref());
 
         let (reason, better) = match (stalled, slow) {
-            _ if is_unusable => (self.adapter.health().detail, select(&reports, |_| true)),
+            _ if is_unusable => (self.replica.adapter.health().detail, select(&reports, |_| true)),
             (Some(reason), _) => (reason, ahead),
             (None, Some(reason)) => {
                 faster.retain(|peer| reports.get(peer).is_some_and(|report| is_fit(&report.status)));
@@ -92,20 +100,7 @@ impl Member {
         heirs.retain(|heir| {
             better.contains(heir) && reports.get(heir).is_some_and(|report| report.status.storage.ok)
         });
-        self.yield_leadership(heirs, &reason).await;
-    }
-
-    async fn yield_leadership(&self, heirs: Vec<NodeId>, reason: &str) {
-        if heirs.is_empty() || self.leadership.route() != Route::Here || self.stopping.load(Ordering::Acquire)
-        {
-            return;
-        }
-        tracing::warn!(reason, "this node hands leadership over because of its disk or storage");
-        let was_yielding = self.yielding.swap(true, Ordering::AcqRel);
-        self.hand_over(heirs, Manner::Forced).await;
-        if !was_yielding && !self.stopping.load(Ordering::Acquire) {
-            self.yielding.store(false, Ordering::Release);
-        }
+        self.resignation.yield_to(heirs, &reason).await;
     }
 }
 

@@ -1,0 +1,108 @@
+//! Stops a member whose log or data contradicts its cluster.
+//!
+//! The fault is in the data, not in the process. So the member records it in its data directory before it exits, and
+//! does not serve again after a restart.
+
+use std::sync::Arc;
+
+use super::replica::Replica;
+use super::resignation::Resignation;
+use crate::failure;
+use crate::health::alarms::{Alarms, Kind};
+use crate::node::error::StartError;
+use crate::node::rejoin::longer_log;
+use crate::node::{conflict, divergence, refusal};
+use crate::server::inbound::{OtherHistory, ShorterLog};
+use crate::types::{LogId, NodeId, Vote};
+
+/// Checks a leader's requests against the local log, and exits the process on a contradiction.
+pub(super) struct Refusal {
+    pub(super) replica: Arc<Replica>,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) resignation: Arc<Resignation>,
+}
+
+impl Refusal {
+    /// Checks that the log still holds the `matched` entries that this node has acknowledged.
+    pub(super) fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog> {
+        // A received snapshot is applied before the log is purged up to it.
+        let applied = self.replica.applied();
+        let end = self.replica.log.last_log_id().max(applied).map_or(0, |last| last.index);
+        // A later leader may have removed entries; it has had this node's vote first.
+        if matched <= end || self.replica.vote() != leader {
+            return Ok(());
+        }
+        let how = longer_log(leader.leader_id.node_id, matched, end);
+        self.refuse(StartError::OlderCopy { node: self.replica.id, how });
+        Err(ShorterLog)
+    }
+
+    /// Checks that the leader's `entries` agree with what this node has committed.
+    pub(super) fn check_history(
+        &self,
+        leader: Vote,
+        entries: &mut dyn Iterator<Item = LogId>,
+    ) -> Result<(), OtherHistory> {
+        if self.alarms.is_raised(Kind::Refused) {
+            return Err(OtherHistory);
+        }
+        let applied = self.replica.applied();
+        let Some(committed) = self.replica.log.committed().max(applied) else { return Ok(()) };
+        // Read after the commit: only a leader from this vote on must have that entry.
+        if leader.leader_id < self.replica.vote().leader_id.max(committed.leader_id) {
+            return Ok(());
+        }
+        let Some(entry) = Iterator::find(&mut &mut *entries, |entry| conflict::excludes(committed, *entry))
+        else {
+            return Ok(());
+        };
+        let leader = leader.leader_id.node_id;
+        let how =
+            format!("it has committed the entry {committed}, and node {leader}, which leads, has {entry}");
+        self.refuse(StartError::Conflict { node: self.replica.id, how });
+        Err(OtherHistory)
+    }
+
+    /// Exits the process for good: this node's data contradicts its cluster.
+    pub(super) fn refuse(&self, error: StartError) {
+        if !self.alarms.is_raised(Kind::Refused) {
+            refusal::note(&self.replica.config.load().node.data_dir, &error);
+            self.exit_with(error);
+        }
+    }
+
+    fn exit_with(&self, error: StartError) {
+        self.alarms.raise(Kind::Refused, &error);
+        self.resignation.stop_campaigning();
+        let others = self
+            .replica
+            .leadership
+            .others()
+            .into_iter()
+            .filter_map(|id| self.replica.leadership.peer(id))
+            .collect();
+        tokio::spawn(async move {
+            refusal::announce(others, &error).await;
+            failure::fail(error.to_string());
+        });
+    }
+
+    /// Exits the process for good: the voters `by` have different data after entry `index`.
+    pub(super) fn refuse_diverged(&self, index: u64, by: &[NodeId]) {
+        // The next start finds it again.
+        if self.resignation.is_stopping() {
+            return;
+        }
+        let by: Vec<String> = by.iter().map(NodeId::to_string).collect();
+        let how = format!(
+            "behind log entry {index}, scripts have written something else here than on a majority of the voters \
+             (nodes {})",
+            by.join(", ")
+        );
+        let config = self.replica.config.load();
+        if let Err(error) = divergence::note(&config.node.data_dir, &how) {
+            tracing::error!(%error, "it cannot be noted that this node holds other data; the next start finds it again");
+        }
+        self.exit_with(StartError::OtherData { node: self.replica.id, how });
+    }
+}

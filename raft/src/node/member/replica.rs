@@ -1,0 +1,50 @@
+//! The handles that nearly every part of a member needs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter::Adapter;
+use conf::Live;
+use tokio::sync::watch;
+
+use crate::election::leadership::Leadership;
+use crate::log_store::LogStore;
+use crate::state_machine::{Mark, Progress};
+use crate::types::{LogId, NodeId, Raft, Vote};
+
+/// This node's replica: its identity, configuration, Raft instance, log and storage.
+pub(super) struct Replica {
+    pub(super) id: NodeId,
+    pub(super) cluster_id: String,
+    pub(super) config: Live,
+    pub(super) raft: Raft,
+    pub(super) log: LogStore,
+    pub(super) adapter: Arc<dyn Adapter>,
+    pub(super) progress: watch::Receiver<Progress>,
+    pub(super) leadership: Leadership,
+}
+
+impl Replica {
+    /// The last applied entry.
+    pub(super) fn applied(&self) -> Option<LogId> {
+        self.progress.borrow().applied
+    }
+
+    pub(super) fn vote(&self) -> Vote {
+        self.log.current_vote().unwrap_or_default()
+    }
+
+    /// The cluster version at the last applied entry.
+    pub(super) fn cluster_version(&self) -> u16 {
+        Mark::of(&self.adapter.applied().position).map_or(0, |mark| mark.version)
+    }
+
+    /// Whether an applied entry has removed `node` from the cluster.
+    pub(super) fn has_removed(&self, node: NodeId) -> bool {
+        Mark::of(&self.adapter.applied().position).is_ok_and(|mark| mark.has_lost(node))
+    }
+
+    pub(super) fn request_timeout(&self) -> Duration {
+        self.config.load().raft.request_timeout
+    }
+}

@@ -1,0 +1,110 @@
+//! Gives up leadership, for a shutdown or because this node is unfit to lead.
+//!
+//! Leadership goes to the most up-to-date follower, by a [transfer](crate::membership::transfer).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::replica::Replica;
+use crate::consensus::RaftConsensus;
+use crate::membership::change::TransferError;
+use crate::membership::transfer::{Manner, Transfer};
+use crate::network::proxies::{Leader, LeaderPlace, Proxies};
+use crate::proposer::Route;
+use crate::types::NodeId;
+
+/// How long one follower may take to catch up enough to lead.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Whether this member still wants to lead.
+pub(super) struct Resignation {
+    replica: Arc<Replica>,
+    transfer: Arc<Transfer<RaftConsensus>>,
+    proxies: Arc<Proxies>,
+    /// A shutdown has begun.
+    stopping: Arc<AtomicBool>,
+    /// This member does not stand for election, temporarily or for good.
+    yielding: Arc<AtomicBool>,
+    /// A shutdown has made its one attempt to transfer leadership.
+    has_resigned: AtomicBool,
+}
+
+impl Resignation {
+    pub(super) fn new(
+        replica: Arc<Replica>,
+        transfer: Arc<Transfer<RaftConsensus>>,
+        proxies: Arc<Proxies>,
+    ) -> Self {
+        Self {
+            replica,
+            transfer,
+            proxies,
+            stopping: Arc::default(),
+            yielding: Arc::default(),
+            has_resigned: AtomicBool::new(false),
+        }
+    }
+
+    /// The flag that is set once a shutdown has begun.
+    pub(super) fn stopping_flag(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.stopping)
+    }
+
+    /// The flag that is set while this member must not stand for election.
+    pub(super) fn yielding_flag(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.yielding)
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+
+    /// Records that a shutdown has begun. Returns `false` if one had begun already.
+    pub(super) fn begin_stopping(&self) -> bool {
+        !self.stopping.swap(true, Ordering::AcqRel)
+    }
+
+    pub(super) fn stop_campaigning(&self) {
+        self.yielding.store(true, Ordering::Release);
+    }
+
+    /// Stops standing for election and transfers leadership. A shutdown makes one attempt.
+    pub(super) async fn resign(&self) {
+        self.stop_campaigning();
+        if self.replica.leadership.route() == Route::Here && !self.has_resigned.swap(true, Ordering::AcqRel) {
+            self.hand_over(self.transfer.heirs().await, Manner::Orderly).await;
+            if self.replica.leadership.route() != Route::Here {
+                // The proxy tells its clients of the successor next.
+                let is_known = |leader: &Leader| matches!(leader.place, LeaderPlace::Member(_));
+                let _ = timeout(HAND_OVER_TIMEOUT, self.proxies.leader().wait_for(is_known)).await;
+            }
+        }
+    }
+
+    /// Transfers leadership to one of `heirs`. This node may stand for election again afterwards.
+    pub(super) async fn yield_to(&self, heirs: Vec<NodeId>, reason: &str) {
+        if heirs.is_empty() || self.replica.leadership.route() != Route::Here || self.is_stopping() {
+            return;
+        }
+        tracing::warn!(reason, "this node hands leadership over because of its disk or storage");
+        let was_yielding = self.yielding.swap(true, Ordering::AcqRel);
+        self.hand_over(heirs, Manner::Forced).await;
+        if !was_yielding && !self.is_stopping() {
+            self.yielding.store(false, Ordering::Release);
+        }
+    }
+
+    /// Transfers leadership to the first of `heirs` that can take it.
+    async fn hand_over(&self, heirs: Vec<NodeId>, manner: Manner) {
+        for heir in heirs {
+            match self.transfer.run(Some(heir), HAND_OVER_TIMEOUT, manner).await {
+                Ok(_) | Err(TransferError::Different | TransferError::NotLeader) => return,
+                Err(error) => tracing::info!(heir, %error, "the next one is asked to lead"),
+            }
+        }
+        tracing::warn!("nobody has taken over leadership in time; the others elect when this node is gone");
+    }
+}

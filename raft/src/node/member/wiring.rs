@@ -1,0 +1,368 @@
+//! Builds a member's parts and spawns its tasks.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use adapter::Adapter;
+use conf::Live;
+use tokio::sync::{Notify, watch};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::acknowledgements::Acknowledgements;
+use super::announce::Announcer;
+use super::changes::Changes;
+use super::cluster_map::ClusterMap;
+use super::comparison::Comparison;
+use super::introduction::Introducer;
+use super::majority::MajorityWatch;
+use super::metrics::Metrics;
+use super::refusal::Refusal;
+use super::rejoining::Rejoins;
+use super::replica::Replica;
+use super::report::{self, Reporter};
+use super::resignation::Resignation;
+use super::scrub::Scrubber;
+use super::watchdog::Watchdog;
+use super::{Member, spawn};
+use crate::apply::applying::Applying;
+use crate::apply::awaited::Awaited;
+use crate::apply::checkpoint::Checkpointer;
+use crate::backup::Backups;
+use crate::consensus::{Means, RaftConsensus};
+use crate::data_dir::data_id::DataId;
+use crate::election::leadership::Leadership;
+use crate::election::state::Elections;
+use crate::health::HealthMonitor;
+use crate::health::alarms::Alarms;
+use crate::log_store::LogStore;
+use crate::membership::dead::Dead;
+use crate::membership::manager::ConfigChangeManager;
+use crate::membership::transfer::Transfer;
+use crate::network::commits::Commits;
+use crate::network::matched::Matched;
+use crate::network::message::Beginning;
+use crate::network::peers::Peers;
+use crate::network::proxies::Proxies;
+use crate::node::backlog::Backlog;
+use crate::node::campaign::Campaign;
+use crate::node::reads::Reads;
+use crate::node::{retention, upkeep};
+use crate::proposer::limits::limits;
+use crate::proposer::{Proposer, Route};
+use crate::read::lease::Lease;
+use crate::read::watermark::Watermark;
+use crate::report::logger::RaftLogger;
+use crate::state_machine::history::History;
+use crate::state_machine::{Digests, Keeper, Mark, Progress};
+use crate::time::log_clock::LogClock;
+use crate::types::{NodeId, Raft};
+
+/// The inputs from which a member is built.
+pub(super) struct Components {
+    pub(super) id: NodeId,
+    pub(super) data: DataId,
+    pub(super) beginning: Option<Beginning>,
+    pub(super) live: Live,
+    pub(super) adapter: Arc<dyn Adapter>,
+    pub(super) clock: Arc<LogClock>,
+    pub(super) busy: Arc<Applying>,
+    pub(super) awaited: Arc<Awaited>,
+    pub(super) raft: Raft,
+    pub(super) log: LogStore,
+    pub(super) peers: Peers,
+    pub(super) lease: Arc<Lease>,
+    pub(super) health: Arc<HealthMonitor>,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) elections: Arc<Elections>,
+    pub(super) progress: watch::Receiver<Progress>,
+    pub(super) watermark: Arc<Watermark>,
+    pub(super) commits: Arc<Commits>,
+    pub(super) checkpointer: Arc<Checkpointer>,
+    pub(super) keeper: Keeper,
+    pub(super) digests: Arc<Digests>,
+    pub(super) history: Arc<History>,
+    pub(super) proxies: Arc<Proxies>,
+    /// Whether the node forms a new cluster.
+    pub(super) is_founder: bool,
+}
+
+impl Components {
+    pub(super) fn assemble(self) -> Arc<Member> {
+        let leadership = Leadership::new(self.id, &self.raft, self.peers.clone(), &self.elections);
+        let proposer = self.proposer(&leadership);
+        let transfer = self.transfer(&leadership, &proposer);
+        let manager = self.manager(&leadership, &transfer);
+        let reads = self.reads(&leadership);
+        let replica = self.replica(leadership);
+        let resignation = Arc::new(Resignation::new(
+            Arc::clone(&replica),
+            Arc::clone(&transfer),
+            Arc::clone(&self.proxies),
+        ));
+        let campaign = self.campaign(&replica.leadership, resignation.yielding_flag());
+
+        let Self { data, beginning, peers, elections, health, alarms, .. } = self;
+        let reporter = Arc::new(Reporter {
+            replica: Arc::clone(&replica),
+            started: Instant::now(),
+            peers: peers.clone(),
+            elections: Arc::clone(&elections),
+            health: Arc::clone(&health),
+            alarms: Arc::clone(&alarms),
+            busy: self.busy,
+        });
+        let cluster_map =
+            Arc::new(ClusterMap::new(Arc::clone(&replica), Arc::clone(&reporter), Arc::clone(&elections)));
+        let changes = Arc::new(Changes {
+            replica: Arc::clone(&replica),
+            peers: peers.clone(),
+            elections: Arc::clone(&elections),
+            manager: Arc::clone(&manager),
+            transfer,
+            cluster_map: Arc::clone(&cluster_map),
+        });
+        let rejoins = Rejoins {
+            replica: Arc::clone(&replica),
+            changes: Arc::clone(&changes),
+            peers: peers.clone(),
+            reads: Arc::clone(&reads),
+        };
+        let refusal = Refusal {
+            replica: Arc::clone(&replica),
+            alarms: Arc::clone(&alarms),
+            resignation: Arc::clone(&resignation),
+        };
+        let metrics = Metrics {
+            replica: Arc::clone(&replica),
+            reporter: Arc::clone(&reporter),
+            health: Arc::clone(&health),
+            alarms: Arc::clone(&alarms),
+            proposer: Arc::clone(&proposer),
+            leader_changes: Arc::default(),
+        };
+        Arc::new(Member {
+            acknowledgements: Acknowledgements { replica: Arc::clone(&replica), reads: Arc::clone(&reads) },
+            announcer: Arc::new(Announcer {
+                replica: Arc::clone(&replica),
+                data,
+                manager: Arc::clone(&manager),
+            }),
+            introducer: Introducer { replica: Arc::clone(&replica), data, beginning },
+            backups: Backups::new(&self.live.load().node.data_dir),
+            replica,
+            proposer,
+            reads,
+            clock: self.clock,
+            commits: self.commits,
+            backlog: Backlog::default(),
+            peers,
+            proxies: self.proxies,
+            elections,
+            campaign,
+            resignation,
+            manager,
+            changes,
+            rejoins,
+            checkpointer: self.checkpointer,
+            keeper: self.keeper,
+            digests: self.digests,
+            history: self.history,
+            refusal: Arc::new(refusal),
+            health,
+            alarms,
+            reporter,
+            cluster_map,
+            metrics,
+            tasks: Mutex::default(),
+        })
+    }
+
+    fn replica(&self, leadership: Leadership) -> Arc<Replica> {
+        Arc::new(Replica {
+            id: self.id,
+            cluster_id: self.raft.config().cluster_name.clone(),
+            config: self.live.clone(),
+            raft: self.raft.clone(),
+            log: self.log.clone(),
+            adapter: Arc::clone(&self.adapter),
+            progress: self.progress.clone(),
+            leadership,
+        })
+    }
+
+    fn proposer(&self, leadership: &Leadership) -> Arc<Proposer<RaftConsensus>> {
+        let means = Means {
+            raft: self.raft.clone(),
+            adapter: Arc::clone(&self.adapter),
+            busy: Arc::clone(&self.busy),
+            awaited: Arc::clone(&self.awaited),
+            log: self.log.clone(),
+            lease: Arc::clone(&self.lease),
+            clock: Arc::clone(&self.clock),
+            snapshots: self.keeper.taken(),
+            config: self.live.clone(),
+        };
+        let consensus = RaftConsensus::new(leadership.clone(), means);
+        Proposer::new(consensus, limits(&self.live, self.live.load().raft.max_inflight_entries))
+    }
+
+    fn reads(&self, leadership: &Leadership) -> Arc<Reads> {
+        let seen = (self.progress.clone(), Arc::clone(&self.watermark));
+        let storage = (Arc::clone(&self.adapter), Arc::clone(&self.busy));
+        let lease = Arc::clone(&self.lease);
+        Reads::new(self.id, leadership.clone(), self.log.clone(), seen, storage, lease, self.live.clone())
+    }
+
+    fn transfer(
+        &self,
+        leadership: &Leadership,
+        proposer: &Arc<Proposer<RaftConsensus>>,
+    ) -> Arc<Transfer<RaftConsensus>> {
+        let votes = (self.log.clone(), Arc::clone(&self.elections));
+        let (proposer, lease) = (Arc::clone(proposer), Arc::clone(&self.lease));
+        Arc::new(Transfer::new(self.id, self.raft.clone(), votes, leadership.clone(), proposer, lease))
+    }
+
+    fn manager(
+        &self,
+        leadership: &Leadership,
+        transfer: &Arc<Transfer<RaftConsensus>>,
+    ) -> Arc<ConfigChangeManager> {
+        Arc::new(ConfigChangeManager {
+            id: self.id,
+            raft: self.raft.clone(),
+            leadership: leadership.clone(),
+            adapter: Arc::clone(&self.adapter),
+            progress: self.progress.clone(),
+            transfer: Arc::clone(transfer),
+            config: self.live.clone(),
+            dead: Dead::new(self.live.clone()),
+            turn: tokio::sync::Mutex::default(),
+            nudged: Notify::new(),
+            is_new: AtomicBool::new(self.is_founder),
+        })
+    }
+
+    fn campaign(&self, leadership: &Leadership, yielding: Arc<AtomicBool>) -> Arc<Campaign> {
+        let storage = Arc::clone(&self.adapter);
+        Arc::new(Campaign {
+            id: self.id,
+            elections: Arc::clone(&self.elections),
+            raft: self.raft.clone(),
+            log: self.log.clone(),
+            leadership: leadership.clone(),
+            yielding,
+            lease: Arc::clone(&self.lease),
+            alarms: Arc::clone(&self.alarms),
+            has_lost: Box::new(move |id| {
+                Mark::of(&storage.applied().position).is_ok_and(|mark| mark.has_lost(id))
+            }),
+        })
+    }
+}
+
+impl Member {
+    /// Spawns the tasks that serve requests and maintain the log, the clock and the membership.
+    pub(super) fn spawn_tasks(&self, serving: AbortOnDropHandle<()>, matched: Arc<Matched>) {
+        let bound = retention::bound_log(
+            self.replica.raft.clone(),
+            self.replica.log.clone(),
+            self.keeper.clone(),
+            matched,
+            self.replica.progress.clone(),
+            self.replica.config.clone(),
+        );
+        let adapter = Arc::clone(&self.replica.adapter);
+        let log = RaftLogger::new(self.replica.id).watch(
+            &self.replica.raft,
+            self.replica.leadership.clone(),
+            self.replica.config.clone(),
+            move || adapter.health(),
+        );
+        let leadership = self.replica.leadership.clone();
+        let (storage, writes) = (Arc::clone(&self.replica.adapter), Arc::clone(&self.proposer));
+        let expire =
+            upkeep::expire_keys(storage, writes, Arc::clone(&self.clock), move || leadership.route());
+        let proposer = Arc::clone(&self.proposer);
+        let time = upkeep::keep_time(
+            self.replica.id,
+            Arc::clone(&self.clock),
+            Arc::clone(&self.replica.adapter),
+            (Arc::clone(&self.health), Arc::clone(&self.alarms)),
+            self.replica.leadership.clone(),
+            move || proposer.route_changed(),
+        );
+        let replica = Arc::clone(&self.replica);
+        let may_propose = move || {
+            replica.cluster_version() >= crate::version::WITH_SHARED_STATE
+                && replica.leadership.route() == Route::Here
+        };
+        let (storage, writes) = (Arc::clone(&self.replica.adapter), Arc::clone(&self.proposer));
+        let offset = upkeep::keep_offset(storage, writes, Arc::clone(&self.clock), may_propose);
+        let (mut changes, proposer) = (self.replica.leadership.clone(), Arc::clone(&self.proposer));
+        let (leaders, proxies) = (Arc::clone(&self.metrics.leader_changes), Arc::clone(&self.proxies));
+        let follow = async move {
+            proxies.set_leader(changes.leader_of_term());
+            while changes.changed().await {
+                leaders.see(changes.leader());
+                proxies.set_leader(changes.leader_of_term());
+                proposer.route_changed();
+            }
+        };
+        let tasks = [
+            serving,
+            spawn(Arc::clone(&self.proposer).run()),
+            spawn(Arc::clone(&self.reads).refresh()),
+            spawn(Arc::clone(&self.health).run(report::roster(&self.replica.raft))),
+            spawn(bound),
+            spawn(log),
+            spawn(expire),
+            spawn(time),
+            spawn(offset),
+            spawn(upkeep::watch_sources(Arc::clone(&self.replica.adapter), Arc::clone(&self.alarms))),
+            spawn(follow),
+            spawn(Arc::clone(&self.campaign).run()),
+            spawn(Arc::clone(&self.manager).run()),
+            spawn(upkeep::watch_over(self.replica.raft.clone(), self.resignation.stopping_flag())),
+            spawn(Arc::clone(&self.announcer).run()),
+        ];
+        self.tasks().extend(tasks);
+    }
+
+    /// Spawns the tasks that check this member's files, speed, connectivity and data.
+    pub(super) fn spawn_checks(&self, failed_snapshots: Arc<Notify>) {
+        let scrubber = Scrubber {
+            replica: Arc::clone(&self.replica),
+            keeper: self.keeper.clone(),
+            alarms: Arc::clone(&self.alarms),
+            resignation: Arc::clone(&self.resignation),
+        };
+        let watchdog = Watchdog {
+            replica: Arc::clone(&self.replica),
+            alarms: Arc::clone(&self.alarms),
+            transfer: Arc::clone(&self.changes.transfer),
+            resignation: Arc::clone(&self.resignation),
+        };
+        let majority = MajorityWatch {
+            replica: Arc::clone(&self.replica),
+            reads: Arc::clone(&self.reads),
+            proxies: Arc::clone(&self.proxies),
+            reporter: Arc::clone(&self.reporter),
+        };
+        let comparison = Comparison {
+            replica: Arc::clone(&self.replica),
+            digests: Arc::clone(&self.digests),
+            history: Arc::clone(&self.history),
+            checkpointer: Arc::clone(&self.checkpointer),
+            alarms: Arc::clone(&self.alarms),
+            refusal: Arc::clone(&self.refusal),
+        };
+        self.tasks().extend([
+            spawn(scrubber.run(failed_snapshots)),
+            spawn(watchdog.run()),
+            spawn(majority.run()),
+            spawn(comparison.run()),
+        ]);
+    }
+}
