@@ -5,11 +5,12 @@ use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
-use std::task::{Context, Poll, Waker, ready};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use conf::CertificateUser;
+use futures_util::FutureExt;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
@@ -95,10 +96,9 @@ impl Stream {
             State::Encrypted(stream) => stream.get_ref().0,
             State::New { .. } | State::Accepting(..) | State::Failed => return false,
         };
-        let ready = pin!(unconstrained(socket.ready(Interest::READABLE)));
-        let ready = ready.poll(&mut Context::from_waker(Waker::noop()));
+        let ready = unconstrained(socket.ready(Interest::READABLE)).now_or_never();
         // Input can be read before the runtime has seen the event that came with it, so the socket is asked too.
-        matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+        matches!(ready, Some(Ok(ready)) if ready.is_read_closed())
             || match SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]) {
                 Ok(unread) => unread == 0,
                 Err(error) => error.kind() == ErrorKind::ConnectionReset,

@@ -1,11 +1,9 @@
 //! Append requests, frames and handshakes as bytes, for the fuzz targets.
 
-use std::pin::pin;
-use std::task::{Context, Poll, Waker};
-
 use adapter::Batch;
 use bytes::{Bytes, BytesMut};
 use conf::{ClusterConfig, Live};
+use futures_util::FutureExt;
 use openraft::raft::AppendEntriesRequest;
 use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
@@ -88,6 +86,6 @@ impl Node {
             }
         };
         // All that is ever said is there, so nothing is waited for.
-        matches!(pin!(met).poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(true))
+        met.now_or_never() == Some(true)
     }
 }
