@@ -23,6 +23,9 @@ use crate::command::number::format_u64;
 use crate::error::{Outcome, Stop, StorageError};
 use crate::keyspace::{Flow, Keyspace, KeyspaceMut, Point, USERS};
 
+/// The cluster version from which users are stored in the log.
+const WITH_USERS: u16 = 4;
+
 /// The internal commands.
 pub const ALL: &str = "raft.users";
 /// See [`ALL`].
@@ -95,7 +98,7 @@ static ACL: &[Spec] = &[
             "Deletes ACL users, and terminates their connections.",
         )
         .syntax("username...")
-        .brought_by(4)
+        .brought_by(WITH_USERS)
         .tips(EVERYWHERE),
     Spec::front("dryrun", -4, G, MANAGE)
         .with(
@@ -147,7 +150,7 @@ static ACL: &[Spec] = &[
         OF_USERS,
         "Reloads the rules from the configured ACL file.",
     )
-    .brought_by(4),
+    .brought_by(WITH_USERS),
     Spec::front("log", -2, G, MANAGE)
         .with(
             Flags::NONE,
@@ -173,7 +176,7 @@ static ACL: &[Spec] = &[
             "Creates and modifies an ACL user and its rules.",
         )
         .syntax("username [rule...]")
-        .brought_by(4)
+        .brought_by(WITH_USERS)
         .tips(EVERYWHERE)
         .history(&[
             ("6.2.0", "Added Pub/Sub channel patterns."),

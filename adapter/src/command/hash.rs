@@ -21,6 +21,9 @@ pub(super) use expire::has_recent_conditions;
 
 use crate::command::{Flags, Group, Spec};
 
+/// The cluster version from which hash fields can expire.
+const WITH_FIELD_EXPIRY: u16 = 4;
+
 const FAST: Flags = Flags::FAST;
 const SLOW: Flags = Flags::SLOW;
 const WRITE_FAST: Flags = Flags::DENYOOM.or(Flags::FAST);
@@ -143,7 +146,7 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("key [options(count [WITHVALUES])]")
         .tips("nondeterministic_output"),
     Spec::write("hexpire", -6, Group::Hash, expire::hexpire)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             WRITE_FAST,
             "7.4.0",
@@ -153,7 +156,7 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("key seconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)")
         .key("RW update"),
     Spec::write("hpexpire", -6, Group::Hash, expire::hpexpire)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             WRITE_FAST,
             "7.4.0",
@@ -163,7 +166,7 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("key milliseconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)")
         .key("RW update"),
     Spec::write("hexpireat", -6, Group::Hash, expire::hexpireat)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             WRITE_FAST,
             "7.4.0",
@@ -173,7 +176,7 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("key unix-time-seconds [condition(NX | XX | GT | LT)] FIELDS(numfields field...)")
         .key("RW update"),
     Spec::write("hpexpireat", -6, Group::Hash, expire::hpexpireat)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             WRITE_FAST,
             "7.4.0",
@@ -184,20 +187,20 @@ pub static COMMANDS: &[Spec] = &[
         .key("RW update"),
     Spec::write("hpersist", -5, Group::Hash, expire::hpersist)
         .tells("hpersist")
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(FAST, "7.4.0", PER_FIELD, "Removes the expiration time for each specified field")
         .syntax("key FIELDS(numfields field...)")
         .key("RW update"),
     Spec::read("httl", -5, Group::Hash, expire::httl)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(FAST, "7.4.0", PER_FIELD, "Returns the TTL in seconds of a hash field.")
         .syntax("key FIELDS(numfields field...)"),
     Spec::read("hpttl", -5, Group::Hash, expire::hpttl)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(FAST, "7.4.0", PER_FIELD, "Returns the TTL in milliseconds of a hash field.")
         .syntax("key FIELDS(numfields field...)"),
     Spec::read("hexpiretime", -5, Group::Hash, expire::hexpiretime)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             FAST,
             "7.4.0",
@@ -206,7 +209,7 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax("key FIELDS(numfields field...)"),
     Spec::read("hpexpiretime", -5, Group::Hash, expire::hpexpiretime)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             FAST,
             "7.4.0",
@@ -215,7 +218,7 @@ pub static COMMANDS: &[Spec] = &[
         )
         .syntax("key FIELDS(numfields field...)"),
     Spec::write("hgetex", -5, Group::Hash, combined::hgetex)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             FAST,
             "8.0.0",
@@ -227,7 +230,7 @@ pub static COMMANDS: &[Spec] = &[
              unix-time-milliseconds | PERSIST)] FIELDS(numfields field...)",
         ),
     Spec::write("hsetex", -6, Group::Hash, combined::hsetex)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(
             WRITE_FAST,
             "8.0.0",
@@ -242,7 +245,7 @@ pub static COMMANDS: &[Spec] = &[
         )
         .key("RW update"),
     Spec::write("hgetdel", -5, Group::Hash, combined::hgetdel)
-        .brought_by(4)
+        .brought_by(WITH_FIELD_EXPIRY)
         .with(FAST, "8.0.0", PER_FIELD, "Returns the value of a field and deletes it from the hash.")
         .syntax("key FIELDS(numfields field...)")
         .key("RW access delete"),

@@ -184,7 +184,7 @@ pub fn check_databases(name: &str, args: &[&[u8]], databases: u8) -> Outcome<()>
 pub fn version_of(spec: &Spec, args: &[&[u8]]) -> u16 {
     let of_arguments = match spec.name {
         "restore" => args.get(3).map_or(1, |payload| generic::version_of_payload(payload)),
-        "hscan" if scan::has_no_values(args) => 4,
+        "hscan" if scan::has_no_values(args) => scan::WITH_NO_VALUES,
         _ => 1,
     };
     spec.version.max(of_arguments)

@@ -13,6 +13,9 @@ use crate::keyspace::{Flow, Keyspace, Kind, Order, Point};
 /// How many elements a page looks at if the call does not say.
 const DEFAULT_COUNT: usize = 10;
 
+/// The cluster version from which `HSCAN` accepts `NOVALUES`.
+pub(super) const WITH_NO_VALUES: u16 = 4;
+
 const INVALID_CURSOR: Stop = Stop::text("ERR invalid cursor");
 
 /// The arguments of a scan, from the cursor on.

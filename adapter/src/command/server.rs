@@ -7,6 +7,9 @@ use crate::command::{Call, Flags, Group, Handler, InnerCall, Keys, Spec, arg, re
 use crate::error::Outcome;
 use crate::keyspace::Keyspace;
 
+/// The cluster version from which `MIGRATE` and its counterpart `RESTORE-ASKING` exist.
+pub(super) const WITH_MIGRATE: u16 = 4;
+
 /// Answered at any time and quickly: connection commands.
 const QUICK: Flags = Flags::LOADING.or(Flags::STALE).or(Flags::FAST);
 /// As [`QUICK`], and not for scripts.
@@ -103,7 +106,7 @@ pub static COMMANDS: &[Spec] = &[
     // Keys.
     Spec::front("migrate", -6, Group::Generic, Flags::WRITE.or(Flags::MOVABLE_KEYS))
         .keys(Keys::Found(keys_of_migrate))
-        .brought_by(4)
+        .brought_by(WITH_MIGRATE)
         .with(
             Flags::DANGEROUS,
             "2.6.0",

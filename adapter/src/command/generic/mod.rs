@@ -23,6 +23,7 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
+use crate::command::server::WITH_MIGRATE;
 use crate::command::{Flags, Group, Keys, Spec};
 
 pub(crate) use databases::check_databases;
@@ -281,7 +282,7 @@ pub static COMMANDS: &[Spec] = &[
         ]),
     // What a node of Redis Cluster sends while slots are on their way.
     Spec::write("restore-asking", -4, Group::Server, dump::restore)
-        .brought_by(4)
+        .brought_by(WITH_MIGRATE)
         .with(
             Flags::DENYOOM.or(Flags::DANGEROUS).or(Flags::ASKING),
             "3.0.0",

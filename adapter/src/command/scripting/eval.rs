@@ -14,6 +14,9 @@ use crate::command::{Call, ReadRoom, resolve, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
+/// The cluster version from which `FCALL` ignores the case of a function name.
+const WITH_CASELESS_FUNCTIONS: u16 = 4;
+
 const TOO_MANY_KEYS: Stop = Stop::text("ERR Number of keys can't be greater than number of args");
 const NEGATIVE_KEYS: Stop = Stop::text("ERR Number of keys can't be negative");
 const BAD_NUMBER_OF_KEYS: Stop = Stop::text("ERR Bad number of keys provided");
@@ -167,8 +170,10 @@ fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &m
         Named::Function => {
             // Nodes of earlier versions take the name as it is.
             let name = match version {
-                ..4 => Bytes::copy_from_slice(name),
-                4.. => functions::registered(data.view(), name)?.ok_or(NO_SUCH_FUNCTION)?,
+                ..WITH_CASELESS_FUNCTIONS => Bytes::copy_from_slice(name),
+                WITH_CASELESS_FUNCTIONS.. => {
+                    functions::registered(data.view(), name)?.ok_or(NO_SUCH_FUNCTION)?
+                }
             };
             let library = functions::find(data.view(), &name, worker)?.ok_or(NO_SUCH_FUNCTION)?;
             Ok(Runs::Function(library, name))

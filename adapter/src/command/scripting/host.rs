@@ -30,6 +30,13 @@ const NOT_ALLOWED: Stop = Stop::text("ERR This Redis command is not allowed from
 const READ_ONLY: Stop = Stop::text("ERR Write commands are not allowed from read-only scripts.");
 const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:' are reserved");
 
+/// The cluster version from which `ZSCAN` in a script returns a small sorted set in score order.
+const WITH_ORDERED_ZSCAN: u16 = 4;
+/// The cluster version from which `SORT` in a script does not depend on the stored order of a set.
+const WITH_SCRIPT_SORT: u16 = 4;
+/// The cluster version from which scripts may call `WAIT`.
+const WITH_WAIT: u16 = 4;
+
 /// The cluster version from which on scripts may call all commands that wait, which do not wait there.
 const WITH_ALL_THAT_WAIT: u16 = 4;
 /// Those that they may not call before.
@@ -201,8 +208,8 @@ impl<'r, 'k> Commands<'r, 'k> {
             Handler::Read(run) => {
                 // What a script reads decides what it writes: every node must read the same.
                 let run = match (spec.name, self.terms.version) {
-                    ("zscan", ..4) => zscan_in_hash_order,
-                    ("sort_ro", 4..) => sort_ro_for_script,
+                    ("zscan", ..WITH_ORDERED_ZSCAN) => zscan_in_hash_order,
+                    ("sort_ro", WITH_SCRIPT_SORT..) => sort_ro_for_script,
                     _ => run,
                 };
                 let keyspace = Metered::new(self.data.view(), self.terms.version);
@@ -225,7 +232,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         match spec.handler {
             Handler::Write(run) => {
                 let run = match (spec.name, self.terms.version) {
-                    ("sort", 4..) => sort_for_script,
+                    ("sort", WITH_SCRIPT_SORT..) => sort_for_script,
                     ("publish" | "spublish", ..WITH_SHARED_STATE) => publish_uncounted,
                     _ => run,
                 };
@@ -265,7 +272,7 @@ impl<'r, 'k> Commands<'r, 'k> {
                 self.room.take(reply?)
             }
             // It does not wait there, and no other node can be asked.
-            ("wait", [_, count, timeout]) if self.terms.version >= 4 => {
+            ("wait", [_, count, timeout]) if self.terms.version >= WITH_WAIT => {
                 arg::int(count).and(arg::int(timeout)).map(|_| Reply::Integer(0))
             }
             ("waitaof", [_, local, replicas, timeout]) => {

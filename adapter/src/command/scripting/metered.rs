@@ -28,6 +28,8 @@ const FAR: u64 = 64 * 1024;
 
 /// From this cluster version on, ranks in sorted sets have a price of their own, whatever a node's storage does for them.
 const WITH_RANKS: u16 = 5;
+/// The cluster version from which testing for a hash field is not charged for the size of its value.
+const WITH_CHEAP_FIELD_LOOKUP: u16 = 4;
 
 /// See the module. `K` borrows a keyspace.
 pub(super) struct Metered<K> {
@@ -176,7 +178,7 @@ where
 
     fn hash_has(&self, key: &[u8], field: &[u8]) -> Outcome<bool> {
         // The value was looked at as well.
-        if self.version < 4 {
+        if self.version < WITH_CHEAP_FIELD_LOOKUP {
             Ok(self.hash_get(key, field)?.is_some())
         } else {
             Ok(self.hash_meta(key, field)?.is_some())

@@ -24,9 +24,12 @@ use crate::command::{self, Call, Flags, Spec, text};
 use crate::error::Outcome;
 use crate::keyspace::KeyspaceMut;
 
+/// The cluster version from which `raft.xrestore` exists.
+const WITH_XRESTORE: u16 = 5;
+
 /// The row of the command table.
 pub(super) const COMMAND: Spec = Spec::write("raft.xrestore", -4, command::Group::Stream, xrestore)
-    .brought_by(5)
+    .brought_by(WITH_XRESTORE)
     .with(
         Flags::DENYOOM,
         "7.2.0",

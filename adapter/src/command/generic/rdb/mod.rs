@@ -41,6 +41,8 @@ const WRITTEN_VERSION: u16 = 10;
 const NEWEST_VERSION_BEFORE: u16 = 11;
 /// The RDB version of Redis 7.4: the newest that was read before cluster version 5, and that of field deadlines.
 const NEWEST_VERSION: u16 = 12;
+/// The cluster version from which `RESTORE` accepts RDB version 12, streams and expiring hash fields.
+const WITH_RDB_12: u16 = 4;
 /// Bytes of the footer.
 const FOOTER: usize = 2 + 8;
 
@@ -116,7 +118,7 @@ pub(in crate::command) fn version_of(payload: &[u8]) -> u16 {
     let is_new_type = is_new_type || stream::is_stream(payload, Dialect::Redis74);
     let footer = payload.split_last_chunk::<8>().and_then(|(checked, _)| checked.last_chunk::<2>());
     let is_new_version = footer.is_some_and(|version| u16::from_le_bytes(*version) > NEWEST_VERSION_BEFORE);
-    if is_new_type || is_new_version { 4 } else { 1 }
+    if is_new_type || is_new_version { WITH_RDB_12 } else { 1 }
 }
 
 /// Adds the footer.
