@@ -33,7 +33,7 @@ pub enum ImportError {
     #[error("{0}")]
     NothingToImport(String),
     /// Somebody writes to it.
-    #[error("{0}; let nobody write to it meanwhile, and begin again")]
+    #[error("{0}; stop all writers and retry")]
     Changed(String),
     /// It does not answer something whole.
     #[error("key '{key}': {reason}")]
@@ -47,6 +47,6 @@ pub enum ImportError {
     #[error(transparent)]
     Index(#[from] StorageError),
     /// Whoever took the data has gone.
-    #[error("it was broken off")]
+    #[error("it was aborted")]
     BrokenOff,
 }

@@ -48,7 +48,7 @@ pub fn dangers_given(config: &ClusterConfig, acl_needs_login: bool) -> Vec<Strin
         let open = open.join(" and ");
         found.push(if listen.protected_mode {
             format!(
-                "no password is set, so clients of other machines are refused at {open} (protected mode): set \
+                "no password is set, so remote clients are refused at {open} (protected mode): set \
                  listen.password, or listen on 127.0.0.1"
             )
         } else {
@@ -60,8 +60,8 @@ pub fn dangers_given(config: &ClusterConfig, acl_needs_login: bool) -> Vec<Strin
     }
     if cluster.enabled && cluster.secret.is_empty() && is_open(listen.raft) {
         found.push(format!(
-            "cluster.secret is empty: anybody who reaches listen.raft ({}) can pass for a member, and read and change \
-             all data; set cluster.secret, or listen on 127.0.0.1",
+            "cluster.secret is empty: anybody who reaches listen.raft ({}) can impersonate a member, and \
+             read and change all data; set cluster.secret, or listen on 127.0.0.1",
             listen.raft
         ));
     }
@@ -84,8 +84,8 @@ fn placeholders(loaded: &Loaded) -> Result<(), ConfigError> {
         if PLACEHOLDERS.iter().any(|placeholder| value.starts_with(placeholder)) {
             return Err(loaded.error(
                 name,
-                "is the placeholder of an example, which everybody knows; put one of your own in its place, such as \
-                 `head -c 24 /dev/urandom | base64` makes",
+                "is the placeholder of an example and is public; generate your own, for example with `head \
+                 -c 24 /dev/urandom | base64`",
             ));
         }
     }
@@ -103,7 +103,7 @@ fn timing(loaded: &Loaded) -> Result<(), ConfigError> {
     if raft.election_timeout_max <= raft.election_timeout_min {
         return Err(loaded.error(
             "raft.election_timeout_max",
-            "must be more than raft.election_timeout_min, or nodes stand for election at the same moment",
+            "must be more than raft.election_timeout_min, or nodes start elections at the same moment",
         ));
     }
     Ok(())
@@ -113,13 +113,13 @@ fn addresses(loaded: &Loaded) -> Result<(), ConfigError> {
     let listen = &loaded.config.listen;
     let same = |a: std::net::SocketAddr, b: std::net::SocketAddr| a == b && a.port() != 0;
     if loaded.config.cluster.enabled && same(listen.resp, listen.raft) {
-        return Err(loaded.error("listen.raft", format!("{} is listen.resp as well", listen.raft)));
+        return Err(loaded.error("listen.raft", format!("{} is also listen.resp", listen.raft)));
     }
     let mut taken = vec![listen.resp, listen.raft];
     for (name, address) in [("listen.http", listen.http), ("listen.sentinel", listen.sentinel)] {
         let Some(address) = address else { continue };
         if taken.iter().any(|other| same(address, *other)) {
-            return Err(loaded.error(name, format!("{address} is another listener's address as well")));
+            return Err(loaded.error(name, format!("{address} is also another listener's address")));
         }
         taken.push(address);
     }
@@ -129,7 +129,7 @@ fn addresses(loaded: &Loaded) -> Result<(), ConfigError> {
 fn files(loaded: &Loaded) -> Result<(), ConfigError> {
     let config = &loaded.config;
     if config.audit.file.is_some() && config.audit.file == config.log.file {
-        return Err(loaded.error("audit.file", "is log.file as well: each is put aside when it is full"));
+        return Err(loaded.error("audit.file", "is also log.file: the two files are rotated separately"));
     }
     Ok(())
 }
@@ -149,19 +149,19 @@ fn encryption(loaded: &Loaded) -> Result<(), ConfigError> {
         if is_missing(&files.cert_file) {
             return error(
                 "cert_file",
-                "must be set where TLS is spoken; `raft-proxy cert` makes one to try it with",
+                "must be set when TLS is enabled; `raft-proxy cert` creates test certificates",
             );
         }
         if is_missing(&files.key_file) {
-            return error("key_file", "must be set where a certificate is");
+            return error("key_file", "must be set together with a certificate");
         }
         if is_missing(&files.ca_file) && (section == "tls_raft" || own.client_auth != ClientAuth::Off) {
-            return error("ca_file", "must be set: others' certificates are checked by it");
+            return error("ca_file", "must be set to verify peer certificates");
         }
         if own.client_auth == ClientAuth::Off && own.auth_clients_user != CertificateUser::Off {
             return error(
                 "auth_clients_user",
-                "needs client_auth: nobody is asked for a certificate without it",
+                "needs client_auth: without it, clients are not asked for a certificate",
             );
         }
     }
@@ -177,9 +177,8 @@ fn membership(loaded: &Loaded) -> Result<(), ConfigError> {
         return alone(loaded);
     }
     if !cluster.join.is_empty() {
-        return Err(
-            loaded.error("cluster.join", "is for a node without cluster.members: those form a cluster")
-        );
+        return Err(loaded
+            .error("cluster.join", "cannot be combined with cluster.members, which forms a new cluster"));
     }
     if cluster.members.len() > MAX_MEMBERS {
         return Err(loaded.error("cluster.members", format!("names more than {MAX_MEMBERS} members")));
@@ -197,7 +196,7 @@ fn membership(loaded: &Loaded) -> Result<(), ConfigError> {
     }
     match loaded.config.own_id() {
         0 => {
-            return Err(loaded.error("node.id", "must be set: it says which of cluster.members this node is"));
+            return Err(loaded.error("node.id", "must be set to this node's id in cluster.members"));
         }
         id if !ids.contains(&id) => {
             return Err(loaded.error("node.id", format!("{id} is not among cluster.members")));
@@ -205,12 +204,13 @@ fn membership(loaded: &Loaded) -> Result<(), ConfigError> {
         _ => {}
     }
     if cluster.secret.is_empty() && !cluster.other_secret.is_empty() {
-        return Err(loaded.error("cluster.other_secret", "is for a node that has cluster.secret, too"));
+        return Err(loaded.error("cluster.other_secret", "requires cluster.secret"));
     }
     if cluster.members.len() > 1 && cluster.secret.is_empty() {
         return Err(loaded.error(
             "cluster.secret",
-            "must be set, equal on all members: without it anybody who reaches listen.raft could write",
+            "must be set to the same value on all members: without it anybody who reaches listen.raft could \
+             write",
         ));
     }
     Ok(())
@@ -249,7 +249,7 @@ fn alone(loaded: &Loaded) -> Result<(), ConfigError> {
         return Err(loaded.error("cluster.join", format!("names more than {MAX_MEMBERS} nodes")));
     }
     if !cluster.join.is_empty() && cluster.secret.is_empty() {
-        return Err(loaded.error("cluster.secret", "must be set, and be that of the cluster, to join one"));
+        return Err(loaded.error("cluster.secret", "must be set to the cluster's secret to join it"));
     }
     Ok(())
 }
@@ -324,7 +324,7 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
             ),
             (
                 format!("{GOOD}[listen]\nraft = \"127.0.0.1:6400\"\n"),
-                "cluster.conf:8: listen.raft: 127.0.0.1:6400 is listen.resp as well",
+                "cluster.conf:8: listen.raft: 127.0.0.1:6400 is also listen.resp",
             ),
         ] {
             assert_eq!(error_of(&text), wanted);
@@ -348,7 +348,7 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
         let with_secret = format!("{join}secret = \"0123456789abcdef\"\n");
         assert_eq!(load(&with_secret).unwrap().config.cluster.join, ["a:1", "b:2"]);
         let both = GOOD.replace("[cluster]", "[cluster]\njoin = [\"a:1\"]");
-        assert!(error_of(&both).contains("cluster.join: is for a node without cluster.members"));
+        assert!(error_of(&both).contains("cluster.join: cannot be combined with cluster.members"));
     }
 
     #[test]
@@ -386,14 +386,14 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
     #[test]
     fn the_two_logs_have_files_of_their_own() {
         let same = format!("{GOOD}[log]\nfile = \"a\"\n[audit]\nfile = \"a\"\n");
-        assert!(error_of(&same).contains("audit.file: is log.file as well"), "{}", error_of(&same));
+        assert!(error_of(&same).contains("audit.file: is also log.file"), "{}", error_of(&same));
     }
 
     #[test]
     fn another_secret_needs_one_that_it_stands_beside() {
         let text = "[cluster]\nother_secret = \"0123456789abcdef\"\nmembers = [\"1=a:1\"]\n";
         assert!(
-            error_of(text).contains("cluster.other_secret: is for a node that has"),
+            error_of(text).contains("cluster.other_secret: requires cluster.secret"),
             "{}",
             error_of(text)
         );

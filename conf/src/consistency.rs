@@ -89,13 +89,13 @@ pub enum ConsistencyError {
     #[error("unknown consistency level '{0}', it must be {names}", names = Consistency::NAMES)]
     Unknown(String),
     /// `bounded` without a bound.
-    #[error("the level bounded needs a bound in milliseconds")]
+    #[error("the bounded level needs a bound in milliseconds")]
     NoBound,
     /// A bound beyond [`MAX_STALENESS`].
     #[error("a bound is at most {} ms", MAX_STALENESS.as_millis())]
     LongBound,
     /// A bound with a level that has none.
-    #[error("the level {0} has no bound, only bounded has")]
+    #[error("the level {0} takes no bound; only bounded does")]
     BoundOfAnother(Consistency),
     /// The bound is no duration.
     #[error("the bound must be {0}")]
@@ -136,8 +136,8 @@ mod tests {
                 "",
                 "unknown consistency level '', it must be linearizable, lease, session, bounded or eventual",
             ),
-            ("bounded", "the level bounded needs a bound in milliseconds"),
-            ("eventual 5", "the level eventual has no bound, only bounded has"),
+            ("bounded", "the bounded level needs a bound in milliseconds"),
+            ("eventual 5", "the level eventual takes no bound; only bounded does"),
             ("bounded 5 6", "'bounded 5 6' has more than a level and a bound"),
             ("bounded soon", "the bound must be a duration such as \"200ms\" or \"5s\", from 0s to 1440m"),
         ] {

@@ -10,8 +10,8 @@ const WIDTH: usize = 100;
 /// The whole reference, as a commented `cluster.conf`.
 pub fn reference() -> String {
     let mut page = String::from(
-        "# Every option of cluster.conf with its default. A flag is stronger than an environment variable, and\n\
-         # that is stronger than this file.\n",
+        "# Every option of cluster.conf with its default. A flag overrides an environment variable, \
+         which\n# overrides this file.\n",
     );
     for (section, about) in SECTIONS {
         // Writing to a String cannot fail.

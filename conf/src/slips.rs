@@ -26,8 +26,8 @@ pub fn objections(loaded: &Loaded) -> Vec<ConfigError> {
         let value = (option.get)(&loaded.config);
         // Kiwi's password is Kiwi's choice.
         let reason = if option.section != "storage" && SAMPLES.contains(&&*value) {
-            "is a sample from the manual, which everybody knows; use one of your own, such as \
-             `head -c 24 /dev/urandom | base64` makes"
+            "is a sample from the manual and is public; generate your own, for example with `head -c 24 \
+             /dev/urandom | base64`"
         } else {
             invisible_character(&value)?
         };

@@ -213,9 +213,7 @@ pub fn members(text: &str) -> Result<Vec<Member>, Expected> {
 /// Reads seeds separated by commas: `a:1,_raft._tcp.example`.
 pub fn seeds(text: &str) -> Result<Vec<String>, Expected> {
     let wanted = |item: &str| {
-        Expected::from(format!(
-            "a list of addresses written host:port, or of names of SRV records; {item:?} is none"
-        ))
+        Expected::from(format!("a list of host:port addresses or SRV record names; {item:?} is neither"))
     };
     let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
     items.map(|item| seed(item).map_err(|_| wanted(item))).collect()

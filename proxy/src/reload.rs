@@ -372,7 +372,7 @@ mod tests {
         fs::write(&path, text.replace('1', "2") + "[node]\nid = 5\n").unwrap();
         let changes = reloader.reload().unwrap();
         assert_eq!(changes.made, ["raft.keep_entries: 7 -> 2"]);
-        assert_eq!(changes.refused, ["node.id (it says who the node is)"]);
+        assert_eq!(changes.refused, ["node.id (it identifies the node)"]);
         assert_eq!((keep(), reloader.live().load().node.id), (2, 0));
     }
 

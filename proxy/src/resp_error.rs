@@ -128,12 +128,12 @@ impl RespError for DigestError {
     fn text(&self) -> Cow<'static, str> {
         match self {
             Self::Passed { applied } => {
-                format!("ERR this node has applied {applied} already; ask for an index ahead of that").into()
+                format!("ERR this node has already applied index {applied}; request a later index").into()
             }
             Self::Late { applied, index } => {
-                format!("TIMEOUT this node has applied {applied} so far, not {index}").into()
+                format!("TIMEOUT this node has applied up to index {applied}, not yet {index}").into()
             }
-            Self::Busy => format!("BUSY digests at {MOST_AWAITED} indices are awaited already").into(),
+            Self::Busy => format!("BUSY digests at {MOST_AWAITED} indices are already pending").into(),
             Self::Storage(error) => format!("ERR {error}").into(),
         }
     }
@@ -144,13 +144,13 @@ impl RespError for TakeError {
         match self {
             Self::Read(error) => error.text(),
             Self::Behind => "ERR the storage is being rebuilt; ask again later, or another node".into(),
-            Self::Busy => format!("BUSY {MOST} snapshots are being read already").into(),
+            Self::Busy => format!("BUSY {MOST} snapshots are already being read").into(),
             Self::Unknown => format!(
                 "ERR there is no such snapshot; its connection was closed, or it was not read for {} seconds",
                 IDLE.as_secs()
             )
             .into(),
-            Self::Beyond => "ERR the snapshot is shorter than that".into(),
+            Self::Beyond => "ERR the offset is past the end of the snapshot".into(),
             Self::NotWritten(_) | Self::File(_) => format!("ERR {self}").into(),
         }
     }
@@ -176,10 +176,10 @@ mod tests {
             (&ReadError::Joining, "NOCLUSTER No Raft Cluster (joining now)"),
             (&ChangeError::Refused(text("no")), "ERR no"),
             (&ChangeError::Busy(text("add 4")), "ERR a membership change is in progress: add 4"),
-            (&DigestError::Busy, "BUSY digests at 16 indices are awaited already"),
+            (&DigestError::Busy, "BUSY digests at 16 indices are already pending"),
             (&DigestError::Storage(storage), "ERR storage holds damaged data: a key"),
             (&TakeError::Read(ReadError::NoLeader), "CLUSTERDOWN No raft leader"),
-            (&TakeError::Busy, "BUSY 4 snapshots are being read already"),
+            (&TakeError::Busy, "BUSY 4 snapshots are already being read"),
         ];
         for (error, text) in errors {
             assert_eq!(error.reply(), Reply::error(text));

@@ -29,7 +29,7 @@ pub const OVERHEAD: usize = LENGTH + HEADER + CRC;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// The frame is longer than the bytes at hand.
-    #[error("the entry is cut short: {needed} bytes are needed and {have} are there")]
+    #[error("the entry is truncated: expected {needed} bytes, found {have}")]
     Cut {
         /// Bytes that the frame needs.
         needed: usize,
@@ -37,7 +37,7 @@ pub enum CodecError {
         have: usize,
     },
     /// The frame is too short to be one.
-    #[error("the entry's length is impossible: {0} bytes")]
+    #[error("the entry has an invalid length: {0} bytes")]
     Length(usize),
     /// The bytes are not those that were written.
     #[error("the entry is damaged: its checksum does not match")]

@@ -131,7 +131,7 @@ impl Consensus for Direct {
             }
             Err(error) => {
                 // The storage is at an unknown place: what it would answer from here on may be wrong.
-                tracing::error!(%error, "the storage has failed; the process ends");
+                tracing::error!(%error, "the storage has failed; the process exits");
                 failure::fail(format!("the storage has failed: {error}"));
                 std::future::pending().await
             }

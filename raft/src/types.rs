@@ -96,7 +96,7 @@ impl From<Peer> for StoredPeer {
 
 /// A word about a member that this program does not know: a newer one has written it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("of a member it says {0:?}, which this program does not know")]
+#[error("a member has the attribute {0:?}, which this binary does not support")]
 pub struct UnknownWord(String);
 
 impl TryFrom<StoredPeer> for Peer {

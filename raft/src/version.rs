@@ -76,8 +76,8 @@ const CURRENT: u16 = 5;
 /// Data, or a log, of a cluster whose version this program does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the cluster has been finalized at version {found}, and this program knows versions up to {newest}: \
-     run the newer program on this node"
+    "the cluster has been finalized at version {found}, but this binary supports versions up to {newest}: \
+     run the newer binary on this node"
 )]
 pub struct TooNew {
     /// The cluster's version.

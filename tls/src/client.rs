@@ -21,7 +21,7 @@ pub struct Client(Arc<ClientConfig>);
 
 impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("a client of TLS")
+        f.write_str("a TLS client")
     }
 }
 

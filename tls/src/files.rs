@@ -86,7 +86,7 @@ fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = read(path)?;
     if fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & OTHERS != 0) {
-        tracing::warn!(file = %path.display(), "a private key can be read by others: chmod 600");
+        tracing::warn!(file = %path.display(), "a private key is readable by other users: chmod 600");
     }
     let is_encrypted = text.contains("-----BEGIN ENCRYPTED") || text.contains("Proc-Type: 4,ENCRYPTED");
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
@@ -102,9 +102,7 @@ fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 pub(crate) fn authorities(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in chain(path)? {
-        roots
-            .add(certificate)
-            .map_err(|error| wrong(path, &format!("has no authority's certificate: {error}")))?;
+        roots.add(certificate).map_err(|error| wrong(path, &format!("has no CA certificate: {error}")))?;
     }
     Ok(roots)
 }
@@ -147,7 +145,7 @@ fn read(path: &Path) -> Result<String, TlsError> {
 }
 
 fn malformed(path: &Path, error: &pem::Error) -> TlsError {
-    wrong(path, &format!("is no PEM file: {error}"))
+    wrong(path, &format!("is not a PEM file: {error}"))
 }
 
 fn wrong(path: &Path, reason: &str) -> TlsError {

@@ -68,12 +68,12 @@ impl Port {
             return Ok(Stream::plain(stream));
         };
         let client = files.current().client.clone();
-        let client = client.ok_or_else(|| refused("there is no authority to check other nodes by"))?;
+        let client = client.ok_or_else(|| refused("there is no CA to verify other nodes with"))?;
         let name = name_of(address).map_err(refused)?;
         let stream = Stream::called(TlsConnector::from(client).connect(name, stream).await?);
         match stream.node() {
             Some(other) if node != 0 && other != node => {
-                Err(refused(format!("its certificate is that of node {other}, not of node {node}")))
+                Err(refused(format!("its certificate is for node {other}, not for node {node}")))
             }
             _ => Ok(stream),
         }

@@ -103,7 +103,7 @@ impl Watched {
         if let Some(next) = state.waiting.take_if(|next| is_broken || next.out_of_date().is_none()) {
             self.loaded.store(Arc::new(next));
             self.publish();
-            tracing::info!(port = self.name, "the certificates were read anew");
+            tracing::info!(port = self.name, "the certificates were reloaded");
         } else if state.warned.elapsed() < DAY {
             return;
         }
@@ -116,7 +116,7 @@ impl Watched {
         let read = Loaded::read(&self.settings);
         if let Some(error) = read.as_ref().map_or_else(|error| Some(error.to_string()), Loaded::out_of_date) {
             tracing::error!(
-                port = self.name, %error, "the certificates cannot be used: those before them stay in force"
+                port = self.name, %error, "the new certificates cannot be used: keeping the previous ones"
             );
         }
         read.ok()

@@ -127,8 +127,7 @@ impl Stream {
                         }
                         (1, _) if !*takes_plain => {
                             self.0 = State::Failed;
-                            let reason =
-                                "it is not encrypted, and this port takes encrypted connections only";
+                            let reason = "it is not encrypted, and this port requires TLS";
                             return Poll::Ready(Err(io::Error::new(ErrorKind::InvalidData, reason)));
                         }
                         _ => State::Plain(new),
@@ -136,9 +135,7 @@ impl Stream {
                 }
                 State::Accepting(accepting, port, address) => {
                     let accepted = ready!(accepting.as_mut().poll(cx))
-                        .unwrap_or_else(|_| {
-                            Err(io::Error::new(ErrorKind::TimedOut, "it was not finished in time"))
-                        })
+                        .unwrap_or_else(|_| Err(io::Error::new(ErrorKind::TimedOut, "it timed out")))
                         .inspect_err(|error| refused::tell(port, *address, error));
                     self.0 = State::Failed;
                     self.0 = State::Encrypted(Box::new(accepted?.into()));

@@ -112,10 +112,7 @@ impl Writer {
     fn finish_background_write(&mut self) -> Result<(), StorageError> {
         let Some(thread) = self.background_write.take() else { return Ok(()) };
         thread.join().unwrap_or_else(|_| {
-            Err(StorageError::Engine {
-                what: "write records",
-                reason: "its thread has ended early".to_owned(),
-            })
+            Err(StorageError::Engine { what: "write records", reason: "its thread exited early".to_owned() })
         })
     }
 

@@ -77,7 +77,7 @@ impl DataDir {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 if !self.generations()?.is_empty() {
                     return Err(damaged(
-                        "it holds data, but CURRENT, which says which is in use, is missing",
+                        "it holds data, but CURRENT, which names the active generation, is missing",
                     ));
                 }
                 self.switch_to(0)?;

@@ -16,7 +16,7 @@ pub enum OpenError {
         dir: PathBuf,
     },
     /// A later program wrote it.
-    #[error("{} has format {found}; this program knows formats up to {known}", dir.display())]
+    #[error("{} has format {found}; this binary supports formats up to {known}", dir.display())]
     Format {
         /// The directory.
         dir: PathBuf,
@@ -91,7 +91,7 @@ impl OpenError {
 
 /// The error for stored bytes that do not decode.
 pub(crate) fn damaged(what: &str) -> crate::Stop {
-    StorageError::Corrupt(format!("{what} has an unknown form")).into()
+    StorageError::Corrupt(format!("{what} has an unknown format")).into()
 }
 
 /// Turns a stop into a storage error, where no command is running that could answer it.
@@ -101,7 +101,7 @@ pub(crate) fn storage_error(stop: Stop) -> StorageError {
         Stop::Error(reason) => StorageError::Engine { what: "read its content", reason: reason.into_owned() },
         Stop::Pending => StorageError::Engine {
             what: "read its content",
-            reason: "the content changed meanwhile".to_owned(),
+            reason: "the content changed concurrently".to_owned(),
         },
     }
 }

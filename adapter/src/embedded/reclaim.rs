@@ -43,14 +43,14 @@ impl Reclaimer {
         let work = move |is_stopping: &AtomicBool| {
             let began = Instant::now();
             if let Err(error) = store.merge_files(|| is_stopping.load(Ordering::Acquire)) {
-                tracing::warn!(%error, "the room of removed data is not given back for now");
+                tracing::warn!(%error, "cannot reclaim the space of deleted data for now");
             }
             let took = began.elapsed().max(Duration::from_millis(1));
             let mut last = lock(&last);
             (last.is_running, last.rests_until) = (false, Instant::now().checked_add(took * REST));
         };
         if let Err(error) = self.thread.run("reclaim", work) {
-            tracing::warn!(%error, "no thread to give back the room of removed data");
+            tracing::warn!(%error, "cannot start the thread that reclaims disk space");
             *lock(&self.last) = Last::default();
         }
     }

@@ -58,8 +58,9 @@ impl Recounter {
                 *lock(&shared) = Progress { is_running: false, exact };
             };
             let started = self.thread.run("recount", work);
-            progress.is_running =
-                started.inspect_err(|error| tracing::warn!(%error, "no thread to measure the data")).is_ok();
+            progress.is_running = started
+                .inspect_err(|error| tracing::warn!(%error, "cannot start the thread that measures the data"))
+                .is_ok();
         }
         None
     }

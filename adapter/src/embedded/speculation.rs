@@ -95,7 +95,7 @@ impl Speculator {
             let results = jobs.iter().filter_map(|job| match execute(&store, job, version, &cancelled) {
                 Ok(result) => Some((job.place, result)),
                 Err(reason) => {
-                    tracing::debug!(?reason, "a long command will be executed in its turn");
+                    tracing::debug!(?reason, "a long command will be executed in log order");
                     None
                 }
             });

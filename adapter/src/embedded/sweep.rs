@@ -51,7 +51,7 @@ impl Sweeper {
                     Ok(Turn::More) => thread::sleep(PAUSE),
                     Ok(Turn::Later) => thread::sleep(LONG_PAUSE),
                     Err(error) => {
-                        tracing::warn!(%error, "what was in a flushed database is not removed for now");
+                        tracing::warn!(%error, "cannot delete the contents of a flushed database for now");
                         is_running.store(false, Ordering::Release);
                         return;
                     }
@@ -59,7 +59,7 @@ impl Sweeper {
             }
         };
         if let Err(error) = self.thread.run("sweep", work) {
-            tracing::warn!(%error, "no thread to remove what was in a flushed database");
+            tracing::warn!(%error, "cannot start the thread that deletes flushed databases");
             self.is_running.store(false, Ordering::Release);
         }
     }

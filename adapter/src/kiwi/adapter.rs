@@ -538,19 +538,9 @@ impl Adapter for KiwiAdapter {
             }
             None => {
                 let paused = self.control.paused_for().map(|left| {
-                    format!(
-                        ", in {} s: until then an earlier request may still take effect",
-                        left.as_secs() + 1
-                    )
+                    format!(", in {} s, because an earlier request may still take effect", left.as_secs() + 1)
                 });
-                (
-                    true,
-                    format!(
-                        "{} changes to be carried over{}",
-                        self.pending_changes(),
-                        paused.unwrap_or_default()
-                    ),
-                )
+                (true, format!("{} changes pending{}", self.pending_changes(), paused.unwrap_or_default()))
             }
             Some(reason) => (false, self.import.progress.sentence().unwrap_or_else(|| reason.to_owned())),
         };

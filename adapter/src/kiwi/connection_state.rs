@@ -40,7 +40,7 @@ impl ConnectionState {
 
 /// The message for a value that should be on Kiwi and is not.
 pub(super) fn missing_value_message(id: &ValueId) -> String {
-    format!("a value of key '{}' is not there any more", id.key.escape_ascii())
+    format!("a value of key '{}' is missing", id.key.escape_ascii())
 }
 
 /// Passes word of a value that a reader did not find on Kiwi, though it must be there, to the write-behind worker.

@@ -143,8 +143,8 @@ pub(super) async fn read(client: &Client, state: &WorkerState) -> Result<Ownersh
         let sequence: u64 = sequence.parse().unwrap_or(0);
         if sequence < state.sequence {
             return Ok(Ownership::Behind(format!(
-                "{} has the data of flush {sequence} and not of flush {}: it has lost its newest writes, or an older copy was \
-                 put in its place",
+                "{} has the data of flush {sequence}, not of flush {}: it has lost its newest writes, or \
+                 was replaced by an older copy",
                 client.address(),
                 state.sequence
             )));
@@ -167,8 +167,8 @@ async fn unmarked(client: &Client, is_adopted: bool) -> Result<Ownership, Reques
         return Ok(Ownership::Empty);
     }
     let reason = format!(
-        "{address} holds data without this node's mark; give the node an empty Kiwi (FLUSHALL, or another data-dir), or \
-         make that data the cluster's: RAFT.CLUSTER INIT ADOPT on this node"
+        "{address} holds data without this node's ownership marker; give the node an empty Kiwi (FLUSHALL, \
+         or another data-dir), or adopt the data with RAFT.CLUSTER INIT ADOPT on this node"
     );
     Ok(if is_adopted { Ownership::Adopted(reason) } else { Ownership::Unmarked(reason) })
 }

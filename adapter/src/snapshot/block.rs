@@ -139,12 +139,12 @@ impl<R: Read> BlockReader<R> {
     /// Checks that nothing follows but the end mark and the end of the input.
     pub(super) fn finish(&mut self) -> Result<(), StorageError> {
         if self.at < self.raw.len() || self.read_block()? {
-            return Err(malformed("data behind the trailer"));
+            return Err(malformed("data after the trailer"));
         }
         let mut byte = [0];
         match read_some(&mut self.input, &mut byte)? {
             0 => Ok(()),
-            _ => Err(malformed("bytes behind the end")),
+            _ => Err(malformed("bytes after the end")),
         }
     }
 
@@ -166,7 +166,7 @@ impl<R: Read> BlockReader<R> {
         let number = |at: usize| u32::from_le_bytes([frame[at], frame[at + 1], frame[at + 2], frame[at + 3]]);
         let (raw, packed) = (number(0) as usize, number(4) as usize);
         if raw > BLOCK || packed > MAX_PACKED || (raw == 0) != (packed == 0) {
-            return Err(malformed("a block of an impossible length"));
+            return Err(malformed("a block with an invalid length"));
         }
         self.packed.resize(packed, 0);
         read_exact(&mut self.input, &mut self.packed)?;
@@ -181,16 +181,20 @@ impl<R: Read> BlockReader<R> {
         }
         self.decompressor
             .decompress_to_buffer(&self.packed, &mut self.raw)
-            .map_err(|error| malformed(format!("a block does not unpack: {error}")))?;
+            .map_err(|error| malformed(format!("a block cannot be decompressed: {error}")))?;
         self.raw_bytes += raw as u64;
-        if self.raw.len() == raw { Ok(true) } else { Err(malformed("a block unpacks to another length")) }
+        if self.raw.len() == raw {
+            Ok(true)
+        } else {
+            Err(malformed("a block decompresses to the wrong length"))
+        }
     }
 }
 
 /// Fills `buffer`, or says that the stream is cut short.
 pub(super) fn read_exact(input: &mut impl Read, buffer: &mut [u8]) -> Result<(), StorageError> {
     input.read_exact(buffer).map_err(|error| match error.kind() {
-        ErrorKind::UnexpectedEof => malformed("cut short"),
+        ErrorKind::UnexpectedEof => malformed("truncated"),
         _ => StorageError::Engine { what: "read a snapshot", reason: error.to_string() },
     })
 }

@@ -116,7 +116,7 @@ impl<R: Read> SnapshotReader<R> {
         let deadline = match (self.blocks.array()?, u64::from_le_bytes(self.blocks.array()?)) {
             ([0], 0) => None,
             ([1], deadline) => Some(deadline),
-            _ => return Err(malformed("a deadline of an unknown form")),
+            _ => return Err(malformed("a deadline in an unknown format")),
         };
         let revision = match self.header.version {
             Version::First => 0,
@@ -231,7 +231,7 @@ fn take_bytes(
 ) -> Result<(), StorageError> {
     let length = u32::from_le_bytes(blocks.array()?) as usize;
     if length > most {
-        return Err(malformed(format!("an item of {length} bytes, where {most} are the most")));
+        return Err(malformed(format!("an item of {length} bytes, but the maximum is {most}")));
     }
     blocks.take(length, into)
 }
@@ -244,7 +244,7 @@ pub fn read_header(input: &mut impl Read) -> Result<Header, StorageError> {
     let number = rest.get_u16_le();
     let newest = Version::NEWEST as u16;
     let version = Version::of(number).ok_or_else(|| {
-        malformed(format!("version {number} is unknown; this program reads versions up to {newest}"))
+        malformed(format!("version {number} is unknown; this binary reads versions up to {newest}"))
     })?;
     let length = rest.get_u32_le() as usize;
     if length > MAX_HEADER {
@@ -258,7 +258,7 @@ pub fn read_header(input: &mut impl Read) -> Result<Header, StorageError> {
         return Err(malformed("the checksum of the header does not match"));
     }
     parse_header(version, Bytes::from(whole).slice(PREFIX..))
-        .ok_or_else(|| malformed("a header of an unknown form"))
+        .ok_or_else(|| malformed("a header in an unknown format"))
 }
 
 fn parse_header(version: Version, mut rest: Bytes) -> Option<Header> {

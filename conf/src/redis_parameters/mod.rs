@@ -48,14 +48,14 @@ const LONG: Form = Number(0, i64::MAX);
 const PORT: Form = Number(0, 65_535);
 const BYTES: Form = Memory(0);
 
-const ADVERTISED: &str = "advertise.resp says what clients are told, and is read when the node starts";
-const CONSISTENCY: &str = "raft.consistency says which reads a node answers by itself";
-const ELECTIONS: &str = "raft.election_timeout_min says it, and is read when the node starts";
-const KEEPALIVE: &str = "a silent client is looked after every 300 seconds";
-const MAJORITY: &str = "a write is always on a majority of the nodes, and waits for no other number";
-const NO_TLS: &str = "the options of [tls] say what is spoken";
+const ADVERTISED: &str = "set advertise.resp instead, which is read at startup";
+const CONSISTENCY: &str = "raft.consistency decides which reads a node serves locally";
+const ELECTIONS: &str = "set raft.election_timeout_min instead, which is read at startup";
+const KEEPALIVE: &str = "idle clients are probed every 300 seconds";
+const MAJORITY: &str = "a write always waits for a majority of the nodes";
+const NO_TLS: &str = "use the options of [tls] instead";
 const OOM_SCORE: &str = "the node leaves that to the operating system";
-const ORDER: &str = "texts are ordered by their bytes, the same on all nodes";
+const ORDER: &str = "strings are ordered by their bytes on all nodes";
 const SOURCE: &str = "the operating system chooses the address";
 const VOTERS: &str = "every voter can be elected";
 

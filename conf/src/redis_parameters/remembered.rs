@@ -31,7 +31,7 @@ impl Remembered {
         let mut all = Self::default();
         for item in text.split(',').filter(|item| !item.trim().is_empty()) {
             let Some((name, value)) = item.split_once('=') else {
-                return Err(format!("parameters of Redis written name=value; {item:?} is none").into());
+                return Err(format!("Redis parameters in the format name=value; {item:?} is not one").into());
             };
             let name = name.trim();
             // It is `limits.eviction_policy`. Files from before that may have the only value that it could have.
@@ -39,11 +39,11 @@ impl Remembered {
                 continue;
             }
             let parameter = by_name(name)
-                .ok_or_else(|| Expected::from(format!("parameters of Redis; {name} is none")))?;
+                .ok_or_else(|| Expected::from(format!("Redis parameters; {name} is not one")))?;
             let value = value.replace("%2C", ",").replace("%25", "%");
             let value = parameter
                 .read(&value)
-                .map_err(|reason| Expected::from(format!("values that {name} can have: {reason}")))?;
+                .map_err(|reason| Expected::from(format!("valid values for {name}: {reason}")))?;
             all.set(parameter, value);
         }
         Ok(all)

@@ -68,7 +68,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
 /// Writes a snapshot of the cluster to standard output; what there is to say of it goes to standard error.
 fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     if std::io::stdout().is_terminal() {
-        let why = "a backup is not for a terminal; give a file's name, or pass it on to another program";
+        let why = "refusing to write a backup to a terminal; give a file name, or a pipe";
         return Err(Failure::Usage(why.to_owned()));
     }
     let passphrase = read_passphrase(args)?;
@@ -80,7 +80,7 @@ fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     let received = receive(&mut client, &mut checked, &NAME_OF_OUTPUT);
     let checked = checked.finish();
     let index = received?;
-    let (survey, bytes) = checked.map_err(Failure::because("the backup is damaged, throw it away"))?;
+    let (survey, bytes) = checked.map_err(Failure::because("the backup is corrupt; discard it"))?;
     compare(&survey, index)?;
     output.finish().map_err(Failure::because(cannot()))?;
     let report = Report::of(Path::new("-"), &survey, bytes)?;
@@ -111,7 +111,7 @@ fn compare(survey: &Survey, announced: u64) -> Result<(), Failure> {
 }
 
 pub(super) fn exists(path: &Path) -> Failure {
-    Failure::Failed(format!("{} exists already; --force replaces it", path.display()))
+    Failure::Failed(format!("{} already exists; --force replaces it", path.display()))
 }
 
 pub(super) fn directory(path: &Path) -> &Path {
@@ -137,11 +137,12 @@ pub(super) fn make_unfinished(path: &Path) -> Result<NamedTempFile, Failure> {
 
 /// A file beside the one that is wanted, which is removed if it is not given its name. Only its owner can read it.
 fn beside(path: &Path) -> Result<NamedTempFile, Failure> {
-    let name = path.file_name().ok_or_else(|| Failure::Usage(format!("{} names no file", path.display())))?;
+    let name =
+        path.file_name().ok_or_else(|| Failure::Usage(format!("{} is not a file name", path.display())))?;
     let mut prefix = name.to_owned();
     prefix.push(".");
     let file = tempfile::Builder::new().prefix(&prefix).suffix(".unfinished").tempfile_in(directory(path));
-    file.map_err(Failure::because(format!("cannot write beside {}", path.display())))
+    file.map_err(Failure::because(format!("cannot write in the directory of {}", path.display())))
 }
 
 /// Reads a snapshot from the node; answers the index that the node said it is of.
@@ -193,7 +194,7 @@ fn number(integer: i64) -> Result<u64, Failure> {
 }
 
 fn strange() -> Failure {
-    Failure::Failed("the node gave an answer of another form; is it of another version?".to_owned())
+    Failure::Failed("the node's reply has an unexpected format; does it run a different version?".to_owned())
 }
 
 /// Gives the file its name, durably.

@@ -19,23 +19,27 @@ const CLIENT: &str = "client";
 /// The command and its arguments.
 pub(super) fn command() -> Command {
     Command::new("cert")
-        .about("Make certificates for TLS: an authority, one for each node, one for clients")
+        .about("Create TLS certificates: a CA, one for each node, and one for clients")
         .arg(
             Arg::new("dir")
                 .required(true)
                 .value_name("DIR")
                 .value_parser(value_parser!(PathBuf))
-                .help("Where they go; an authority that is there already signs the new ones"),
+                .help("The output directory; an existing CA in it signs the new certificates"),
         )
-        .arg(Arg::new("node").long("node").value_name("ID=HOST[,HOST]").action(ArgAction::Append).help(
-            "A node, with the names and addresses at which others reach it; may be given several times",
-        ))
+        .arg(
+            Arg::new("node")
+                .long("node")
+                .value_name("ID=HOST[,HOST]")
+                .action(ArgAction::Append)
+                .help("A node, with the host names and addresses at which it is reached; may be repeated"),
+        )
         .arg(
             Arg::new("client")
                 .long("client")
                 .value_name("NAME")
                 .action(ArgAction::Append)
-                .help("A client, by a name of its own; `client` if nothing else is asked for"),
+                .help("A client's name; `client` if no other certificate is requested"),
         )
 }
 
@@ -73,7 +77,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     println!(
         "redis-cli --tls --cacert {dir}/{AUTHORITY}.pem --cert {dir}/{CLIENT}.pem --key {dir}/{CLIENT}-key.pem"
     );
-    println!("Keep {AUTHORITY}-key.pem away from the nodes: whoever has it can make more.");
+    println!("Keep {AUTHORITY}-key.pem away from the nodes: anyone who has it can issue certificates.");
     Ok(())
 }
 
@@ -96,7 +100,7 @@ pub(super) fn authority(dir: &Path) -> Result<Authority, Failure> {
 pub(super) fn write(dir: &Path, name: &str, issued: &Issued) -> Result<(), Failure> {
     let (certificate, key) = (dir.join(format!("{name}.pem")), dir.join(format!("{name}-key.pem")));
     if let Some(there) = [&certificate, &key].into_iter().find(|path| path.exists()) {
-        return Err(Failure::Usage(format!("{} is there already", there.display())));
+        return Err(Failure::Usage(format!("{} already exists", there.display())));
     }
     private::write(&key, &issued.key)?;
     private::write(&certificate, &issued.certificate)

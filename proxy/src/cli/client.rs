@@ -26,7 +26,7 @@ pub(super) struct Login {
 impl Login {
     /// One that knows the nodes by this authority.
     pub(super) fn by(ca: &Path) -> Result<Self, Failure> {
-        let tls = tls::client::Client::new(ca, None).map_err(Failure::because("cannot speak TLS"))?;
+        let tls = tls::client::Client::new(ca, None).map_err(Failure::because("cannot set up TLS"))?;
         Ok(Self { tls: Some(tls), ..Self::default() })
     }
 
@@ -158,7 +158,7 @@ impl Client {
             BytesFrame::BulkString(bytes) | BytesFrame::SimpleString(bytes) => {
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }
-            _ => Err(Failure::Failed(format!("{}: not a text", args.join(" ")))),
+            _ => Err(Failure::Failed(format!("{}: not a string", args.join(" ")))),
         }
     }
 

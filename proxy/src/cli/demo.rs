@@ -76,7 +76,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let program = match (backend.as_str(), program) {
         ("kiwi", program) => Some(kiwis::find(program)?),
         (_, None) => None,
-        (_, Some(_)) => return Err(Failure::Usage("--kiwi-bin goes with --backend kiwi".to_owned())),
+        (_, Some(_)) => return Err(Failure::Usage("--kiwi-bin requires --backend kiwi".to_owned())),
     };
     let stop = stop::flag()?;
     let consoles = console::ports(count, port, &check_ports(count, port, program.is_some())?)?;
@@ -252,7 +252,7 @@ fn make_certificates(dir: &Path, count: u16) -> Result<PathBuf, Failure> {
         if !dir.join(format!("{name}.pem")).exists() {
             let hosts = ["127.0.0.1", "localhost"].map(str::to_owned);
             let issued = authority.issue(&name, &hosts, Some(id.into()));
-            cert::write(&dir, &name, &issued.map_err(Failure::because("cannot make a certificate"))?)?;
+            cert::write(&dir, &name, &issued.map_err(Failure::because("cannot create a certificate"))?)?;
         }
     }
     Ok(dir)
@@ -361,7 +361,7 @@ fn summary(nodes: &[DemoNode], login: &Login) -> String {
 /// Says which nodes have ended, and how to start them again.
 fn note_ended(nodes: &mut [DemoNode], line: &ProgressBar) -> Result<(), Failure> {
     for node in nodes.iter_mut().filter(|node| !node.ended) {
-        let status = node.child.try_wait().map_err(Failure::because("cannot look at a node"))?;
+        let status = node.child.try_wait().map_err(Failure::because("cannot check a node's process"))?;
         let Some(status) = status else { continue };
         node.ended = true;
         let again = format!("raft-proxy serve --config {}", node.config.display());

@@ -71,7 +71,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         return Err(Failure::Usage("--drop-field-ttls needs --for redis-7.0".to_owned()));
     } else if is_piped && io::stdout().is_terminal() {
         return Err(Failure::Usage(
-            "an RDB file is not for a terminal; give a file name, or a pipe".to_owned(),
+            "refusing to write an RDB file to a terminal; give a file name, or a pipe".to_owned(),
         ));
     } else if !is_piped && !force && path.symlink_metadata().is_ok() {
         return Err(backup::exists(path));

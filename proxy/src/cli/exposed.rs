@@ -46,10 +46,12 @@ pub(super) fn secrets(loaded: &Loaded) -> Vec<String> {
 /// That a file with a secret is open to others.
 pub(super) fn file(what: &str, path: &Path) -> String {
     let path = path.display();
-    format!("{what} is in {path}, which others on this machine can read or change: chmod 600 {path}")
+    format!("{what} is in {path}, which other users on this machine can read or change: chmod 600 {path}")
 }
 
 /// That a secret was given as an argument.
 pub(super) fn argument(flag: &str, variable: &str) -> String {
-    format!("others on this machine can read what {flag} says, as all arguments: give it as {variable}")
+    format!(
+        "other users on this machine can read the value of {flag} in the process list: set {variable} instead"
+    )
 }

@@ -19,11 +19,11 @@ pub(super) fn login() -> [Arg; 6] {
         Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help)
     };
     [
-        Arg::new("user").long("user").value_name("NAME").help("The user to log in as; default if not given"),
+        Arg::new("user").long("user").value_name("NAME").help("The user to log in as; `default` if omitted"),
         password(),
-        Arg::new("tls").long("tls").action(ArgAction::SetTrue).requires("cacert").help("Speak TLS"),
-        file("cacert", "The authorities that the nodes' certificates are checked by; implies --tls"),
-        file("cert", "The certificate that this client shows").requires("key").requires("cacert"),
+        Arg::new("tls").long("tls").action(ArgAction::SetTrue).requires("cacert").help("Use TLS"),
+        file("cacert", "The CAs that verify the nodes' certificates; implies --tls"),
+        file("cert", "The client certificate").requires("key").requires("cacert"),
         file("key", "Its private key").requires("cert"),
     ]
 }
@@ -34,7 +34,7 @@ pub(super) fn passphrase() -> Arg {
         .long("passphrase-file")
         .value_name("FILE")
         .value_parser(value_parser!(PathBuf))
-        .help("The file with the passphrase that the backup is encrypted with, in the format of age")
+        .help("The file with the backup's encryption passphrase (age format)")
 }
 
 /// The passphrase that the command line names a file of.

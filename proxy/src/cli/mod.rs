@@ -137,17 +137,17 @@ fn command() -> Command {
                     .help("Stop when standard input is closed, as when the parent process has died"),
             ),
         ))
-        .subcommand(settings::add(Command::new("check").about("Check a configuration and do nothing else")))
+        .subcommand(settings::add(Command::new("check").about("Validate a configuration and exit")))
         .subcommand(
             Command::new("config")
-                .about("About the configuration")
+                .about("Print reference information")
                 .subcommand_required(true)
                 .subcommand(Command::new("reference").about("Print every option with its default"))
                 .subcommand(Command::new("metrics").about("Print every metric")),
         )
         .subcommand(
             Command::new("status")
-                .about("Show the nodes of a cluster; exits with 2 if none leads")
+                .about("Show the nodes of a cluster; exits with 2 if there is no leader")
                 .arg(
                     Arg::new("addr")
                         .long("addr")
@@ -193,7 +193,7 @@ fn command() -> Command {
         )
         .subcommand(settings::add(
             Command::new("restore")
-                .about("Make the data directory of a node of a new cluster from a backup")
+                .about("Create the data directory of a new cluster's node from a backup")
                 .arg(Arg::new("file").value_name("FILE").required(true).help("The backup"))
                 .arg(passphrase())
                 .arg(
@@ -201,7 +201,7 @@ fn command() -> Command {
                         .long("dir")
                         .value_name("DIR")
                         .conflicts_with("node.data_dir")
-                        .help("The directory to make, if it is not node.data_dir"),
+                        .help("The directory to create, instead of node.data_dir"),
                 ),
         ))
         .subcommand(archive::command())
@@ -213,18 +213,21 @@ fn command() -> Command {
         .subcommand(reset_access::command())
         .subcommand(settings::add(
             Command::new("recover")
-                .about("Make this node, which must not run, a cluster of its own: for a cluster that lost its majority")
+                .about(
+                    "Turn this stopped node into a single-node cluster, after a permanent loss of the \
+                     majority",
+                )
                 .arg(
                     Arg::new("unsafe")
                         .long("unsafe")
                         .action(ArgAction::SetTrue)
-                        .help("Confirm that what only the other members have is given up"),
+                        .help("Confirm that writes held only by the other members are lost"),
                 ),
         ))
         .subcommand(
-            Command::new("snapshot").about("About snapshot files").subcommand_required(true).subcommand(
+            Command::new("snapshot").about("Work with snapshot files").subcommand_required(true).subcommand(
                 Command::new("inspect")
-                    .about("Check a snapshot or backup file whole, and show what it holds")
+                    .about("Verify a snapshot or backup file, and summarize its contents")
                     .arg(Arg::new("file").value_name("FILE").required(true).help("The file"))
                     .arg(passphrase())
                     .arg(json()),
@@ -234,7 +237,7 @@ fn command() -> Command {
             Command::new("demo")
                 .about("Run a whole cluster on this machine, to try things out")
                 .arg(
-                    number("nodes", "N", "3", "How many nodes, 1 to 7; as many as DIR holds if not given")
+                    number("nodes", "N", "3", "The number of nodes, 1 to 7; by default, the number in DIR")
                         .value_parser(value_parser!(u16).range(1..=7)),
                 )
                 .arg(
@@ -242,7 +245,8 @@ fn command() -> Command {
                         "port",
                         "PORT",
                         "6400",
-                        "The first node's client port; the others follow, the Raft ports 10000 above, those of Kiwis 1000",
+                        "The first node's client port; other nodes use the next ports. Raft ports are 10000 \
+                         higher, Kiwi ports 1000",
                     )
                     .value_parser(value_parser!(u16).range(1024..=55000)),
                 )
@@ -250,13 +254,13 @@ fn command() -> Command {
                     Arg::new("tls")
                         .long("tls")
                         .action(ArgAction::SetTrue)
-                        .help("Speak TLS, with clients and between the nodes, by certificates made for it"),
+                        .help("Use TLS for clients and between the nodes, with generated certificates"),
                 )
                 .arg(
                     Arg::new("dir")
                         .long("dir")
                         .value_name("DIR")
-                        .help("Keep everything in this directory; a temporary one if not given"),
+                        .help("Keep all files in this directory; by default, a temporary one"),
                 )
                 .arg(
                     Arg::new("backend")
@@ -264,14 +268,17 @@ fn command() -> Command {
                         .value_name("KIND")
                         .default_value("embedded")
                         .value_parser(["embedded", "kiwi", "memory"])
-                        .help("The storage; that of DIR if not given"),
+                        .help("The storage; by default, the one in DIR"),
                 )
                 .arg(
                     Arg::new("kiwi-bin")
                         .long("kiwi-bin")
                         .value_name("PATH")
                         .value_parser(value_parser!(std::path::PathBuf))
-                        .help("The Kiwi of --backend kiwi, started once for each node; the one in PATH if not given"),
+                        .help(
+                            "The Kiwi binary for --backend kiwi, started once for each node; by default, \
+                             the one in PATH",
+                        ),
                 ),
         )
 }

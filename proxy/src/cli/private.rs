@@ -35,11 +35,11 @@ pub(super) fn is_of_a_node(path: &Path) -> bool {
 pub(super) fn close_directory(path: &Path) {
     match close(path) {
         Ok(true) => {
-            tracing::info!(directory = %path.display(), "the data directory was open to others, and is 0700 now");
+            tracing::info!(directory = %path.display(), "the data directory was accessible to other users; its mode is now 0700");
         }
         Ok(false) => {}
         Err(error) => {
-            tracing::warn!(%error, directory = %path.display(), "the data directory cannot be closed to others");
+            tracing::warn!(%error, directory = %path.display(), "cannot restrict the permissions of the data directory");
         }
     }
 }

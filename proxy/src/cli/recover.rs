@@ -9,10 +9,10 @@ use super::{private, settings};
 use crate::audit::{Audit, Kind};
 use crate::telemetry;
 
-const WARNING: &str = "recover makes this node the only member of a new cluster. What the other members have committed and \
-    this node has not is lost, and they must never run again as members of the old cluster that clients use. It is for a \
-    cluster whose majority is lost for good, on the node that has most of the log (see raft-proxy status). To do it, give \
-    --unsafe";
+const WARNING: &str = "recover makes this node the only member of a new cluster. Writes that only the other members have \
+     committed are lost, and those members must never serve clients as the old cluster again. Use it only \
+     if the majority is permanently lost, on the node with the longest log (see raft-proxy status). To \
+     proceed, give --unsafe";
 
 /// Recovers the node that the configuration names, if that was confirmed.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
@@ -35,8 +35,8 @@ fn recover(config: &ClusterConfig) -> Result<(), Failure> {
     })?;
     private::close_directory(&config.node.data_dir);
     println!("Node {} is the only member of the new cluster {}.", done.node, done.new_cluster);
-    println!("The cluster {} is given up; its members were {:?}.", done.old_cluster, done.old_members);
-    println!("What was done is written in {}.", done.record.display());
+    println!("The cluster {} is abandoned; its members were {:?}.", done.old_cluster, done.old_members);
+    println!("The recovery is recorded in {}.", done.record.display());
     println!("Start the node; add others with empty data directories and new ids.");
     Ok(())
 }

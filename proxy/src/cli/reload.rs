@@ -69,7 +69,7 @@ async fn reload(reloader: &Arc<Reloader>, why: &str) {
 /// Reloads whenever the file has other content. For ever; ends at once if the file cannot be watched.
 pub(super) async fn watch(reloader: Arc<Reloader>) {
     let Some(path) = reloader.file().map(Path::to_path_buf) else {
-        tracing::warn!("node.watch_config is set, and there is no file to watch");
+        tracing::warn!("node.watch_config is set, but there is no file to watch");
         return;
     };
     let changed = Arc::new(Notify::new());
@@ -80,7 +80,7 @@ pub(super) async fn watch(reloader: Arc<Reloader>) {
             return;
         }
     };
-    tracing::info!(file = %path.display(), "the configuration file is watched");
+    tracing::info!(file = %path.display(), "watching the configuration file");
     let mut known = text(&path).await;
     loop {
         changed.notified().await;

@@ -72,9 +72,9 @@ impl Ports {
 }
 
 /// What somebody is told who has said nothing of where the node's data shall be.
-const NO_FILE: &str = "there is no configuration: give --config FILE, a cluster.conf (examples/ has some, and `raft-proxy \
-    config reference` prints every option), or say by flags or environment what the node shall be, and with \
-    --node-data-dir where its data shall be. `raft-proxy demo` runs a whole cluster on this machine, to try things out";
+const NO_FILE: &str = "there is no configuration: give --config FILE (examples/ has some, and `raft-proxy config reference` \
+     prints every option), or set options with flags or environment variables, including --node-data-dir. \
+     `raft-proxy demo` runs a whole cluster on this machine, to try things out";
 
 /// Runs a node until it is told to stop.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
@@ -136,7 +136,7 @@ fn watch_strangers(audit: &Audit) {
         let (port, address, reason) = (refused.port, refused.address, refused.explain());
         let quiet = told.iter().find(|(known, _)| *known == port);
         if let Some(untold) = quiet.and_then(|(_, quiet)| quiet.line()) {
-            tracing::warn!(port, %address, %reason, untold, "a handshake of TLS has failed");
+            tracing::warn!(port, %address, %reason, untold, "a TLS handshake failed");
         }
         let what = format!("{port}: handshake of TLS");
         let outcome = Outcome::Failed(&reason);

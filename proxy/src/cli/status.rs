@@ -53,8 +53,8 @@ fn why_leaderless(members: &[MemberStatus]) -> Option<String> {
     }
     let starting = nodes().find(|node| node.role == Role::Starting);
     Some(starting.map_or_else(
-        || "no node leads".to_owned(),
-        |node| format!("no node leads: node {} is starting and waits for the other members", node.id),
+        || "there is no leader".to_owned(),
+        |node| format!("there is no leader: node {} is starting and waits for the other members", node.id),
     ))
 }
 
@@ -62,7 +62,8 @@ fn why_leaderless(members: &[MemberStatus]) -> Option<String> {
 pub(super) fn ask(address: &str, login: &Login, patience: Duration) -> Result<Vec<MemberStatus>, Failure> {
     let mut client = Client::connect(address, login, patience)?;
     let text = client.text(&["RAFT.STATUS"])?;
-    serde_json::from_str(&text).map_err(Failure::because(format!("{address} gave a status of another form")))
+    serde_json::from_str(&text)
+        .map_err(Failure::because(format!("{address} returned a status in an unexpected format")))
 }
 
 fn row(member: &MemberStatus, last: u64) -> Row {

@@ -171,10 +171,10 @@ async fn options_are_set_all_or_none_under_their_names_and_under_those_of_redis(
             "raft.election-timeout 7",
             failed(
                 "raft.election-timeout",
-                "raft.election_timeout_min: it is given to the log and to consensus when they start",
+                "raft.election_timeout_min: it is passed to the log and to Raft at startup",
             ),
         ),
-        ("port 1", failed("port", "listen.resp: it is told to others, or bound, when the node starts")),
+        ("port 1", failed("port", "listen.resp: it is advertised or bound at startup")),
         (
             "raft.request_timeout never",
             failed(
@@ -259,9 +259,9 @@ async fn a_digest_at_an_index_is_of_exactly_that_index() {
         client_of_alike.ask(&format!("SET a {value}\r\n"), "+OK\r\n").await;
     }
     assert_eq!(at_three, client_of_alike.say("RAFT.DIGEST\r\n").await);
-    let passed = "-ERR this node has applied 6 already; ask for an index ahead of that\r\n";
+    let passed = "-ERR this node has already applied index 6; request a later index\r\n";
     client.ask("RAFT.DIGEST AT 1\r\n", passed).await;
-    client.ask("RAFT.DIGEST AT 9\r\n", "-TIMEOUT this node has applied 6 so far, not 9\r\n").await;
+    client.ask("RAFT.DIGEST AT 9\r\n", "-TIMEOUT this node has applied up to index 6, not yet 9\r\n").await;
     client.ask("RAFT.DIGEST AT -1\r\n", "-ERR value is not an integer or out of range\r\n").await;
     client.ask("RAFT.DIGEST 1\r\n", "-ERR syntax error\r\n").await;
 }
@@ -285,7 +285,7 @@ async fn a_snapshot_is_read_in_pieces_and_stays_as_it_was() {
     };
     let end = format!("*2\r\n$0\r\n\r\n:{length}\r\n");
     client.ask(&format!("RAFT.SNAPSHOT READ {name} {length} 8\r\n"), &end).await;
-    let beyond = "-ERR the snapshot is shorter than that\r\n";
+    let beyond = "-ERR the offset is past the end of the snapshot\r\n";
     client.ask(&format!("RAFT.SNAPSHOT READ {name} {} 8\r\n", length + 1), beyond).await;
     client.ask(&format!("RAFT.SNAPSHOT END {name}\r\n"), "+OK\r\n").await;
     let gone =
@@ -294,7 +294,7 @@ async fn a_snapshot_is_read_in_pieces_and_stays_as_it_was() {
     for _ in 0..4 {
         assert!(client.say("RAFT.SNAPSHOT BEGIN\r\n").await.starts_with("*2"));
     }
-    client.ask("RAFT.SNAPSHOT BEGIN\r\n", "-BUSY 4 snapshots are being read already\r\n").await;
+    client.ask("RAFT.SNAPSHOT BEGIN\r\n", "-BUSY 4 snapshots are already being read\r\n").await;
 }
 
 #[tokio::test]

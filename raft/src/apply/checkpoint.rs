@@ -19,13 +19,13 @@ pub const MOST_AWAITED: usize = 16;
 #[derive(Debug, thiserror::Error)]
 pub enum DigestError {
     /// The node has moved on.
-    #[error("this node has applied {applied} already; ask for an index ahead of that")]
+    #[error("this node has already applied index {applied}; request a later index")]
     Passed {
         /// How far it is.
         applied: u64,
     },
     /// The node has not come that far in time.
-    #[error("this node has applied {applied} so far, not {index}")]
+    #[error("this node has applied up to index {applied}, not yet {index}")]
     Late {
         /// How far it is.
         applied: u64,
@@ -33,7 +33,7 @@ pub enum DigestError {
         index: u64,
     },
     /// The bound is reached.
-    #[error("digests at {MOST_AWAITED} indices are awaited already")]
+    #[error("digests at {MOST_AWAITED} indices are already pending")]
     Busy,
     /// The storage failed.
     #[error("{0}")]
@@ -83,7 +83,7 @@ impl Checkpointer {
             },
         };
         let digest = tokio::task::spawn_blocking(seal).await;
-        Ok(digest.map_err(StorageError::engine("make a digest"))??)
+        Ok(digest.map_err(StorageError::engine("compute a digest"))??)
     }
 
     /// Takes the snapshot at once if the storage is there, else answers who will tell.

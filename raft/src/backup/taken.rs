@@ -42,10 +42,10 @@ pub enum TakeError {
     #[error(transparent)]
     Read(#[from] ReadError),
     /// What reads have seen is not there: the storage is being given again what it has lost.
-    #[error("the storage is being rebuilt; ask again later, or another node")]
+    #[error("the storage is being rebuilt; retry later, or use another node")]
     Behind,
     /// The bound is reached.
-    #[error("{MOST} snapshots are being read already")]
+    #[error("{MOST} snapshots are already being read")]
     Busy,
     /// It has another name, was not read for too long, was ended, or nobody holds it any more.
     #[error(
@@ -54,7 +54,7 @@ pub enum TakeError {
     )]
     Unknown,
     /// The reader has asked for what is behind the end.
-    #[error("the snapshot is shorter than that")]
+    #[error("the offset is past the end of the snapshot")]
     Beyond,
     /// It could not be written.
     #[error("the snapshot cannot be written: {0}")]
@@ -231,7 +231,7 @@ impl Backups {
                 return;
             }
             if until <= Instant::now() {
-                tracing::warn!(name, "a snapshot is given up: nobody has read it for a while");
+                tracing::warn!(name, "discarding a backup snapshot that is no longer being read");
                 // It may have been ended at this moment.
                 drop(self.end(&name));
                 return;
@@ -267,7 +267,7 @@ struct Followed<'a>(&'a Taken, Reserve);
 impl Write for Followed<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.0.given_up.load(Ordering::Relaxed) {
-            return Err(io::Error::other("nobody reads it any more"));
+            return Err(io::Error::other("the reader has disconnected"));
         }
         self.1.admit(bytes.len())?;
         let count = (&self.0.file).write(bytes)?;

@@ -28,7 +28,7 @@ impl fmt::Display for DataId {
 
 /// A text that is no data id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no data id: it has 32 hex digits")]
+#[error("{0:?} is not a data id: expected 32 hex digits")]
 pub struct NoDataId(String);
 
 impl FromStr for DataId {

@@ -91,7 +91,7 @@ pub enum IdentityError {
         cluster_id: String,
     },
     /// The file does not say whose it is.
-    #[error("{} is damaged: {reason}; restore it, or start this node anew with an empty data directory and a new id", path.display())]
+    #[error("{} is damaged: {reason}; restore it, or restart this node with an empty data directory and a new id", path.display())]
     Damaged {
         /// The identity file.
         path: PathBuf,
@@ -99,7 +99,7 @@ pub enum IdentityError {
         reason: Damage,
     },
     /// Written by a newer program.
-    #[error("{} has the version {found}; this program knows versions up to {VERSION}", path.display())]
+    #[error("{} has format version {found}; this binary supports versions up to {VERSION}", path.display())]
     Version {
         /// The identity file.
         path: PathBuf,
@@ -107,19 +107,20 @@ pub enum IdentityError {
         found: u32,
     },
     /// The directory has a log and no identity: it was lost, and with it who may use the log.
-    #[error("data directory {} holds a Raft log and no identity file: it is damaged, or not the directory of this program", directory.display())]
+    #[error("data directory {} holds a Raft log and no identity file: it is damaged, or does not belong to \
+         raft-proxy", directory.display())]
     Missing {
         /// The data directory.
         directory: PathBuf,
     },
     /// A restore into it was begun and not finished.
-    #[error("data directory {} is half restored from a backup: run raft-proxy restore again, which begins anew", directory.display())]
+    #[error("data directory {} is half restored from a backup: run raft-proxy restore again to start over", directory.display())]
     HalfRestored {
         /// The data directory.
         directory: PathBuf,
     },
     /// A recovery of it was begun and not finished.
-    #[error("data directory {} is half recovered: run raft-proxy recover again, which goes on", directory.display())]
+    #[error("data directory {} is half recovered: run raft-proxy recover again to resume", directory.display())]
     HalfRecovered {
         /// The data directory.
         directory: PathBuf,

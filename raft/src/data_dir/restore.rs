@@ -37,13 +37,14 @@ pub enum RestoreError {
     Start(#[from] StartError),
     /// It could be taken for the old cluster.
     #[error(
-        "cluster.id is {0}, the id of the cluster that the backup comes from: nodes of the two could meet. Give the \
-         new cluster another id, or none"
+        "cluster.id is {0}, the id of the cluster that the backup comes from, whose nodes could contact the \
+         new one. Set a different id, or none"
     )]
     SameCluster(String),
     /// There is something already.
     #[error(
-        "{} is not empty: a backup is restored to a directory of its own. To replace a node's data, move it away first",
+        "{} is not empty: a backup must be restored to an empty directory. To replace a node's data, move \
+         it away first",
         .0.display()
     )]
     NotEmpty(PathBuf),

@@ -60,7 +60,9 @@ impl NodeDiscovery {
             addresses.rotate_left(turn);
             race(&addresses).await
         });
-        connected.await.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connecting took too long"))?
+        connected
+            .await
+            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out"))?
     }
 
     /// Whoever answered was not the node that was looked for: the next connection goes to the next address.
@@ -109,7 +111,7 @@ pub(crate) async fn find_seeds(given: &[String]) -> Vec<String> {
         }
         match look_up_service(seed).await {
             Ok(addresses) => found.extend(addresses),
-            Err(error) => tracing::info!(name = seed, %error, "no SRV records are found"),
+            Err(error) => tracing::info!(name = seed, %error, "no SRV records found"),
         }
     }
     found
@@ -156,7 +158,7 @@ async fn race(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
             TcpStream::connect(address).await
         });
     }
-    let mut failed = io::Error::new(io::ErrorKind::NotConnected, "no address answers");
+    let mut failed = io::Error::new(io::ErrorKind::NotConnected, "no address is reachable");
     while let Some(tried) = trying.join_next().await {
         match tried {
             Ok(Ok(stream)) => return Ok(stream),

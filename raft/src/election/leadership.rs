@@ -178,7 +178,7 @@ impl Leadership {
     ) -> Result<Bytes, CallError> {
         let (path, body) = question;
         let Some(pool) = self.peer(leader) else {
-            let (address, reason) = (format!("node {leader}"), "it is no member".to_owned());
+            let (address, reason) = (format!("node {leader}"), "it is not a member".to_owned());
             return Err(CallError::NotSent { address, reason, kind: None });
         };
         pool.call_unless(path, body, deadline, self.lost(leader, patience)).await

@@ -91,13 +91,13 @@ impl Alarms {
     pub(crate) fn raise(&self, kind: Kind, detail: impl fmt::Display) {
         let detail = detail.to_string();
         if self.lock().insert(kind, kind.alarm(&detail)).is_none() {
-            tracing::warn!(alarm = kind.name(), detail, "an alarm is raised");
+            tracing::warn!(alarm = kind.name(), detail, "alarm raised");
         }
     }
 
     pub(crate) fn clear(&self, kind: Kind) {
         if self.lock().remove(&kind).is_some() {
-            tracing::info!(alarm = kind.name(), "an alarm is cleared");
+            tracing::info!(alarm = kind.name(), "alarm cleared");
         }
     }
 

@@ -123,7 +123,7 @@ impl HealthMonitor {
             Some(address) => match Datagrams::bind(address, Key::new(cluster_id, peers.secrets())).await {
                 Ok(datagrams) => Some(Arc::new(datagrams)),
                 Err(error) => {
-                    tracing::warn!(%address, %error, "no UDP port: one-way losses of packets are not told from others");
+                    tracing::warn!(%address, %error, "no UDP port: one-way packet loss cannot be detected");
                     None
                 }
             },
@@ -477,11 +477,7 @@ fn tell_link(node: NodeId, peer: NodeId, was: LinkState, state: LinkState, link:
         tracing::warn!(node, peer, %was, %state, fault, round_trip_us, "link state changed");
     }
     if link.is_some_and(|link| link.fault == Some(Fault::Rejected)) {
-        tracing::warn!(
-            node,
-            peer,
-            "the node there refuses this one: its cluster.id or cluster.secret is another"
-        );
+        tracing::warn!(node, peer, "the peer refuses this node: its cluster.id or cluster.secret differs");
     }
 }
 

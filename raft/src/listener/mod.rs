@@ -106,7 +106,7 @@ impl Acceptor {
             return;
         }
         if let Some(untold) = self.failures.line() {
-            tracing::warn!(port = self.port, %error, untold, "no connection can be accepted");
+            tracing::warn!(port = self.port, %error, untold, "cannot accept a connection");
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -63,10 +63,10 @@ impl Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::TooMany => "all places are taken",
-            Self::TooManyFromAddress => "its address has as many as one address may have",
-            Self::Silent => "it had said nothing, and another one needed its place",
-            Self::Unproven => "it has not proved in time who it is",
+            Self::TooMany => "the connection limit is reached",
+            Self::TooManyFromAddress => "the connection limit for its address is reached",
+            Self::Silent => "it had sent nothing, and a new connection needed its slot",
+            Self::Unproven => "it did not authenticate in time",
         })
     }
 }

@@ -69,7 +69,7 @@ impl Ahead {
         if let Some((upto, keeping)) = self.keeping.take() {
             keeping
                 .join()
-                .map_err(|_| DiskError::Journal("the thread that empties it is gone".to_owned()))??;
+                .map_err(|_| DiskError::Journal("its background thread has exited".to_owned()))??;
             self.kept = upto;
         }
         Ok(())

@@ -28,7 +28,7 @@ pub(super) fn identify(
         ReadError::Io(error) => bad_extent(format!("cannot be read ({error})")),
         ReadError::Damaged => bad_extent("is damaged".to_owned()),
         ReadError::Version(found) => {
-            bad_extent(format!("has the version {found}, which this program does not know"))
+            bad_extent(format!("has version {found}, which this binary does not support"))
         }
     });
     let found = match found {

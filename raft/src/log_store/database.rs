@@ -82,8 +82,7 @@ impl Database {
         }
         if format.is_some_and(|format| format >= WITH_JOURNAL) {
             let data = disk.meta::<DataId>(key::DATA).map_err(damaged)?;
-            let data =
-                data.ok_or_else(|| OpenError::damaged(&disk.path, "it does not know which log it is"))?;
+            let data = data.ok_or_else(|| OpenError::damaged(&disk.path, "it has no log id"))?;
             if format == Some(WITH_JOURNAL) {
                 disk.found = match disk.replay(data) {
                     Err(OpenError::Damaged { .. }) if options.accepts_losses => {
@@ -330,7 +329,7 @@ fn decode(key: &[u8], mut frame: Bytes) -> DiskResult<Entry> {
     let wrong = |reason: String| DiskError::Entry { index, reason };
     let entry = decode_entry(&mut frame).map_err(|error| wrong(error.to_string()))?;
     if entry.log_id.index != index {
-        return Err(wrong(format!("the entry there says that it is entry {}", entry.log_id.index)));
+        return Err(wrong(format!("the entry stored there has index {}", entry.log_id.index)));
     }
     Ok(entry)
 }
@@ -352,7 +351,7 @@ impl Drop for Database {
     fn drop(&mut self) {
         let Some(mut ahead) = self.ahead().take() else { return };
         if let Err(error) = ahead.close() {
-            tracing::warn!(%error, "the Raft log was not put in order at its end");
+            tracing::warn!(%error, "the Raft log was not closed cleanly");
         }
     }
 }

@@ -101,10 +101,10 @@ pub(crate) enum DiskError {
     #[error("its segments cannot be written: {0}")]
     Segments(String),
     /// Nothing may be written.
-    #[error("a write has failed before, or the log is not claimed yet")]
+    #[error("an earlier write has failed, or the log is not claimed yet")]
     Unusable,
     /// The file that says how far the log has been cannot be written.
-    #[error("how far it is cannot be written: {0}")]
+    #[error("its extent file cannot be written: {0}")]
     Extent(String),
 }
 

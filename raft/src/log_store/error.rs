@@ -8,9 +8,9 @@ use adapter::rocksdb_failure::{self, Cause};
 use crate::data_dir::data_id::DataId;
 
 /// What to do about a node that has lost what it has promised.
-const ADVICE: &str = "A node that votes without all that it has acknowledged can undo writes. Put the data directory back as it \
-    was when the node stopped; or remove this node from the cluster (RAFT.NODE REMOVE) and let it join with an empty data \
-    directory and a new id";
+const ADVICE: &str = "A node that votes without all the entries it has acknowledged can lose committed writes. Restore the \
+     data directory to its state when the node stopped, or remove this node from the cluster (RAFT.NODE \
+     REMOVE) and add it back with an empty data directory and a new id";
 
 /// The log cannot be opened. Nothing of it was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,8 +31,9 @@ pub enum OpenError {
     },
     /// What is there is not what was written.
     #[error(
-        "the Raft log in {} is damaged: {reason}; a node that lost its log must not vote again under the same id: \
-         remove it from the cluster and add it anew with an empty data directory and another id",
+        "the Raft log in {} is damaged: {reason}; a node with a lost or corrupt log must not vote again \
+         under the same id: remove it from the cluster and add it back with an empty data directory and a \
+         new id",
         path.display()
     )]
     Damaged {
@@ -42,16 +43,16 @@ pub enum OpenError {
         reason: String,
     },
     /// It was there, and is no more.
-    #[error("the Raft log in {} is gone, or was emptied: the identity file says that there is one. {ADVICE}", path.display())]
+    #[error("the Raft log in {} is missing or was emptied, but the identity file refers to one. {ADVICE}", path.display())]
     Lost {
         /// The log's directory.
         path: PathBuf,
     },
     /// It is not the one that belongs here.
     #[error(
-        "the Raft log in {} is the log {}, and the data directory is that of the log {expected}: they were put together \
-         from several copies. {ADVICE}",
-        path.display(), found.map_or_else(|| "of nobody".to_owned(), |found| found.to_string())
+        "the Raft log in {} has id {}, but the data directory belongs to log {expected}: they come from \
+         different copies. {ADVICE}",
+        path.display(), found.map_or_else(|| "(none)".to_owned(), |found| found.to_string())
     )]
     Foreign {
         /// The log's directory.
@@ -63,8 +64,8 @@ pub enum OpenError {
     },
     /// The directory that it is in does not know of it.
     #[error(
-        "the Raft log in {}, {found}, is not empty, and the identity file beside it is that of a node that never had a log: \
-         they were put together from several copies. {ADVICE}",
+        "the Raft log in {}, {found}, is not empty, but the identity file belongs to a node that never had \
+         a log: they come from different copies. {ADVICE}",
         path.display()
     )]
     Unnamed {
@@ -75,7 +76,8 @@ pub enum OpenError {
     },
     /// It is not all there.
     #[error(
-        "the Raft log in {} was cut, or is an older copy: it ends with {found}, and this node had {known}. {ADVICE}",
+        "the Raft log in {} was truncated, or is an older copy: it ends with {found}, but this node had \
+         {known}. {ADVICE}",
         path.display()
     )]
     Cut {
@@ -87,7 +89,7 @@ pub enum OpenError {
         known: String,
     },
     /// What says how far it was is not there.
-    #[error("{} {reason}: it says how far the Raft log beside it has been. {ADVICE}", path.display())]
+    #[error("{} {reason}: this file records how far the Raft log has been written. {ADVICE}", path.display())]
     Extent {
         /// The file.
         path: PathBuf,
@@ -95,7 +97,7 @@ pub enum OpenError {
         reason: String,
     },
     /// Written by a newer program.
-    #[error("the Raft log in {} has the format {found}; this program knows formats up to {known}", path.display())]
+    #[error("the Raft log in {} has format {found}; this binary supports formats up to {known}", path.display())]
     Format {
         /// The log's directory.
         path: PathBuf,

@@ -117,8 +117,10 @@ impl LogStore {
         let timing = Timing::new();
         let shared =
             Arc::new(Core { options, disk, data, extent, window, durable, early, vote, counters, timing });
-        let writer = Writer::start(Arc::clone(&shared))
-            .map_err(|error| OpenError::Other { path, reason: format!("no thread to write it: {error}") })?;
+        let writer = Writer::start(Arc::clone(&shared)).map_err(|error| OpenError::Other {
+            path,
+            reason: format!("cannot start its writer thread: {error}"),
+        })?;
         Ok(Self { shared, writer: Arc::new(writer), postponed: Postponed::of(data_dir) })
     }
 
@@ -234,7 +236,7 @@ impl LogStore {
         self.writer.send(job(done));
         match told.await {
             Ok(result) => result.map_err(|error| AnyError::new(&error)),
-            Err(_) => Err(AnyError::error("the thread that writes the Raft log is gone")),
+            Err(_) => Err(AnyError::error("the Raft log's writer thread has exited")),
         }
     }
 }

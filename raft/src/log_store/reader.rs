@@ -178,7 +178,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         // A leader that was deposed may still be replicating what its successor has truncated. An error would be
         // fatal to the node; openraft takes nothing for a heartbeat and asks again.
         if start < end && entries.first().map(|entry| entry.log_id.index) != Some(start) {
-            tracing::warn!(index = start, "a log entry to replicate is gone: it was truncated or purged");
+            tracing::warn!(index = start, "a log entry to replicate is missing: it was truncated or purged");
             return Ok(Vec::new());
         }
         Ok(entries)

@@ -126,7 +126,7 @@ impl Thread {
         if self.failure.is_none()
             && let Err(error) = self.shared.extent().sync()
         {
-            tracing::warn!(%error, "how far the Raft log has been could not be put on disk");
+            tracing::warn!(%error, "cannot sync the extent file of the Raft log");
         }
     }
 
@@ -263,7 +263,7 @@ impl Thread {
     fn fail(&mut self, failure: &DiskError) {
         if self.failure.is_none() {
             let path = self.shared.disk.path().display();
-            tracing::error!(%path, %failure, "the Raft log cannot be written: this node stops");
+            tracing::error!(%path, %failure, "the Raft log cannot be written: stopping this node");
             self.failure = Some(failure.clone());
         }
     }

@@ -60,7 +60,7 @@ pub enum ChangeError {
     #[error("no Raft cluster")]
     NoCluster,
     /// It belongs to one already.
-    #[error("it is a member of a cluster already")]
+    #[error("this node is already a member of a cluster")]
     AlreadyMember,
     /// Ids are never used twice.
     #[error("node id has already been used in this cluster")]
@@ -78,7 +78,7 @@ pub enum ChangeError {
     #[error("not committed yet")]
     Unknown,
     /// It has begun for certain, and has not ended in the time that is waited for.
-    #[error("the change goes on, but is not finished yet: {0}")]
+    #[error("the change is still in progress: {0}")]
     GoesOn(String),
     /// `RAFT.TRANSFER_LEADER`: no leader in time.
     #[error("transfer timed out")]
@@ -105,7 +105,7 @@ pub(crate) enum TransferError {
     Learner(NodeId),
     #[error("there is no other voter that could lead")]
     NobodyElse,
-    #[error("leadership is being transferred already")]
+    #[error("a leadership transfer is already in progress")]
     InProgress,
     #[error("transfer timed out")]
     TimedOut,

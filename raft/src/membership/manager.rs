@@ -61,7 +61,7 @@ impl ConfigChangeManager {
         let deadline = Instant::now() + self.timeout();
         let _turn = tokio::time::timeout_at(deadline, self.turn.lock())
             .await
-            .map_err(|_| ChangeError::Busy("a step of it is being committed".to_owned()))?;
+            .map_err(|_| ChangeError::Busy("one of its steps is being committed".to_owned()))?;
         let used = self.used(deadline).await?;
         let members = self.newest_members().await?;
         let accepted = plan::accept(change, &members, &used, |id| self.has_data(id))?;
@@ -73,12 +73,12 @@ impl ConfigChangeManager {
             let alive = self.leadership.alive().await;
             plan::quorum(left, &alive).map_err(|why| {
                 ChangeError::Refused(format!(
-                    "{why}: the cluster would lose its quorum. FORCE does it all the same"
+                    "{why}: the cluster would lose its quorum. Use FORCE to override"
                 ))
             })?;
         }
         if let Some(commit) = accepted.commit {
-            tracing::info!(node = self.id, ?change, "a membership change begins");
+            tracing::info!(node = self.id, ?change, "membership change started");
             self.commit(commit).await?;
             self.nudged.notify_one();
         }
@@ -148,7 +148,7 @@ impl ConfigChangeManager {
             match self.go(&step, &members).await {
                 Ok(()) => self.nudged.notify_one(),
                 Err(error) => {
-                    tracing::warn!(node = self.id, ?step, %error, "a step of a membership change failed; it is tried again");
+                    tracing::warn!(node = self.id, ?step, %error, "a step of a membership change failed; retrying");
                     pause = RETRY;
                 }
             }
@@ -181,7 +181,7 @@ impl ConfigChangeManager {
         let stays = |id: &NodeId| members.get_node(id).is_some_and(|peer| peer.target == TargetRole::Voter);
         let heir = self.transfer.heirs().await.into_iter().find(stays);
         let heir = heir.ok_or_else(|| {
-            ChangeError::Refused(format!("node {} leads, and there is nobody who could instead", self.id))
+            ChangeError::Refused(format!("node {} is the leader, and no other node can take over", self.id))
         })?;
         self.transfer.run(Some(heir), self.timeout(), Manner::Orderly).await?;
         Ok(())
@@ -204,12 +204,7 @@ impl ConfigChangeManager {
         if members.get_joint_config().len() > 1 {
             return Err(ChangeError::Busy("the voters are being changed".to_owned()));
         }
-        tracing::info!(
-            node = id,
-            raft = place.raft,
-            clients = place.resp,
-            "a member's addresses are recorded"
-        );
+        tracing::info!(node = id, raft = place.raft, clients = place.resp, "recorded a member's addresses");
         self.commit(ChangeMembers::SetNodes(BTreeMap::from([(id, place)]))).await
     }
 
@@ -255,7 +250,7 @@ impl ConfigChangeManager {
         // Nobody comes in meanwhile who has not been asked.
         let _turn = tokio::time::timeout_at(deadline, self.turn.lock())
             .await
-            .map_err(|_| ChangeError::Busy("a step of it is being committed".to_owned()))?;
+            .map_err(|_| ChangeError::Busy("one of its steps is being committed".to_owned()))?;
         let (version, newest) = (self.mark(deadline).await?.version, version::newest());
         if version >= newest {
             return Ok(version);
@@ -266,13 +261,15 @@ impl ConfigChangeManager {
                 Some(known) if *known >= newest => {}
                 Some(known) => {
                     return Err(ChangeError::Refused(format!(
-                        "node {id} at {} runs a program that knows versions up to {known}, not {newest}: upgrade it first",
+                        "node {id} at {} supports cluster versions up to {known}, not {newest}: upgrade it \
+                         first",
                         peer.raft
                     )));
                 }
                 None => {
                     return Err(ChangeError::Refused(format!(
-                        "node {id} at {} does not say which versions it knows: it must be up, or be removed first",
+                        "node {id} at {} does not report its supported versions: start it, or remove it \
+                         first",
                         peer.raft
                     )));
                 }
@@ -361,7 +358,7 @@ fn failed(error: Error) -> ChangeError {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ChangeError::NoLeader,
         RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(
             _,
-        ))) => ChangeError::Busy("a step of it is being committed".to_owned()),
+        ))) => ChangeError::Busy("one of its steps is being committed".to_owned()),
         other => ChangeError::Refused(other.to_string()),
     }
 }

@@ -68,7 +68,7 @@ pub(super) fn accept(
         Change::Demote { id, .. } => {
             let peer = members.get_node(id).ok_or(ChangeError::NoSuchNode)?;
             if !voters(members).contains(id) && peer.target == TargetRole::Learner {
-                return refused(format!("node {id} is a learner already"));
+                return refused(format!("node {id} is already a learner"));
             }
             go(*id, peer, TargetRole::Learner, members, "demoted")?
         }
@@ -76,7 +76,7 @@ pub(super) fn accept(
             let peer = members.get_node(id).ok_or(ChangeError::NoSuchNode)?;
             match peer.target {
                 TargetRole::Voter if voters(members).contains(id) => {
-                    return refused(format!("node {id} is a voter already"));
+                    return refused(format!("node {id} is already a voter"));
                 }
                 TargetRole::Voter => Accepted::already(*id),
                 _ => Accepted { commit: Some(set(*id, peer, TargetRole::Voter)), ..Accepted::already(*id) },
@@ -125,7 +125,7 @@ fn add(
             return Ok(Accepted::already(*there));
         }
         if id != *there {
-            return refused(format!("node {there} is at {raft} already"));
+            return refused(format!("node {there} already has the address {raft}"));
         }
     }
     enter(id, raft, members, used)
@@ -142,7 +142,7 @@ fn enter(
         return Err(ChangeError::IdUsed);
     }
     if members.nodes().count() >= MAX_MEMBERS {
-        return refused(format!("the cluster has {MAX_MEMBERS} members, and may not have more"));
+        return refused(format!("the cluster already has the maximum of {MAX_MEMBERS} members"));
     }
     let highest = used.last().copied().max(members.nodes().map(|(id, _)| *id).max()).unwrap_or(0);
     let id = if id == 0 { highest + 1 } else { id };
@@ -192,12 +192,12 @@ pub(super) fn pending(members: &Members) -> Option<(NodeId, String)> {
         let phrase = match (peer.target, voters.contains(id)) {
             (TargetRole::Voter, true) | (TargetRole::Learner, false) => return None,
             (TargetRole::Voter, false) => match replaces(*id, members) {
-                Some(old) => format!("node {id} is taking the place of node {old}"),
+                Some(old) => format!("node {id} is replacing node {old}"),
                 None => format!("node {id} is catching up before it becomes a voter"),
             },
             (TargetRole::Learner, true) => format!("node {id} is being demoted"),
             (TargetRole::Gone, _) => format!("node {id} is being removed"),
-            (TargetRole::ReplacedBy(new), _) => format!("node {new} is taking the place of node {id}"),
+            (TargetRole::ReplacedBy(new), _) => format!("node {new} is replacing node {id}"),
         };
         Some((*id, phrase))
     });
@@ -260,7 +260,7 @@ fn leave(me: NodeId, id: NodeId, voters: &Voters) -> Action {
 
 /// Too few of the voters that there would be answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{answer} of the {of} voters that would be left answer, and {needed} are needed to commit anything")]
+#[error("{answer} of the {of} remaining voters are reachable, and {needed} are needed to commit")]
 pub(super) struct NoQuorum {
     of: usize,
     answer: usize,
@@ -354,7 +354,7 @@ mod tests {
         let refused = quorum(&BTreeSet::from([1, 3]), &alive).unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "1 of the 2 voters that would be left answer, and 2 are needed to commit anything"
+            "1 of the 2 remaining voters are reachable, and 2 are needed to commit"
         );
     }
 

@@ -73,7 +73,7 @@ pub(crate) async fn ended(
     here: impl Fn() -> Option<View>,
 ) -> Result<(), ChangeError> {
     let deadline = Instant::now() + CHANGE_TIMEOUT;
-    let mut what = "nobody leads".to_owned();
+    let mut what = "there is no leader".to_owned();
     loop {
         let view = match leadership.route() {
             Route::Here => here(),
@@ -90,7 +90,7 @@ pub(crate) async fn ended(
             if is_so(change, id, &view) {
                 return Ok(());
             }
-            what = view.pending.unwrap_or_else(|| "it was called off".to_owned());
+            what = view.pending.unwrap_or_else(|| "it was cancelled".to_owned());
         }
         if Instant::now() >= deadline {
             return Err(ChangeError::GoesOn(what));

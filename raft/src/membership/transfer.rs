@@ -212,7 +212,7 @@ impl<C: Consensus> Transfer<C> {
         let pool = self.leadership.peer(target).ok_or(TransferError::NoSuchNode)?;
         let asked = pool.call(path::ELECT, wire::encode_vote(&vote), Instant::now() + ELECTION_TIMEOUT).await;
         if let Err(error) = asked {
-            tracing::info!(target, %error, "the chosen leader cannot be asked to stand");
+            tracing::info!(target, %error, "cannot ask the transfer target to start an election");
         }
         let leader = timeout(ELECTION_TIMEOUT, self.next_leader()).await;
         let leader = leader.map_err(|_| TransferError::TimedOut)?;

@@ -56,7 +56,7 @@ const HUNG_AFTER: u32 = 2;
 
 /// Why a heartbeat is not sent: see [`Durable`].
 #[derive(Debug, thiserror::Error)]
-#[error("this node's disk hangs: another one should lead")]
+#[error("this node's disk is stalled: another node should lead")]
 struct Hung;
 
 /// Why entries are not sent: see [`wire::newer_than_vote`].
@@ -435,7 +435,7 @@ impl Way {
         match self.matched.check(self.target, asked, &answer) {
             Ok(()) => Ok(answer),
             Err(taken_back) => {
-                tracing::error!(%taken_back, "a follower is not believed");
+                tracing::error!(%taken_back, "ignoring a follower's reply");
                 Err(Unreachable::new(&taken_back))
             }
         }
@@ -479,7 +479,7 @@ async fn keep_alive(
         ticks.tick().await;
         // Whatever it answers, the payload's own answer is the one that counts.
         if let Err(error) = way.append(rpc, Vec::new(), Instant::now() + every).await {
-            tracing::debug!(%error, "a heartbeat beside a large payload failed");
+            tracing::debug!(%error, "a heartbeat failed during a large transfer");
         }
     }
 }

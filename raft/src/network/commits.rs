@@ -73,7 +73,7 @@ impl Held {
     async fn send(self) {
         // Whatever becomes of it, the next heartbeat says the same, and openraft hears the answer to that.
         if let Err(error) = self.way.append(&self.append, Vec::new(), Instant::now() + TIMEOUT).await {
-            tracing::debug!(%error, "a follower was not told of a commit");
+            tracing::debug!(%error, "cannot notify a follower of a commit");
         }
     }
 }

@@ -50,7 +50,8 @@ impl Contact {
         if self.is_confirmed(leadership, vote) {
             return Ok(());
         }
-        let reason = "this leader reaches no majority, and lets the others elect".to_owned();
+        let reason =
+            "this leader cannot reach a majority; pausing heartbeats to allow an election".to_owned();
         Err(CallError::NotSent { address: pool.address().to_owned(), reason, kind: None })
     }
 

@@ -139,8 +139,8 @@ impl Matched {
 /// A follower lacks what it has said to have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "node {follower} lacks log entries that it has acknowledged, up to index {matched}: its data directory is an older \
-     copy, or was cut. It gets nothing more"
+    "node {follower} lacks log entries that it has acknowledged, up to index {matched}: its data directory \
+     is an older copy, or was truncated. Replication to it has stopped"
 )]
 pub(crate) struct TakenBack {
     follower: NodeId,

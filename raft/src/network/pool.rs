@@ -57,7 +57,7 @@ pub(crate) enum CallError {
         kind: Option<io::ErrorKind>,
     },
     /// The peer may have seen the request and done what it says.
-    #[error("lost the answer of {address}: {reason}")]
+    #[error("lost the reply from {address}: {reason}")]
     Lost { address: String, reason: String },
     /// The peer has refused the request and done nothing.
     #[error("{address} refuses: {}", refusal(*status, reason))]
@@ -276,7 +276,7 @@ impl Pool {
             }
             (connection, fresh) = self.obtain(stage).await?;
             if connection.version != version {
-                return Err(self.not_sent("another version is spoken there now"));
+                return Err(self.not_sent("the peer's protocol version has changed"));
             }
         }
     }
@@ -366,17 +366,17 @@ impl Pool {
             Verdict::Welcome => return Ok(()),
             Verdict::NoCluster => {
                 self.place.met_a_stranger();
-                return Err(self.not_sent("the node there belongs to no cluster"));
+                return Err(self.not_sent("the peer belongs to no cluster"));
             }
             Verdict::Full => {
-                return Err(self.not_sent("it has no place for one more connection of this node"));
+                return Err(self.not_sent("the peer's connection limit for this node is reached"));
             }
             Verdict::OtherCluster => {
                 (StatusCode::CONFLICT, format!("this node belongs to the cluster {}", met.cluster))
             }
             Verdict::OtherNode => (
                 StatusCode::MISDIRECTED_REQUEST,
-                format!("this is node {}, not the one that was asked for", met.node),
+                format!("this is node {}, not the requested node", met.node),
             ),
         };
         self.place.met_a_stranger();
@@ -451,14 +451,14 @@ impl Pool {
     }
 
     fn silent(&self) -> CallError {
-        self.not_sent("it takes the connection and says nothing")
+        self.not_sent("it accepts the connection but does not respond")
     }
 
     /// The deadline has passed. What has not left this node is not done.
     fn late(&self, stage: &Stage) -> CallError {
         match stage.0.load(Ordering::Relaxed) {
             Stage::CONNECTING => {
-                self.unconnected("no connection in the time for it", Some(io::ErrorKind::TimedOut))
+                self.unconnected("the connection attempt timed out", Some(io::ErrorKind::TimedOut))
             }
             Stage::PROVING => self.silent(),
             _ => self.lost("the deadline has passed"),
@@ -467,7 +467,7 @@ impl Pool {
 
     /// The answer is not waited for any more. What has not left this node is not done.
     fn given_up(&self, stage: &Stage) -> CallError {
-        let reason = "it is not waited for any more";
+        let reason = "the request was cancelled";
         if stage.0.load(Ordering::Relaxed) == Stage::SENT { self.lost(reason) } else { self.not_sent(reason) }
     }
 

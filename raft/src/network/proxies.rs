@@ -37,10 +37,10 @@ pub enum LeaderPlace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unanswered {
     /// The member has not heard it.
-    #[error("the member cannot be asked")]
+    #[error("the member is unreachable")]
     NotSent,
     /// The member may have heard it.
-    #[error("the member has not answered")]
+    #[error("the member did not reply")]
     Unknown,
 }
 

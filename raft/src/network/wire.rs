@@ -179,7 +179,7 @@ pub(crate) fn encode_groups<'a>(
 
 /// Decodes groups of commands for the leader, each with its deadline.
 pub(crate) fn decode_groups(mut body: &[u8]) -> Result<Vec<Forwarded>, Malformed> {
-    let cut = |_| Malformed("cut short".to_owned());
+    let cut = |_| Malformed("truncated".to_owned());
     let process = body.try_get_u64_le().map_err(cut)?;
     let deadline = Reading { process, ms: body.try_get_u64_le().map_err(cut)? };
     let count = body.try_get_u32_le().map_err(cut)?;
@@ -189,7 +189,7 @@ pub(crate) fn decode_groups(mut body: &[u8]) -> Result<Vec<Forwarded>, Malformed
         let commands = body.try_get_u32_le().map_err(cut)?;
         let length = body.try_get_u32_le().map_err(cut)? as usize;
         let Some((bytes, rest)) = body.split_at_checked(length) else {
-            return Err(Malformed("cut short".to_owned()));
+            return Err(Malformed("truncated".to_owned()));
         };
         body = rest;
         let group = CommandBuffer::decode(bytes, commands).map_err(|error| Malformed(error.to_string()))?;

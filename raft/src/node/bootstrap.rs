@@ -105,7 +105,8 @@ impl Candidacy<'_> {
                 tracing::info!(
                     members = self.members.len(),
                     ?waits_for,
-                    "this node is empty: it waits for every member to say that it is empty too, or for a leader"
+                    "this node is empty: waiting for a leader, or for every member to report that it is \
+                     empty too"
                 );
             }
             attempt = attempt.wrapping_add(1);
@@ -173,7 +174,7 @@ fn contradiction(me: &Newcomer, heard: &Answers) -> Option<StartError> {
         return Some(StartError::Removed { node: me.id });
     }
     if let Some((from, _)) = given().find(|(_, said)| said.asker.data.is_some_and(|data| data != me.data)) {
-        let how = format!("node {from} knows it with another data directory");
+        let how = format!("node {from} has recorded a different data directory for it");
         return Some(StartError::Wiped { node: me.id, how });
     }
     let begins = |said: &Introduction| match &said.stage {
@@ -246,7 +247,7 @@ fn by_quorum(
     for config in voters.iter().filter(|config| config.contains(&me.id)) {
         let majority = config.len() / 2 + 1;
         if config.len() - 1 < majority {
-            let how = "nothing is committed in its cluster without it".to_owned();
+            let how = "its cluster cannot commit anything without it".to_owned();
             return Some(Err(StartError::Wiped { node: me.id, how }));
         }
         if config.iter().filter(|id| **id != me.id && knows_no_later(id)).count() < majority {

@@ -173,7 +173,7 @@ impl Campaign {
             if decided || self.elections.has_leader() || !self.may_stand() {
                 return;
             }
-            tracing::info!(%candidate, "a candidate's log is behind this node's: standing for election");
+            tracing::info!(%candidate, "a candidate's log is behind this node's: starting an election");
             if self.stand().await == Tried::Ended {
                 return;
             }
@@ -195,7 +195,7 @@ impl Campaign {
         if !self.may_stand() {
             return Tried::Settled;
         }
-        tracing::info!(node = self.id, "a quorum has no leader either: standing for election");
+        tracing::info!(node = self.id, "pre-vote succeeded: starting an election");
         match self.elections.stand_for_election(&self.raft).await {
             Ok(()) => Tried::Settled,
             Err(_) => Tried::Ended,
@@ -206,8 +206,8 @@ impl Campaign {
         if !self.elections.set_removed() {
             tracing::error!(
                 node = self.id,
-                "this node has been removed from its cluster: stop it. To have it in the cluster again, let it join with \
-                 a new id and an empty data directory"
+                "this node has been removed from its cluster: stop it. To add it back, join with a new id \
+                 and an empty data directory"
             );
         }
     }

@@ -62,7 +62,7 @@ pub(super) async fn check(
         return Ok(());
     }
     against.sort_unstable();
-    let how = format!("the nodes {against:?} have committed other entries up to index {}", committed.index);
+    let how = format!("nodes {against:?} have committed different entries up to index {}", committed.index);
     Err(StartError::Conflict { node: id, how })
 }
 

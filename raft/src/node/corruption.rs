@@ -45,7 +45,7 @@ pub fn note_if_corrupt(config: &ClusterConfig, error: &str) {
 pub(super) fn note(config: &ClusterConfig, members: &[String]) {
     match durable_file::write(&config.node.data_dir.join(CONDEMNED), members.join("\n").as_bytes()) {
         Ok(()) => tracing::warn!("the next start rebuilds this node from its peers, if they have a majority"),
-        Err(error) => tracing::error!(%error, "the corruption cannot be noted"),
+        Err(error) => tracing::error!(%error, "cannot record the corruption"),
     }
 }
 
@@ -66,19 +66,19 @@ pub async fn repair(live: &Live, listener: &TcpListener) -> Result<(), StartErro
             |answer| answer.map_err(|error| error.to_string()),
         )
     } else {
-        Err("that needs cluster.rejoin and the embedded storage".to_owned())
+        Err("it requires cluster.rejoin and the embedded storage".to_owned())
     };
     match answer {
         Ok(joined) => {
             let aside = data_dir.join(format!("corrupt-{}-{}", unix_time().as_secs(), joined.id));
             replacement::vacate(data_dir, &["data"], &aside)?;
-            tracing::warn!(directory = %aside.display(), "the corrupt data is set aside; delete it when it is not needed");
+            tracing::warn!(directory = %aside.display(), "the corrupt data was moved aside; delete it when it is no longer needed");
             replacement::enroll(&config, joined).map(drop)
         }
         Err(reason) => {
             tracing::warn!(
                 reason,
-                "this node cannot be rebuilt from its peers, and starts with the data that it has"
+                "this node cannot be rebuilt from its peers, and starts with its existing data"
             );
             // Without an identity, an earlier start has set some files aside and must be finished.
             if Identity::read(data_dir)?.is_some() {

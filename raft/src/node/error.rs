@@ -35,9 +35,9 @@ pub enum StartError {
     },
     /// Its data is lost.
     #[error(
-        "node {node} has an empty log, or one that begins with a backup, but {how}: its data is lost. \
-         Under this id it could undo writes that were acknowledged. Put its data directory back as it was, or remove the \
-         node (RAFT.NODE REMOVE {node}) and let it join with an empty data directory and a new id"
+        "node {node} has an empty log, or one that begins with a backup, but {how}: its data is lost. Under \
+         this id it could lose acknowledged writes. Restore its data directory, or remove the node \
+         (RAFT.NODE REMOVE {node}) and add it back with an empty data directory and a new id"
     )]
     Wiped {
         /// This node.
@@ -47,9 +47,9 @@ pub enum StartError {
     },
     /// Its data is of an earlier time.
     #[error(
-        "the data directory of node {node} is an older copy, or not its own: {how}. With it this node could undo writes that \
-         were acknowledged. Put its newest data directory back, or remove the node (RAFT.NODE REMOVE {node}) and let it join \
-         with an empty data directory and a new id"
+        "the data directory of node {node} is an older copy, or not its own: {how}. Using it could lose \
+         acknowledged writes. Restore its newest data directory, or remove the node (RAFT.NODE REMOVE \
+         {node}) and add it back with an empty data directory and a new id"
     )]
     OlderCopy {
         /// This node.
@@ -59,9 +59,9 @@ pub enum StartError {
     },
     /// Its storage holds other data than those of the other members.
     #[error(
-        "node {node} holds other data than the other members: {how}. It has computed something else than they have: it runs \
-         another build or another libc, or its memory or its disk fails. Find out why, remove the node (RAFT.NODE REMOVE \
-         {node}) and let it join with an empty data directory and a new id"
+        "node {node} has diverged from the other members: {how}. It runs a different build or libc, or its \
+         memory or disk is faulty. Find the cause, remove the node (RAFT.NODE REMOVE {node}) and add it \
+         back with an empty data directory and a new id"
     )]
     OtherData {
         /// This node.
@@ -71,9 +71,10 @@ pub enum StartError {
     },
     /// It has committed other entries than its cluster.
     #[error(
-        "node {node} has a history that conflicts with its cluster's: {how}. A member was probably started from an older copy \
-         of its data. This node's data is kept, and may hold acknowledged writes that the cluster has lost. Remove the node \
-         (RAFT.NODE REMOVE {node}) and let it join with an empty data directory and a new id"
+        "node {node} has a history that conflicts with its cluster's: {how}. A member was probably started \
+         from an older copy of its data. This node's data is kept, and may hold acknowledged writes that \
+         the cluster has lost. Remove the node (RAFT.NODE REMOVE {node}) and add it back with an empty data \
+         directory and a new id"
     )]
     Conflict {
         /// This node.
@@ -91,8 +92,8 @@ pub enum StartError {
     },
     /// Another founder has another cluster in mind.
     #[error(
-        "node {node} does not begin with what this node begins with: {how}. Members form a cluster only together: give all the \
-         same cluster.members, and restore all from the same backup, or none"
+        "node {node} has a different initial state than this node: {how}. To form a cluster, give all \
+         members the same cluster.members, and restore all from the same backup, or none"
     )]
     OtherBeginning {
         /// The other one.
@@ -102,9 +103,10 @@ pub enum StartError {
     },
     /// Between storage and log something is missing.
     #[error(
-        "the storage has what was applied up to index {applied}, the Raft log begins behind index {begins_behind}, and there is no \
-         snapshot of what lies between: this node's data is not complete. Put its data directory back as it was, or remove \
-         the node from the cluster (RAFT.NODE REMOVE) and let it join with an empty data directory and a new id"
+        "the storage has applied up to index {applied}, the Raft log starts after index {begins_behind}, \
+         and no snapshot covers the gap: this node's data is incomplete. Restore its data directory, or \
+         remove the node from the cluster (RAFT.NODE REMOVE) and add it back with an empty data directory \
+         and a new id"
     )]
     Gap {
         /// How far the storage is.
@@ -114,9 +116,9 @@ pub enum StartError {
     },
     /// Storage and log are not of one node.
     #[error(
-        "the storage has applied another entry at index {applied} than the Raft log has there: they do not belong together. \
-         Put the data directory back as it was, or remove the node from the cluster (RAFT.NODE REMOVE) and let it \
-         join with an empty data directory and a new id"
+        "the storage and the Raft log have different entries at index {applied}: they do not belong \
+         together. Restore the data directory, or remove the node from the cluster (RAFT.NODE REMOVE) and \
+         add it back with an empty data directory and a new id"
     )]
     OtherHistory {
         /// How far the storage is.
@@ -124,8 +126,8 @@ pub enum StartError {
     },
     /// It was a member once.
     #[error(
-        "node {node} was removed from its cluster: an id is never used again. Start it with an empty data directory and \
-         another node.id, and let it join"
+        "node {node} was removed from its cluster, and ids are never reused. Join again with an empty data \
+         directory and a new node.id"
     )]
     Removed {
         /// This node.
@@ -133,9 +135,9 @@ pub enum StartError {
     },
     /// Its log is gone.
     #[error(
-        "the data directory holds what a member has left, but its Raft log is empty: it is lost. Under its id this node could \
-         undo writes that were acknowledged. Put its data directory back as it was, or remove the node from the cluster \
-         (RAFT.NODE REMOVE) and let it join with an empty data directory and a new id"
+        "the data directory holds a member's files, but its Raft log is empty: the log is lost. Under its \
+         id this node could lose acknowledged writes. Restore its data directory, or remove the node from \
+         the cluster (RAFT.NODE REMOVE) and add it back with an empty data directory and a new id"
     )]
     Lost,
 }

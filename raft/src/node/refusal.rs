@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_millis(300);
 /// Durably notes a refusal.
 pub(super) fn note(data_dir: &Path, refusal: &StartError) {
     if let Err(error) = durable_file::write(&data_dir.join(NOTE), refusal.to_string().as_bytes()) {
-        tracing::error!(%error, "the refusal cannot be written down: do not start this node again");
+        tracing::error!(%error, "cannot record the refusal: do not start this node again");
     }
 }
 

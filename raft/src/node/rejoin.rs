@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How a leader that has seen more of a node's log than there is puts it.
 pub(super) fn longer_log(leader: NodeId, seen: u64, end: u64) -> String {
-    format!("node {leader}, which leads, has seen its log up to index {seen}, and it ends at {end}")
+    format!("the leader, node {leader}, has seen its log up to index {seen}, but it ends at {end}")
 }
 
 /// A node that has a log.
@@ -45,7 +45,7 @@ impl Returning {
         if let Some((from, _)) =
             given().find(|(_, said)| said.asker.data.is_some_and(|data| data != self.data))
         {
-            return Some(format!("node {from} knows this node with another data directory"));
+            return Some(format!("node {from} has recorded a different data directory for this node"));
         }
         // A leader that this node has seen deposed may know of entries that its successor had removed.
         let leads = |stage: &Stage| matches!(stage, Stage::Member { leads: true, .. });
@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(returning(4, 9).missing(&heard(4, true, matched(9))), None);
         assert_eq!(
             returning(4, 9).missing(&heard(5, true, matched(10))).as_deref(),
-            Some("node 2, which leads, has seen its log up to index 10, and it ends at 9")
+            Some("the leader, node 2, has seen its log up to index 10, but it ends at 9")
         );
     }
 
@@ -103,7 +103,7 @@ mod tests {
         let other = Asker { data: Some(DataId(9)), ..Asker::default() };
         assert_eq!(
             returning(4, 9).missing(&heard(4, false, other)).as_deref(),
-            Some("node 2 knows this node with another data directory")
+            Some("node 2 has recorded a different data directory for this node")
         );
         let same = Asker { data: Some(DataId(1)), ..Asker::default() };
         assert_eq!(returning(4, 9).missing(&heard(4, false, same)), None);

@@ -97,7 +97,7 @@ pub(super) async fn bound_log(
         let Some(reason) = due(log_bytes, least, footprint, free_disk) else { continue };
         match reason {
             Reason::Log if applied > snapshot => {
-                tracing::info!(log_bytes, "the log has grown: a snapshot is made")
+                tracing::info!(log_bytes, "the log has grown: taking a snapshot")
             }
             Reason::Log => {
                 // The newest snapshot holds everything already.
@@ -110,7 +110,7 @@ pub(super) async fn bound_log(
             Reason::Renewal => {
                 tracing::info!(
                     bytes = footprint.newest.exclusive,
-                    "the snapshot is renewed to free disk space"
+                    "taking a new snapshot to free disk space"
                 );
             }
         }

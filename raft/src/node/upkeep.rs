@@ -165,12 +165,12 @@ pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>) {
     while changes.changed().await.is_ok() {}
     let reason = match &metrics.borrow().running_state {
         Err(fatal) => fatal.to_string(),
-        Ok(()) => "its core has ended unexpectedly".to_owned(),
+        Ok(()) => "its core has stopped unexpectedly".to_owned(),
     };
     if stopping.load(Ordering::Acquire) {
         return;
     }
-    tracing::error!(reason, "Raft has failed; the process ends, start it again once the cause is gone");
+    tracing::error!(reason, "Raft has failed and the process exits; fix the cause and restart it");
     sleep(LAST_WORDS).await;
     if !stopping.load(Ordering::Acquire) {
         failure::fail(format!("Raft has failed: {reason}"));

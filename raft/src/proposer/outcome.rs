@@ -30,7 +30,7 @@ impl Outcome {
             tracing::error!(
                 expected,
                 replies = replies.len(),
-                "the storage has answered another number of replies"
+                "the storage returned the wrong number of replies"
             );
             return vec![Self::Unknown; groups.len()];
         }

@@ -66,10 +66,10 @@ impl RaftLogger {
         let index = asked.last_log_id.map_or(0, |last| last.index);
         let (vote, last_log) = (answer.vote, answer.last_log_id.map_or(0, |last| last.index));
         if answer.vote_granted {
-            tell!(info, "vote_granted", node, term, index, "this node votes for another", candidate, %vote, last_log);
+            tell!(info, "vote_granted", node, term, index, "this node voted for a candidate", candidate, %vote, last_log);
         } else {
             tell!(
-                info, "vote_refused", node, term, index, "this node does not vote for a candidate",
+                info, "vote_refused", node, term, index, "this node rejected a vote request",
                 candidate, %vote, last_log
             );
         }
@@ -78,14 +78,14 @@ impl RaftLogger {
     /// A snapshot of this node's storage is being written.
     pub(crate) fn snapshot_begun(self, at: Option<LogId>) {
         let (term, index) = place(at);
-        tell!(info, "snapshot_begun", self.node, term, index, "a snapshot is being made");
+        tell!(info, "snapshot_begun", self.node, term, index, "creating a snapshot");
     }
 
     /// It is there.
     pub(crate) fn snapshot_made(self, at: Option<LogId>, bytes: u64, took: Duration) {
         let (term, index) = place(at);
         let ms = millis(took);
-        tell!(info, "snapshot_made", self.node, term, index, "a snapshot was made", bytes, ms);
+        tell!(info, "snapshot_made", self.node, term, index, "a snapshot was created", bytes, ms);
     }
 
     /// A follower lacks what the log has no more.
@@ -117,13 +117,13 @@ impl RaftLogger {
     /// A snapshot of the leader has arrived.
     pub(crate) fn snapshot_received(self, at: Option<LogId>, bytes: u64) {
         let (term, index) = place(at);
-        tell!(info, "snapshot_received", self.node, term, index, "a snapshot has arrived", bytes);
+        tell!(info, "snapshot_received", self.node, term, index, "a snapshot was received", bytes);
     }
 
     /// The storage holds what was in it.
     pub(crate) fn snapshot_installed(self, at: Option<LogId>) {
         let (term, index) = place(at);
-        tell!(info, "snapshot_installed", self.node, term, index, "a snapshot is installed");
+        tell!(info, "snapshot_installed", self.node, term, index, "a snapshot was installed");
     }
 }
 

@@ -58,7 +58,7 @@ impl Server {
     async fn answer_frame(&self, caller: Caller, kind: u16, body: Bytes) -> Result<Bytes, Failure> {
         let question = Question::numbered(kind);
         let question =
-            question.ok_or_else(|| Failure(StatusCode::NOT_FOUND, format!("there is no question {kind}")))?;
+            question.ok_or_else(|| Failure(StatusCode::NOT_FOUND, format!("unknown request type {kind}")))?;
         let node = self.node.get().ok_or_else(starting)?;
         node.traffic(caller.node).received(body.len() as u64);
         self.reply(node, caller, question, body).await

@@ -23,7 +23,7 @@ pub(crate) struct ShorterLog;
 
 /// This node has committed other entries than the leader: the node has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node has committed other entries than the leader: it has stopped")]
+#[error("this node has committed different entries than the leader: it has stopped")]
 pub(crate) struct OtherHistory;
 
 /// What is served: a node, as its peers see it.

@@ -157,7 +157,7 @@ impl Server {
         let answer = if caller.joins == [path::JOIN, path::REJOIN].contains(&request.uri().path()) {
             self.route(caller, request).await
         } else {
-            let reason = "who belongs to no cluster may ask to be let in, and nobody else";
+            let reason = "only a node without a cluster may ask to join, and it may make no other request";
             Err(Failure(StatusCode::FORBIDDEN, reason.to_owned()))
         };
         let (status, body) = match answer {
@@ -263,7 +263,7 @@ impl Server {
             path::MEMBERSHIP => Ok(wire::encode(&node.view()).into()),
             path::INTRODUCTION => Ok(wire::encode(&node.introduction(sender)).into()),
             path::STATUS => Ok(wire::encode_status(&node.report(sender)).into()),
-            other => Err(Failure(StatusCode::NOT_FOUND, format!("there is nothing at {other}"))),
+            other => Err(Failure(StatusCode::NOT_FOUND, format!("unknown path {other}"))),
         }
     }
 }

@@ -36,15 +36,15 @@ pub(crate) enum ReceiveError {
     Malformed(#[from] wire::Malformed),
     #[error(transparent)]
     History(#[from] OtherHistory),
-    #[error("another snapshot is arriving")]
+    #[error("another snapshot is being received")]
     Busy,
     #[error("the snapshot cannot be written: {0}")]
     File(#[from] std::io::Error),
     #[error("the snapshot ends after {have} of {expected} bytes")]
     Short { have: u64, expected: u64 },
-    #[error("{have} bytes of this snapshot are here, and it is sent from {from} on")]
+    #[error("{have} bytes of this snapshot were received, but the transfer resumes at {from}")]
     OtherOffset { have: u64, from: u64 },
-    #[error("the snapshot's transfer has stalled")]
+    #[error("the snapshot transfer has stalled")]
     Stalled,
     #[error("the connection failed: {0}")]
     Connection(#[from] hyper::Error),
@@ -93,7 +93,7 @@ impl Receiving {
         let from = have(&partial, &Identity::of(sender, &head));
         if let Some(partial) = partial.as_mut().filter(|_| from > 0) {
             (partial.resumed_at, partial.moved) = (from, Instant::now());
-            tracing::info!(snapshot = %head.meta.snapshot_id, from, "a snapshot's transfer goes on");
+            tracing::info!(snapshot = %head.meta.snapshot_id, from, "resuming a snapshot transfer");
         }
         Ok(wire::encode(&from).into())
     }
@@ -173,7 +173,7 @@ impl Partial {
         while let Some(data) = next {
             let have = self.have + data.len() as u64;
             if have > expected {
-                return Err(wire::Malformed("a snapshot longer than its head says".to_owned()).into());
+                return Err(wire::Malformed("a snapshot longer than its header declares".to_owned()).into());
             }
             reserve.admit(data.len())?;
             file.write_all(&data).await?;
@@ -255,7 +255,7 @@ async fn read_head(body: &mut Incoming) -> Result<(Head, Bytes), ReceiveError> {
         if let Some(length) = start.first_chunk::<4>() {
             let length = u32::from_le_bytes(*length) as usize;
             if length > MAX_HEAD_BYTES {
-                return Err(wire::Malformed(format!("a snapshot's head of {length} bytes")).into());
+                return Err(wire::Malformed(format!("a snapshot header of {length} bytes")).into());
             }
             if start.len() >= 4 + length {
                 let head = wire::decode(&start[4..4 + length])?;
@@ -265,7 +265,7 @@ async fn read_head(body: &mut Incoming) -> Result<(Head, Bytes), ReceiveError> {
         }
         match next_chunk(body).await? {
             Some(data) => start.extend_from_slice(&data),
-            None => return Err(wire::Malformed("a snapshot without a head".to_owned()).into()),
+            None => return Err(wire::Malformed("a snapshot without a header".to_owned()).into()),
         }
     }
 }

@@ -223,7 +223,7 @@ async fn each_reason_not_to_speak_to_somebody_has_its_own_answer() {
     };
     let other_secret = Credentials::new(2, "c", "another secret of the tests").unwrap();
     let (status, said) = ask(other_secret, 1).await;
-    assert_eq!((status, said.contains("cluster.secret is another one there")), (401, true), "{said}");
+    assert_eq!((status, said.contains("its cluster.secret differs")), (401, true), "{said}");
     let (status, said) = ask(of(2, "d"), 1).await;
     assert_eq!((status, said.contains("belongs to the cluster c")), (409, true), "{said}");
     let (status, said) = ask(of(2, "c"), 3).await;
@@ -231,7 +231,7 @@ async fn each_reason_not_to_speak_to_somebody_has_its_own_answer() {
     let newer =
         Credentials { versions: crate::network::version::Versions { oldest: 7, newest: 9 }, ..of(2, "c") };
     let (status, said) = ask(newer, 1).await;
-    assert_eq!((status, said.contains("this node speaks versions 7 to 9")), (426, true), "{said}");
+    assert_eq!((status, said.contains("this node supports versions 7 to 9")), (426, true), "{said}");
 }
 
 #[tokio::test]

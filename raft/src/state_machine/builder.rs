@@ -41,7 +41,7 @@ enum BuildError {
     Ended(#[from] tokio::task::JoinError),
     #[error("after a flush the storage is durable up to {durable} and applied up to {applied}")]
     NotDurable { durable: u64, applied: u64 },
-    #[error("the snapshot is gone")]
+    #[error("the snapshot is missing")]
     Gone,
 }
 
@@ -69,7 +69,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             };
             // openraft would stop the node on an error.
             metrics::counter!("raft_proxy_snapshot_make_failures_total").increment(1);
-            tracing::warn!(%error, "a snapshot could not be made, and is tried again");
+            tracing::warn!(%error, "cannot create a snapshot; retrying");
             if error.is_passing() {
                 tokio::time::sleep(RETRY).await;
                 continue;

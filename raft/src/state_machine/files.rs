@@ -92,7 +92,7 @@ impl Files {
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    tracing::warn!(path = %path.display(), %error, "a snapshot is unusable and is removed")
+                    tracing::warn!(path = %path.display(), %error, "removing an unusable snapshot")
                 }
             }
         }

@@ -24,9 +24,9 @@ pub(crate) enum KeepError {
     Position(#[from] MarkError),
     #[error(transparent)]
     Version(#[from] crate::version::TooNew),
-    #[error("it cannot be put in its place: {0}")]
+    #[error("it cannot be moved into place: {0}")]
     File(#[from] std::io::Error),
-    #[error("its check has ended early: {0}")]
+    #[error("its verification was interrupted: {0}")]
     Ended(#[from] tokio::task::JoinError),
 }
 
@@ -95,7 +95,7 @@ impl Keeper {
             }
             shared.files.publish(&files::meta(&mark), *file)?;
             let kept = shared.files.newest().map(|(_, kept)| Box::new(kept));
-            kept.ok_or_else(|| std::io::Error::other("it is gone").into())
+            kept.ok_or_else(|| std::io::Error::other("it is missing").into())
         })
         .await?
     }

@@ -41,7 +41,7 @@ pub enum MarkError {
     #[error("the position cannot be encoded: {0}")]
     Unencodable(postcard::Error),
     /// It is none that this program has stored.
-    #[error("the storage's position is not one of a Raft log: {0}")]
+    #[error("the storage's position is not a Raft log position: {0}")]
     Malformed(postcard::Error),
     /// Its two halves do not belong together.
     #[error("the storage's position is {position} and its mark says {mark}")]
@@ -55,7 +55,7 @@ pub enum MarkError {
     #[error(transparent)]
     Version(#[from] version::TooNew),
     /// The entry belongs to an upload whose beginning is gone.
-    #[error("the log has lost the first pieces of a large write")]
+    #[error("the log has lost the first chunks of a large write")]
     PiecesLost,
     /// The tickets of the entry do not describe its commands.
     #[error("a log entry has malformed tickets")]

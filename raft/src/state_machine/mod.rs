@@ -309,7 +309,7 @@ impl KiwiStateMachine {
         };
         if applied.len() != expected {
             let error =
-                format!("the storage answered {} lists of replies to {expected} batches", applied.len());
+                format!("the storage returned {} lists of replies for {expected} batches", applied.len());
             return Err(failed(AnyError::error(error)));
         }
         self.shared.history.note(last.index, &hashes);
@@ -423,8 +423,10 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
             self.install(stream, &snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
         let mark = Mark::of(&installed.position).map_err(|error| failed(AnyError::error(error)))?;
         if mark.applied != meta.last_log_id {
-            let error =
-                format!("the snapshot was announced for {:?} and is of {:?}", meta.last_log_id, mark.applied);
+            let error = format!(
+                "the snapshot was announced for {:?} but is for {:?}",
+                meta.last_log_id, mark.applied
+            );
             return Err(failed(AnyError::error(error)));
         }
         // Only what the stream itself says: two nodes' descriptions of the same snapshot are the same.

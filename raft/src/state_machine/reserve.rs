@@ -33,7 +33,7 @@ impl Reserve {
         if free.saturating_sub(bytes as u64) >= RESERVE_BYTES.min(total / PARTS) {
             return Ok(());
         }
-        let reason = format!("the disk is almost full: its last {free} bytes are kept for the log");
+        let reason = format!("the disk is almost full: its last {free} bytes are reserved for the log");
         Err(io::Error::new(io::ErrorKind::StorageFull, reason))
     }
 }

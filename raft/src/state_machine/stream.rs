@@ -28,7 +28,7 @@ fn check_cluster(from: &[u8], cluster_id: &[u8]) -> Result<(), StorageError> {
         return Ok(());
     }
     let reason = format!(
-        "it is of the cluster {}, and this node belongs to {}",
+        "it belongs to cluster {}, but this node belongs to {}",
         from.escape_ascii(),
         cluster_id.escape_ascii()
     );

@@ -337,7 +337,7 @@ async fn a_storage_that_lost_everything_is_restored_from_the_snapshot() {
 
 #[tokio::test]
 async fn a_snapshot_of_another_cluster_is_refused_and_one_of_none_is_taken() {
-    let sentence = "it is of the cluster theirs, and this node belongs to ours";
+    let sentence = "it belongs to cluster theirs, but this node belongs to ours";
     for (from, taken) in [("theirs", false), ("", true)] {
         let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let mut source =
@@ -442,7 +442,7 @@ async fn a_node_whose_log_has_lost_pieces_stops_and_does_not_differ_from_the_oth
     let book = Arc::default();
     open(&book, directory.path()).await.apply(entries).await.unwrap();
     let error = open(&book, directory.path()).await.apply([last]).await.unwrap_err();
-    assert!(error.to_string().contains("has lost the first pieces of a large write"), "{error}");
+    assert!(error.to_string().contains("has lost the first chunks of a large write"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

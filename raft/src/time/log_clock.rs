@@ -332,13 +332,14 @@ impl State {
                 }
                 (None, true, _) => tracing::warn!(
                     ahead_ms,
-                    "the log's time differs from the wall clocks: EXPIREAT and PEXPIREAT are off by as much"
+                    "the log time differs from the wall clocks: EXPIREAT and PEXPIREAT are off by the same \
+                     amount"
                 ),
                 (Some(member), _, true) => {
                     tracing::info!(member, ahead_ms, "a member's wall clock agrees with the others' again");
                 }
                 (None, _, true) => {
-                    tracing::info!(ahead_ms, "the log's time is that of the wall clocks again")
+                    tracing::info!(ahead_ms, "the log time agrees with the wall clocks again")
                 }
                 _ => {}
             }

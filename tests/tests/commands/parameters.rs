@@ -12,7 +12,7 @@ const GONE: &[&str] = &["aof-disable-auto-gc"];
 /// Parameters that answer otherwise than Redis to what is tried here, and why.
 const MEANT: &[(&str, &str)] = &[
     ("activedefrag", "Redis may be built without it"),
-    ("appendfsync", "raft.durability is read when the node starts"),
+    ("appendfsync", "raft.durability is read at startup"),
     ("bind", "listen.resp is bound when the node starts"),
     ("bind-source-addr", "the operating system chooses the address"),
     ("client-query-buffer-limit", "limits.query_buffer_bytes has another range"),
@@ -22,11 +22,11 @@ const MEANT: &[(&str, &str)] = &[
     ("cluster-announce-ip", "advertise.resp says it"),
     ("cluster-announce-port", "advertise.resp says it"),
     ("cluster-announce-tls-port", "advertise.resp says it"),
-    ("cluster-node-timeout", "raft.election_timeout_min says it"),
+    ("cluster-node-timeout", "set raft.election_timeout_min instead"),
     ("cluster-preferred-endpoint-type", "advertise.resp says it"),
     ("cluster-replica-no-failover", "every voter can be elected"),
     ("cluster-slave-no-failover", "every voter can be elected"),
-    ("locale-collate", "texts are ordered by their bytes"),
+    ("locale-collate", "strings are ordered by their bytes"),
     ("loglevel", "7.0 has one word less"),
     ("masterauth", "a password is not shown"),
     ("min-replicas-to-write", "a write is on a majority"),
@@ -148,10 +148,7 @@ fn values_are_set_together_or_not_at_all_and_refused_with_the_reason() {
             failed("oom-score-adj", "the node leaves that to the operating system"),
         ),
         ("CONFIG SET maxmemory-policy noeviction appendfsync always", "+OK".to_owned()),
-        (
-            "CONFIG SET port 1",
-            failed("port", "listen.resp: it is told to others, or bound, when the node starts"),
-        ),
+        ("CONFIG SET port 1", failed("port", "listen.resp: it is advertised or bound at startup")),
         ("CONFIG SET timeout 1 limits.idle_timeout 2s", failed("limits.idle_timeout", "duplicate parameter")),
         ("CONFIG GET hz", "[\"hz\", \"20\"]".to_owned()),
     ] {

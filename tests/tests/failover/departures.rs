@@ -48,7 +48,7 @@ fn a_leader_without_a_reachable_successor_tries_the_transfer_once() {
     Client::connect(cluster.nodes[leader].port).check(&[("SET k v", "-TIMEOUT not committed yet")]);
     cluster.stop(leader);
     let log = cluster.log(leader);
-    assert_eq!(log.matches("nobody has taken over leadership in time").count(), 1, "{log}");
+    assert_eq!(log.matches("no follower took over leadership in time").count(), 1, "{log}");
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn it_says_when_a_node_or_the_cluster_is_not_well() {
     let leader = cluster.leader();
     let port = cluster.nodes[leader].port;
     cluster.kill((leader + 1) % 3);
-    fails(port, &["health"], 2, "not every node is well");
+    fails(port, &["health"], 2, "not every node is healthy");
     assert!(shows(port, &["members"]).contains("unreachable"));
     let output = ctl(port, &["health", "--json"]);
     let health: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -106,7 +106,7 @@ fn it_compares_all_nodes_while_writes_go_on() {
     let (index, digest): (u64, String) = redis::cmd("RAFT.DIGEST").query(&mut cluster.connect(1)).unwrap();
     assert_eq!(shows(port, &["digest"]), format!("{digest} at index {index}\n"));
     assert_eq!(json(port, &["digest", "--at", &index.to_string()])["digest"], digest);
-    fails(port, &["digest", "--at", "1"], 1, "ERR this node has applied");
+    fails(port, &["digest", "--at", "1"], 1, "ERR this node has already applied");
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn it_has_a_snapshot_made_and_changes_what_is_logged() {
     assert_eq!(cluster.status(0).unwrap().snapshot, made);
 
     assert_eq!(shows(port, &["logs-level"]), "info,openraft=warn\n");
-    assert_eq!(shows(port, &["logs-level", "warn"]), "the log's level is warn\n");
+    assert_eq!(shows(port, &["logs-level", "warn"]), "the log level is warn\n");
     assert_eq!(json(port, &["logs-level"])["level"], "warn");
     fails(port, &["logs-level", "loud"], 1, "must be error, warn, info or off");
 }
@@ -161,7 +161,7 @@ fn it_changes_the_members_and_who_leads() {
     fails(port(1), &["remove", "9"], 1, "node id does not exist");
     assert!(shows(port(2), &["join", &raft(1)]).contains("joined"));
     until(3, "voter");
-    assert_eq!(shows(port(1), &["transfer", "3"]), "node 3 leads\n");
+    assert_eq!(shows(port(1), &["transfer", "3"]), "node 3 is the leader\n");
     assert_eq!(cluster.leader(), 2);
     assert_eq!(shows(port(0), &["demote", "2"]), "node 2 is a learner\n");
     until(2, "learner");

@@ -86,7 +86,7 @@ fn a_demo_says_what_it_needs_and_why_a_kiwi_has_not_started() {
     // Something that ends at once and says why.
     let (code, said) = run(&["--backend", "kiwi", "--kiwi-bin", "/bin/cat"]);
     assert!(
-        code == Some(1) && said.contains("ended with exit code") && said.contains("--config"),
+        code == Some(1) && said.contains("exited with code") && said.contains("--config"),
         "{code:?} {said}"
     );
 }

@@ -83,7 +83,7 @@ fn without_descriptors_accept_pauses_and_tells_of_it_once_a_second() {
     let mut client = node.client();
     client.check(&[("SET a 1", "+OK")]);
     node.set_open_files(node.open_now());
-    let told = |node: &Solo| node.log().matches("no connection can be accepted").count();
+    let told = |node: &Solo| node.log().matches("cannot accept a connection").count();
     let waiting: Vec<Client> = (0..20).map(|_| node.client()).collect();
     wait_for("the first line", || told(&node) > 0);
     let (lines, ticks, began) = (told(&node), node.ticks(), Instant::now());

@@ -58,7 +58,7 @@ fn a_node_that_is_started_alone_answers_and_says_at_once_that_it_cannot_serve() 
     let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
     let status = run(&["status", "--addr", &address]);
     assert_eq!(status.status.code(), Some(2), "{}", said(&status));
-    assert!(said(&status).contains("no node leads: node 1 is starting"), "{}", said(&status));
+    assert!(said(&status).contains("there is no leader: node 1 is starting"), "{}", said(&status));
     let table = String::from_utf8_lossy(&status.stdout).into_owned();
     assert!(table.contains("starting") && table.contains("unreachable"), "{table}");
     assert!(began.elapsed() < Duration::from_secs(3));

@@ -138,7 +138,7 @@ fn check_and_serve_name_the_danger_of_listening_everywhere_without_a_password() 
     let said = text(&output);
     assert!(output.status.success(), "{said}");
     assert!(!said.contains("is good") && said.contains("is not safe"), "{said}");
-    assert!(said.contains("no password is set, so clients of other machines are refused"), "{said}");
+    assert!(said.contains("no password is set, so remote clients are refused"), "{said}");
     assert!(said.contains("cluster.secret is empty: anybody who reaches listen.raft"), "{said}");
     let open = text(&run(&[&["check", "--listen-protected-mode", "false"], &everywhere[..]].concat()));
     assert!(open.contains("anybody who reaches listen.resp (0.0.0.0:0) and listen.http"), "{open}");

@@ -143,7 +143,7 @@ fn a_watched_file_is_reloaded_however_it_is_edited() {
     cluster.launch_all();
     let mut connection = cluster.connect(0);
     let path = file(&cluster, 0);
-    wait_for("the file is not watched", || cluster.log(0).contains("is watched"));
+    wait_for("the file is not watched", || cluster.log(0).contains("watching the configuration file"));
 
     // In place.
     fs::write(&path, "[limits]\nmax_clients = 51\n").unwrap();

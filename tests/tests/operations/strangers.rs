@@ -186,13 +186,13 @@ fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
     };
     let wrong = [
         (nobody, "Connection refused"),
-        (silent.address(), "says nothing"),
-        (http, "speaks HTTP"),
-        (resp, "speaks the Redis protocol"),
-        (raft(&cluster, guesses), "cluster.secret is another one there"),
+        (silent.address(), "does not respond"),
+        (http, "serves HTTP"),
+        (resp, "serves the Redis protocol"),
+        (raft(&cluster, guesses), "its cluster.secret differs"),
         (
             raft(&cluster, speaks_newer),
-            "it speaks versions 3 to 4 of the protocol between nodes, and this node speaks versions 1 to 2",
+            "it supports versions 3 to 4 of the peer protocol, and this node supports versions 1 to 2",
         ),
     ];
     for (address, reason) in &wrong {
@@ -205,7 +205,7 @@ fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
     // Several are named one after the other.
     let said = refused(&cluster, waits, &format!("RAFT.CLUSTER JOIN {} {}", wrong[0].0, wrong[1].0));
     assert!(
-        said.contains(&wrong[0].0) && said.contains(&wrong[1].0) && said.contains("says nothing"),
+        said.contains(&wrong[0].0) && said.contains(&wrong[1].0) && said.contains("does not respond"),
         "{said}"
     );
     let itself = raft(&cluster, waits);
@@ -217,13 +217,17 @@ fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
     assert_eq!(cluster.members(0).unwrap().len(), 1);
     // The other side of a secret that differs: it is counted and told there, too.
     let said = refused(&cluster, guesses, &format!("RAFT.CLUSTER JOIN {}", raft(&cluster, 0)));
-    assert!(said.contains("cluster.secret is another one there"), "{said}");
+    assert!(said.contains("its cluster.secret differs"), "{said}");
     let metrics = http::get(cluster.http(0), "/metrics").body;
     assert!(
         metrics.contains("raft_proxy_network_refused_connections_total{reason=\"gave-up\"}"),
         "{metrics}"
     );
-    assert!(cluster.log(0).contains("cluster.secret: its own may be another one"), "{}", cluster.log(0));
+    assert!(
+        cluster.log(0).contains("during authentication: its cluster.secret may differ"),
+        "{}",
+        cluster.log(0)
+    );
     // And a right address is right.
     let joined: String = words(&format!("RAFT.CLUSTER JOIN {}", raft(&cluster, 0)))
         .query(&mut cluster.connect(waits))
@@ -326,7 +330,7 @@ fn a_wrong_word_on_the_raft_port_costs_the_connection_at_once_and_one_line_in_th
         metrics.contains("raft_proxy_network_refused_connections_total{reason=\"not-a-node\"} 12"),
         "{metrics}"
     );
-    let lines = cluster.log(0).matches("it does not speak as nodes do").count();
+    let lines = cluster.log(0).matches("it does not use the peer protocol").count();
     assert!((1..=2).contains(&lines), "{lines} lines\n{}", cluster.log(0));
 }
 

@@ -265,7 +265,7 @@ fn adopt_all_kinds(engine: Engine) {
         sleep(Duration::from_millis(50));
     }
     let again = nodes.adopt().join().unwrap().unwrap_err();
-    assert!(again.contains("this node's already"), "{again}");
+    assert!(again.contains("already belongs to this node"), "{again}");
     content.strings.insert(b"new".to_vec(), b"one".to_vec());
     assert!(ask(&mut first, &["SET", "new", "one"]).is_ok());
     nodes.check(&content);
@@ -405,7 +405,7 @@ fn adopt_beside_a_writer(engine: Engine) {
         written += 1;
     }
     let refused = adopting.join().unwrap().unwrap_err();
-    assert!(refused.contains("changed while it was read") || refused.contains("got new keys"), "{refused}");
+    assert!(refused.contains("changed while it was read") || refused.contains("has new keys"), "{refused}");
     assert!(nodes.is_loading(1));
     let elsewhere = &mut nodes.cluster.connect(2);
     assert!(ask(elsewhere, &["RAFT.CLUSTER", "INIT", "ADOPT", "ABORT"]).is_ok());

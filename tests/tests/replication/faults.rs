@@ -261,7 +261,7 @@ fn a_snapshot_whose_transfer_breaks_off_goes_on_where_it_was() {
         sleep(Duration::from_millis(20));
     }
     let log = cluster.log(away);
-    let line = log.lines().find(|line| line.contains("a snapshot's transfer goes on"));
+    let line = log.lines().find(|line| line.contains("resuming a snapshot transfer"));
     let line = line.unwrap_or_else(|| panic!("it began anew\n{log}"));
     let from = line.split("from=").nth(1).and_then(|rest| rest.split_whitespace().next());
     let from: u64 = from.unwrap().parse().unwrap();

@@ -252,7 +252,7 @@ fn put_others_in_a_kiwis_place(engine: Engine) {
     let () = redis::cmd("SET").arg("precious").arg("v").query(&mut stranger.connect()).unwrap();
     cluster.nodes[victim].set("storage.address", &stranger.address());
     cluster.launch(victim);
-    cluster.wait_for_storage(victim, "without this node's mark");
+    cluster.wait_for_storage(victim, "without this node's ownership marker");
     let value: String = redis::cmd("GET").arg("precious").query(&mut stranger.connect()).unwrap();
     assert_eq!(value, "v");
 }
@@ -296,7 +296,7 @@ fn ask_how_it_stands(engine: Engine) {
         assert!(metrics.contains(line), "{line}\n{metrics}");
     }
     cluster.kiwi_mut(0).kill();
-    cluster.wait_for_storage(0, "nobody listens");
+    cluster.wait_for_storage(0, "nothing is listening");
     assert_eq!(cluster.backend(0, "state"), "down");
     assert!(scrape(http).contains("raft_proxy_storage_up 0"));
 }

@@ -5,7 +5,7 @@ use tests::cluster::Cluster;
 use tests::engine::Engine;
 
 const MEMBERS: u64 = 70_000;
-const PREPARED: &str = "a long command took effect that was prepared in the background";
+const PREPARED: &str = "applied a long command that was prepared in the background";
 
 #[test]
 fn a_large_write_and_a_copy_are_prepared_in_the_background_and_survive_a_crash() {

@@ -121,7 +121,7 @@ fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
     // Node 1 is opening its data while node 0 asks it.
     cluster.launch(1);
     let said = refused(&cluster, 0);
-    assert!(said.contains("knows it with another data directory: its data is lost"), "{said}");
+    assert!(said.contains("has recorded a different data directory for it: its data is lost"), "{said}");
     assert!(said.contains("RAFT.NODE REMOVE 1"), "{said}");
     cluster.launch(2);
     cluster.leader();
@@ -166,7 +166,11 @@ fn two_of_three_new_members_form_nothing_before_the_third_has_said_that_it_is_ne
             cluster.launch(*index);
         }
         for index in &first {
-            wait_for_line(&cluster, *index, "this node is empty: it waits for every member to say");
+            wait_for_line(
+                &cluster,
+                *index,
+                "this node is empty: waiting for a leader, or for every member to report",
+            );
         }
         // Longer than it takes to form a cluster and elect a leader.
         let quiet = Instant::now() + Duration::from_millis(1500);
@@ -194,12 +198,12 @@ fn damages() -> [Damage; 10] {
                 let file = fs::OpenOptions::new().write(true).open(segments(data).pop().unwrap()).unwrap();
                 file.set_len(4096).unwrap();
             },
-            "was cut, or is an older copy",
+            "was truncated, or is an older copy",
         ),
         (
             "its directory is removed",
             |data| fs::remove_dir_all(data.join("log")).unwrap(),
-            "is gone, or was emptied",
+            "is missing or was emptied",
         ),
         (
             "its files are removed",
@@ -207,7 +211,7 @@ fn damages() -> [Damage; 10] {
                 fs::remove_dir_all(data.join("log")).unwrap();
                 fs::create_dir(data.join("log")).unwrap();
             },
-            "is gone, or was emptied",
+            "is missing or was emptied",
         ),
         (
             "its newest file is cut to two thirds",
@@ -222,7 +226,7 @@ fn damages() -> [Damage; 10] {
         (
             "its segments are removed",
             |data| segments(data).iter().for_each(|segment| fs::remove_file(segment).unwrap()),
-            "its segments are gone",
+            "its segments are missing",
         ),
         (
             "what says how far it was is removed",
@@ -237,7 +241,7 @@ fn damages() -> [Damage; 10] {
                 fs::create_dir(data).unwrap();
                 fs::write(data.join("identity"), identity).unwrap();
             },
-            "is gone, or was emptied",
+            "is missing or was emptied",
         ),
         (
             "the identity is removed",
@@ -252,7 +256,7 @@ fn damages() -> [Damage; 10] {
                 }
                 fs::remove_dir_all(data.join("log")).unwrap();
             },
-            "its Raft log is empty: it is lost",
+            "its Raft log is empty: the log is lost",
         ),
     ]
 }
@@ -354,22 +358,19 @@ fn a_member_that_was_rolled_back_is_refused_by_what_its_leader_knows() {
     // All of it: log, storage and identity agree, and only another knows better.
     put_back(&older, &dir);
     let said = refused(&cluster, victim);
-    assert!(
-        said.contains("is an older copy") && said.contains("which leads, has seen its log up to index"),
-        "{said}"
-    );
+    assert!(said.contains("is an older copy") && said.contains(", has seen its log up to index"), "{said}");
     // The log alone, in a directory of now.
     put_back(&newer, &dir);
     put_back(&older.join("log"), &dir.join("log"));
     let said = refused(&cluster, victim);
-    assert!(said.contains("was cut, or is an older copy"), "{said}");
+    assert!(said.contains("was truncated, or is an older copy"), "{said}");
     // Another member's log.
     put_back(&newer, &dir);
     let other = (leader + 2) % 3;
     cluster.stop(other);
     put_back(&data(&cluster, other).join("log"), &dir.join("log"));
     let said = refused(&cluster, victim);
-    assert!(said.contains("they were put together from several copies"), "{said}");
+    assert!(said.contains("they come from different copies"), "{said}");
     put_back(&newer, &dir);
     cluster.launch(victim);
     cluster.launch(other);
@@ -399,10 +400,7 @@ fn a_rolled_back_member_that_cannot_ask_its_leader_ends_when_that_calls_and_the_
     // It asks in vain; the leader reaches it.
     cluster.link(leader).cut_from(cluster.nodes[victim].id);
     let said = refused(&cluster, victim);
-    assert!(
-        said.contains("is an older copy") && said.contains("which leads, has seen its log up to index"),
-        "{said}"
-    );
+    assert!(said.contains("is an older copy") && said.contains(", has seen its log up to index"), "{said}");
     // openraft ends a leader whose follower takes back what it has acknowledged.
     set(&cluster, leader, "k", "after");
     let status = cluster.status(leader).unwrap();
@@ -442,7 +440,7 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     (0..3).for_each(|index| cluster.launch(index));
     // Whoever hears of it first is refused; the others wait for that one.
     let says = |text: &str| (0..3).any(|index| cluster.log(index).contains(text));
-    let refusal = "does not begin with what this node begins with";
+    let refusal = "has a different initial state than this node";
     wait_for("one of them is refused", || says(refusal));
     assert!(!says("ready for clients"));
     (0..3).for_each(|index| cluster.kill_unless_refused(index, refusal));
@@ -453,7 +451,7 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     restore(&cluster, 0, &second);
     fs::remove_file(cluster.log_path(1)).unwrap();
     cluster.launch(1);
-    wait_for_line(&cluster, 1, "it waits for every member");
+    wait_for_line(&cluster, 1, "or for every member to report");
     let reasons = [
         "this node was restored from a backup, and it was not",
         "it was restored from a backup, and this node was not",
@@ -486,7 +484,7 @@ fn members_with_one_cluster_id_and_different_lists_of_members_form_no_cluster() 
     cluster.nodes[2].founder = false;
     cluster.launch(1);
     cluster.nodes[2].founder = true;
-    wait_for_line(&cluster, 1, "it waits for every member");
+    wait_for_line(&cluster, 1, "or for every member to report");
     let reasons = [
         "its cluster.members are {1, 2}, and this node's are {1, 2, 3}",
         "its cluster.members are {1, 2, 3}, and this node's are {1, 2}",

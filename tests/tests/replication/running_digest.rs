@@ -8,7 +8,7 @@ use tests::engine::{self, Engine};
 /// The index of the node that differs.
 const PLANTED: usize = 2;
 const PLANT: (&str, &str) = ("PLANT_FORMAT", "yes");
-const FOUND: &str = "node 3 holds other data than the other members: behind log entry ";
+const FOUND: &str = "node 3 has diverged from the other members: after log entry ";
 
 /// A cluster in which one node's `string.format` differs.
 fn planted(engines: &[Engine]) -> Cluster {
@@ -38,7 +38,7 @@ fn has_lead(cluster: &Cluster, leads: bool) {
 
 fn wait_for_warnings(cluster: &Cluster, nodes: [usize; 2]) {
     for node in nodes {
-        wait_for("a warning", || cluster.log(node).contains("there is no majority to say who is right"));
+        wait_for("a warning", || cluster.log(node).contains("no majority agrees on either result"));
     }
 }
 

@@ -76,7 +76,10 @@ fn upgrade(engine: Engine) {
                 );
             } else {
                 let error = answer.unwrap_err();
-                assert!(error.contains("knows versions up to 1, not 5: upgrade it first"), "{error}");
+                assert!(
+                    error.contains("supports cluster versions up to 1, not 5: upgrade it first"),
+                    "{error}"
+                );
             }
         }
         assert_eq!(versions(&cluster, index), Some((BEFORE, NEWEST)));
@@ -127,7 +130,7 @@ fn upgrade(engine: Engine) {
     cluster.launch(1);
     let code = cluster.wait_for_end(1);
     let log = cluster.log(1);
-    let refusal = "the cluster has been finalized at version 5, and this program knows versions up to 1";
+    let refusal = "the cluster has been finalized at version 5, but this binary supports versions up to 1";
     assert!(code.is_some_and(|code| code != 0) && log.contains(refusal), "{code:?}\n{log}");
     cluster.nodes[1].speaks = None;
     cluster.launch(1);

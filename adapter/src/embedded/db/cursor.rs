@@ -36,6 +36,6 @@ impl Cursor<'_> {
         if self.inner.valid() || self.has_given_up() {
             return Ok(());
         }
-        self.inner.status().map_err(StorageError::engine("read on"))
+        self.inner.status().map_err(StorageError::engine("iterate"))
     }
 }

@@ -257,7 +257,8 @@ pub(crate) fn deadline_key(deadline: u64, name: &[u8]) -> KeyBuf {
 
 /// The deadline in a key made by [`deadline_key`].
 pub(crate) fn split_deadline(key: &[u8]) -> Result<u64, StorageError> {
-    take_u64(&mut &key[..]).ok_or_else(|| StorageError::Corrupt("a deadline has an unknown form".to_owned()))
+    take_u64(&mut &key[..])
+        .ok_or_else(|| StorageError::Corrupt("a deadline has an unknown format".to_owned()))
 }
 
 /// The name in a deadline's key.

@@ -134,9 +134,9 @@ impl Store {
             Some(found) => {
                 return Err(OpenError::Format { dir: dir.to_owned(), found, known: FORMAT_EXTENDED });
             }
-            None => return Err(damaged("its state record is cut short")),
+            None => return Err(damaged("its state record is truncated")),
         }
-        let state = State::decode(&stored).ok_or_else(|| damaged("its state record is cut short"))?;
+        let state = State::decode(&stored).ok_or_else(|| damaged("its state record is truncated"))?;
         if access == Access::Read {
             store.set_state(state);
             return Ok(store);
@@ -301,7 +301,7 @@ impl Store {
             self.cursor(None, Family::DirtyLog, &KeyRange::from(KeyBuf::new()), Direction::Forward)?;
         while let Some((mut number, dirty)) = stored.item() {
             let number = take_u64(&mut number)
-                .ok_or_else(|| StorageError::Corrupt("the journal's numbers are cut short".to_owned()))?;
+                .ok_or_else(|| StorageError::Corrupt("the journal's numbers are truncated".to_owned()))?;
             if dirty_log.end() == 0 {
                 dirty_log.set_begin(number);
             }

@@ -57,7 +57,7 @@ pub(crate) trait Reader {
 
     /// A remote value.
     fn remote_value(&self, place: ValueId, pointer: ValuePointer) -> Outcome<Bytes> {
-        let remote = self.remote().ok_or_else(|| damaged("a value that is nowhere"))?;
+        let remote = self.remote().ok_or_else(|| damaged("a missing value"))?;
         remote.value(place, pointer, &|place| self.readahead(place))
     }
 

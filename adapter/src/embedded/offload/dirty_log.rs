@@ -72,7 +72,7 @@ impl DirtySet {
     }
 
     pub(crate) fn encode(&self) -> Result<Vec<u8>, StorageError> {
-        postcard::to_allocvec(self).map_err(StorageError::engine("write down what changes"))
+        postcard::to_allocvec(self).map_err(StorageError::engine("record changes"))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, StorageError> {

@@ -40,7 +40,7 @@ impl Store {
     pub(crate) fn placement(&self, key: &[u8]) -> Result<Option<Placement>, StorageError> {
         let decode = |bytes: &[u8]| {
             postcard::from_bytes(bytes)
-                .map_err(|error| StorageError::Corrupt(format!("what is known of a key elsewhere: {error}")))
+                .map_err(|error| StorageError::Corrupt(format!("the record of an offloaded key: {error}")))
         };
         self.get(None, Family::Placements, &meta_key(key), decode).map_err(storage_error)?.transpose()
     }
@@ -51,7 +51,7 @@ impl Store {
         let mut batch = WriteBatch::default();
         for (key, placement) in keys {
             let encoded = placement.as_ref().map(postcard::to_allocvec).transpose();
-            let encoded = encoded.map_err(StorageError::engine("write down what is elsewhere"))?;
+            let encoded = encoded.map_err(StorageError::engine("record offloaded keys"))?;
             let place = meta_key(key);
             self.put_all(
                 &mut batch,

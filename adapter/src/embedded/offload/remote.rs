@@ -67,7 +67,7 @@ impl ContentId {
             Kind::String => Part::Piece(self.version, split_place_key(stored)?),
             Kind::List => Part::Element(self.version, split_place_key(stored)?),
             Kind::Set | Kind::SortedSet | Kind::Stream | Kind::Json => {
-                return Err(damaged("a value of what has none"));
+                return Err(damaged("a value of a type that has none"));
             }
         };
         Ok(ValueId { key: self.key.clone(), part })

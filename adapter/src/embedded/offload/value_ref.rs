@@ -94,7 +94,7 @@ impl<'a> Value<'a> {
             INLINE_TAG => Self::Inline(rest),
             REMOTE_TAG => {
                 let pointer = ValuePointer::decode(rest);
-                Self::Remote(pointer.ok_or_else(|| damaged("what stands for a value"))?)
+                Self::Remote(pointer.ok_or_else(|| damaged("a value pointer"))?)
             }
             _ => return Err(damaged("a value")),
         };

@@ -86,7 +86,7 @@ impl Store {
         worker_state: &WorkerState,
     ) -> Result<(), StorageError> {
         let encoded = postcard::to_allocvec(&(worker_state, &worker_state.extra))
-            .map_err(StorageError::engine("write down the write-behind worker's state"))?;
+            .map_err(StorageError::engine("record the write-behind worker's state"))?;
         self.put(batch, Family::State, WORKER_STATE_KEY, &encoded)
     }
 }

@@ -4,7 +4,7 @@
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum RequestError {
     /// Connection refused. The process is gone, so no earlier request can still be running either.
-    #[error("nobody listens at {address}")]
+    #[error("nothing is listening at {address}")]
     NotListening {
         /// Where.
         address: String,
@@ -18,7 +18,7 @@ pub(crate) enum RequestError {
         reason: String,
     },
     /// The request was sent and its outcome is unknown.
-    #[error("lost the answer of {address}: {reason}")]
+    #[error("lost the reply from {address}: {reason}")]
     NoAnswer {
         /// Whose.
         address: String,

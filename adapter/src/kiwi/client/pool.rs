@@ -163,7 +163,7 @@ impl Client {
         let reply = match timeout(self.target.timeout, connection.exchange(&request)).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(error)) => return Err(self.no_answer(error)),
-            Err(_) => return Err(self.no_answer("it takes too long")),
+            Err(_) => return Err(self.no_answer("it timed out")),
         };
         match reply {
             BytesFrame::Error(error) => Err(RequestError::Refused {
@@ -197,10 +197,10 @@ impl Connection {
                 if self.input.is_empty() {
                     return Ok(frame);
                 }
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "it answers more than it was asked"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "it sent more replies than requests"));
             }
             if self.input.len() > MAX_REPLY {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "its answer is too long"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "its reply is too long"));
             }
             if self.stream.read_buf(&mut self.input).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());

@@ -88,7 +88,7 @@ impl ImportSource for KiwiImport {
         compatibility::refuse_raft_mode(&self.client).await?;
         let state = self.index.store().worker_state()?;
         if state.owner == 0 {
-            return Err(ImportError::Unreachable("it has not been looked at yet".to_owned()));
+            return Err(ImportError::Unreachable("it has not been inspected yet".to_owned()));
         }
         let address = self.client.address();
         match ownership::read(&self.client, &state).await? {
@@ -100,7 +100,7 @@ impl ImportSource for KiwiImport {
             }
             Ownership::Ours | Ownership::HalfAdopted => {
                 return Err(ImportError::NothingToImport(format!(
-                    "{address} is this node's already: there is nothing to adopt"
+                    "{address} already belongs to this node: there is nothing to adopt"
                 )));
             }
             Ownership::Behind(reason) | Ownership::Ahead(reason) | Ownership::Foreign(reason) => {
@@ -167,7 +167,7 @@ impl KiwiImport {
                 let reason = format!("it is of type {kind}, which cannot be adopted");
                 return Err(ImportError::Unreadable { key, reason });
             }
-            return Err(ImportError::Changed(format!("{} has got new keys", self.client.address())));
+            return Err(ImportError::Changed(format!("{} has new keys", self.client.address())));
         }
         Ok(first.keys())
     }

@@ -137,7 +137,7 @@ impl Scanner {
             _ => Request::new(&[name.as_bytes(), key, from, to]),
         };
         let reply = self.ask(key, request).await?;
-        let malformed = || ReadError::Other(unreadable(key, format!("{name} answers as no Kiwi does")));
+        let malformed = || ReadError::Other(unreadable(key, format!("unexpected reply to {name}")));
         if !is_indexed(kind) {
             let (cursor, parts) = scanned(reply).ok_or_else(malformed)?;
             let next = std::str::from_utf8(&cursor)
@@ -169,7 +169,7 @@ fn piece(kind: Kind, key: &Bytes, parts: Vec<Bytes>) -> Result<(u64, Op), Import
                 |text: &Bytes| std::str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok());
             let pairs = parts.chunks(2).map(|pair| Some((pair[0].clone(), score(&pair[1])?)));
             let pairs: Option<Vec<_>> = pairs.collect();
-            let pairs = pairs.ok_or_else(|| unreadable(&key, "a score is no number".to_owned()))?;
+            let pairs = pairs.ok_or_else(|| unreadable(&key, "a score is not a number".to_owned()))?;
             (count / 2, Op::Scores(key, pairs))
         }
         Kind::List => (count, Op::Elements(key, parts)),

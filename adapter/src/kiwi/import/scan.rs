@@ -89,7 +89,7 @@ impl Scanner {
         let reply = self.ask(key, Request::new(&[command.as_bytes(), key])).await;
         match reply.map_err(|error| import_error(key, error))? {
             BytesFrame::Integer(number) => Ok(number),
-            _ => Err(unreadable(key, format!("{command} answers no number"))),
+            _ => Err(unreadable(key, format!("{command} did not return a number"))),
         }
     }
 
@@ -256,8 +256,8 @@ pub(super) fn import_error(key: &[u8], error: ReadError) -> ImportError {
         ReadError::Other(error) => error,
         ReadError::Truncated => unreadable(
             key,
-            "Kiwi does not answer a request for it whole; a single value that is larger than what Kiwi delivers over this \
-             connection must be removed or be made smaller before"
+            "Kiwi does not return it completely; first remove or shrink any value that is larger than Kiwi \
+             can deliver over this connection"
                 .to_owned(),
         ),
     }

@@ -15,7 +15,7 @@ pub(super) enum FlushError {
     #[error(transparent)]
     Store(#[from] StorageError),
     /// Everything left to do is behind the snapshot gate.
-    #[error("a snapshot is being made")]
+    #[error("a snapshot is being created")]
     Gated,
     /// Kiwi has lost data.
     #[error("{0}")]

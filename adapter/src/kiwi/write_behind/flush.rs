@@ -174,7 +174,7 @@ impl Worker {
         let settled = settled.ok_or_else(|| {
             self.record_loss(
                 batch.store(),
-                format!("the list at key '{}' is not as it was left", key.escape_ascii()),
+                format!("the list at key '{}' has changed unexpectedly", key.escape_ascii()),
             )
         })?;
         batch.store().set_placements(&[(key.to_vec(), Some(settled.clone()))])?;

@@ -254,7 +254,7 @@ impl Worker {
     }
 
     pub(super) fn emptied_reason(&self) -> String {
-        format!("{} was emptied, or holds none of this node's data any more", self.client.address())
+        format!("{} was emptied, or no longer holds this node's data", self.client.address())
     }
 
     /// Records durably that Kiwi has lost data, until a snapshot is installed. A standalone node refills it instead.

@@ -28,7 +28,7 @@ pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Re
     let path = Path::new(args.get_one::<String>("file").map_or("", String::as_str));
     let (force, number) = (args.get_flag("force"), |name| args.get_one::<u64>(name).copied());
     if path.as_os_str() == "-" {
-        return Err(Failure::Usage("an export cannot go to standard output; give a file's name".to_owned()));
+        return Err(Failure::Usage("an export cannot go to standard output; give a file name".to_owned()));
     }
     if !force && path.symlink_metadata().is_ok() {
         return Err(backup::exists(path));
@@ -38,7 +38,7 @@ pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Re
     let target = target.unwrap_or(Target::End);
     let base = replay::base(catalog, target, number("base"))?;
 
-    let cannot = format!("cannot write beside {}", path.display());
+    let cannot = format!("cannot write in the directory of {}", path.display());
     let scratch =
         tempfile::Builder::new().prefix("export.").suffix(".unfinished").tempdir_in(backup::directory(path));
     let scratch = scratch.map_err(Failure::because(&cannot))?;

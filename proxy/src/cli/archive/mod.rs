@@ -17,7 +17,7 @@ pub(super) fn command() -> Command {
     let option = |name: &'static str, value: &'static str, help: &'static str| {
         Arg::new(name).long(name).value_name(value).help(help)
     };
-    let timeline = || option("timeline", "NAME", "Which cluster's files, if the destination has several");
+    let timeline = || option("timeline", "NAME", "The timeline to read, if the destination has several");
     let time = |name, help| option(name, "TIME", help).value_parser(time);
     let index = |name, help| option(name, "INDEX", help).value_parser(value_parser!(u64));
     let list =

@@ -15,7 +15,7 @@ type Checking = JoinHandle<Result<Survey, StorageError>>;
 /// What was passed on is no snapshot, or could not be checked.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CheckError {
-    #[error("the check has ended early")]
+    #[error("the verification was interrupted")]
     EndedEarly,
     #[error(transparent)]
     Damaged(#[from] StorageError),

@@ -45,7 +45,7 @@ struct Node {
 }
 
 fn compare(call: &Call<'_>) -> Result<(), Failure> {
-    let mut failure = Failure::Failed("there is no node to ask".to_owned());
+    let mut failure = Failure::Failed("there is no node to query".to_owned());
     for ahead in AHEAD {
         let nodes = nodes(call)?;
         let index = nodes.iter().map(|node| node.last_log).max().unwrap_or(0) + ahead;
@@ -71,7 +71,7 @@ fn ask_all(call: &Call<'_>, nodes: &[Node], index: u64) -> Result<Vec<Row>, Fail
     std::thread::scope(|scope| {
         let asked: Vec<_> =
             nodes.iter().map(|node| scope.spawn(move || ask_one(call, node, index))).collect();
-        let ended = || Failure::Failed("a thread has ended early".to_owned());
+        let ended = || Failure::Failed("a thread exited early".to_owned());
         asked.into_iter().map(|answer| answer.join().unwrap_or_else(|_| Err(ended()))).collect()
     })
 }

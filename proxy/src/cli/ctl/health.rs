@@ -41,7 +41,7 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     }
     match cluster {
         Some(error) => Err(Failure::Unhealthy(error)),
-        None if !healthy => Err(Failure::Unhealthy("not every node is well".to_owned())),
+        None if !healthy => Err(Failure::Unhealthy("not every node is healthy".to_owned())),
         None => Ok(()),
     }
 }
@@ -80,7 +80,7 @@ fn cluster_error(members: &[MemberStatus]) -> Option<String> {
         return Some(format!("{there} of {voters} voters are reachable: there is no majority"));
     }
     if !nodes().any(|node| node.role == Role::Leader) {
-        return Some("no node leads".to_owned());
+        return Some("there is no leader".to_owned());
     }
     None
 }

@@ -34,11 +34,11 @@ pub(super) fn command() -> Command {
         Arg::new("force")
             .long("force")
             .action(ArgAction::SetTrue)
-            .help("Also where the cluster could lose its majority by it")
+            .help("Proceed even if the cluster could lose its majority")
     };
-    let absent = || force().help("Also where no node that knows the cluster's secret is there yet");
+    let absent = || force().help("Proceed even if no node with the cluster's secret is at the address yet");
     Command::new("ctl")
-        .about("Look at a cluster and change it")
+        .about("Inspect or change a cluster")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .arg(
@@ -58,14 +58,16 @@ pub(super) fn command() -> Command {
                 .default_value("60")
                 .value_parser(value_parser!(u64).range(1..=86_400))
                 .global(true)
-                .help("How long it may take"),
+                .help("The timeout"),
         )
         .subcommand(
-            Command::new("status").about("Show how the nodes are; exits with 2 if none of them leads"),
+            Command::new("status").about("Show the status of all nodes; exits with 2 if there is no leader"),
         )
         .subcommand(users::command())
-        .subcommand(Command::new("members").about("Show who belongs to the cluster"))
-        .subcommand(Command::new("health").about("Check that every node is well; exits with 2 if one is not"))
+        .subcommand(Command::new("members").about("List the members of the cluster"))
+        .subcommand(
+            Command::new("health").about("Check that every node is healthy; exits with 2 if one is not"),
+        )
         .subcommand(
             Command::new("digest")
                 .about("Show the digest of a node's data")
@@ -74,7 +76,7 @@ pub(super) fn command() -> Command {
                         .long("at")
                         .value_name("INDEX")
                         .value_parser(value_parser!(u64).range(1..=i64::MAX as u64))
-                        .help("At this log index, which is waited for"),
+                        .help("Wait for this log index, and show the digest there"),
                 )
                 .arg(
                     Arg::new("all")
@@ -84,34 +86,34 @@ pub(super) fn command() -> Command {
                         .help("Compare all nodes at one index; exits with 2 if they differ"),
                 ),
         )
-        .subcommand(Command::new("snapshot").about("Have a node make a snapshot, and wait for it"))
-        .subcommand(Command::new("logs-level").about("Show or change what a node logs").arg(
+        .subcommand(Command::new("snapshot").about("Take a snapshot on a node, and wait for it"))
+        .subcommand(Command::new("logs-level").about("Show or change a node's log level").arg(
             Arg::new("level").value_name("LEVELS").help("A level, or levels by target (info,openraft=warn)"),
         ))
         .subcommand(
-            Command::new("join").about("Have a node without a cluster join one").arg(
+            Command::new("join").about("Make a node without a cluster join one").arg(
                 Arg::new("seeds")
                     .value_name("HOST:PORT")
                     .required(true)
                     .num_args(1..)
-                    .help("Members of the cluster, tried in turn; or the name of SRV records"),
+                    .help("Members of the cluster, tried in order, or an SRV record name"),
             ),
         )
         .subcommand(
             Command::new("version")
-                .about("Show the cluster version, and what each node's program knows")
+                .about("Show the cluster version, and the newest version that each node supports")
                 .arg(
                     Arg::new("finalize")
                         .long("finalize")
                         .action(ArgAction::SetTrue)
-                        .help("Raise it to the newest that all nodes know; there is no way back"),
+                        .help("Raise it to the newest that all nodes support; this cannot be undone"),
                 ),
         )
         .subcommand(
             Command::new("detach")
                 .about("Make a node's Kiwi usable on its own, and stop using it; stop all writers first"),
         )
-        .subcommand(Command::new("leave").about("Have a node leave its cluster"))
+        .subcommand(Command::new("leave").about("Make a node leave its cluster"))
         .subcommand(
             Command::new("add")
                 .about("Add a node to the cluster")
@@ -120,7 +122,7 @@ pub(super) fn command() -> Command {
                         .value_name("ID")
                         .required(true)
                         .value_parser(value_parser!(u64))
-                        .help("Its id; 0 for one that is not used yet"),
+                        .help("Its id; 0 to allocate an unused one"),
                 )
                 .arg(Arg::new("node").value_name("HOST:PORT").required(true).help("Its Raft port"))
                 .arg(absent()),
@@ -128,24 +130,24 @@ pub(super) fn command() -> Command {
         .subcommand(Command::new("remove").about("Remove a node from the cluster").arg(id()).arg(force()))
         .subcommand(
             Command::new("replace")
-                .about("Put another node in the place of one")
+                .about("Replace a node with a new one")
                 .arg(id())
                 .arg(
                     Arg::new("new")
                         .value_name("NEW-ID")
                         .required(true)
                         .value_parser(value_parser!(u64))
-                        .help("The other's id; 0 for one that is not used yet"),
+                        .help("The new node's id; 0 to allocate an unused one"),
                 )
-                .arg(Arg::new("node").value_name("HOST:PORT").required(true).help("The other's Raft port"))
+                .arg(Arg::new("node").value_name("HOST:PORT").required(true).help("The new node's Raft port"))
                 .arg(absent()),
         )
-        .subcommand(Command::new("promote").about("Make a learner a voter").arg(id()))
-        .subcommand(Command::new("demote").about("Make a voter a learner").arg(id()).arg(force()))
+        .subcommand(Command::new("promote").about("Promote a learner to a voter").arg(id()))
+        .subcommand(Command::new("demote").about("Demote a voter to a learner").arg(id()).arg(force()))
         .subcommand(
             Command::new("transfer")
-                .about("Have another node lead")
-                .arg(id().required(false).help("Which; the one that is furthest if not given")),
+                .about("Transfer leadership to another node")
+                .arg(id().required(false).help("The new leader; by default, the most up-to-date follower")),
         )
 }
 
@@ -192,8 +194,8 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         "demote" => {
             call.change_by_force(&["RAFT.NODE", "DEMOTE", &id], format_args!("node {id} is a learner"))
         }
-        "transfer" if id.is_empty() => call.change(&["RAFT.TRANSFER_LEADER"], "another node leads"),
-        "transfer" => call.change(&["RAFT.TRANSFER_LEADER", &id], format_args!("node {id} leads")),
+        "transfer" if id.is_empty() => call.change(&["RAFT.TRANSFER_LEADER"], "another node is the leader"),
+        "transfer" => call.change(&["RAFT.TRANSFER_LEADER", &id], format_args!("node {id} is the leader")),
         _ => Err(Failure::Usage("no such command; see raft-proxy ctl --help".to_owned())),
     }
 }
@@ -227,7 +229,7 @@ fn snapshot(call: &Call<'_>) -> Result<(), Failure> {
         if Instant::now() >= deadline {
             let patience = conf::value::write_duration(call.patience);
             return Err(Failure::Failed(format!(
-                "timed out after {patience}: the snapshot is not there yet, and is still being made"
+                "timed out after {patience}: the snapshot is still being created"
             )));
         }
         std::thread::sleep(POLL);
@@ -237,8 +239,7 @@ fn snapshot(call: &Call<'_>) -> Result<(), Failure> {
 /// `logs-level`
 fn logs_level(call: &Call<'_>) -> Result<(), Failure> {
     if let Some(level) = call.args.get_one::<String>("level") {
-        return call
-            .change(&["CONFIG", "SET", "log.level", level], format_args!("the log's level is {level}"));
+        return call.change(&["CONFIG", "SET", "log.level", level], format_args!("the log level is {level}"));
     }
     let reply = plain(&call.ask(&["CONFIG", "GET", "log.level"])?);
     let level = reply[1].as_str().unwrap_or_default();

@@ -38,23 +38,21 @@ pub(super) fn command() -> Command {
     let name = || Arg::new("name").value_name("NAME").required(true).help("The user's name");
     let pattern = Arg::new("keys").long("keys").value_name("PATTERN").num_args(1..);
     Command::new("user")
-        .about("Add, list and remove users; ACL SETUSER gives other rights")
+        .about("Add, list and remove users; use ACL SETUSER for other permissions")
         .subcommand_required(true)
         .subcommand(
             Command::new("add")
-                .about(
-                    "Add a user for an application, who may not administer anything, and print its password",
-                )
+                .about("Add an application user without admin permissions, and print its password")
                 .arg(name())
-                .arg(pattern.help("The keys that it may use; all if not given"))
+                .arg(pattern.help("The keys that it may access; all by default"))
                 .arg(
                     Arg::new("read-only")
                         .long("read-only")
                         .action(clap::ArgAction::SetTrue)
-                        .help("It may only read"),
+                        .help("Allow only reads"),
                 ),
         )
-        .subcommand(Command::new("list").about("Show the users, and what they may do"))
+        .subcommand(Command::new("list").about("List the users and their permissions"))
         .subcommand(Command::new("remove").about("Remove a user, and close its connections").arg(name()))
 }
 
@@ -88,7 +86,7 @@ fn add(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     let mut client = call.client()?;
     let there = plain(&client.call(&["ACL", "USERS"])?);
     if there.as_array().is_some_and(|names| names.iter().any(|known| known == name)) {
-        return Err(Failure::Failed(format!("there is a user {name} already: ACL SETUSER changes it")));
+        return Err(Failure::Failed(format!("user {name} already exists: change it with ACL SETUSER")));
     }
     let password = client.text(&["ACL", "GENPASS"])?;
     let hidden = format!(">{password}");
@@ -111,7 +109,8 @@ fn add(call: &Call<'_>, name: &str) -> Result<(), Failure> {
     let is_open = |line: &str| line.starts_with("user default on nopass ");
     if everybody.as_array().into_iter().flatten().filter_map(|line| line.as_str()).any(is_open) {
         eprintln!(
-            "whoever gives no name is `default`, who needs no password: ACL SETUSER default resetpass >PASSWORD"
+            "unauthenticated clients are the user `default`, which needs no password: ACL SETUSER default \
+             resetpass >PASSWORD"
         );
     }
     call.show(

@@ -23,7 +23,7 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     if call.args.get_flag("finalize") {
         return call.change(
             &["RAFT.CLUSTER", "VERSION", "FINALIZE"],
-            "the cluster uses the newest version that all nodes know",
+            "the cluster uses the newest version that all nodes support",
         );
     }
     let members = status::ask(call.address, &call.login, call.patience)?;

@@ -29,7 +29,7 @@ impl Directory {
             }
             None => {
                 let made = tempfile::Builder::new().prefix("raft-proxy-demo-").tempdir();
-                let made = made.map_err(Failure::because("cannot make a temporary directory"))?;
+                let made = made.map_err(Failure::because("cannot create a temporary directory"))?;
                 (made.path().to_path_buf(), Some(made))
             }
         };
@@ -60,8 +60,9 @@ impl Directory {
         let count = u16::try_from(earlier.len()).unwrap_or(u16::MAX);
         if let Some(nodes) = nodes.filter(|nodes| *nodes != count) {
             return Err(Failure::Usage(format!(
-                "{dir} holds a cluster of {count}, which --nodes {nodes} does not change: leave it out, give another \
-                 directory with --dir, or add and remove nodes as docs/operations.md says"
+                "{dir} holds a cluster of {count}, which --nodes {nodes} does not change: leave it out, \
+                 give another directory with --dir, or add and remove nodes as described in \
+                 docs/membership.md"
             )));
         }
         let kind = first.storage.kind.name();
@@ -75,7 +76,7 @@ impl Directory {
             let (id, raft) = (config.node.id, config.listen.raft);
             if let Err(error) = TcpListener::bind(raft) {
                 return Err(Failure::Usage(format!(
-                    "node {id} of {dir} seems to run still ({raft}: {error}): stop it first"
+                    "node {id} of {dir} seems to be still running ({raft}: {error}): stop it first"
                 )));
             }
         }

@@ -39,7 +39,7 @@ pub(super) fn find(named: Option<&Path>) -> Result<PathBuf, Failure> {
     if let Some(path) = named {
         return match path.canonicalize() {
             Ok(path) if runs(&path) => Ok(path),
-            Ok(path) => Err(Failure::Usage(format!("--kiwi-bin {}: it is no program", path.display()))),
+            Ok(path) => Err(Failure::Usage(format!("--kiwi-bin {}: not an executable", path.display()))),
             Err(error) => Err(Failure::Usage(format!("--kiwi-bin {}: {error}", path.display()))),
         };
     }
@@ -106,7 +106,7 @@ impl Kiwi {
         if self.ended {
             return Ok(None);
         }
-        let status = self.child.try_wait().map_err(Failure::because("cannot look at a Kiwi"))?;
+        let status = self.child.try_wait().map_err(Failure::because("cannot check a Kiwi's process"))?;
         self.ended = status.is_some();
         Ok(status)
     }

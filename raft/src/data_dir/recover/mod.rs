@@ -42,19 +42,19 @@ use adapter::durable_file;
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     /// There is no member of a cluster here.
-    #[error("{} is not the data directory of a member of a cluster", .0.display())]
+    #[error("{} is not the data directory of a cluster member", .0.display())]
     NoMember(PathBuf),
     /// The new cluster must not be taken for the old one.
     #[error(
-        "cluster.id is {0}, the id of the cluster that is given up: its members could meet those of the new one. Give the \
-         new cluster another id, or none"
+        "cluster.id is {0}, the id of the abandoned cluster, whose members could contact the new one. Set a \
+         different id, or none"
     )]
     SameCluster(String),
     /// There is nothing to keep.
     #[error("the Raft log of this node is empty: there is nothing to recover")]
     Empty,
     /// The log cannot be opened: mostly, the node runs.
-    #[error("{0}; the node must not run")]
+    #[error("{0}; stop the node first")]
     Log(#[from] OpenError),
     /// The log cannot be read or written.
     #[error("the Raft log: {0}")]
@@ -150,7 +150,7 @@ pub async fn recover(config: &ClusterConfig) -> Result<Recovered, RecoverError> 
         new_cluster,
         ?old_members,
         index,
-        "this node was made the only member of a new cluster; the old one is given up"
+        "this node is now the only member of a new cluster; the old cluster is abandoned"
     );
     Ok(Recovered { node: me, old_cluster, new_cluster, old_members, index, record })
 }

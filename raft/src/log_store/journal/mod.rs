@@ -112,7 +112,7 @@ impl Journal {
     /// Adds a record.
     pub(super) fn append(&mut self, content: &[u8]) -> io::Result<()> {
         if u32::try_from(content.len()).is_err() {
-            return Err(io::Error::new(ErrorKind::InvalidInput, "a record has 4 GiB at most"));
+            return Err(io::Error::new(ErrorKind::InvalidInput, "a record cannot exceed 4 GiB"));
         }
         let record = Record { number: self.last + 1, synced: self.synced, content };
         self.file.append(&[&record.head(self.data), content])?;

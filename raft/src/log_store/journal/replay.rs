@@ -16,19 +16,19 @@ pub(in crate::log_store) enum ReadError {
     #[error("its journal cannot be read: {0}")]
     Io(#[from] io::Error),
     /// None of the two files is one.
-    #[error("its journal is gone")]
+    #[error("its journal is missing")]
     Missing,
     /// It belongs to another log.
-    #[error("its journal is that of the log {0}")]
+    #[error("its journal belongs to log {0}")]
     Foreign(DataId),
     /// A newer program has written it.
-    #[error("its journal has the version {0}, which this program does not know")]
+    #[error("its journal has version {0}, which this binary does not support")]
     Version(u32),
     /// A record that was on disk is not there any more.
     #[error("record {0:#x} of its journal is damaged")]
     Damaged(u64),
     /// What is known of a file itself is not there any more.
-    #[error("the beginning of {} is damaged", .0.display())]
+    #[error("the header of {} is damaged", .0.display())]
     Header(PathBuf),
     /// The database does not take what is there.
     #[error(transparent)]

@@ -124,7 +124,7 @@ impl<'a> Record<'a> {
         content: &[&[u8]],
     ) -> io::Result<[u8; HEAD_BYTES]> {
         let length = u32::try_from(content.iter().map(|part| part.len()).sum::<usize>());
-        let length = length.map_err(|_| io::Error::other("a record has 4 GiB at most"))?;
+        let length = length.map_err(|_| io::Error::other("a record cannot exceed 4 GiB"))?;
         let mut head = [0; HEAD_BYTES];
         let mut out = &mut head[..];
         out.put_u64_le(salt);

@@ -57,7 +57,7 @@ pub(in crate::log_store) fn load(
             return Err(damaged(format!("another file holds the same segment as {}", other.display())));
         }
     }
-    let (_, newest) = found.pop_last().ok_or_else(|| damaged("its segments are gone".to_owned()))?;
+    let (_, newest) = found.pop_last().ok_or_else(|| damaged("its segments are missing".to_owned()))?;
     let (mut path, mut header) = newest.clone();
     if header.has_successor && !accepts_losses {
         return Err(damaged(format!("segment {} is missing", header.sequence + 1)));
@@ -80,7 +80,7 @@ pub(in crate::log_store) fn load(
         (path, header) =
             found.remove(&sequence).ok_or_else(|| damaged(format!("segment {sequence} is missing")))?;
         if fs::metadata(&path).map_err(unreadable)?.len() < layout.bytes {
-            return Err(damaged(format!("{} is cut short", path.display())));
+            return Err(damaged(format!("{} is truncated", path.display())));
         }
     }
     spare.extend(found.into_values().map(|(path, _)| path.to_path_buf()));

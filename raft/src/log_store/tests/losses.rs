@@ -30,7 +30,7 @@ async fn a_log_whose_newest_file_was_cut_is_refused_and_not_taken_for_a_crash() 
     for _ in 0..2 {
         let error = open_named(crashed.path(), log.data()).err().unwrap();
         assert!(matches!(error, OpenError::Cut { .. }), "{error}");
-        assert!(error.to_string().contains("and this node had index 30 and a vote of term 0"), "{error}");
+        assert!(error.to_string().contains("but this node had index 30 and a vote of term 0"), "{error}");
     }
     assert_eq!(std::fs::read(extent::path(crashed.path())).unwrap(), before);
     // Who gives up what is lost may have the rest, and it is whole from then on.

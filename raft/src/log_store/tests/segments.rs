@@ -263,9 +263,9 @@ async fn a_missing_cut_or_foreign_segment_is_refused_and_a_damaged_one_is_an_err
         assert!(error.contains(&format!("segment {} is missing", at + 1)), "{error}");
     }
     let error = refusal(&|files| edit(&files[1], |bytes| bytes.truncate(SEGMENT / 2)));
-    assert!(error.contains("is cut short"), "{error}");
+    assert!(error.contains("is truncated"), "{error}");
     let error = refusal(&|files| drop(fs::copy(&named(other.path(), "segment-")[0], &files[0])));
-    assert!(error.contains("put together from several copies"), "{error}");
+    assert!(error.contains("come from different copies"), "{error}");
 
     edit(&named(directory.path(), "segment-")[1], |bytes| bytes[SEGMENT / 2] ^= 1);
     let mut log = reopen(directory.path()).unwrap();
@@ -280,7 +280,7 @@ async fn a_journal_that_is_gone_is_refused() {
     append(&mut reopen(directory.path()).unwrap(), 1, 1..=3).await;
     named(directory.path(), "journal-").iter().for_each(|file| fs::remove_file(file).unwrap());
     let error = reopen(directory.path()).err().unwrap().to_string();
-    assert!(error.contains("its journal is gone"), "{error}");
+    assert!(error.contains("its journal is missing"), "{error}");
 }
 
 #[tokio::test]

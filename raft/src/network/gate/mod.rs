@@ -87,7 +87,7 @@ where
                         tokio::select! {
                             () = served => {}
                             () = secrets.given_up(&root) => {
-                                tracing::info!(node = caller.node, "a connection of an earlier cluster.secret is closed");
+                                tracing::info!(node = caller.node, "closing a connection authenticated with a previous cluster.secret");
                             }
                         }
                         drop(slot);

@@ -60,23 +60,18 @@ impl Why {
             Self::Closed | Self::Verdict(Verdict::OtherNode | Verdict::NoCluster | Verdict::Welcome) => {
                 return None;
             }
-            Self::Silent => "it has proved nothing in the time for it".to_owned(),
-            Self::Crowded => {
-                "there are too many that have proved nothing, and it was the oldest of them".to_owned()
-            }
-            Self::NotANode => "it does not speak as nodes do".to_owned(),
+            Self::Silent => "it did not authenticate in time".to_owned(),
+            Self::Crowded => "too many connections are unauthenticated, and it was the oldest".to_owned(),
+            Self::NotANode => "it does not use the peer protocol".to_owned(),
             Self::Version(theirs) => format!(
-                "it speaks {theirs} of the protocol between nodes, and this node {}",
+                "it supports {theirs} of the peer protocol, and this node supports {}",
                 Versions::spoken()
             ),
-            Self::GaveUp => {
-                "it went when it should have proved that it knows cluster.secret: its own may be another one"
-                    .to_owned()
-            }
-            Self::Secret => "its proof is wrong: its cluster.secret is another one".to_owned(),
-            Self::Certificate => "its certificate is that of another node than it says to be".to_owned(),
+            Self::GaveUp => "it disconnected during authentication: its cluster.secret may differ".to_owned(),
+            Self::Secret => "authentication failed: its cluster.secret differs".to_owned(),
+            Self::Certificate => "its certificate is for a different node than it claims to be".to_owned(),
             Self::Verdict(Verdict::OtherCluster) => "it belongs to another cluster".to_owned(),
-            Self::Verdict(Verdict::Full) => "it has as many connections as a member may have".to_owned(),
+            Self::Verdict(Verdict::Full) => "it has reached the connection limit for a member".to_owned(),
         })
     }
 }

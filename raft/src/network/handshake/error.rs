@@ -12,7 +12,8 @@ pub(crate) enum HandshakeError {
     NotANode(Protocol),
     /// No version is spoken by both.
     #[error(
-        "it speaks {theirs} of the protocol between nodes, and this node speaks {ours}: upgrade the older one in smaller steps"
+        "it supports {theirs} of the peer protocol, and this node supports {ours}: upgrade the older node \
+         in smaller steps"
     )]
     NoCommonVersion {
         /// What the other one speaks.
@@ -21,16 +22,16 @@ pub(crate) enum HandshakeError {
         ours: Versions,
     },
     /// It does not know the secret.
-    #[error("cluster.secret is another one there")]
+    #[error("its cluster.secret differs")]
     Secret,
     /// It has closed the connection where a frame should come.
-    #[error("it closes the connection without an answer")]
+    #[error("it closed the connection without a reply")]
     Closed {
         /// Whether anything has come of it.
         silent: bool,
     },
     /// A frame has not the form that it must have.
-    #[error("its answer is malformed")]
+    #[error("its reply is malformed")]
     Malformed,
     /// The connection failed.
     #[error(transparent)]
@@ -51,10 +52,10 @@ impl From<io::Error> for HandshakeError {
 /// What somebody seems to speak who is not a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Protocol {
-    #[error("what answers there speaks HTTP and is no node's listen.raft")]
+    #[error("the address serves HTTP and is not a node's listen.raft")]
     Http,
-    #[error("what answers there speaks the Redis protocol: that is no node's listen.raft")]
+    #[error("the address serves the Redis protocol and is not a node's listen.raft")]
     Redis,
-    #[error("what answers there does not speak as nodes do: that is no node's listen.raft")]
+    #[error("the address serves an unknown protocol and is not a node's listen.raft")]
     Other,
 }

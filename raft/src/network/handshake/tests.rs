@@ -220,12 +220,12 @@ async fn the_newest_common_version_is_spoken_and_without_one_both_are_told() {
     let (met, listened) = meet(&speaking(of(2, "c"), 1, 2), 1, &speaking(of(1, "c"), 3, 4)).await;
     let said = met.unwrap_err().to_string();
     assert!(
-        said.contains("it speaks versions 3 to 4 ") && said.contains("this node speaks versions 1 to 2"),
+        said.contains("it supports versions 3 to 4 ") && said.contains("this node supports versions 1 to 2"),
         "{said}"
     );
     let said = listened.unwrap_err().to_string();
     assert!(
-        said.contains("it speaks versions 1 to 2 ") && said.contains("this node speaks versions 3 to 4"),
+        said.contains("it supports versions 1 to 2 ") && said.contains("this node supports versions 3 to 4"),
         "{said}"
     );
 }
@@ -249,15 +249,15 @@ async fn nobody_can_talk_two_nodes_into_an_older_version() {
 
 #[tokio::test]
 async fn who_speaks_something_else_is_told_apart_by_its_first_words() {
-    let http = "what answers there speaks HTTP and is no node's listen.raft";
-    let redis = "what answers there speaks the Redis protocol: that is no node's listen.raft";
-    let other = "what answers there does not speak as nodes do: that is no node's listen.raft";
+    let http = "the address serves HTTP and is not a node's listen.raft";
+    let redis = "the address serves the Redis protocol and is not a node's listen.raft";
+    let other = "the address serves an unknown protocol and is not a node's listen.raft";
     for (said, expected) in [
         ("HTTP/1.1 400 Bad Request\r\n\r\n", http),
         ("-ERR unknown command\r\n", redis),
         ("SSH-2.0-OpenSSH_9.6\r\n", other),
         ("\0", other),
-        ("", "it closes the connection without an answer"),
+        ("", "it closed the connection without a reply"),
     ] {
         let (near, mut far) = duplex(4096);
         far.write_all(said.as_bytes()).await.unwrap();

@@ -105,8 +105,9 @@ async fn send_checkpoint(
         if end <= arrived && !is_last {
             continue;
         }
-        let length =
-            end.checked_sub(head.from).ok_or_else(|| pool.lost("the peer has more than the snapshot"))?;
+        let length = end
+            .checked_sub(head.from)
+            .ok_or_else(|| pool.lost("the peer reports more bytes than the snapshot has"))?;
         if is_last {
             head.bytes = end;
         }
@@ -144,7 +145,7 @@ async fn request(
     let progress = Progress::new();
     tokio::select! {
         answer = exchange(pool, head, content, length, &progress) => answer,
-        () = progress.stalled() => Err(pool.lost("the snapshot's transfer has stalled")),
+        () = progress.stalled() => Err(pool.lost("the snapshot transfer has stalled")),
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) fn decide(
 ) -> Step {
     let (size, found) = (config.cluster.size, roll.addresses.len());
     let miscounted =
-        || Step::Wait(format!("cluster.join stands for {found} nodes, and cluster.size is {size}"));
+        || Step::Wait(format!("cluster.join resolves to {found} nodes, but cluster.size is {size}"));
     let own = match &roll.own {
         _ if found > size => return miscounted(),
         Ok(own) => *own,
@@ -93,7 +93,7 @@ pub(super) fn decide(
     }
     match own {
         0 => Step::Found { id, cluster: None },
-        _ => Step::Wait(format!("{} is about to begin the cluster", roll.addresses[0])),
+        _ => Step::Wait(format!("{} is about to form the cluster", roll.addresses[0])),
     }
 }
 

@@ -40,7 +40,7 @@ pub async fn retire_if_removed(live: &Live) -> Result<(), StartError> {
             return Ok(());
         }
     }
-    tracing::warn!("this node was removed from its cluster, and joins it again as a new member");
+    tracing::warn!("this node was removed from its cluster, and rejoins as a new member");
     retire(data_dir).map_err(failed(data_dir))
 }
 
@@ -60,7 +60,7 @@ pub(in crate::node) async fn watch(
         }
         if config.cluster.size > 0 && !has_leader() && is_to_return(&live, id, &cluster_id).await {
             if let Err(error) = begin_moving(&config.node.data_dir) {
-                tracing::warn!(%error, "the removal cannot be noted; the next start asks the members again");
+                tracing::warn!(%error, "cannot record the removal; the next start asks the members again");
             }
             return failure::fail(format!("node {id} was removed; start it again to join as a new member"));
         }

@@ -88,7 +88,7 @@ fn a_node_that_is_known_with_other_data_is_refused_by_whomever_it_asks() {
     for (leads, data, refused) in [(false, 9, true), (true, 9, true), (true, 1, false)] {
         let decision = decided(member(2, 4, leads, known_as(data)), follower(3, 4));
         let how = wiped(decision);
-        assert_eq!(how == "node 2 knows it with another data directory", refused, "{how}");
+        assert_eq!(how == "node 2 has recorded a different data directory for it", refused, "{how}");
     }
 }
 
@@ -133,7 +133,7 @@ fn one_of_two_voters_cannot_be_new_where_the_other_leads() {
     let me = Newcomer { beginning: Beginning { members: pair.clone(), ..beginning() }, ..me() };
     let said = introduction(2, 4, Stage::Member { leads: true, voters: vec![pair] }, Asker::default());
     let how = wiped(decide(&me, &Answers::from([(2, said)])));
-    assert_eq!(how, "nothing is committed in its cluster without it");
+    assert_eq!(how, "its cluster cannot commit anything without it");
 }
 
 #[test]

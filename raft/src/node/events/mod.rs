@@ -58,22 +58,22 @@ impl RaftLogger {
         let node = self.node;
         match transition {
             Transition::ElectionStarted { term } => {
-                tell!(info, "election_started", node, term, last_log, "this node stands for election");
+                tell!(info, "election_started", node, term, last_log, "this node started an election");
             }
             Transition::ElectionWon { term } => {
-                tell!(info, "election_won", node, term, last_log, "this node leads");
+                tell!(info, "election_won", node, term, last_log, "this node is the leader");
             }
             Transition::ElectionLost { term } => {
                 tell!(info, "election_lost", node, term, last_log, "this node was not elected");
             }
             Transition::SteppedDown { term } => {
-                tell!(warn, "stepped_down", node, term, last_log, "this node leads no more");
+                tell!(warn, "stepped_down", node, term, last_log, "this node is no longer the leader");
             }
             Transition::TermChanged { term } => {
-                tell!(info, "term_changed", node, term, last_log, "a new term has begun");
+                tell!(info, "term_changed", node, term, last_log, "a new term started");
             }
             Transition::LeaderChanged { term, leader, previous } => {
-                tell!(info, "leader_changed", node, term, last_log, "there is a leader", leader, previous);
+                tell!(info, "leader_changed", node, term, last_log, "a leader was elected", leader, previous);
             }
             Transition::LeaderLost { term, previous } => {
                 tell!(warn, "leader_lost", node, term, last_log, "there is no leader", previous);
@@ -82,7 +82,7 @@ impl RaftLogger {
                 let (term, index) = place(log_id);
                 observer::tell(Observed::Members { voters: &voters, learners: &learners, term, index });
                 tell!(
-                    info, "membership_changed", node, term, index, "the members of the cluster have changed",
+                    info, "membership_changed", node, term, index, "the cluster membership changed",
                     voters = ?voters, learners = ?learners, joint
                 );
             }
@@ -108,7 +108,7 @@ impl RaftLogger {
             if data.purged > purged {
                 purged = data.purged;
                 let (term, index) = place(purged);
-                tell!(info, "log_purged", self.node, term, index, "the log up to here is given up");
+                tell!(info, "log_purged", self.node, term, index, "the log was purged up to this index");
             }
             let bound = config.load().log.lagging_entries;
             self.followers(&data, bound, term, &mut lagging, &mut suspects);
@@ -117,9 +117,9 @@ impl RaftLogger {
                 was_ok = ok;
                 let node = self.node;
                 if ok {
-                    tell!(info, "storage_ok", node, term, last_log, "the storage can be used", detail);
+                    tell!(info, "storage_ok", node, term, last_log, "the storage is available", detail);
                 } else {
-                    tell!(warn, "storage_failed", node, term, last_log, "the storage cannot be used", detail);
+                    tell!(warn, "storage_failed", node, term, last_log, "the storage is unavailable", detail);
                 }
             }
         }

@@ -31,9 +31,9 @@ const MAX_ADDRESS_BYTES: usize = 263;
 /// Why an announcement failed.
 #[derive(Debug, thiserror::Error)]
 enum AnnounceError {
-    #[error("there is nobody to tell")]
+    #[error("there is no member to notify")]
     NobodyToTell,
-    #[error("node {0} is no member any more")]
+    #[error("node {0} is no longer a member")]
     NoMember(NodeId),
     #[error(transparent)]
     Call(#[from] CallError),
@@ -79,11 +79,13 @@ impl Announcer {
             }
             match self.announce().await {
                 Ok(Announced::Committed) => {}
-                Ok(Announced::LedBy(_)) => tracing::debug!("no leader yet to tell where this node is"),
-                Ok(Announced::Refused(reason)) => {
-                    tracing::info!(reason, "the leader does not take this node's addresses yet");
+                Ok(Announced::LedBy(_)) => {
+                    tracing::debug!("no leader yet to announce this node's addresses to")
                 }
-                Err(error) => tracing::debug!(%error, "the leader cannot be told where this node is"),
+                Ok(Announced::Refused(reason)) => {
+                    tracing::info!(reason, "the leader does not accept this node's addresses yet");
+                }
+                Err(error) => tracing::debug!(%error, "cannot announce this node's addresses to the leader"),
             }
             sleep(pause).await;
             pause = (pause * 2).min(longest);
@@ -147,7 +149,7 @@ impl Announcer {
         for address in [&place.raft, &place.resp] {
             let is_unknown = address.is_empty() && *address == place.resp;
             if address.len() > MAX_ADDRESS_BYTES || !(is_unknown || conf::value::host_port(address).is_ok()) {
-                return Announced::Refused(format!("{address:?} is no address"));
+                return Announced::Refused(format!("{address:?} is not a valid address"));
             }
         }
         self.set_place(node, place).await

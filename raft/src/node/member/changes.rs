@@ -96,7 +96,7 @@ impl Changes {
         self.check_version(&join)?;
         let id =
             self.ask_for(&Change::Add { id: join.id, raft: join.raft, fresh: true, force: false }).await?;
-        tracing::info!(node = self.replica.id, joins = id, "a node joins");
+        tracing::info!(node = self.replica.id, joins = id, "a node is joining");
         Ok(self.joined(id))
     }
 
@@ -104,8 +104,8 @@ impl Changes {
         let version = self.replica.cluster_version();
         if join.newest_version < version {
             return Err(ChangeError::Refused(format!(
-                "this cluster's version is {version}, and the program of the node that would join knows versions up to {}: \
-                 it needs a newer one",
+                "this cluster's version is {version}, but the joining node supports versions up to {}: \
+                 upgrade it first",
                 join.newest_version
             )));
         }

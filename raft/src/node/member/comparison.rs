@@ -49,11 +49,11 @@ impl Comparison {
             sleep(interval).await;
             let (what, verdict) = match self.compare().await {
                 (_, Verdict::Outvoted { index, by }) => {
-                    let how = format!("up to index {index}, the nodes {by:?} have applied other entries");
+                    let how = format!("up to index {index}, nodes {by:?} have applied different entries");
                     return self.refusal.refuse(StartError::Conflict { node: self.replica.id, how });
                 }
-                (_, histories @ Verdict::Disputed { .. }) => ("other entries were applied", histories),
-                (scripts, Verdict::Equal) => ("scripts have written something else", scripts),
+                (_, histories @ Verdict::Disputed { .. }) => ("different entries were applied", histories),
+                (scripts, Verdict::Equal) => ("scripts wrote different data", scripts),
             };
             match verdict {
                 Verdict::Equal => {
@@ -63,12 +63,12 @@ impl Comparison {
                 Verdict::Disputed { index, with } => {
                     differing.set(with.len() as f64);
                     self.alarms
-                        .raise(Kind::Diverged, format!("up to index {index}, {what} on the nodes {with:?}"));
+                        .raise(Kind::Diverged, format!("up to index {index}, {what} on nodes {with:?}"));
                     if with != told {
                         tracing::warn!(
                             index,
                             ?with,
-                            "{what} on other voters than here, and there is no majority to say who is right"
+                            "{what} on other voters, and no majority agrees on either result"
                         );
                         told = with;
                     }

@@ -158,8 +158,8 @@ impl Member {
         self.replica.raft.runtime_config().elect(false);
         match timeout(STOP_TIMEOUT, self.replica.raft.shutdown()).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "Raft has not ended well"),
-            Err(_) => tracing::warn!("Raft has not ended in time"),
+            Ok(Err(error)) => tracing::warn!(%error, "Raft did not shut down cleanly"),
+            Err(_) => tracing::warn!("Raft did not shut down in time"),
         }
         self.tasks().clear();
         match self.replica.adapter.flush().await {

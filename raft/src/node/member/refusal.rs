@@ -57,8 +57,7 @@ impl Refusal {
             return Ok(());
         };
         let leader = leader.leader_id.node_id;
-        let how =
-            format!("it has committed the entry {committed}, and node {leader}, which leads, has {entry}");
+        let how = format!("it has committed entry {committed}, but the leader, node {leader}, has {entry}");
         self.refuse(StartError::Conflict { node: self.replica.id, how });
         Err(OtherHistory)
     }
@@ -95,13 +94,13 @@ impl Refusal {
         }
         let by: Vec<String> = by.iter().map(NodeId::to_string).collect();
         let how = format!(
-            "behind log entry {index}, scripts have written something else here than on a majority of the voters \
+            "after log entry {index}, scripts wrote different data here than on a majority of the voters \
              (nodes {})",
             by.join(", ")
         );
         let config = self.replica.config.load();
         if let Err(error) = divergence::note(&config.node.data_dir, &how) {
-            tracing::error!(%error, "it cannot be noted that this node holds other data; the next start finds it again");
+            tracing::error!(%error, "cannot record that this node has diverged; the next start detects it again");
         }
         self.exit_with(StartError::OtherData { node: self.replica.id, how });
     }

@@ -30,7 +30,7 @@ impl Rejoins {
     pub(super) async fn let_back_in(&self, join: Join, cluster_id: &str) -> Result<Joined, ChangeError> {
         let refused = |why: &str| Err(ChangeError::Refused(why.to_owned()));
         if !cluster_id.is_empty() && cluster_id != self.replica.cluster_id {
-            return refused("this is another cluster");
+            return refused("this is a different cluster");
         }
         // A refusal is final, so it must not come from a member that lags.
         if self.replica.leadership.leader().is_none()
@@ -59,7 +59,7 @@ impl Rejoins {
                 if !votes {
                     self.changes.change(Change::Remove { id: old, force: false }).await?;
                 }
-                return Err(ChangeError::Busy("an earlier replacement is ending".to_owned()));
+                return Err(ChangeError::Busy("an earlier replacement is still in progress".to_owned()));
             }
             TargetRole::Voter if votes => {
                 self.changes.ask_for(&Change::Replace { old, new: 0, raft, force: true }).await?

@@ -89,7 +89,7 @@ impl Resignation {
         if heirs.is_empty() || self.replica.leadership.route() != Route::Here || self.is_stopping() {
             return;
         }
-        tracing::warn!(reason, "this node hands leadership over because of its disk or storage");
+        tracing::warn!(reason, "this node is transferring leadership because of its disk or storage");
         let was_yielding = self.yielding.swap(true, Ordering::AcqRel);
         self.hand_over(heirs, Manner::Forced).await;
         if !was_yielding && !self.is_stopping() {
@@ -102,9 +102,13 @@ impl Resignation {
         for heir in heirs {
             match self.transfer.run(Some(heir), HAND_OVER_TIMEOUT, manner).await {
                 Ok(_) | Err(TransferError::Different | TransferError::NotLeader) => return,
-                Err(error) => tracing::info!(heir, %error, "the next one is asked to lead"),
+                Err(error) => {
+                    tracing::info!(heir, %error, "leadership transfer failed; trying the next follower")
+                }
             }
         }
-        tracing::warn!("nobody has taken over leadership in time; the others elect when this node is gone");
+        tracing::warn!(
+            "no follower took over leadership in time; the others will hold an election after this node exits"
+        );
     }
 }

@@ -70,7 +70,7 @@ impl Watchdog {
             wait.zip(report.pace).is_some_and(|(wait, pace)| wait.is_outrun_by(report.status.applied, pace))
         });
         let stalled = ahead.first().map(|peer| {
-            format!("the storage applies nothing after entry {applied}, while that of node {peer} goes on")
+            format!("the storage is stalled after entry {applied}, while node {peer} makes progress")
         });
         self.alarms.set(Kind::StalledStorage, stalled.as_ref());
 

@@ -29,7 +29,7 @@ impl Unclustered {
             tracing::info!(
                 node = enrollment.id,
                 cluster = enrollment.cluster_id,
-                "this node enters a cluster"
+                "this node is entering a cluster"
             );
             let listener = self.listener.try_clone().and_then(TcpListener::from_std).map_err(unusable)?;
             drop(self.answering.lock().unwrap_or_else(PoisonError::into_inner).take());
@@ -77,7 +77,7 @@ impl Unclustered {
                         }
                         return enrollment::enroll(&config, joined);
                     }
-                    Err(error) => format!("the cluster has not let it in: {error}"),
+                    Err(error) => format!("the cluster has not admitted it: {error}"),
                 },
                 Step::Wait(reason) => reason,
             };

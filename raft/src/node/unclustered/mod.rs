@@ -274,7 +274,7 @@ impl Unclustered {
             match joined {
                 Ok(()) | Err(ChangeError::AlreadyMember) => return,
                 Err(error) if round.is_multiple_of(NOTICE_EVERY) => {
-                    tracing::warn!(?seeds, %error, "no seed has let this node in yet");
+                    tracing::warn!(?seeds, %error, "no seed has admitted this node yet");
                 }
                 Err(_) => {}
             }
@@ -330,11 +330,11 @@ impl Unclustered {
             return Err(ChangeError::AlreadyMember);
         }
         if self.config.load().cluster.secret.is_empty() {
-            return Err(refused("cluster.secret must be set, and be that of the cluster, to join one"));
+            return Err(refused("joining a cluster requires cluster.secret, set to that cluster's secret"));
         }
         if self.adapter.applied().position.index > 0 {
             return Err(refused(
-                "the storage of this node has data of a cluster: a node joins with an empty one",
+                "this node's storage holds data of a cluster: joining requires an empty storage",
             ));
         }
         self.enter_joined(self.ask(seeds).await?).await
@@ -378,7 +378,7 @@ impl Unclustered {
         }
         Err(answer.unwrap_or_else(|| {
             if absent.is_empty() {
-                absent.push("no address is found".to_owned());
+                absent.push("no address found".to_owned());
             }
             ChangeError::Unreachable(format!("this node has not joined: {}", absent.join("; ")))
         }))
@@ -389,7 +389,7 @@ impl Unclustered {
         let wanted = &config.cluster.id;
         if !wanted.is_empty() && *wanted != joined.cluster_id {
             return Err(refused(&format!(
-                "that is the cluster {}, and cluster.id is {wanted}",
+                "that is cluster {}, but cluster.id is {wanted}",
                 joined.cluster_id
             )));
         }
@@ -411,7 +411,11 @@ impl Unclustered {
     async fn start_enrolled(&self, enrollment: Enrollment) -> Result<(), ChangeError> {
         let listener = self.listener.try_clone().and_then(TcpListener::from_std).map_err(not_started)?;
         drop(self.answering.lock().unwrap_or_else(PoisonError::into_inner).take());
-        tracing::info!(node = enrollment.id, cluster = enrollment.cluster_id, "this node enters a cluster");
+        tracing::info!(
+            node = enrollment.id,
+            cluster = enrollment.cluster_id,
+            "this node is entering a cluster"
+        );
         let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
         let member = Member::start(self.config.clone(), enrollment, adapter, listener, proxies).await;
         let member = match member {

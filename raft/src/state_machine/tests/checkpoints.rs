@@ -101,7 +101,7 @@ async fn a_lost_storage_of_any_kind_is_restored_from_the_checkpoint_of_its_own_c
     let memory: Arc<dyn Adapter> = Arc::new(MemoryAdapter::default());
     let open = || KiwiStateMachine::open(Arc::clone(&memory), directory.path(), "new", empty_log());
     let refused = open().await.err().unwrap().to_string();
-    assert!(refused.contains("it is of the cluster ours"), "{refused}");
+    assert!(refused.contains("it belongs to cluster ours"), "{refused}");
     set_cluster_id(&checkpoint, b"new").unwrap();
     open().await.unwrap();
     assert_eq!(memory.digest().await.unwrap(), expected);

@@ -92,7 +92,7 @@ fn a_backup_is_converted_and_a_failure_leaves_no_file() {
     let backup = fs::read(dir.join("backup")).unwrap();
     fs::write(dir.join("truncated"), &backup[..backup.len() - 20]).unwrap();
     for (args, code, reason) in [
-        ("out.rdb --backup backup", 1, "exists already"),
+        ("out.rdb --backup backup", 1, "already exists"),
         ("out.rdb --force --backup truncated", 1, "malformed snapshot"),
         ("new.rdb --backup backup --for redis-7.0", 1, "4 hash fields have expiry times"),
         ("new.rdb --backup backup --drop-field-ttls", 64, "needs --for redis-7.0"),

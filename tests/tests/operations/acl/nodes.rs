@@ -206,7 +206,7 @@ fn users_are_made_by_ctl_and_taken_over_from_a_file() {
     {
         assert!(app.ask(refused).starts_with("-NOPERM"), "{refused}");
     }
-    assert!(ctl(&["add", "app"])["error"].as_str().unwrap().contains("there is a user app already"));
+    assert!(ctl(&["add", "app"])["error"].as_str().unwrap().contains("user app already exists"));
     let mut admin = Client::connect(port);
     admin.check(&[("ACL SAVE", "+OK")]);
     assert_eq!(ctl(&["remove", "app"])["removed"], "app");

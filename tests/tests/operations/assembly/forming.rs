@@ -51,7 +51,7 @@ fn a_cluster_forms_when_all_are_there_despite_crashes_during_the_bootstrap() {
     cluster.kill(0);
     cluster.kill(2);
     cluster.launch(0);
-    wait_for("a second founder", || cluster.log(1).contains("it waits for every member"));
+    wait_for("a second founder", || cluster.log(1).contains("or for every member to report"));
     let id = status(&cluster, 0).cluster_id;
     // It loses its volume again, after the second node has adopted its cluster id.
     lose_volume(&mut cluster, 0);
@@ -84,7 +84,7 @@ fn lost_volumes_never_make_a_second_cluster() {
     }
     // The survivor answers, but cannot admit anybody.
     cluster.launch(2);
-    assert_waits(&cluster, 0, "the cluster has not let it in");
+    assert_waits(&cluster, 0, "the cluster has not admitted it");
     assert!(call::<()>(&cluster, 0, "SET kept 2").is_err());
 
     // One volume is found again.

@@ -54,9 +54,9 @@ fn surplus_nodes_and_partial_answers_only_delay_the_cluster() {
     // Three of the four reach each other, which must not be enough.
     network.unplug(3);
     (0..3).for_each(|index| cluster.launch(index));
-    assert_waits(&cluster, 0, "stands for 4 nodes, and cluster.size is 3");
+    assert_waits(&cluster, 0, "resolves to 4 nodes, but cluster.size is 3");
     answers.set(0, &[0, 1]);
-    assert_waits(&cluster, 0, "stands for 2 nodes, and cluster.size is 3");
+    assert_waits(&cluster, 0, "resolves to 2 nodes, but cluster.size is 3");
 
     // Each sees three nodes, but not the same three.
     network.plug(3);

@@ -59,7 +59,7 @@ fn every_secret_in_the_manual_and_the_examples_is_refused() {
     for line in lines {
         let section = if line.starts_with("secret") { "" } else { "[listen]\n" };
         let text = format!("[cluster]\nenabled = false\n{section}{line}");
-        assert_says(run("check", dir.path(), text), 64, "which everybody knows");
+        assert_says(run("check", dir.path(), text), 64, "and is public");
     }
 }
 

@@ -91,9 +91,9 @@ fn no_port_answers_who_has_no_certificate_an_expired_one_or_one_of_another_autho
 fn a_node_whose_certificate_is_anothers_has_expired_or_is_a_strangers_is_none_of_the_cluster() {
     // Each has the secret.
     for (name, reason) in [
-        ("node-2", "its certificate is that of"),
-        ("expired", "a handshake of TLS has failed port=\"raft\""),
-        ("stranger", "a handshake of TLS has failed port=\"raft\""),
+        ("node-2", "its certificate is for"),
+        ("expired", "a TLS handshake failed port=\"raft\""),
+        ("stranger", "a TLS handshake failed port=\"raft\""),
     ] {
         let certificates = bad_certificates();
         let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);

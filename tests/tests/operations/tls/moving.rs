@@ -212,7 +212,7 @@ fn a_loaded_cluster_goes_over_to_tls_another_authority_and_another_secret_and_no
         // What connects from now on knows the next authority only, and needs the next secret.
         cluster.kill(0);
         cluster.launch(0);
-        wait_for("the old secret to be refused", || cluster.log(0).contains("cluster.secret is another"));
+        wait_for("the old secret to be refused", || cluster.log(0).contains("cluster.secret differs"));
         cluster.kill(0);
         cluster.nodes[0].environment.push(("RAFT_PROXY_CLUSTER_SECRET".to_owned(), NEXT.to_owned()));
         cluster.launch(0);

@@ -23,7 +23,7 @@ fn a_damaged_backup_is_refused_wherever_it_is_damaged() {
         assert!(said.contains("damaged: malformed snapshot: ") && said.contains(", at byte "), "{said}");
     }
     fs::write(&damaged, &whole[..whole.len() / 2]).unwrap();
-    assert!(complaint(&inspect(&damaged)).contains("cut short"));
+    assert!(complaint(&inspect(&damaged)).contains("truncated"));
     let empty = source.dir().join("new");
     let refused = Command::new(binary())
         .args(["restore", "--node-id", "1", "--cluster-members", "1=127.0.0.1:1", "--dir"])
@@ -31,7 +31,7 @@ fn a_damaged_backup_is_refused_wherever_it_is_damaged() {
         .output()
         .unwrap();
     assert!(
-        !refused.status.success() && complaint(&refused).contains("cut short"),
+        !refused.status.success() && complaint(&refused).contains("truncated"),
         "{}",
         complaint(&refused)
     );
@@ -156,7 +156,7 @@ fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
     let file = dir.join("kept");
     fs::write(&file, "precious").unwrap();
     let refused = backup_command(&cluster, 0, &file).output().unwrap();
-    assert!(complaint(&refused).contains("exists already; --force replaces it"), "{}", complaint(&refused));
+    assert!(complaint(&refused).contains("already exists; --force replaces it"), "{}", complaint(&refused));
     assert_eq!(fs::read(&file).unwrap(), b"precious");
     // A full disk, with --force: the old file stays.
     let at = cluster.dir().join("small");

@@ -322,7 +322,7 @@ fn compare_under_load(engine: Engine) {
         assert_eq!(digests[0].0, at);
     }
     let error = digest_at(&cluster, 0, 1).unwrap_err().to_string();
-    assert!(error.contains("ask for an index ahead of that"), "{error}");
+    assert!(error.contains("request a later index"), "{error}");
     writers.finish().check(&mut cluster.connect(0));
 }
 

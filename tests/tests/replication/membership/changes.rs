@@ -153,8 +153,8 @@ fn a_removal_that_would_lose_the_quorum_is_refused_unless_it_is_forced() {
         let refused = ask(&cluster, alive, &format!("RAFT.NODE {what} {}", alive + 1)).unwrap_err();
         assert_eq!(
             refused,
-            "ERR 1 of the 2 voters that would be left answer, and 2 are needed to commit anything: the cluster would \
-             lose its quorum. FORCE does it all the same"
+            "ERR 1 of the 2 remaining voters are reachable, and 2 are needed to commit: the cluster would \
+             lose its quorum. Use FORCE to override"
         );
     }
     assert_eq!(voters(&cluster, leader), [1, 2, 3]);

@@ -143,7 +143,7 @@ fn wrong_arguments_are_told_in_words() {
         }
     }
     let there = ask(&cluster, leader, &format!("RAFT.NODE ADD 9 {at_leader}")).unwrap_err();
-    assert_eq!(there, format!("ERR node {} is at {at_leader} already", leader + 1));
+    assert_eq!(there, format!("ERR node {} already has the address {at_leader}", leader + 1));
     // A node that does not come can be called off.
     ok(&cluster, follower, &format!("RAFT.NODE REMOVE {learner}"));
     // Whoever leads already leads.

@@ -132,7 +132,7 @@ fn a_node_finds_its_seeds_by_srv_records_as_they_are_now() {
     cluster.launch(0);
     cluster.launch(1);
     ok(&cluster, 0, "RAFT.CLUSTER INIT");
-    until(&cluster, "a try in vain", || cluster.log(1).contains("no seed has let this node in yet"));
+    until(&cluster, "a try in vain", || cluster.log(1).contains("no seed has admitted this node yet"));
     drop(names);
     let _names = NameServer::start(&network, 2, &service(cluster.nodes[0].raft_port));
     wait_for_voters(&cluster, 0, &[1, 2]);

@@ -179,6 +179,6 @@ fn a_command_that_is_long_on_every_node_causes_no_handover() {
     });
     for index in 0..3 {
         let log = cluster.log(index);
-        assert!(!log.contains("hands leadership over") && !log.contains("stalled-storage"), "{log}");
+        assert!(!log.contains("is transferring leadership") && !log.contains("stalled-storage"), "{log}");
     }
 }

@@ -79,7 +79,7 @@ fn a_node_with_another_history_that_cannot_ask_stops_when_the_leader_calls() {
     let (mut cluster, a) = fork();
     (0..3).filter(|other| *other != a).for_each(|other| cluster.link(other).cut_from(cluster.nodes[a].id));
     cluster.launch(a);
-    stays_refused(&mut cluster, a, "which leads, has");
+    stays_refused(&mut cluster, a, "but the leader, node");
     assert!(cluster.log(a).contains(CONFLICT));
 }
 

@@ -141,11 +141,12 @@ impl<'s> Txn<'s> {
         let (_, result) = results.swap_remove(at);
         if !self.is_valid(&result)? {
             tracing::info!(
-                "the keys of a long command changed while it was prepared: it runs again, and other writes wait"
+                "the keys of a long command changed while it was prepared: running it again while other \
+                 writes wait"
             );
             return Ok(None);
         }
-        tracing::info!("a long command took effect that was prepared in the background");
+        tracing::info!("applied a long command that was prepared in the background");
         #[cfg(test)]
         ADOPTED.set(ADOPTED.get() + 1);
         let Speculated { reply, versions, mut effects, ranges, holes, gathered, .. } = result;

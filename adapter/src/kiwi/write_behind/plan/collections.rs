@@ -50,7 +50,7 @@ impl Planner<'_, '_> {
                 && StoredValue::decode(&stored)? == StoredValue::Remote
             {
                 return Err(StorageError::Corrupt(
-                    "a value that Kiwi does not have is not here either".to_owned(),
+                    "a value is missing from both Kiwi and the index".to_owned(),
                 ));
             }
             self.put(&mut pipeline, place, Some(&stored))?;

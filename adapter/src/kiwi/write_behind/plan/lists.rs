@@ -214,9 +214,7 @@ impl Planner<'_, '_> {
         let stored = self.batch.stored(Family::Elements, place)?;
         match stored.as_deref().map(StoredValue::decode).transpose()? {
             Some(StoredValue::Inline(value)) => Ok(value),
-            _ => {
-                Err(StorageError::Corrupt("an element that Kiwi does not have is not here either".to_owned()))
-            }
+            _ => Err(StorageError::Corrupt("an element is missing from both Kiwi and the index".to_owned())),
         }
     }
 
