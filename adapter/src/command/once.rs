@@ -51,7 +51,7 @@ pub(super) static COMMANDS: &[Spec] = &[
             Flags::NONE,
             "7.2.0",
             "Depends on subcommand.",
-            "A container for commands about sessions",
+            "A container for session commands.",
         )
     },
     Spec::nested(ONCE, -4, Group::Sessions, run_once)
@@ -60,7 +60,7 @@ pub(super) static COMMANDS: &[Spec] = &[
             Flags::NOSCRIPT.or(Flags::DENYOOM).or(Flags::MOVABLE_KEYS),
             "7.2.0",
             "That of the command",
-            "Runs a command once, however often it is sent",
+            "Runs a command exactly once, even if it is retried.",
         )
         .syntax("session sequence:integer command [arg...]"),
 ];
@@ -68,7 +68,7 @@ pub(super) static COMMANDS: &[Spec] = &[
 static SUB_SESSION: &[Spec] = &[
     Spec::write("close", 3, Group::Sessions, close)
         .keys(Keys::None)
-        .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Closes a session")
+        .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Closes a session.")
         .syntax("id"),
     Spec::front("help", 2, Group::Cluster, Flags::LOADING.or(Flags::STALE)).with(
         Flags::NONE,
@@ -78,7 +78,7 @@ static SUB_SESSION: &[Spec] = &[
     ),
     Spec::write("open", -2, Group::Sessions, open)
         .keys(Keys::None)
-        .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Opens a session")
+        .with(Flags::NOSCRIPT.or(Flags::FAST), "7.2.0", "O(1)", "Opens a session.")
         .syntax("[ttl]"),
 ];
 

@@ -47,7 +47,7 @@ pub(super) static COMMANDS: &[Spec] = &[
             Flags::FAST.or(Flags::VIEW_ONLY),
             "7.2.0",
             "O(N) where N is the number of keys",
-            "Answers the log entries that changed the keys last",
+            "Returns the revision of each key: the log entry that last changed it.",
         )
         .syntax("key..."),
     Spec::nested(IF, -4, Group::Generic, run_if)
@@ -56,14 +56,14 @@ pub(super) static COMMANDS: &[Spec] = &[
             Flags::DENYOOM.or(Flags::MOVABLE_KEYS),
             "7.2.0",
             "That of the command, and O(N) where N is the number of keys that are compared",
-            "Runs a command if the keys have the revisions",
+            "Runs a command if the keys have the given revisions.",
         )
         .syntax("condition(key revision:integer)... [THEN] command [arg...]"),
     Spec::nested(EXEC, -2, Group::Transactions, run_exec).keys(Keys::None).with(
         Flags::INTERNAL,
         "7.2.0",
         "That of the commands",
-        "Runs commands if the keys have the revisions",
+        "Runs commands if the keys have the given revisions.",
     ),
 ];
 

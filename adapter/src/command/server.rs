@@ -166,7 +166,7 @@ pub static COMMANDS: &[Spec] = &[
     ),
     Spec {
         subcommands: RAFT_CLUSTER,
-        ..server("raft.cluster", -2, Flags::NONE, "7.2.0", "A container for commands that make clusters.")
+        ..server("raft.cluster", -2, Flags::NONE, "7.2.0", "A container for commands that create, join or upgrade a cluster.")
     },
     Spec {
         subcommands: RAFT_NODE,
@@ -174,32 +174,32 @@ pub static COMMANDS: &[Spec] = &[
             Flags::NONE,
             "7.2.0",
             "Depends on subcommand.",
-            "A container for commands about the members of the cluster.",
+            "A container for membership commands.",
         )
     },
     Spec::front("raft.transfer_leader", -1, Group::Cluster, MANAGE).with(
         Flags::NONE,
         "7.2.0",
         "O(1)",
-        "Has the given node lead, or the one that has most of the log.",
+        "Transfers leadership to the given node, or to the most up-to-date follower.",
     ).syntax("[node-id:integer]"),
     Spec::front("raft.status", 1, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",
         "O(N) where N is the number of nodes",
-        "Returns how all members of the cluster are, as JSON.",
+        "Returns the status of all members as JSON.",
     ),
     Spec::front("raft.help", 1, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",
         "O(1)",
-        "Returns the commands of the cluster, each with what it does.",
+        "Lists the RAFT.* commands with their summaries.",
     ),
     Spec::front("raft.backend", 1, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",
         "O(1)",
-        "Returns what the storage of this node is, how it stands with it, and its limits.",
+        "Returns the kind, state and limits of this node's storage.",
     ),
     Spec::front("raft.digest", -1, Group::Cluster, TABLE).with(
         Flags::NONE,
@@ -207,12 +207,12 @@ pub static COMMANDS: &[Spec] = &[
         "O(N) where N is the size of the data",
         "Returns the log index this node has applied, or waits for one, and the digest of its data there.",
     ).syntax("[AT index]"),
-    level("raft.consistency", -1, QUICK, "7.2.0", "Sets or returns how recent the connection's reads are.").syntax("[options(level [milliseconds])]"),
+    level("raft.consistency", -1, QUICK, "7.2.0", "Sets or returns the connection's read consistency level.").syntax("[options(level [milliseconds])]"),
     Spec::front(READ, -3, Group::Cluster, Flags::READONLY).keys(Keys::Found(keys_of_read)).with(
         Flags::MOVABLE_KEYS,
         "7.2.0",
         "Depends on the command.",
-        "Runs a command that reads, at a level of consistency of its own.",
+        "Runs a read command at the given consistency level.",
     ).syntax("level [MAXLAG milliseconds] command [arg...]"),
     level("raft.token", 1, QUICK, "7.2.0", "Returns the position in the log that the connection has seen."),
     level(
@@ -242,7 +242,7 @@ pub static COMMANDS: &[Spec] = &[
             Flags::NONE,
             "7.2.0",
             "Depends on subcommand.",
-            "A container for commands that make a snapshot, or read one of all data for a backup.",
+            "A container for snapshot and backup commands.",
         )
     },
 ];
@@ -259,16 +259,16 @@ static SNAPSHOT: &[Spec] = &[
         "create",
         2,
         "O(N) where N is the size of the data",
-        "Has this node make a snapshot, so that it can give up log, and answers the index that it will reach.",
+        "Takes a snapshot so that the log can be purged, and returns the index that it will reach.",
     ),
-    cluster("end", 3, "O(1)", "Gives a snapshot up.").syntax("name"),
+    cluster("end", 3, "O(1)", "Discards a snapshot.").syntax("name"),
     Spec::front("help", 2, Group::Cluster, TABLE).with(
         Flags::NONE,
         "7.2.0",
         "O(1)",
         "Returns helpful text about the different subcommands.",
     ),
-    cluster("read", 5, "O(N) where N is the length of the piece", "Returns a piece of a snapshot.")
+    cluster("read", 5, "O(N) where N is the length of the piece", "Returns a chunk of a snapshot.")
         .syntax("name offset length:integer"),
 ];
 
@@ -276,7 +276,7 @@ static SNAPSHOT: &[Spec] = &[
 static RAFT_NODE: &[Spec] = &[
     cluster("add", -4, "O(1)", "Adds a node, which becomes a voter when it has caught up.")
         .syntax("node-id:integer address [FORCE]"),
-    cluster("demote", -3, "O(1)", "Makes a voter a learner.").syntax("node-id:integer [FORCE]"),
+    cluster("demote", -3, "O(1)", "Demotes a voter to a learner.").syntax("node-id:integer [FORCE]"),
     cluster(
         "detach",
         -2,
@@ -294,27 +294,22 @@ static RAFT_NODE: &[Spec] = &[
         Flags::NONE,
         "7.2.0",
         "O(N) where N is the number of nodes",
-        "Returns the members, and how they are.",
+        "Returns the members and their status.",
     ),
-    cluster("promote", 3, "O(1)", "Makes a learner a voter when it has caught up.").syntax("node-id:integer"),
-    cluster("remove", -3, "O(1)", "Removes a node from the cluster for good.")
+    cluster("promote", 3, "O(1)", "Promotes a learner to a voter when it has caught up.")
+        .syntax("node-id:integer"),
+    cluster("remove", -3, "O(1)", "Removes a node from the cluster permanently.")
         .syntax("node-id:integer [FORCE]"),
-    cluster("replace", -5, "O(1)", "Has a new node take the place of another when it has caught up.")
+    cluster("replace", -5, "O(1)", "Replaces a node with a new one when that has caught up.")
         .syntax("node-id:integer new-id:integer address [FORCE]"),
 ];
 
 /// `RAFT.CLUSTER`.
 static RAFT_CLUSTER: &[Spec] = &[
     server("help", 2, TABLE, "7.2.0", "Returns helpful text about the different subcommands."),
-    server(
-        "init",
-        -2,
-        MANAGE,
-        "7.2.0",
-        "Makes a cluster; with ADOPT, of the data that the storage has already.",
-    )
-    .syntax("[options(cluster-id | ADOPT | adopt-abort(ADOPT ABORT))]"),
-    server("join", -3, MANAGE, "7.2.0", "Joins the cluster of the first node that lets this one in.")
+    server("init", -2, MANAGE, "7.2.0", "Creates a cluster; with ADOPT, from the storage's existing data.")
+        .syntax("[options(cluster-id | ADOPT | adopt-abort(ADOPT ABORT))]"),
+    server("join", -3, MANAGE, "7.2.0", "Joins a cluster through the first node that admits this one.")
         .syntax("address..."),
     server("leave", -2, MANAGE, "7.2.0", "Removes this node from its cluster.").syntax("[FORCE]"),
     server(
@@ -322,7 +317,7 @@ static RAFT_CLUSTER: &[Spec] = &[
         -2,
         MANAGE,
         "7.2.0",
-        "Returns the cluster version; with FINALIZE, raises it to the newest that all members know.",
+        "Returns the cluster version; with FINALIZE, raises it to the newest that all members support.",
     )
     .syntax("[FINALIZE]"),
 ];
