@@ -10,7 +10,7 @@ use super::cluster_map::ClusterMap;
 use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::election::state::Elections;
-use crate::membership::change::{Change, ChangeError, Join, Joined, View};
+use crate::membership::change::{Change, ChangeError, Join, Joined};
 use crate::membership::manager::ConfigChangeManager;
 use crate::membership::request;
 use crate::membership::transfer::{Manner, Transfer};

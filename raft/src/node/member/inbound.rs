@@ -24,7 +24,7 @@ use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
 impl Inbound for Member {
     fn raft(&self) -> &Raft {
-        &self.raft
+        &self.replica.raft
     }
 
     fn vote(&self) -> Vote {

@@ -75,7 +75,7 @@ impl Service for Member {
     }
 
     fn adapter(&self) -> &dyn Adapter {
-        &*self.adapter
+        &*self.replica.adapter
     }
 
     fn cluster_version(&self) -> u16 {
