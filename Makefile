@@ -20,7 +20,7 @@ BENCH ?=
 PROVE ?=
 TESTS ?=
 FUZZ ?= 60
-FUZZ_TARGETS = request batch append frames snapshot rdb rdb-file aof manifest pubsub handshake certificate
+FUZZ_TARGETS = request batch append frames snapshot rdb rdb-file aof manifest json json-path cbor pubsub handshake certificate
 
 .PHONY: help demo build test unit lint failover proof prove fuzz bench deny python node deps-build deps-test deps-bench
 

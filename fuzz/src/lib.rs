@@ -13,11 +13,13 @@
 //! | [`snapshot`](fn@snapshot) | a snapshot stream | a file of a backup; the leader |
 //! | [`rdb`] | a value as `DUMP` writes it, with a checksum that fits | any client, by `RESTORE` |
 //! | [`rdb_file`], [`aof`], [`manifest`] | the files of Redis and Valkey | an operator, by `import`; the source of `REPLICAOF` |
+//! | [`json`](fn@json), [`json_path`], [`cbor`] | JSON documents and paths | any client, by `JSON.*` and `RESTORE` |
 //! | [`pubsub`] | what a member's proxy asks about Pub/Sub | peers that have proved the secret |
 //! | [`handshake`] | the first words at the Raft port, and those of whoever a node calls | anybody |
 //! | [`certificate`] | what a certificate says of who shows it | whoever has one of the authority |
 
 mod files;
+mod json;
 
 use std::sync::LazyLock;
 
@@ -32,6 +34,7 @@ use raft_proxy::pubsub::{Heard, Subscriptions};
 use raft_proxy::resp::{ProtocolError, RequestLimits, RequestParser, Requests};
 
 pub use files::{aof, manifest, rdb_file};
+pub use json::{cbor, json, json_path};
 
 /// What is given any bytes.
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +58,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "rdb-file", run: rdb_file, seeds: files::rdb_file_seeds },
     Target { name: "aof", run: aof, seeds: files::aof_seeds },
     Target { name: "manifest", run: manifest, seeds: files::manifest_seeds },
+    Target { name: "json", run: json, seeds: json::json_seeds },
+    Target { name: "json-path", run: json_path, seeds: json::json_path_seeds },
+    Target { name: "cbor", run: cbor, seeds: json::cbor_seeds },
     Target { name: "pubsub", run: pubsub, seeds: pubsub_seeds },
     Target { name: "handshake", run: handshake, seeds: handshake_seeds },
     Target { name: "certificate", run: certificate, seeds: certificate_seeds },
