@@ -1,6 +1,7 @@
 //! `raft-proxy migrate` into a single node. The drill covers a cluster with faults.
 
 use tests::ask::wait_for;
+use tests::certificates::Certificates;
 use tests::cluster::PATIENCE;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
@@ -129,4 +130,28 @@ fn a_source_that_forbids_psync_is_scanned() {
     assert_eq!(info(&mut source, "sync_full"), "0");
     source.say("SET stray 1");
     assert!(source.hangs());
+}
+
+#[test]
+fn a_source_is_migrated_over_tls_with_a_password() {
+    let (certificates, tls_port) = (Certificates::new(), ports::free());
+    certificates.issue("any", None);
+    let [ca, cert, key] = ["ca", "any", "any-key"].map(|name| certificates.path(name));
+    let tls =
+        format!("--tls-port {tls_port} --tls-ca-cert-file {ca} --tls-cert-file {cert} --tls-key-file {key}");
+    let stock = Stock::start(Flavor::Redis8, &tls.split(' ').collect::<Vec<_>>());
+    stock.client().check(&[("ACL SETUSER mover on >secret ~* &* +@all", "+OK")]);
+    data::fill(&stock, 50_000);
+    let solo =
+        Solo::start(&[("source.ca_file", &ca), ("source.cert_file", &cert), ("source.key_file", &key)]);
+    let run = |password: &str, code| {
+        let flags = format!(
+            "--yes --replace --max-pause 20s --source-user mover --source-password {password} \
+             --source-cacert {ca} --source-cert {cert} --source-key {key}"
+        );
+        Migrate::start(tls_port, &[solo.port], &flags.split(' ').collect::<Vec<_>>()).finish(code, PATIENCE)
+    };
+    assert_has(&run("wrong", 1), &["WRONGPASS"]);
+    assert_has(&run("secret", 0), &["none differs", "writes paused for"]);
+    contents::assert_equal(stock.port, solo.port);
 }

@@ -101,6 +101,19 @@ fn a_lagging_copy_expires_nothing_on_its_own() {
     contents::assert_equal(stock.port, solo.port);
 }
 
+/// The servers of the tests lack the JSON module, so the source only passes its commands on.
+#[test]
+fn json_commands_in_the_stream_are_applied() {
+    let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Redis8, &[]));
+    let (mut node, mut source) = (solo.client(), stock.client());
+    follow(&mut node, stock.port);
+    await_drained(&mut source, &mut node);
+    let changes = ["JSON.SET d $ [1,[2]]", "JSON.NUMINCRBY d $[0] 4", "JSON.ARRAPPEND d $[1] true"];
+    data::run(&mut source, &changes.map(|change| format!("DEBUG REPLICATE {change}")));
+    await_drained(&mut source, &mut node);
+    node.check(&[("JSON.GET d", r#""[5,[2,true]]""#), ("JSON.DEL d", READONLY)]);
+}
+
 #[test]
 fn an_interrupted_snapshot_starts_again_and_mistakes_lose_nothing() {
     let (solo, stock) = (Solo::start(&[]), Stock::start(Flavor::Valkey9, &["--rdb-key-save-delay", "50000"]));
