@@ -286,7 +286,8 @@ impl Pool {
         stage.set(Stage::CONNECTING);
         match self.take() {
             Some(connection) => Ok((connection, false)),
-            None => Ok((self.connect(stage).await?, true)),
+            // Boxed because it is rare: inline, the handshakes would enlarge the future of every call.
+            None => Ok((Box::pin(self.connect(stage)).await?, true)),
         }
     }
 
