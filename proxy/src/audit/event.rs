@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use adapter::clock::unix_ms;
 use serde::Serialize;
 
-use crate::utc::rfc3339;
+use crate::telemetry::utc::rfc3339;
 
 /// The longest text in a line, bytes. What is longer is cut.
 const MAX_TEXT: usize = 1024;

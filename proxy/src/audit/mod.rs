@@ -8,7 +8,7 @@
 //! | [`file`](mod@file) | the file: bounded, closed to others, there again when somebody has removed it |
 //!
 //! There is one entry point, [`Audit::note`]. What is noted has no secrets in it: commands go through
-//! [`redacted`](crate::redacted) first.
+//! [`redacted`](crate::telemetry::redacted) first.
 //!
 //! A change has two lines: one before it begins, so that it is known also if the node dies in the middle, and one that
 //! says what came of it. With `audit.fsync` each of them is waited for, so a client that has its answer knows that both

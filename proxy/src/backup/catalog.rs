@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use raft::backup::Point;
 
-use crate::utc;
+use crate::telemetry::utc;
 
 pub(super) const BACKUPS: &str = "backups";
 pub(super) const LOG: &str = "log";

@@ -14,7 +14,7 @@ use super::archive::Archive;
 use super::catalog::{BackupFile, Catalog};
 use super::reader::{LogReader, Next, Segment, unix_ms};
 use super::{Error, Result};
-use crate::utc;
+use crate::telemetry::utc;
 
 /// Where a replay stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

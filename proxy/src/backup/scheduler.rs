@@ -19,7 +19,7 @@ use super::catalog::Catalog;
 use super::status::{Report, Status, archives_log};
 use super::timeline::Timelines;
 use super::{Error, Result, full, log};
-use crate::respondent::{self, Topic};
+use crate::cluster::respondent::{self, Topic};
 use crate::shared::Shared;
 
 /// How often leadership is checked.

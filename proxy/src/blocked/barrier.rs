@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::Blocked;
 use super::message::{Question, decode, encode};
-use crate::respondent::{self, Topic};
+use crate::cluster::respondent::{self, Topic};
 
 /// The longest wait for a handover. A node that hangs must not stop the clients of the others.
 const PATIENCE: Duration = Duration::from_secs(1);

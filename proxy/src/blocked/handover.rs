@@ -13,7 +13,7 @@ use super::Blocked;
 use super::message::{Question, Turn, decode, encode};
 use super::queue::Offer;
 use super::stock::Stock;
-use crate::respondent::{self, Topic};
+use crate::cluster::respondent::{self, Topic};
 
 /// How long a node may take to make its clients' calls before the others are served. Its clients may still get
 /// something after that: nobody else gets the same.

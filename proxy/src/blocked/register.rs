@@ -11,7 +11,7 @@ use super::Blocked;
 use super::message::{News, Question, Registration, decode, encode};
 use super::queue::Lead;
 use super::waiters::Waiter;
-use crate::respondent::{self, Topic};
+use crate::cluster::respondent::{self, Topic};
 
 /// How long the leader may take to take note.
 const PATIENCE: Duration = Duration::from_secs(1);

@@ -11,7 +11,7 @@ use super::Blocked;
 use super::message::Turn;
 use super::put_back::Pop;
 use super::waiters::{Answer, Waiter};
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 impl Blocked {
     /// Makes the calls of these clients for a key that has something, in this order; says what became of each.

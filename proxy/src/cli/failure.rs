@@ -14,7 +14,7 @@ pub enum Failure {
     Config(#[from] conf::ConfigError),
     /// There is no configuration.
     #[error("{0}")]
-    Source(#[from] crate::sources::SourceError),
+    Source(#[from] crate::config::sources::SourceError),
     /// The command line is wrong.
     #[error("{0}")]
     Usage(String),

@@ -14,7 +14,7 @@ use tabled::settings::Style;
 use super::failure::Failure;
 use super::flags::read_passphrase;
 use super::stream;
-use crate::utc;
+use crate::telemetry::utc;
 
 const KINDS: [Kind; 7] =
     [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream, Kind::Json];

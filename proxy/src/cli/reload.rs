@@ -13,8 +13,9 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::audit::{self, Kind, Outcome};
-use crate::reload::Reloader;
-use crate::{sources, telemetry};
+use crate::config::reload::Reloader;
+use crate::config::sources;
+use crate::telemetry;
 
 /// A file that has not changed for this long is one that its editor has finished.
 const QUIET: Duration = Duration::from_millis(300);

@@ -26,13 +26,15 @@ use super::failure::Failure;
 use super::preflight::Preflight;
 use super::{private, reload, settings, stop, supervisor};
 use crate::audit::{Audit, Event, Kind, Outcome};
-use crate::available_memory::available;
-use crate::descriptors::Descriptors;
+use crate::config::reload::Reloader;
 use crate::http::Http;
-use crate::reload::Reloader;
+use crate::metrics;
+use crate::resources::available_memory::available;
+use crate::resources::caches;
+use crate::resources::descriptors::Descriptors;
 use crate::server::{DRAIN, Server};
+use crate::telemetry;
 use crate::users::Pending;
-use crate::{caches, metrics, telemetry};
 
 /// How long what still runs has to end, when everything that matters has.
 const LAST_TASKS: Duration = Duration::from_secs(1);

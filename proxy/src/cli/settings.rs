@@ -7,7 +7,7 @@ use conf::Loaded;
 use conf::options::{ConfigOption, OPTIONS};
 
 use super::failure::Failure;
-use crate::sources::Sources;
+use crate::config::sources::Sources;
 
 /// Adds `--config` and one flag for each option.
 pub(super) fn add(command: Command) -> Command {

@@ -20,7 +20,7 @@ use raft::listener::Quiet;
 
 use super::client::{Client, Directive};
 use super::usage::{Holdings, LARGE};
-use crate::available_memory::available;
+use crate::resources::available_memory::available;
 
 /// A change of what a client holds that is worth telling the others.
 pub(super) const STEP: usize = 16 * 1024;

@@ -8,6 +8,7 @@
 //! | [`client`] | one connection, as others see it |
 //! | [`memory`] | the sum over all connections, and the bound on it |
 //! | [`registry`] | all connections |
+//! | [`pause`] | `CLIENT PAUSE` |
 //!
 //! Each imports only what stands above it.
 
@@ -15,6 +16,7 @@ mod client;
 mod mailbox;
 mod memory;
 mod output_limits;
+pub(crate) mod pause;
 mod registry;
 mod usage;
 

@@ -15,8 +15,8 @@ use super::waiting::at;
 use crate::blocked::{Pop, Waiting};
 use crate::clients::Directive;
 use crate::front::in_log::InLog;
-use crate::lookup::Found;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
+use crate::resp::lookup::Found;
 
 /// When an XREAD that waits looks again which could not be read for now.
 const ANOTHER_LOOK: Duration = Duration::from_millis(100);

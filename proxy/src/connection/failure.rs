@@ -6,7 +6,7 @@ use conf::FailureReplies;
 use super::closed::Closed;
 use super::state::Connection;
 use crate::clients::Directive;
-use crate::resp_error::{Unserved, is_failure};
+use crate::resp::errors::{Unserved, is_failure};
 
 impl<S> Connection<S> {
     /// The reply to send instead of this one, if any. An error closes the connection.

@@ -21,9 +21,9 @@ use super::state::Connection;
 use super::time_slice::TimeSlice;
 use crate::blocked::Pop;
 use crate::front::in_log::InLog;
-use crate::lookup::Found;
 use crate::resp::Requests;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
+use crate::resp::lookup::Found;
 
 /// Bytes at which what goes through the log is closed, so that a pipeline of large values is not in memory twice.
 const ENTRY_BYTES: usize = 1024 * 1024;

@@ -9,9 +9,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::closed::Closed;
 use super::state::Connection;
-use crate::lookup::Found;
-use crate::pause::Paused;
-use crate::transaction::Transaction;
+use crate::clients::pause::Paused;
+use crate::resp::lookup::Found;
+use crate::session::transaction::Transaction;
 
 /// What Redis takes for a write, besides those that are flagged so: it may be one, or reaches others.
 const MAY_WRITE: &[&str] = &["eval", "evalsha", "fcall", "pfcount", "publish", "spublish"];

@@ -17,13 +17,13 @@ use super::group::{Group, ReadCall};
 use super::riding::Rides;
 use super::state::Connection;
 use super::subscribing::publishes;
-use crate::data_limit;
+use crate::eviction::data_limit;
 use crate::front::consistency::{Leveled, leveled};
 use crate::front::in_log::script_reads_by_log;
 use crate::front::{self, NO_DEBUGGER, databases};
-use crate::lookup::{Found, find};
 use crate::resp::Requests;
-use crate::resp_error::{RespError, is_failure};
+use crate::resp::errors::{RespError, is_failure};
+use crate::resp::lookup::{Found, find};
 
 /// The command that names the level of the command in it.
 pub(super) const READ: &str = "raft.read";

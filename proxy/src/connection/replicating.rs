@@ -14,10 +14,10 @@ use super::closed::Closed;
 use super::exchange::{Event, exchange};
 use super::state::Connection;
 use crate::clients::Directive;
-use crate::lookup::find;
 use crate::replicas::Replica;
 use crate::replicas::handshake::FullSync;
 use crate::replicas::transfer::{Part, Transfer};
+use crate::resp::lookup::find;
 use crate::resp::{Requests, output};
 
 /// More is added to the output while it holds at most this many bytes.

@@ -16,12 +16,12 @@ use super::running::Running;
 use super::subscribing::Published;
 use crate::clients::{Client, LARGE};
 use crate::front::databases::selected;
-use crate::lookup::Found;
-use crate::monitors::{Caller, is_shown};
+use crate::resp::lookup::Found;
 use crate::resp::{Output, RequestLimits, RequestParser, Requests, reply};
 use crate::session::Session;
 use crate::shared::Shared;
-use crate::slow_log::is_slow;
+use crate::stats::monitors::{Caller, is_shown};
+use crate::stats::slow_log::is_slow;
 use crate::tracking;
 
 /// A client's connection.

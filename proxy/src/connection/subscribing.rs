@@ -14,9 +14,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::closed::Closed;
 use super::state::Connection;
-use crate::lookup::Found;
 use crate::pubsub::{Kind, Receivers, Subscribed};
 use crate::resp::Protocol;
+use crate::resp::lookup::Found;
 
 /// Messages of a pipeline that are on their way at once.
 const AT_ONCE: usize = 1024;

@@ -27,13 +27,13 @@ use super::group::Removal;
 use super::state::Connection;
 use crate::front::in_log::{InLog, script_reads_by_log};
 use crate::front::{self, databases};
-use crate::lookup::{Found, named};
-use crate::monitors::{Caller, is_shown, written};
+use crate::resp::errors::RespError;
+use crate::resp::lookup::{Found, named};
 use crate::resp::reply;
-use crate::resp_error::RespError;
+use crate::session::transaction::{Queued, Transaction, says_what_is_tracked};
 use crate::session::{Watched, watched_bytes};
+use crate::stats::monitors::{Caller, is_shown, written};
 use crate::tracking::reads;
-use crate::transaction::{Queued, Transaction, says_what_is_tracked};
 use crate::users::Place;
 
 const NESTED: Reply = Reply::error("ERR MULTI calls can not be nested");

@@ -16,9 +16,9 @@ use crate::audit::{Event, Kind as Audited, Outcome, UNKNOWN};
 use crate::clients::Client;
 use crate::front::consistency::leveled;
 use crate::front::{self, in_log::script_reads_by_log};
-use crate::lookup::{Found, find};
 use crate::pubsub::Kind;
 use crate::resp::Requests;
+use crate::resp::lookup::{Found, find};
 use crate::shared::Shared;
 use crate::users::{Place, Proof, Reason, Table, Who};
 

@@ -4,6 +4,7 @@
 //! node sends the keys that its clients have used to all others ([`usage`]), and the leader answers with a [`Verdict`] on
 //! writes. Under `noeviction`, a command only reads two flags here.
 
+pub(crate) mod data_limit;
 mod evictor;
 mod usage;
 
@@ -24,7 +25,7 @@ use tokio::time::{sleep, timeout};
 
 use self::evictor::Evictor;
 use self::usage::{Recent, Usage};
-use crate::respondent::{self, Topic};
+use crate::cluster::respondent::{self, Topic};
 
 /// How often usage is shared and the data is measured.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -19,8 +19,8 @@ use tokio::time::sleep;
 use super::context::Context;
 use super::{acl_file, command_entry, help};
 use crate::clients::Client;
-use crate::lookup::named;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
+use crate::resp::lookup::named;
 use crate::shared::Shared;
 use crate::users::Table;
 

@@ -7,8 +7,8 @@ use adapter::{Reply, Stop};
 use super::context::Context;
 use super::{answer, changes};
 use crate::audit::{Event, Kind, Outcome};
-use crate::lookup::Found;
-use crate::redacted;
+use crate::resp::lookup::Found;
+use crate::telemetry::redacted;
 
 /// What the audit log calls a command; none for one that it does not tell of.
 pub(super) fn kind(found: Found) -> Option<Kind> {

@@ -8,7 +8,7 @@ use raft::status::{NodeStatus, Role};
 
 use super::context::Context;
 use super::{help, nodes};
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 /// Runs a subcommand of `RAFT.CLUSTER`.
 pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {

@@ -13,9 +13,9 @@ use raft::version::WITH_SHARED_STATE;
 use super::context::Context;
 use super::parameters::{self, Meaning};
 use super::{acl, databases, help};
-use crate::cluster_settings::{self, UNSET};
-use crate::reload::{Refused, Setting};
-use crate::resp_error::RespError;
+use crate::config::cluster_settings::{self, UNSET};
+use crate::config::reload::{Refused, Setting};
+use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
 /// Runs a subcommand.

@@ -26,8 +26,8 @@ use super::cluster::number;
 use super::context::Context;
 use super::redis_cluster::DISABLED;
 use crate::clients::Directive;
-use crate::lookup::find;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
+use crate::resp::lookup::find;
 
 /// What a wait without an end has for one: its connection is not looked at meanwhile.
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);

@@ -9,7 +9,7 @@ use adapter::{Reply, Stop};
 use super::context::Context;
 use super::handshake;
 use crate::audit::{Event, Kind, Outcome, UNKNOWN};
-use crate::lookup::Found;
+use crate::resp::lookup::Found;
 
 /// Runs `AUTH` or `HELLO`.
 pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Answered<Reply> {

@@ -37,10 +37,10 @@ use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 
 use crate::clients::Directive;
-use crate::lookup::Found;
-use crate::protection;
 use crate::resp::Protocol;
+use crate::resp::lookup::Found;
 use crate::session::{Session, Watched};
+use crate::users::protection;
 pub(crate) use context::Context;
 pub(crate) use info::is_loading;
 

@@ -23,7 +23,7 @@ use raft::status::MemberStatus;
 
 use super::context::Context;
 use super::help;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 /// `RAFT.NODE DETACH`
 async fn detach(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {

@@ -12,7 +12,7 @@ use conf::{
     Routing,
 };
 
-use crate::reload::Setting;
+use crate::config::reload::Setting;
 
 const NO_EVENTS: &str = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
 
@@ -389,7 +389,7 @@ mod tests {
     #[test]
     fn what_is_said_of_silent_clients_is_so() {
         let said = redis_parameters::by_name("tcp-keepalive").unwrap();
-        assert_eq!(said.value, crate::client_socket::KEEPALIVE.as_secs().to_string());
+        assert_eq!(said.value, crate::server::socket::KEEPALIVE.as_secs().to_string());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 
 use super::context::Context;
-use crate::pause::Paused;
+use crate::clients::pause::Paused;
 
 const MODES: Stop = Stop::text("ERR CLIENT PAUSE mode must be WRITE or ALL");
 const NOT_A_TIME: Stop = Stop::text("ERR timeout is not an integer or out of range");

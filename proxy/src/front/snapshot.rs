@@ -25,7 +25,7 @@ use raft::status::Role;
 use super::cluster::number;
 use super::context::Context;
 use super::{help, nodes};
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 /// Runs a subcommand.
 pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::answer::{Answer, Failure};
 use super::call::Call;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
 /// `/cluster/status`

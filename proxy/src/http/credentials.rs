@@ -1,6 +1,6 @@
 //! Who is served, and who may change something: whoever logs in as a user who may call the command that does the same,
 //! by Basic credentials, with the password of `default` as a Bearer token, or by a certificate that stands for the user.
-//! Where everybody is `default` without a password, only somebody on the node's own machine ([`crate::protection`]).
+//! Where everybody is `default` without a password, only somebody on the node's own machine ([`crate::users::protection`]).
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use hyper::StatusCode;
 use super::answer::Failure;
 use super::call::Call;
 use super::state::State;
-use crate::lookup::named;
-use crate::protection;
+use crate::resp::lookup::named;
 use crate::shared::Shared;
+use crate::users::protection;
 
 /// What a request says of who sends it.
 pub(super) enum Login {

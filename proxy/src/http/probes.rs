@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::answer::{Answer, Failure};
 use super::call::Call;
 use crate::front::is_loading;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
 /// How long one try of a linearizable read may take.

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::answer::{Answer, Failure};
 use super::call::Call;
 use super::state::State;
-use crate::reload::Setting;
+use crate::config::reload::Setting;
 use crate::shared::Shared;
 
 /// `/log-level`

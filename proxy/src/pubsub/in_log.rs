@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::subscriptions::{Kind, Subscriptions};
-use crate::shared_state::PolledSet;
+use crate::cluster::shared_state::PolledSet;
 
 /// How often the replicated counts are checked for stale or missing nodes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

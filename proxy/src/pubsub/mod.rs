@@ -7,14 +7,16 @@
 //! | [`question`] | what the nodes tell and ask each other |
 //! | [`in_log`] | subscription counts in the log, and the order of messages from it |
 //! | [`others`] | the way to the other members |
+//! | [`storage_events`] | keyspace notifications and messages from the log |
 //!
 //! A message does not go through the log: it is sent to the subscribers here, and to every other member, which sends
 //! it to its own. What a transaction or a script publishes is in the log, and each node tells its own subscribers
-//! when it applies that ([`StorageEvents`](crate::storage_events::StorageEvents)).
+//! when it applies that ([`StorageEvents`](crate::pubsub::storage_events::StorageEvents)).
 
 mod in_log;
 mod others;
 mod question;
+pub mod storage_events;
 mod subscribed;
 mod subscriptions;
 

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::question::{Answer, Call, Question};
-use crate::respondent::{self, Topic};
+use crate::cluster::respondent::{self, Topic};
 
 /// A member that takes longer is not waited for until it answers again.
 const SOON: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use raft::backup::Begun;
 
 use super::{Joined, Replica};
 use crate::front::Context;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 /// What a client has said with `REPLCONF`.
 #[derive(Default)]

@@ -5,10 +5,15 @@
 //! | [`commands`] | calls and latencies by command |
 //! | [`errors`] | error replies by their first word |
 //! | [`rates`] | how much is done in a second now |
+//! | [`slow_log`], [`monitors`] | `SLOWLOG` and `MONITOR` |
+//! | [`script_calls`] | counts and shows the commands that scripts call |
 
 pub mod commands;
 pub mod errors;
+pub(crate) mod monitors;
 pub mod rates;
+pub(crate) mod script_calls;
+pub(crate) mod slow_log;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};

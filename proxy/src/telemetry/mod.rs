@@ -6,13 +6,17 @@
 //! | [`log_writer`] | the thread that writes, so that nobody who logs waits |
 //! | [`repeated`] | what others say again and again is written a few times |
 //! | [`rotation`] | a log file that is bounded |
+//! | [`redacted`] | hides the secrets in commands that are logged or shown |
+//! | [`utc`] | formats times |
 //!
 //! There is one log in a process, and so it is the one thing here that is global.
 
 pub mod log_level;
 mod log_writer;
+pub(crate) mod redacted;
 mod repeated;
 pub(crate) mod rotation;
+pub(crate) mod utc;
 
 use std::io::IsTerminal;
 use std::sync::OnceLock;

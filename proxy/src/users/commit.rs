@@ -7,7 +7,7 @@ use adapter::{CommandBuffer, Reply, Stop};
 use conf::Consistency;
 
 use super::Users;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 impl Users {
     /// Puts and removes users if they are still those of `version`. Returns the log index, or none if they are not.

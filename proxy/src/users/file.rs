@@ -9,7 +9,7 @@ use adapter::acl::{self, User};
 use bytes::Bytes;
 use conf::text_file::{self, BOM};
 
-use crate::redacted;
+use crate::telemetry::redacted;
 
 /// The largest file.
 const MAX_BYTES: u64 = 16 << 20;

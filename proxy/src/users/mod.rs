@@ -13,6 +13,7 @@ mod commit;
 mod denials;
 pub(crate) mod file;
 mod pending;
+pub(crate) mod protection;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep};
 
 use crate::clients::Clients;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 pub(crate) use denials::{Denials, Place, Reason};
 pub(crate) use pending::Pending;
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;
 use crate::cli::Failure;
-use crate::utc::rfc3339;
+use crate::telemetry::utc::rfc3339;
 
 pub(super) fn run(archive: &Archive, args: &ArgMatches) -> Result<(), Failure> {
     let names = archive.timelines()?;

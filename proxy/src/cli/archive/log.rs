@@ -9,7 +9,8 @@ use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;
 use crate::backup::reader::{LogReader, Next, unix_ms};
 use crate::cli::Failure;
-use crate::{redacted, utc};
+use crate::telemetry::redacted;
+use crate::telemetry::utc;
 
 pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Result<(), Failure> {
     let since = args.get_one::<u64>("since").copied().unwrap_or(0);

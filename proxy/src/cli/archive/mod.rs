@@ -11,7 +11,7 @@ use super::flags::json;
 use super::settings;
 use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;
-use crate::utc;
+use crate::telemetry::utc;
 
 pub(super) fn command() -> Command {
     let option = |name: &'static str, value: &'static str, help: &'static str| {

@@ -12,12 +12,12 @@ use tokio::time::sleep;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::{help, saving};
+use crate::clients::pause::Paused;
 use crate::front::context::Context;
 use crate::front::help::reply;
 use crate::front::in_log::InLog;
-use crate::pause::Paused;
 use crate::resp::Protocol;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 /// The longest sleep.
 const LONGEST: Duration = Duration::from_secs(3600);

@@ -30,9 +30,9 @@ use conf::DebugCommands;
 
 use super::context::Context;
 use super::help::reply;
-use crate::lookup::Found;
-use crate::protection;
 use crate::replicas::handshake;
+use crate::resp::lookup::Found;
+use crate::users::protection;
 
 const NO_MODULES: Stop = Stop::text(
     "ERR modules cannot be loaded: every node would have to run the same, and nothing makes sure of that",

@@ -9,7 +9,7 @@ use raft::ReadError;
 
 use crate::follow::password;
 use crate::front::databases::learn_version;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
 const NOT_YET: Stop = Stop::text(

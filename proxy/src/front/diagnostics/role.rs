@@ -8,7 +8,7 @@ use raft::status::Role;
 
 use crate::front::context::Context;
 use crate::front::redis_cluster;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
 const NO_REPLICAS: Stop = Stop::text("ERR FAILOVER requires connected replicas.");

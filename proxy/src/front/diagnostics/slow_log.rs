@@ -7,7 +7,7 @@ use adapter::{Reply, Stop};
 use super::help;
 use crate::front::context::Context;
 use crate::front::help::reply;
-use crate::slow_log::Entry;
+use crate::stats::slow_log::Entry;
 
 /// Entries that are answered if the call does not say how many.
 const SHOWN: usize = 10;

@@ -29,7 +29,7 @@ use self::target::{Answer, Target};
 use super::consistency::unless_asked;
 use super::context::Context;
 use super::in_log::InLog;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 /// Bytes of values at which the answers of the target are waited for.
 const BATCH_BYTES: usize = 1024 * 1024;

@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 
 use super::topology::Topology;
 use crate::clients::Client;
+use crate::cluster::respondent::{self, Topic};
 use crate::front::redis_cluster::map::{ClusterNode, HostPort};
-use crate::respondent::{self, Topic};
 use crate::shared::Shared;
 
 /// How often members are checked for changes other than a new leader.

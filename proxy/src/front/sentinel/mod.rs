@@ -16,8 +16,8 @@ use conf::{ClusterConfig, Consistency};
 use super::context::Context;
 use super::help;
 use super::redis_cluster::map::{self, ClusterNode, HostPort};
-use crate::lookup::Found;
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
+use crate::resp::lookup::Found;
 pub(crate) use events::{Sentinel, announce, watch};
 use topology::Topology;
 

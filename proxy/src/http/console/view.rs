@@ -16,7 +16,7 @@ use crate::http::credentials::{self, Login};
 use crate::http::timeline::Timeline;
 use crate::http::{audited, origin};
 use crate::shared::Shared;
-use crate::slow_log::Entry;
+use crate::stats::slow_log::Entry;
 
 /// The most entries of the slow log in an answer.
 const SLOW_ENTRIES: usize = 128;

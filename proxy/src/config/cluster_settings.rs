@@ -12,10 +12,10 @@ use futures_util::future::{join, join_all};
 use raft::Handle;
 use tokio::sync::Mutex;
 
-use crate::reload::Reloader;
-use crate::resp_error::RespError;
-use crate::respondent::{self, Topic};
-use crate::shared_state::PolledSet;
+use crate::cluster::respondent::{self, Topic};
+use crate::cluster::shared_state::PolledSet;
+use crate::config::reload::Reloader;
+use crate::resp::errors::RespError;
 
 const OPTIONS: [&str; 4] =
     ["limits.eviction_policy", "limits.max_bulk_bytes", "limits.max_data_bytes", "listen.keyspace_events"];

@@ -17,7 +17,7 @@ use raft::{Handle, ProposeError, ReadError};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::resp_error::RespError;
+use crate::resp::errors::RespError;
 
 /// A load is proposed at this many bytes.
 const LOAD_BYTES: usize = 512 * 1024;

@@ -20,10 +20,10 @@ use conf::redis_parameters::Parameter;
 use conf::{ClusterConfig, ConfigError, Live, Loaded, slips};
 
 use crate::audit::Audit;
-use crate::available_memory::available;
-use crate::caches;
-use crate::descriptors::Descriptors;
-use crate::sources::{SourceError, Sources, read};
+use crate::config::sources::{SourceError, Sources, read};
+use crate::resources::available_memory::available;
+use crate::resources::caches;
+use crate::resources::descriptors::Descriptors;
 use crate::telemetry::{self, log_level};
 
 /// What `CONFIG SET` changes.
@@ -67,7 +67,7 @@ pub struct Reloader {
     sources: Sources,
     /// What was asked for, and where each value came from. Who changes it changes `live` while the lock is held.
     loaded: Mutex<Loaded>,
-    /// The [cluster-wide settings](crate::cluster_settings), by option name. Changed while `loaded` is locked.
+    /// The [cluster-wide settings](crate::config::cluster_settings), by option name. Changed while `loaded` is locked.
     overrides: ArcSwap<Vec<(String, String)>>,
     /// What the process may have: `live` asks for no more.
     descriptors: Option<Descriptors>,

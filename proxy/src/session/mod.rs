@@ -1,5 +1,7 @@
 //! What a connection has agreed on with its client.
 
+pub(crate) mod transaction;
+
 use std::collections::BTreeMap;
 
 use adapter::DatabaseKey;
@@ -11,8 +13,8 @@ use raft::backup::Hold;
 use crate::pubsub::Subscribed;
 use crate::replicas::handshake::Handshake;
 use crate::resp::Protocol;
+use crate::session::transaction::Transaction;
 use crate::tracking::Tracker;
-use crate::transaction::Transaction;
 use crate::users::{Proof, Users, Who};
 
 /// The state that commands of the connection itself change.

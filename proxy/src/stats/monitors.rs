@@ -12,7 +12,7 @@ use adapter::command::spec::Group;
 use adapter::{Reply, Spec};
 
 use crate::clients::Client;
-use crate::redacted::redacted;
+use crate::telemetry::redacted::redacted;
 
 /// Who has called a command.
 #[derive(Clone, Copy)]

@@ -20,7 +20,7 @@ use raft::proxies::Respondent;
 use raft::types::NodeId;
 
 use crate::blocked::Blocked;
-use crate::cluster_settings::ClusterSettings;
+use crate::config::cluster_settings::ClusterSettings;
 use crate::eviction::Eviction;
 use crate::pubsub::{Heard, LogLink, Subscriptions};
 
@@ -34,7 +34,7 @@ pub(crate) enum Topic {
     Blocked = 2,
     /// [`crate::pubsub`], once the messages of the log are delivered.
     PubSubAfter = 3,
-    /// [`crate::cluster_settings`]
+    /// [`crate::config::cluster_settings`]
     Settings = 4,
     /// [`crate::front::sentinel`]
     Sentinel = 5,

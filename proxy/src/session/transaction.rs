@@ -7,9 +7,9 @@ use adapter::command::{self, Handler};
 use adapter::{CommandBuffer, Reply, StorageError};
 use bytes::Bytes;
 
-use crate::data_limit;
+use crate::eviction::data_limit;
 use crate::front::in_log::{self, InLog};
-use crate::lookup::Found;
+use crate::resp::lookup::Found;
 use crate::users::Who;
 
 /// Commands that wait for `EXEC`.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use adapter::command::scripting::calls::{Calls, Denial, Observer};
 
 use crate::clients::Clients;
-use crate::monitors::{Caller, Monitors, is_shown};
 use crate::stats::Stats;
+use crate::stats::monitors::{Caller, Monitors, is_shown};
 use crate::users::{Denials, Place, Reason};
 
 /// See the module.
@@ -46,7 +46,7 @@ impl Observer for ScriptCalls {
         }
         for (database, args) in &calls.shown {
             let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-            if crate::lookup::named(&args).is_some_and(|found| is_shown(found.spec)) {
+            if crate::resp::lookup::named(&args).is_some_and(|found| is_shown(found.spec)) {
                 self.monitors.show(*database, Caller::Script, &args);
             }
         }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use conf::ClusterConfig;
 
 use crate::clients::Client;
-use crate::redacted::redacted;
+use crate::telemetry::redacted::redacted;
 
 /// Arguments that an entry has at most.
 const MOST_ARGS: usize = 32;

@@ -1,4 +1,9 @@
 //! The port for clients: serves connections, and drains them at the end.
+//!
+//! [`socket`] sets up a client's socket. [`stalls`] detects that the process was paused.
+
+pub(crate) mod socket;
+pub(crate) mod stalls;
 
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
@@ -12,15 +17,16 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::task::TaskTracker;
 
-use crate::adoption::resume;
 use crate::audit::{Event, Kind, Outcome};
-use crate::client_socket::prepare;
 use crate::clients::Directive;
+use crate::cluster::adoption::resume;
+use crate::cluster::shedding;
+use crate::config::reload::Reloader;
 use crate::connection::{Connection, TOO_MANY};
 use crate::front::sentinel;
-use crate::reload::Reloader;
+use crate::server::socket::prepare;
 use crate::shared::Shared;
-use crate::{protection, shedding};
+use crate::users::protection;
 
 /// How long connections have, at the end, to finish the pipeline that they are in.
 pub const DRAIN: Duration = Duration::from_secs(5);

@@ -1,0 +1,13 @@
+//! The proxy as a member of the cluster.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`respondent`] | answers requests from the proxies of other members |
+//! | [`shared_state`] | reads the proxies' own replicated state |
+//! | [`adoption`] | turns the existing data of a storage into the cluster's |
+//! | [`shedding`] | disconnects waiting clients when the node has no majority |
+
+pub mod adoption;
+pub(crate) mod respondent;
+pub(crate) mod shared_state;
+pub(crate) mod shedding;

@@ -1,0 +1,11 @@
+//! The budgets of the process.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`available_memory`] | finds the memory limit of the process |
+//! | [`caches`] | divides the memory for caches and write buffers |
+//! | [`descriptors`] | divides the file descriptors |
+
+pub(crate) mod available_memory;
+pub(crate) mod caches;
+pub mod descriptors;
