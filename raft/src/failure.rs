@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use crate::host;
+
 /// How long an orderly end may take: a disk that hangs may hold up whoever waits for it.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -18,6 +20,9 @@ static BELL: Notify = Notify::const_new();
 /// Says that the node cannot go on. Whoever waits in [`failed`] ends the process; if that has not happened after ten
 /// seconds, it is aborted. Only the first reason counts.
 pub fn fail(reason: impl Into<String>) {
+    if let Some(host) = host::simulated() {
+        return host.fail(reason.into());
+    }
     if REASON.set(reason.into()).is_err() {
         return;
     }

@@ -21,6 +21,7 @@
 //! | [`server`] | requests from peers |
 //! | [`discovery`] | resolves members' addresses |
 //! | [`listener`] | accepts connections and enforces their limits, on every port |
+//! | [`host`] | sockets, clocks, randomness and blocking work, real or simulated |
 //! | [`time`] | clocks and timers |
 //! | [`task`] | helpers for futures and tasks |
 //! | [`report`] | status, event log and audit callbacks |
@@ -44,6 +45,7 @@ mod error;
 pub mod failure;
 pub mod handle;
 pub mod health;
+pub mod host;
 pub mod listener;
 pub mod log_store;
 mod membership;

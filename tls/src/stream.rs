@@ -12,7 +12,7 @@ use std::time::Duration;
 use conf::CertificateUser;
 use futures_util::FutureExt;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::unconstrained;
 use tokio::time::{Timeout, timeout};
@@ -31,6 +31,7 @@ pub struct Stream(State);
 
 enum State {
     Plain(TcpStream),
+    Pipe(DuplexStream),
     /// Nothing has come yet.
     New {
         stream: Option<TcpStream>,
@@ -47,7 +48,7 @@ enum State {
 impl std::fmt::Debug for Stream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self.0 {
-            State::Plain(_) => "a plain connection",
+            State::Plain(_) | State::Pipe(_) => "a plain connection",
             State::Encrypted(_) => "an encrypted connection",
             State::New { .. } | State::Accepting(..) => "a connection before its handshake",
             State::Failed => "a connection whose handshake has failed",
@@ -59,6 +60,11 @@ impl Stream {
     /// A connection that is not encrypted.
     pub fn plain(stream: TcpStream) -> Self {
         Self(State::Plain(stream))
+    }
+
+    /// A connection within this process, as a simulator makes them.
+    pub fn pipe(pipe: DuplexStream) -> Self {
+        Self(State::Pipe(pipe))
     }
 
     /// One that has come to a port, and says itself what it is.
@@ -94,7 +100,7 @@ impl Stream {
         let socket = match &self.0 {
             State::Plain(socket) => socket,
             State::Encrypted(stream) => stream.get_ref().0,
-            State::New { .. } | State::Accepting(..) | State::Failed => return false,
+            State::Pipe(_) | State::New { .. } | State::Accepting(..) | State::Failed => return false,
         };
         let ready = unconstrained(socket.ready(Interest::READABLE)).now_or_never();
         // Input can be read before the runtime has seen the event that came with it, so the socket is asked too.
@@ -113,7 +119,7 @@ impl Stream {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             match &mut self.0 {
-                State::Plain(_) | State::Encrypted(_) => return Poll::Ready(Ok(())),
+                State::Plain(_) | State::Pipe(_) | State::Encrypted(_) => return Poll::Ready(Ok(())),
                 State::New { stream, acceptor, takes_plain, port } => {
                     let Some(new) = stream.as_mut() else { return Poll::Ready(Err(gone())) };
                     let mut first = [0];
@@ -159,6 +165,7 @@ impl AsyncRead for Stream {
         ready!(self.poll_open(cx))?;
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
+            State::Pipe(pipe) => Pin::new(pipe).poll_read(cx, buffer),
             State::Encrypted(stream) => Pin::new(stream).poll_read(cx, buffer),
             _ => Poll::Ready(Err(gone())),
         }
@@ -170,6 +177,7 @@ impl AsyncWrite for Stream {
         ready!(self.poll_open(cx))?;
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
+            State::Pipe(pipe) => Pin::new(pipe).poll_write(cx, bytes),
             State::Encrypted(stream) => Pin::new(stream).poll_write(cx, bytes),
             _ => Poll::Ready(Err(gone())),
         }
@@ -183,6 +191,7 @@ impl AsyncWrite for Stream {
         ready!(self.poll_open(cx))?;
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            State::Pipe(pipe) => Pin::new(pipe).poll_write_vectored(cx, slices),
             State::Encrypted(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             _ => Poll::Ready(Err(gone())),
         }
@@ -203,6 +212,7 @@ impl AsyncWrite for Stream {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
             State::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
+            State::Pipe(pipe) => Pin::new(pipe).poll_shutdown(cx),
             State::New { stream: Some(stream), .. } => Pin::new(stream).poll_shutdown(cx),
             State::Encrypted(stream) => Pin::new(stream).poll_shutdown(cx),
             _ => Poll::Ready(Ok(())),

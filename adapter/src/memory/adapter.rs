@@ -49,6 +49,29 @@ impl MemoryAdapter {
         Self::default()
     }
 
+    /// An independent storage with the same content and position.
+    pub fn fork(&self) -> Self {
+        let state = self.state();
+        let keyspace = state.keyspace.at(state.keyspace.now_ms());
+        Self { state: RwLock::new(State { keyspace, position: state.position.clone() }), ..Self::default() }
+    }
+
+    /// As [`Adapter::install`], on the calling thread.
+    pub fn install_blocking(&self, stream: impl Read) -> Result<Applied, StorageError> {
+        Ok(self.replace(load(stream)?))
+    }
+
+    fn replace(&self, (keyspace, applied): (MemoryKeyspace, Applied)) -> Applied {
+        let mut state = self.state_mut();
+        *state = State { keyspace, position: applied.position.clone() };
+        drop(state);
+        let mut gathered = self.listeners.begin();
+        gathered.replaced();
+        self.listeners.tell_effects(&mut gathered, applied.position.index);
+        self.listeners.tell(&gathered);
+        applied
+    }
+
     // No code that holds the lock panics half way through a change, so a poisoned lock guards whole data.
     fn state(&self) -> RwLockReadGuard<'_, State> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
@@ -138,15 +161,7 @@ impl Adapter for MemoryAdapter {
 
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
         let loaded = tokio::task::spawn_blocking(move || load(stream)).await;
-        let (keyspace, applied) = loaded.map_err(StorageError::engine("install a snapshot"))??;
-        let mut state = self.state_mut();
-        *state = State { keyspace, position: applied.position.clone() };
-        drop(state);
-        let mut gathered = self.listeners.begin();
-        gathered.replaced();
-        self.listeners.tell_effects(&mut gathered, applied.position.index);
-        self.listeners.tell(&gathered);
-        Ok(applied)
+        Ok(self.replace(loaded.map_err(StorageError::engine("install a snapshot"))??))
     }
 
     async fn digest(&self) -> Result<(Position, Digest), StorageError> {

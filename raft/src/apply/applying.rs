@@ -4,10 +4,11 @@
 //! that ends while the storage makes progress would answer that the outcome is unknown, though it is only late.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use adapter::{Health, Speculating};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::report::status::Busy;
 

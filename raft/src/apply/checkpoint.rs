@@ -12,6 +12,8 @@ use adapter::{Adapter, Snapshot, StorageError};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::timeout;
 
+use crate::host;
+
 /// The most indices that are awaited at once.
 pub const MOST_AWAITED: usize = 16;
 
@@ -82,7 +84,7 @@ impl Checkpointer {
                 Ok(Err(_)) | Err(_) => return Err(DigestError::Late { applied: self.applied(), index }),
             },
         };
-        let digest = tokio::task::spawn_blocking(seal).await;
+        let digest = host::spawn_blocking(seal).await;
         Ok(digest.map_err(StorageError::engine("compute a digest"))??)
     }
 

@@ -25,6 +25,7 @@ use crate::dedup::{Outstanding, Ticket, encode_label};
 use crate::election::leadership::{Leadership, Patience};
 use crate::election::majority;
 use crate::error::ProposeError;
+use crate::host;
 use crate::log_store::LogStore;
 use crate::network::message::Proposed;
 use crate::network::path;
@@ -180,8 +181,8 @@ impl Consensus for RaftConsensus {
             return self.upload(groups, label, patience).await;
         }
         let batch = match label {
-            Some(label) => Batch::wrapped(&label, self.now_ms(), rand::random(), groups),
-            None => Batch::new(self.now_ms(), rand::random(), groups),
+            Some(label) => Batch::wrapped(&label, self.now_ms(), host::random(), groups),
+            None => Batch::new(self.now_ms(), host::random(), groups),
         };
         self.begin(batch, patience).await.await
     }

@@ -8,6 +8,7 @@ use tokio::sync::OwnedRwLockReadGuard;
 use tokio::time::{Duration, sleep};
 
 use super::RaftConsensus;
+use crate::host;
 use crate::proposer::{Outcome, Route};
 use crate::state_machine::Mark;
 use crate::task::boxed::Boxed;
@@ -34,7 +35,7 @@ impl RaftConsensus {
         let _turn = self.uploading.lock().await;
         let total = groups.iter().map(|group| group.bytes().len() as u64).sum();
         let count = groups.iter().map(CommandBuffer::count).sum();
-        let (upload, mut offset, mut under_way) = (rand::random(), 0, VecDeque::new());
+        let (upload, mut offset, mut under_way) = (host::random(), 0, VecDeque::new());
         let pieces = groups.iter().flat_map(|group| group.bytes().chunks(PIECE));
         for piece in pieces.map(Some).chain([None; PIECES_UNDER_WAY]) {
             if under_way.len() == PIECES_UNDER_WAY || piece.is_none() {
@@ -63,7 +64,7 @@ impl RaftConsensus {
         let Some(held) = self.may_propose(&mut under_way).await else {
             return self.give_up(upload).await;
         };
-        let last = Batch::last(self.now_ms(), rand::random(), count, upload, total);
+        let last = Batch::last(self.now_ms(), host::random(), count, upload, total);
         let last = label.map(|label| last.wrap(&label)).unwrap_or(last);
         let outcome = self.begin(last, patience).await.await;
         drop(held);

@@ -9,6 +9,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::host;
+
 /// See the module. Written as 32 hex digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DataId(pub(crate) u128);
@@ -16,7 +18,7 @@ pub struct DataId(pub(crate) u128);
 impl DataId {
     /// One that nobody else has.
     pub(crate) fn random() -> Self {
-        Self(rand::random())
+        Self(host::random())
     }
 }
 

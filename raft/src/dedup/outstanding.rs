@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::ticket::Ticket;
 use crate::apply::committed::{Committed, LateReplies};
+use crate::host;
 use crate::version::WITH_TICKETS;
 
 /// Abandoned tickets whose replies are still listened for.
@@ -55,7 +56,7 @@ impl State {
 
 impl Default for Outstanding {
     fn default() -> Self {
-        Self { origin: rand::random(), state: Mutex::default() }
+        Self { origin: host::random(), state: Mutex::default() }
     }
 }
 

@@ -19,9 +19,11 @@ use hickory_resolver::TokioResolver;
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::RData;
 use hickory_resolver::proto::rr::rdata::SRV;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+
+use crate::host::socket::Socket;
 
 /// How long one address is tried alone before the next is tried beside it.
 const STAGGER: Duration = Duration::from_millis(40);
@@ -53,7 +55,7 @@ impl NodeDiscovery {
     }
 
     /// Opens a connection to the first of its addresses that takes one.
-    pub(crate) async fn connect(&self, within: Duration) -> io::Result<TcpStream> {
+    pub(crate) async fn connect(&self, within: Duration) -> io::Result<Socket> {
         let connected = timeout(within, async {
             let mut addresses = self.look_up().await?;
             let turn = self.strangers.load(Ordering::Relaxed) % addresses.len().max(1);
@@ -144,18 +146,18 @@ async fn look_up_one(address: &str) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// Tries the addresses in their order, each beside those before it after a moment; the first that answers wins.
-async fn race(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+async fn race(addresses: &[SocketAddr]) -> io::Result<Socket> {
     let (first, rest) = match addresses {
         [] => return Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address")),
-        [only] => return TcpStream::connect(only).await,
+        [only] => return Socket::connect(*only).await,
         [first, rest @ ..] => (*first, rest),
     };
     let mut trying = JoinSet::new();
-    trying.spawn(async move { TcpStream::connect(first).await });
+    trying.spawn(async move { Socket::connect(first).await });
     for (place, address) in (1..).zip(rest.iter().copied()) {
         trying.spawn(async move {
             sleep(STAGGER * place).await;
-            TcpStream::connect(address).await
+            Socket::connect(address).await
         });
     }
     let mut failed = io::Error::new(io::ErrorKind::NotConnected, "no address is reachable");

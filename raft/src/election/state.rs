@@ -9,13 +9,15 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::CommittedLeaderId;
 use openraft::error::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
+use crate::host;
 use crate::types::{LogId, NodeId, Raft, Vote};
 
 /// An index that no log ever reaches.
@@ -229,7 +231,7 @@ impl Elections {
     /// A time between the shortest and the longest timeout.
     pub(crate) fn draw(&self) -> Duration {
         let (least, most) = self.timeout;
-        least + most.saturating_sub(least).mul_f64(rand::random())
+        least + most.saturating_sub(least).mul_f64(host::random())
     }
 }
 

@@ -23,12 +23,11 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use adapter::clock::unix_ms;
 use hyper::StatusCode;
 use tokio::task::JoinSet;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 pub use crate::network::traffic::Connections;
 pub use alarms::Alarm;
@@ -39,6 +38,7 @@ use self::datagram::{Beat, Datagrams, Key};
 use self::judge::{Evidence, Steady};
 use self::link::Link;
 use self::report::{LinkReport, Message, Report, Reports};
+use crate::host;
 use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
@@ -130,7 +130,7 @@ impl HealthMonitor {
         };
         let state = State {
             roster: Roster::new(),
-            incarnation: unix_ms(),
+            incarnation: host::unix_ms(),
             round: 0,
             links: BTreeMap::new(),
             heard: BTreeMap::new(),
@@ -503,7 +503,7 @@ pub(crate) async fn leave_alarm(members: Vec<Arc<Pool>>, alarm: Alarm) {
 /// Asks one member. Whatever it answers, but that it does not know this node, shows that the link works.
 async fn ask(pool: &Pool, body: Vec<u8>, wait: Duration) -> Result<(Duration, Message), Fault> {
     let began = Instant::now();
-    let answer = pool.call(path::HEALTH, body, (began + wait).into()).await;
+    let answer = pool.call(path::HEALTH, body, began + wait).await;
     let took = began.elapsed();
     match answer {
         Ok(answer) => Ok((took, Message::decode(&answer).unwrap_or_default())),

@@ -1,9 +1,10 @@
 //! What one node tells the others of its links, and what it keeps of what they tell.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::alarms::Alarm;
 use super::link::Measured;

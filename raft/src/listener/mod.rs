@@ -89,6 +89,10 @@ impl Acceptor {
         Self { port, socket, failures: Quiet::new(FAILURES_EVERY) }
     }
 
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.socket.local_addr()
+    }
+
     /// The next connection. Dropping the future loses none.
     pub async fn accept(&self) -> (TcpStream, SocketAddr) {
         loop {

@@ -8,7 +8,7 @@ use adapter::failpoint;
 use rocksdb::{DB, FlushOptions, WriteBatch, WriteOptions};
 
 use super::database::FAMILIES;
-use super::disk::{DiskError, DiskResult};
+use super::device::{DiskError, DiskResult};
 use super::journal::Journal;
 
 /// What is ahead of the database's files.

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use super::disk::{Disk, Recovered};
+use super::device::{Device, Recovered};
 use super::error::OpenError;
 use super::extent::{Extent, Reach, ReadError};
 use super::options::Options;
@@ -14,7 +14,7 @@ use crate::data_dir::data_id::DataId;
 pub(super) fn identify(
     path: &Path,
     beside: &Path,
-    disk: &Disk,
+    disk: &dyn Device,
     recovered: &Recovered,
     options: &Options,
 ) -> Result<(DataId, Extent), OpenError> {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::disk::Disk;
+use super::device::Device;
 use super::durable::Durable;
 use super::early::Early;
 use super::extent::Extent;
@@ -16,7 +16,7 @@ use crate::types::Vote;
 /// See the module.
 pub(super) struct Core {
     pub(super) options: Options,
-    pub(super) disk: Disk,
+    pub(super) disk: Box<dyn Device>,
     pub(super) data: DataId,
     pub(super) extent: Mutex<Extent>,
     pub(super) window: Mutex<Window>,

@@ -24,7 +24,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::ahead::{Ahead, flush, in_memory};
-use super::disk::{Change, DiskError, DiskResult, Recovered};
+use super::device::{Change, DiskError, DiskResult, Recovered};
 use super::error::OpenError;
 use super::journal::{self, End, Journal, ReadError};
 use super::options::Options;

@@ -24,92 +24,13 @@ use adapter::failpoint;
 use conf::Durability;
 
 use super::database::{Database, WITH_SEGMENTS};
+use super::device::{Change, Device, DiskError, DiskResult, Recovered};
 use super::error::OpenError;
-use super::extent::Reach;
 use super::options::Options;
 use super::reader::budget;
 use super::segments::{self, Index, Loaded, Segments, State};
 use crate::data_dir::data_id::DataId;
-use crate::types::{Entry, LogId, Vote};
-
-/// What the log knows when it is opened.
-#[derive(Debug, Default)]
-pub(super) struct Recovered {
-    /// None of a new log, and of one of format 1.
-    pub(super) data: Option<DataId>,
-    pub(super) vote: Option<Vote>,
-    pub(super) committed: Option<LogId>,
-    pub(super) purged: Option<LogId>,
-    pub(super) last: Option<LogId>,
-    /// About how many bytes of entries there are.
-    pub(super) bytes: u64,
-}
-
-impl Recovered {
-    /// How far the log is.
-    pub(super) fn reach(&self) -> Reach {
-        Reach { end: self.last.map_or(0, |last| last.index + 1), vote: self.vote }
-    }
-}
-
-/// One change of the log.
-pub(super) enum Change<'a> {
-    Append(&'a [Entry]),
-    Vote(Vote),
-    Committed(LogId),
-    /// Removes these entries, which are the last ones.
-    Truncate(Range<u64>),
-    /// Removes the entries from `first`, where the log begins, up to and including `upto`.
-    Purge {
-        first: u64,
-        upto: LogId,
-    },
-}
-
-/// Why an operation has failed.
-#[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum DiskError {
-    /// RocksDB says so.
-    #[error(transparent)]
-    RocksDb(#[from] rocksdb::Error),
-    /// A value of `meta` cannot be written or read.
-    #[error("`{key}` is malformed: {reason}")]
-    Meta {
-        /// Its key.
-        key: String,
-        /// What is wrong.
-        reason: postcard::Error,
-    },
-    /// What stands in the place of an entry is none, or is another one.
-    #[error("entry {index}: {reason}")]
-    Entry {
-        /// The place.
-        index: u64,
-        /// What is wrong.
-        reason: String,
-    },
-    /// An entry stands under something that is no index.
-    #[error("an entry's key is malformed")]
-    Key,
-    /// The log lacks one of its column families.
-    #[error("the column family `{0}` is missing")]
-    NoFamily(String),
-    /// The journal cannot be written.
-    #[error("its journal cannot be written: {0}")]
-    Journal(String),
-    /// The segments cannot be written.
-    #[error("its segments cannot be written: {0}")]
-    Segments(String),
-    /// Nothing may be written.
-    #[error("an earlier write has failed, or the log is not claimed yet")]
-    Unusable,
-    /// The file that says how far the log has been cannot be written.
-    #[error("its extent file cannot be written: {0}")]
-    Extent(String),
-}
-
-/// The result of an operation.
-pub(super) type DiskResult<T> = Result<T, DiskError>;
+use crate::types::Entry;
 
 /// Where changes go.
 enum Target {
@@ -165,54 +86,6 @@ impl Disk {
         path.join("CURRENT").exists()
     }
 
-    /// The log's directory.
-    pub(super) fn path(&self) -> &Path {
-        self.database.path()
-    }
-
-    /// Notes which log this is, makes what it holds durable, and proves that it can be written.
-    pub(super) fn claim(&self, data: DataId) -> Result<(), OpenError> {
-        let mut target = self.target();
-        *target = match std::mem::replace(&mut *target, Target::Failed) {
-            Target::Loaded(loaded) => {
-                let resumed = Segments::resume(self.path(), *loaded, &self.options);
-                let resumed = resumed.and_then(|segments| self.database.remove_journal().map(|()| segments));
-                Target::Segments(Box::new(resumed.map_err(|error| OpenError::from_io(self.path(), &error))?))
-            }
-            other => self.database.claim(data).map(|()| other)?,
-        };
-        Ok(())
-    }
-
-    /// Lets the log switch to segments, after which earlier releases cannot open it.
-    pub(super) fn allow_segments(&self) {
-        self.may_switch.store(true, Ordering::Relaxed);
-    }
-
-    /// Writes changes; a crash keeps a prefix of them. If `sync`, they are on disk when this returns, with everything
-    /// written before.
-    pub(super) fn write(&self, changes: &[Change<'_>], sync: bool) -> DiskResult<()> {
-        self.change(|target| {
-            if matches!(target, Target::Database) && self.may_switch.load(Ordering::Relaxed) {
-                *target = Target::Segments(Box::new(self.switch()?));
-            }
-            match target {
-                Target::Database => self.database.write(self.database.batch(changes)?, sync),
-                Target::Segments(segments) => segments.write(changes, sync).map_err(unwritable),
-                Target::Loaded(_) | Target::Failed => Err(DiskError::Unusable),
-            }
-        })
-    }
-
-    /// Puts everything that was written without a sync on disk.
-    pub(super) fn sync(&self) -> DiskResult<()> {
-        self.change(|target| match target {
-            Target::Database => self.database.sync(),
-            Target::Segments(segments) => segments.sync().map_err(unwritable),
-            Target::Loaded(_) | Target::Failed => Err(DiskError::Unusable),
-        })
-    }
-
     fn change(&self, change: impl FnOnce(&mut Target) -> DiskResult<()>) -> DiskResult<()> {
         let mut target = self.target();
         change(&mut target).inspect_err(|_| *target = Target::Failed)
@@ -235,8 +108,78 @@ impl Disk {
         Ok(segments)
     }
 
-    /// Frees the space of the entries before `end`, whose purge is durable.
-    pub(super) fn drop_files_before(&self, end: u64) -> DiskResult<()> {
+    fn read_segments(&self, index: &Index, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>> {
+        let (plan, mut keep_on) = (index.plan(indexes), budget(max_bytes));
+        let mut entries = Vec::new();
+        if !plan.before.is_empty() {
+            entries = self.database.read(plan.before, &mut keep_on)?;
+        }
+        for span in plan.spans {
+            // Once the budget has refused an entry, it refuses all.
+            if !span.read(self.options.durability == Durability::Fsync, &mut entries, &mut keep_on)? {
+                break;
+            }
+        }
+        Ok(entries)
+    }
+
+    fn target(&self) -> MutexGuard<'_, Target> {
+        self.target.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Device for Disk {
+    fn path(&self) -> &Path {
+        self.database.path()
+    }
+
+    fn claim(&self, data: DataId) -> Result<(), OpenError> {
+        let mut target = self.target();
+        *target = match std::mem::replace(&mut *target, Target::Failed) {
+            Target::Loaded(loaded) => {
+                let resumed = Segments::resume(self.path(), *loaded, &self.options);
+                let resumed = resumed.and_then(|segments| self.database.remove_journal().map(|()| segments));
+                Target::Segments(Box::new(resumed.map_err(|error| OpenError::from_io(self.path(), &error))?))
+            }
+            other => self.database.claim(data).map(|()| other)?,
+        };
+        Ok(())
+    }
+
+    fn write(&self, changes: &[Change<'_>], sync: bool) -> DiskResult<()> {
+        self.change(|target| {
+            if matches!(target, Target::Database) && self.may_switch.load(Ordering::Relaxed) {
+                *target = Target::Segments(Box::new(self.switch()?));
+            }
+            match target {
+                Target::Database => self.database.write(self.database.batch(changes)?, sync),
+                Target::Segments(segments) => segments.write(changes, sync).map_err(unwritable),
+                Target::Loaded(_) | Target::Failed => Err(DiskError::Unusable),
+            }
+        })
+    }
+
+    fn sync(&self) -> DiskResult<()> {
+        self.change(|target| match target {
+            Target::Database => self.database.sync(),
+            Target::Segments(segments) => segments.sync().map_err(unwritable),
+            Target::Loaded(_) | Target::Failed => Err(DiskError::Unusable),
+        })
+    }
+
+    fn read(&self, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>> {
+        let Some(index) = self.index.get() else { return self.database.read(indexes, budget(max_bytes)) };
+        loop {
+            let start = indexes.start.max(index.start());
+            let read = self.read_segments(index, start..indexes.end, max_bytes);
+            // Otherwise a purge has overtaken the read, and its files may have been reused or removed.
+            if index.start() <= start {
+                return read;
+            }
+        }
+    }
+
+    fn drop_files_before(&self, end: u64) -> DiskResult<()> {
         let (files, is_whole) = match &mut *self.target() {
             Target::Segments(segments) => (segments.release(), segments.index().is_whole()),
             _ => return self.database.drop_files_before(end),
@@ -259,37 +202,13 @@ impl Disk {
         Ok(())
     }
 
-    /// Reads entries from `indexes` in order: the first, and more while their bytes are at most `max_bytes`. Indexes
-    /// that are not there are skipped.
-    pub(super) fn read(&self, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>> {
-        let Some(index) = self.index.get() else { return self.database.read(indexes, budget(max_bytes)) };
-        loop {
-            let start = indexes.start.max(index.start());
-            let read = self.read_segments(index, start..indexes.end, max_bytes);
-            // Otherwise a purge has overtaken the read, and its files may have been reused or removed.
-            if index.start() <= start {
-                return read;
-            }
-        }
+    fn allow_segments(&self) {
+        self.may_switch.store(true, Ordering::Relaxed);
     }
 
-    fn read_segments(&self, index: &Index, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>> {
-        let (plan, mut keep_on) = (index.plan(indexes), budget(max_bytes));
-        let mut entries = Vec::new();
-        if !plan.before.is_empty() {
-            entries = self.database.read(plan.before, &mut keep_on)?;
-        }
-        for span in plan.spans {
-            // Once the budget has refused an entry, it refuses all.
-            if !span.read(self.options.durability == Durability::Fsync, &mut entries, &mut keep_on)? {
-                break;
-            }
-        }
-        Ok(entries)
-    }
-
-    fn target(&self) -> MutexGuard<'_, Target> {
-        self.target.lock().unwrap_or_else(PoisonError::into_inner)
+    fn free_bytes(&self) -> Option<u64> {
+        let found = nix::sys::statvfs::statvfs(self.path()).ok()?;
+        Some(found.blocks_available().saturating_mul(found.fragment_size()))
     }
 }
 

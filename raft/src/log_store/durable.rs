@@ -9,9 +9,10 @@
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// How many writes are remembered.
 const SAMPLES: usize = 5;
@@ -68,10 +69,10 @@ impl Durable {
     }
 
     /// Writes to the disk.
-    pub(super) fn during<T>(&self, write: impl FnOnce() -> T) -> T {
+    pub(super) async fn during<T>(&self, write: impl Future<Output = T>) -> T {
         let began = Instant::now();
         *self.writing() = Some(began);
-        let written = write();
+        let written = write.await;
         *self.writing() = None;
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.len() == SAMPLES {
@@ -129,13 +130,13 @@ mod tests {
         assert!(waits(7).await.is_err());
     }
 
-    #[test]
-    fn a_disk_hangs_only_while_one_write_takes_long() {
+    #[tokio::test]
+    async fn a_disk_hangs_only_while_one_write_takes_long() {
         let (durable, patience) = (Durable::default(), Duration::from_millis(2));
-        let hung = durable.during(|| {
+        let hung = durable.during(async {
             std::thread::sleep(2 * patience);
             durable.hangs(patience)
         });
-        assert!(hung && !durable.hangs(patience));
+        assert!(hung.await && !durable.hangs(patience));
     }
 }

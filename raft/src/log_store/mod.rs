@@ -6,6 +6,7 @@
 //! | [`options`] | how the log behaves |
 //! | [`core`] | what the log's parts share |
 //! | [`key`] | the names under which the log keeps what it knows of itself |
+//! | [`device`] | the interface of the files, which a simulator replaces |
 //! | [`disk`] | the two layouts on disk, and the switch between them |
 //! | [`segments`] | the layout from cluster version 5 on: append-only files |
 //! | [`database`], [`journal`], [`ahead`] | the layout before: RocksDB, behind a journal |
@@ -16,7 +17,7 @@
 //! | [`window`] | the end of the log in memory |
 //! | [`early`] | whether openraft may go on before an append is on disk |
 //! | [`durable`] | how far the log is on disk, for who waits for it |
-//! | [`writer`] | one thread, one batch, one sync |
+//! | [`writer`], [`queue`] | one thread, one batch, one sync |
 //! | [`reader`] | entries from memory, else from disk |
 //! | [`timing`] | how long the log takes, for operators |
 //! | [`error`] | why the log cannot be opened |
@@ -41,6 +42,7 @@ mod blocks;
 mod claim;
 mod core;
 mod database;
+pub mod device;
 mod disk;
 pub(crate) mod durable;
 mod early;
@@ -51,6 +53,7 @@ mod journal;
 mod key;
 mod offline;
 mod options;
+mod queue;
 mod reader;
 mod segments;
 mod timing;
@@ -63,11 +66,11 @@ mod tests;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 pub use self::error::OpenError;
 pub use self::hold::LogHold;
@@ -84,6 +87,7 @@ use self::window::Window;
 use self::writer::{Done, Job, Writer};
 use crate::TypeConfig;
 use crate::data_dir::data_id::DataId;
+use crate::host;
 use crate::types::{Entry, LogId, NodeId, StorageError, Vote};
 use adapter::durable_file;
 
@@ -100,11 +104,12 @@ impl LogStore {
     /// Opens or creates the log in `<data_dir>/log`. Blocking: recovery reads the journal or the newest segment.
     pub fn open(data_dir: &Path, options: Options) -> Result<Self, OpenError> {
         let path = data_dir.join("log");
-        if options.data.is_some() && !Disk::is_there(&path) {
-            return Err(OpenError::Lost { path });
-        }
-        let (disk, recovered) = Disk::open(&path, &options)?;
-        let (data, extent) = claim::identify(&path, &extent::path(data_dir), &disk, &recovered, &options)?;
+        let (disk, recovered) = match host::simulated() {
+            Some(host) => host.open_log(&path)?,
+            None if options.data.is_some() && !Disk::is_there(&path) => return Err(OpenError::Lost { path }),
+            None => Disk::open(&path, &options).map(|(disk, recovered)| (Box::new(disk) as _, recovered))?,
+        };
+        let (data, extent) = claim::identify(&path, &extent::path(data_dir), &*disk, &recovered, &options)?;
         // A vote in a directory whose name is lost is a vote lost.
         durable_file::sync_directory(data_dir)
             .map_err(|error| OpenError::Other { path: path.clone(), reason: error.to_string() })?;
@@ -168,8 +173,7 @@ impl LogStore {
 
     /// The bytes that are free where the log is; as many as there can be if nobody can tell. Blocking.
     pub(crate) fn free_disk_bytes(&self) -> u64 {
-        let free = nix::sys::statvfs::statvfs(self.shared.disk.path());
-        free.map_or(u64::MAX, |found| found.blocks_available().saturating_mul(found.fragment_size()))
+        self.shared.disk.free_bytes().unwrap_or(u64::MAX)
     }
 
     /// How often the log was written, and how often synced, since it was opened.
@@ -353,7 +357,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return self.purge_now(log_id).await;
         }
         let log = self.clone();
-        let free_disk = tokio::task::spawn_blocking(move || log.free_disk_bytes()).await.unwrap_or(0);
+        let free_disk = host::spawn_blocking(move || log.free_disk_bytes()).await.unwrap_or(0);
         postponed.push(log_id, self.appended_bytes(), free_disk);
         self.purge_due().await
     }

@@ -2,7 +2,7 @@
 //! brought up to date.
 
 use super::LogStore;
-use super::disk::{Change, DiskError, DiskResult};
+use super::device::{Change, DiskError, DiskResult};
 use super::extent::Reach;
 use crate::types::{Entry, LogId, Vote};
 

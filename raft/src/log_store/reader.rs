@@ -10,6 +10,7 @@ use openraft::{AnyError, EntryPayload, OptionalSend, RaftLogReader, StorageIOErr
 use super::core::Core;
 use super::window;
 use crate::TypeConfig;
+use crate::host;
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
 
 const UNBOUNDED: usize = usize::MAX;
@@ -136,7 +137,7 @@ impl LogReader {
         let start = indexes.start;
         let failed = |error: AnyError| StorageError::from(StorageIOError::read_log_at_index(start, error));
         let shared = Arc::clone(&self.shared);
-        let read = tokio::task::spawn_blocking(move || shared.disk.read(indexes, max_bytes)).await;
+        let read = host::spawn_blocking(move || shared.disk.read(indexes, max_bytes)).await;
         let read = read.map_err(|error| failed(AnyError::new(&error)))?;
         read.map_err(|error| failed(AnyError::error(error)))
     }

@@ -21,6 +21,11 @@ mod segments;
 
 const OWN: NodeId = 1;
 
+fn database(log: &LogStore) -> &database::Database {
+    let device: &dyn std::any::Any = &*log.shared.disk;
+    &device.downcast_ref::<Disk>().unwrap().database
+}
+
 fn options() -> Options {
     let raft = conf::Raft { max_append_bytes: 1000, entry_cache_bytes: 1 << 20, ..conf::Raft::default() };
     Options { write_buffer_bytes: 1 << 20, ..Options::new(OWN, &raft) }
@@ -168,8 +173,8 @@ async fn a_damaged_entry_is_an_error_that_names_it() {
     encode_entry(&entry(1, 4, 100), &mut frame);
     frame[40] ^= 1;
     let mut batch = WriteBatch::default();
-    log.shared.disk.database.put_entry(&mut batch, 4, &frame).unwrap();
-    log.shared.disk.database.write(batch, true).unwrap();
+    database(&log).put_entry(&mut batch, 4, &frame).unwrap();
+    database(&log).write(batch, true).unwrap();
     drop(log);
     let mut again = open(directory.path());
     assert_eq!(again.try_get_log_entries(1..4).await.unwrap().len(), 3);
@@ -353,8 +358,8 @@ fn a_log_of_a_newer_program_is_named_and_not_called_damage() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(directory.path());
     let mut batch = WriteBatch::default();
-    log.shared.disk.database.put_meta(&mut batch, key::FORMAT, &9u32).unwrap();
-    log.shared.disk.database.write(batch, true).unwrap();
+    database(&log).put_meta(&mut batch, key::FORMAT, &9u32).unwrap();
+    database(&log).write(batch, true).unwrap();
     drop(log);
     let error = LogStore::open(directory.path(), options()).err().unwrap();
     assert_eq!(error, OpenError::Format { path: directory.path().join("log"), found: 9, known: 4 });

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use metrics::Histogram;
+use tokio::time::Instant;
 
 /// Appends whose commit is still waited for; more than ever are under way between two commits.
 const MAX_WAITING: usize = 4096;

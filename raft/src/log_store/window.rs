@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use openraft::EntryPayload;
 
-use super::disk::Recovered;
+use super::device::Recovered;
 use crate::codec;
 use crate::types::{Entry, LogId};
 

@@ -1,21 +1,27 @@
 //! The one thread that writes the log: everything that waits goes to disk in one batch with one sync.
+//!
+//! The code is async so that a simulated host can run it as a task. In a thread it blocks, and never yields.
 
 use std::io;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conf::Durability;
+use futures_util::FutureExt;
 use openraft::storage::LogFlushed;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::core::Core;
-use super::disk::{Change, DiskError, DiskResult};
+use super::device::{Change, Device, DiskError, DiskResult};
 use super::extent::Reach;
+use super::queue::{self, Receiver, Sender};
 use super::window;
 use crate::TypeConfig;
 use crate::failure;
+use crate::host;
 use crate::types::{Entry, LogId, Vote};
 
 /// A batch is closed at this many bytes of entries; what still waits comes in the next.
@@ -67,18 +73,25 @@ pub(super) struct Writer {
 impl Writer {
     /// Starts the thread.
     pub(super) fn start(shared: Arc<Core>) -> io::Result<Self> {
-        let (jobs, queue) = channel();
+        let is_simulated = host::simulated().is_some();
+        let (jobs, queue) = if is_simulated { queue::for_task() } else { queue::for_thread() };
         let (written, committed) = (shared.extent().reach(), shared.window().committed);
         let state =
             Thread { shared, queue, written, committed, attends: false, unsynced: false, failure: None };
-        let thread = std::thread::Builder::new().name("raft-log".to_owned()).spawn(move || state.run())?;
-        Ok(Self { jobs: Mutex::new(Some(jobs)), thread: Some(thread) })
+        let thread = if is_simulated {
+            tokio::spawn(state.run());
+            None
+        } else {
+            let run = move || state.run().now_or_never().unwrap_or_default();
+            Some(std::thread::Builder::new().name("raft-log".to_owned()).spawn(run)?)
+        };
+        Ok(Self { jobs: Mutex::new(Some(jobs)), thread })
     }
 
     /// Hands a write over. If the thread is gone, whoever waits for the write learns it by its sender being dropped.
     pub(super) fn send(&self, job: Job) {
         if let Some(jobs) = self.jobs.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
-            let _ = jobs.send(job);
+            jobs.send(job);
         }
     }
 }
@@ -110,19 +123,19 @@ struct Thread {
 }
 
 impl Thread {
-    fn run(mut self) {
+    async fn run(mut self) {
         loop {
             self.shared.durable.set_working(false);
-            let next = self.next();
+            let next = self.queue.recv(self.attends.then_some(COMMITTED_ALONE_AFTER)).await;
             self.shared.durable.set_working(true);
             match next {
                 Ok(Job::Committed) => self.attends = true,
-                Ok(job) => self.write(job),
-                Err(RecvTimeoutError::Timeout) => self.attend_to_committed(),
+                Ok(job) => self.write(job).await,
+                Err(RecvTimeoutError::Timeout) => self.attend_to_committed().await,
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
-        self.attend_to_committed();
+        self.attend_to_committed().await;
         if self.failure.is_none()
             && let Err(error) = self.shared.extent().sync()
         {
@@ -130,26 +143,19 @@ impl Thread {
         }
     }
 
-    fn next(&self) -> Result<Job, RecvTimeoutError> {
-        if self.attends {
-            return self.queue.recv_timeout(COMMITTED_ALONE_AFTER);
-        }
-        self.queue.recv().map_err(|_| RecvTimeoutError::Disconnected)
-    }
-
     /// Writes this job and all that wait, then tells whoever asked.
-    fn write(&mut self, first: Job) {
+    async fn write(&mut self, first: Job) {
         let mut jobs = vec![first];
         let mut bytes = jobs.iter().map(bytes).sum::<usize>();
         while bytes < MAX_BATCH_BYTES
-            && let Ok(job) = self.queue.try_recv()
+            && let Some(job) = self.queue.try_recv()
         {
             bytes += self::bytes(&job);
             jobs.push(job);
         }
         let result = match &self.failure {
             Some(failure) => Err(failure.clone()),
-            None => self.commit(&jobs),
+            None => self.commit(&jobs).await,
         };
         if let Err(failure) = &result {
             self.fail(failure);
@@ -160,7 +166,7 @@ impl Thread {
     }
 
     /// Writes the jobs.
-    fn commit(&mut self, jobs: &[Job]) -> DiskResult<()> {
+    async fn commit(&mut self, jobs: &[Job]) -> DiskResult<()> {
         let mut changes: Vec<Change<'_>> = jobs.iter().filter_map(change).collect();
         let (mut reach, mut least) = (self.written, self.written.end);
         for job in jobs {
@@ -182,7 +188,8 @@ impl Thread {
             Job::Vote(..) | Job::Truncate(..) | Job::Purge { .. } => true,
         });
         let began = Instant::now();
-        self.shared.durable.during(|| self.shared.disk.write(&changes, sync))?;
+        let disk = &*self.shared.disk;
+        self.shared.durable.during(async { completed(disk, disk.write(&changes, sync)).await }).await?;
         self.written = reach;
         if sync {
             self.shared.timing.synced(began.elapsed());
@@ -237,23 +244,23 @@ impl Thread {
 
     /// Puts the committed log id on disk, which no write has carried there. If one has, there is nothing to look after
     /// until the next write, or until somebody tells.
-    fn attend_to_committed(&mut self) {
+    async fn attend_to_committed(&mut self) {
         let is_done = |this: &Self| !this.unsynced && this.shared.window().is_attended_to(this.committed);
         if self.failure.is_none()
             && !is_done(self)
-            && let Err(failure) = self.sync_committed()
+            && let Err(failure) = self.sync_committed().await
         {
             self.fail(&failure);
         }
         self.attends = self.failure.is_none() && !is_done(self);
     }
 
-    fn sync_committed(&mut self) -> DiskResult<()> {
+    async fn sync_committed(&mut self) -> DiskResult<()> {
         let committed = self.shared.window().attend();
         if let Some(committed) = committed.filter(|_| committed != self.committed) {
             self.shared.disk.write(&[Change::Committed(committed)], false)?;
         }
-        self.shared.disk.sync()?;
+        completed(&*self.shared.disk, self.shared.disk.sync()).await?;
         (self.committed, self.unsynced) = (committed, false);
         self.extend(self.written, false)?;
         self.shared.counters.written(true);
@@ -267,6 +274,14 @@ impl Thread {
             self.failure = Some(failure.clone());
         }
     }
+}
+
+/// Waits for the completion of the write or sync that has returned `result`.
+async fn completed(device: &dyn Device, result: DiskResult<()>) -> DiskResult<()> {
+    if let Some(completion) = device.completion() {
+        completion.await;
+    }
+    result
 }
 
 fn change(job: &Job) -> Option<Change<'_>> {

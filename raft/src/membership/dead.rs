@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conf::Live;
+use tokio::time::Instant;
 
 use super::plan;
 use crate::types::NodeId;

@@ -33,6 +33,7 @@ use super::{path, snapshot, wire};
 use crate::TypeConfig;
 use crate::codec::encode_entry;
 use crate::election::state::Elections;
+use crate::host;
 use crate::log_store::durable::Durable;
 use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
@@ -327,7 +328,7 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
     fn backoff(&self) -> Backoff {
         let (mut next, longest) = BACKOFF;
         Backoff::new(std::iter::from_fn(move || {
-            let wait = next.mul_f64(rand::random_range(0.5..1.0));
+            let wait = next.mul_f64(0.5 + host::random::<f64>() / 2.0);
             next = (next * 2).min(longest);
             Some(wait)
         }))

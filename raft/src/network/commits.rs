@@ -16,7 +16,7 @@
 //! repeated by the next heartbeat. If the leader ends before it leaves, the next leader's first entry says it, as it
 //! would if this one had ended a moment earlier: nobody was answered because of what a follower had heard.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub(crate) struct Commits(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    followers: HashMap<NodeId, Follower>,
+    followers: BTreeMap<NodeId, Follower>,
     /// Something was held since the last look.
     is_used: bool,
     /// Somebody looks.

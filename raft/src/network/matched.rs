@@ -7,11 +7,12 @@
 //!
 //! What a follower is still taking, the leader does not give up: see [`retention`](crate::node::retention).
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use tokio::time::Instant;
 
 use crate::TypeConfig;
 use crate::types::{NodeId, Vote};
@@ -42,7 +43,7 @@ const AWAY_AFTER: Duration = Duration::from_secs(5);
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct Matched(Mutex<HashMap<NodeId, Follower>>);
+pub(crate) struct Matched(Mutex<BTreeMap<NodeId, Follower>>);
 
 #[derive(Debug)]
 struct Follower {
@@ -71,7 +72,7 @@ impl Drop for Taking<'_> {
 }
 
 impl Matched {
-    fn followers(&self) -> MutexGuard<'_, HashMap<NodeId, Follower>> {
+    fn followers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Follower>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -1,6 +1,6 @@
 //! Who is reached where.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use tokio::time::Instant;
@@ -20,8 +20,8 @@ struct Inner {
     credentials: Credentials,
     /// Where this node's configuration says they are.
     configured: HashMap<NodeId, String>,
-    pools: RwLock<HashMap<NodeId, Arc<Pool>>>,
-    traffic: RwLock<HashMap<NodeId, Arc<Traffic>>>,
+    pools: RwLock<BTreeMap<NodeId, Arc<Pool>>>,
+    traffic: RwLock<BTreeMap<NodeId, Arc<Traffic>>>,
 }
 
 impl Peers {

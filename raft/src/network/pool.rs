@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use adapter::clock::unix_ms;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
@@ -32,6 +31,7 @@ use super::secret::Key;
 use super::traffic::Traffic;
 use super::version::Version;
 use crate::discovery::NodeDiscovery;
+use crate::host;
 use crate::types::NodeId;
 
 /// How long a connection may take to open.
@@ -296,7 +296,7 @@ impl Pool {
         self.traffic
             .connected(connected.as_ref().ok().map(|(address, connection)| (*address, connection.version)));
         let (_, connection) = connected?;
-        self.opened_ms.store(unix_ms(), Ordering::Relaxed);
+        self.opened_ms.store(host::unix_ms(), Ordering::Relaxed);
         Ok(connection)
     }
 
@@ -322,11 +322,11 @@ impl Pool {
     async fn meet(&self, stage: &Stage) -> Result<(SocketAddr, Stream, Met), CallError> {
         let failed = |error: io::Error| self.unconnected(&error, Some(error.kind()));
         let stream = self.place.connect(CONNECT_TIMEOUT).await.map_err(failed)?;
-        stream.set_nodelay(true).map_err(failed)?;
+        stream.set_nodelay().map_err(failed)?;
         let address = stream.peer_addr().map_err(failed)?;
         stage.set(Stage::PROVING);
         let met = async {
-            let encrypted = self.credentials.tls.call(stream, self.address(), self.target).await;
+            let encrypted = stream.call(&self.credentials.tls, self.address(), self.target).await;
             let mut stream = encrypted.map_err(HandshakeError::from)?;
             let met = handshake::call(&mut stream, &self.credentials, self.target).await?;
             Ok((stream, met))

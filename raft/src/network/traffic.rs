@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use metrics::{Counter, Gauge, Histogram};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::version::Version;
 use crate::types::NodeId;

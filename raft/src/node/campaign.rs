@@ -19,16 +19,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::ServerState;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::election::leadership::Leadership;
 use crate::election::majority;
 use crate::election::state::Elections;
 use crate::health::alarms::{Alarms, impair_leading};
+use crate::host;
 use crate::log_store::LogStore;
 use crate::network::message::{PreVote, PreVoteAnswer};
 use crate::network::{path, wire};
@@ -165,7 +166,7 @@ impl Campaign {
     }
 
     async fn stand_against(&self, candidate: Vote) {
-        sleep(JITTER.mul_f64(rand::random())).await;
+        sleep(JITTER.mul_f64(host::random())).await;
         for _ in 0..TRIES {
             let vote = self.log.current_vote().unwrap_or_default();
             // This node has stood above the candidate already, or voted for a better one.
@@ -220,7 +221,7 @@ impl Campaign {
         let mut asking = JoinSet::new();
         let mut others: BTreeSet<NodeId> = configs.iter().flatten().copied().collect();
         others.remove(&self.id);
-        let now = tokio::time::Instant::now;
+        let now = Instant::now;
         let deadline = now() + self.elections.shortest_timeout();
         for node in others.iter().copied() {
             let (pool, body) = (self.leadership.peer(node), body.clone());

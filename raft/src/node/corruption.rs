@@ -4,10 +4,10 @@
 //! anything. Only when the other members have committed that does it set its files aside. If they cannot, it may hold
 //! the last copy, and it starts on its files as they are.
 
+use std::io;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use adapter::clock::unix_time;
 use adapter::durable_file;
 use conf::{ClusterConfig, Live, StorageKind};
 use tokio::time::timeout;
@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use super::error::StartError;
 use super::replacement::{self, CONDEMNED};
 use crate::data_dir::identity::Identity;
+use crate::host::{self, PeerListener};
 
 /// How long a start waits for the other members to replace this node.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -51,15 +52,23 @@ pub(super) fn note(config: &ClusterConfig, members: &[String]) {
 
 /// Replaces a node that has noted corruption, if its peers agree. To be called before its data is opened.
 pub async fn repair(live: &Live, listener: &TcpListener) -> Result<(), StartError> {
+    repair_on(live, || listener.try_clone().and_then(tokio::net::TcpListener::from_std).map(Into::into)).await
+}
+
+/// As [`repair`]. Calls `listen` only if there is something to repair.
+pub async fn repair_on(
+    live: &Live,
+    listen: impl FnOnce() -> io::Result<PeerListener>,
+) -> Result<(), StartError> {
     let config = ClusterConfig::clone(&live.load());
     let data_dir = &config.node.data_dir;
     let marker = data_dir.join(CONDEMNED);
     if !marker.exists() {
         return Ok(());
     }
-    let unusable = |error: std::io::Error| StartError::Config(format!("{}: {error}", marker.display()));
+    let unusable = |error: io::Error| StartError::Config(format!("{}: {error}", marker.display()));
     let answer = if is_repairable(&config) {
-        let listener = listener.try_clone().and_then(tokio::net::TcpListener::from_std).map_err(unusable)?;
+        let listener = listen().map_err(unusable)?;
         let answer = timeout(PATIENCE, replacement::obtain(live, listener, replacement::RETRIES)).await;
         answer.map_or_else(
             |_| Err("they have no leader".to_owned()),
@@ -70,7 +79,7 @@ pub async fn repair(live: &Live, listener: &TcpListener) -> Result<(), StartErro
     };
     match answer {
         Ok(joined) => {
-            let aside = data_dir.join(format!("corrupt-{}-{}", unix_time().as_secs(), joined.id));
+            let aside = data_dir.join(format!("corrupt-{}-{}", host::unix_time().as_secs(), joined.id));
             replacement::vacate(data_dir, &["data"], &aside)?;
             tracing::warn!(directory = %aside.display(), "the corrupt data was moved aside; delete it when it is no longer needed");
             replacement::enroll(&config, joined).map(drop)

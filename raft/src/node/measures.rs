@@ -1,9 +1,9 @@
 //! What a member counts where it happens. What is looked up when somebody asks is in `member/metrics.rs`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
 use metrics::{Counter, Histogram};
+use tokio::time::Instant;
 
 use crate::read::index::Index;
 use crate::types::NodeId;

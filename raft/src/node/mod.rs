@@ -54,16 +54,16 @@ use std::sync::Arc;
 
 use adapter::Adapter;
 use conf::Live;
-use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::assembly::removal::retire_if_removed;
 pub use self::assembly::survey::finds_cluster;
-pub use self::corruption::{note_if_corrupt, repair};
+pub use self::corruption::{note_if_corrupt, repair, repair_on};
 pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
 use self::unclustered::Unclustered;
 use crate::handle::Handle;
+use crate::host::PeerListener;
 use crate::task::boxed::Boxed;
 
 /// A member of a cluster.
@@ -77,7 +77,7 @@ impl Node {
     pub async fn start(
         config: impl Into<Live>,
         adapter: Arc<dyn Adapter>,
-        raft_listener: TcpListener,
+        raft_listener: impl Into<PeerListener>,
     ) -> Result<Handle, StartError> {
         let (handle, arrival) = Self::begin(config, adapter, raft_listener)?;
         arrival.await?;
@@ -89,9 +89,9 @@ impl Node {
     pub fn begin(
         config: impl Into<Live>,
         adapter: Arc<dyn Adapter>,
-        raft_listener: TcpListener,
+        raft_listener: impl Into<PeerListener>,
     ) -> Result<(Handle, Arrival), StartError> {
-        let live = config.into();
+        let (live, raft_listener) = (config.into(), raft_listener.into());
         let enrolled = enrollment::find(&live.load())?;
         Ok(match enrolled {
             Some(enrollment) => {

@@ -13,6 +13,7 @@ use super::error::StartError;
 use super::rejoin::Returning;
 use super::{conflict, refusal};
 use crate::data_dir::identity::{self, Identity};
+use crate::host;
 use crate::log_store::{LogStore, Options};
 use crate::network::message::{Asker, Beginning, Introduction, Stage};
 use crate::network::peers::Peers;
@@ -158,7 +159,7 @@ fn index_after(id: Option<LogId>) -> u64 {
 /// identity as it was, and whether the log is new, or can't be told from a new one.
 async fn open_log(data_dir: &Path, options: Options) -> Result<(LogStore, Identity, bool), StartError> {
     let data_dir = data_dir.to_owned();
-    let opened = tokio::task::spawn_blocking(move || {
+    let opened = host::spawn_blocking(move || {
         let identity = Identity::load(&data_dir)?.ok_or(StartError::Lost)?;
         let log = LogStore::open(&data_dir, Options { data: identity.data, ..options })?;
         if identity.data.is_some() {

@@ -11,7 +11,6 @@ use std::{fs, io};
 
 use adapter::durable_file;
 use conf::{ClusterConfig, Live};
-use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
 use super::enrollment::{self, Enrollment};
@@ -19,6 +18,7 @@ use super::error::StartError;
 use crate::data_dir::identity::{EXTENT_FILE, Identity};
 use crate::discovery::roll::Roll;
 use crate::discovery::{self, NodeDiscovery};
+use crate::host::PeerListener;
 use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
 use crate::network::pool::{CallError, Pool};
@@ -71,7 +71,7 @@ pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
 
 /// Asks for the place of the member at this node's address, for as long as the cluster only lacks a leader or is busy.
 /// Meanwhile `listener` proves that no member is there. If nobody is reached, it tries `retries` more times.
-pub(super) async fn obtain(live: &Live, listener: TcpListener, retries: u32) -> Result<Joined, ChangeError> {
+pub(super) async fn obtain(live: &Live, listener: PeerListener, retries: u32) -> Result<Joined, ChangeError> {
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
     let asking = async {

@@ -15,12 +15,13 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conf::Live;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
+use crate::host::spawn_blocking;
 use crate::log_store::LogStore;
 use crate::network::matched::Matched;
 use crate::state_machine::{Footprint, Keeper, Progress};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use adapter::command::wall_clock;
 use adapter::{Adapter, Reply, command};
 use metrics::Histogram;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::apply::active_expiry;
 use crate::election::leadership::Leadership;

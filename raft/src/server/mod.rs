@@ -52,12 +52,12 @@ use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tls::Stream;
-use tokio::net::TcpListener;
 
 use self::inbound::Inbound;
 use self::receive::{ReceiveError, Receiving};
 use crate::election::state::Elections;
 use crate::health::alarms::Kind;
+use crate::host::PeerListener;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
 use crate::network::credentials::Credentials;
@@ -118,7 +118,7 @@ impl Server {
     }
 
     /// Serves until it is dropped; the connections end with it.
-    pub(crate) async fn run(self: Arc<Self>, listener: TcpListener) {
+    pub(crate) async fn run(self: Arc<Self>, listener: PeerListener) {
         let serve = |stream, caller| Arc::clone(&self).serve(stream, caller);
         tokio::select! {
             () = gate::run(self.credentials.clone(), listener, serve) => {}

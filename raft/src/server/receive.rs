@@ -1,6 +1,7 @@
 //! A snapshot that arrives, one at a time. How it is sent, and why so, is in [`crate::network::snapshot`].
 
-use std::io::SeekFrom;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,13 +11,12 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use openraft::Snapshot;
 use openraft::raft::SnapshotResponse;
-use tokio::fs::File;
-use tokio::io::{AsyncSeekExt, AsyncWriteExt};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::inbound::{Inbound, OtherHistory};
 use crate::health::alarms::Kind;
+use crate::host::blocking_io;
 use crate::network::body::Outgoing;
 use crate::network::snapshot::form::{
     BUSY, DONE, Head, MAX_HEAD_BYTES, SIGN_OF_LIFE_INTERVAL, STALLED_AFTER, UNKNOWN_LENGTH,
@@ -164,10 +164,8 @@ impl Partial {
     /// Writes the body of a request, for a stream of `expected` bytes. What is written stays if that breaks off, or if
     /// this is dropped.
     async fn write(&mut self, expected: u64, rest: Bytes, body: &mut Incoming) -> Result<(), ReceiveError> {
-        let mut file = File::options().write(true).open(&self.file.path).await?;
-        // A write that was under way when its transfer broke off may have got further than was counted. It has
-        // written what will be written there again.
-        file.seek(SeekFrom::Start(self.have)).await?;
+        let path = self.file.path.clone();
+        let mut file = blocking_io(move || File::options().write(true).open(path)).await?;
         let (mut next, mut write_back) = (Some(rest), WriteBack::behind(self.have));
         let mut reserve = Reserve::beside(&self.file.path);
         while let Some(data) = next {
@@ -176,8 +174,10 @@ impl Partial {
                 return Err(wire::Malformed("a snapshot longer than its header declares".to_owned()).into());
             }
             reserve.admit(data.len())?;
-            file.write_all(&data).await?;
-            file.flush().await?;
+            // A write that was in flight when its transfer broke off may have got further than was counted. It has
+            // written the same bytes as this one.
+            let offset = self.have;
+            file = blocking_io(move || file.write_all_at(&data, offset).map(|()| file)).await?;
             write_back.reached(&file, have);
             (self.have, self.moved) = (have, Instant::now());
             next = next_chunk(body).await?;
@@ -188,7 +188,7 @@ impl Partial {
         if self.have != expected {
             return Err(ReceiveError::Short { have: self.have, expected });
         }
-        file.sync_all().await?;
+        blocking_io(move || file.sync_all()).await?;
         Ok(())
     }
 }

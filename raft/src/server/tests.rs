@@ -138,7 +138,7 @@ async fn serve(vote: Vote) -> (SocketAddr, Arc<Elections>) {
     server.open(Arc::new(Behind { vote }));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(server.run(listener));
+    tokio::spawn(server.run(listener.into()));
     (address, elections)
 }
 

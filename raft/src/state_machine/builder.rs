@@ -2,13 +2,14 @@
 
 use std::io::{BufWriter, Write};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use adapter::Activity;
 use adapter::clock::unix_time;
 use adapter::durable_file::LargeFile;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
 
 use super::files::{self, Meta};
 use super::machine::Machine;
@@ -17,6 +18,7 @@ use super::reserve::{Reserve, Sparing};
 use super::{attempts, checkpoints};
 use crate::TypeConfig;
 use crate::health::alarms::Kind;
+use crate::host;
 use crate::types::{SnapshotFile, StorageError};
 
 const BUFFER: usize = 1024 * 1024;
@@ -119,7 +121,7 @@ impl SnapshotBuilder {
             }
         }
         let shared = Arc::clone(&self.shared);
-        tokio::task::spawn_blocking(move || {
+        host::spawn_blocking(move || {
             checkpoints::set_cluster_id(&directory.path, &shared.cluster_id)?;
             publish(&shared, &mark, directory, changes, began)
         })
@@ -129,7 +131,7 @@ impl SnapshotBuilder {
     /// Creates an unpublished checkpoint of what the storage has flushed.
     async fn link_files(&self) -> Result<(Mark, SnapshotFile), BuildError> {
         let shared = Arc::clone(&self.shared);
-        tokio::task::spawn_blocking(move || {
+        host::spawn_blocking(move || {
             let directory = shared.files.unfinished_checkpoint();
             let applied = shared.adapter.checkpoint(&directory.path)?;
             Ok((Mark::of(&applied.position)?, directory))
@@ -145,7 +147,7 @@ impl SnapshotBuilder {
         let turn = self.turn_between_uploads().await?;
         let durable = self.shared.adapter.flush().await?;
         let shared = Arc::clone(&self.shared);
-        tokio::task::spawn_blocking(move || write(&shared, turn, durable.index)).await?
+        host::spawn_blocking(move || write(&shared, turn, durable.index)).await?
     }
 }
 

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use super::machine::Machine;
 use super::mark::{Mark, MarkError};
 use super::{files, stream};
+use crate::host;
 use crate::types::SnapshotFile;
 
 /// Why a snapshot is not kept.
@@ -85,7 +86,7 @@ impl Keeper {
     pub(crate) async fn keep(&self, file: Box<SnapshotFile>) -> Result<Box<SnapshotFile>, KeepError> {
         let shared = Arc::clone(&self.shared);
         shared.taken.fetch_add(1, Ordering::AcqRel);
-        tokio::task::spawn_blocking(move || {
+        host::spawn_blocking(move || {
             let survey = survey(stream::open(&file.path, &shared.cluster_id)?)?;
             let mark = Mark::of(&survey.header.applied.position)?;
             crate::version::check(mark.version)?;

@@ -48,13 +48,14 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Instant, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use adapter::{Adapter, Applied, Batch, running_digest};
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, Snapshot, SnapshotMeta, StorageIOError};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use self::digests::LANDMARK;
 use self::files::Files;

@@ -3,16 +3,16 @@
 //! A task that sleeps for a tenth of a second wakes a thread ten times a second, and ten such tasks do so a hundred
 //! times, each at a moment of its own. None of them needs its own moment.
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
+
+use crate::host;
 
 /// Sleeps until the next beat: there is one every so often since the process began, for all who name the same time or a
 /// multiple of it.
 pub(crate) async fn beat(every: Duration) {
-    static BEGAN: OnceLock<Instant> = OnceLock::new();
-    sleep(until_next(BEGAN.get_or_init(Instant::now).elapsed(), every)).await;
+    sleep(until_next(host::process().began.elapsed(), every)).await;
 }
 
 /// Never nothing, but for a time of nothing.

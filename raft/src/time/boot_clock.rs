@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 
+use crate::host;
+
 /// A moment, as the time since the machine was started.
 pub(crate) type Moment = Duration;
 
@@ -17,5 +19,8 @@ const CLOCK: ClockId = ClockId::CLOCK_MONOTONIC;
 
 /// Now; none where the system has no such clock, and then nothing that rests on it can be promised.
 pub(crate) fn now() -> Option<Moment> {
-    clock_gettime(CLOCK).ok().map(Duration::from)
+    match host::simulated() {
+        None => clock_gettime(CLOCK).ok().map(Duration::from),
+        Some(host) => Some(host.boot_time()),
+    }
 }

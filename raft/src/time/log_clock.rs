@@ -24,13 +24,13 @@
 //! believed at once, and less only when nothing else has been heard for [`PERSISTENCE`].
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use adapter::clock::unix_time;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use crate::host;
 use crate::time::boot_clock;
 use crate::types::NodeId;
 
@@ -71,9 +71,8 @@ struct Now {
 
 impl Now {
     fn read() -> Self {
-        static BEGAN: OnceLock<Instant> = OnceLock::new();
-        let since_began = || BEGAN.get_or_init(Instant::now).elapsed();
-        Self { monotonic: boot_clock::now().unwrap_or_else(since_began), wall: unix_time() }
+        let since_began = || host::process().began.elapsed();
+        Self { monotonic: boot_clock::now().unwrap_or_else(since_began), wall: host::unix_time() }
     }
 }
 

@@ -11,11 +11,12 @@
 //! Both clocks are [`boot_clock`]s, and may run at slightly different speeds; a reading is good for a minute.
 
 use std::collections::HashMap;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::host;
 use crate::time::boot_clock::{self, Moment};
 use crate::types::NodeId;
 
@@ -23,9 +24,6 @@ use crate::types::NodeId;
 const MAX_AGE: Duration = Duration::from_secs(60);
 /// From this age on any other reading is better.
 const GOOD_AGE: Duration = Duration::from_secs(10);
-
-/// Another one for each process.
-static PROCESS: LazyLock<u64> = LazyLock::new(rand::random);
 
 /// A point in time by one process's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +37,7 @@ pub(crate) struct Reading {
 impl Reading {
     /// Now, by this process's clock.
     pub(crate) fn now() -> Self {
-        Self { process: *PROCESS, ms: millis(boot_clock::now().unwrap_or_default()) }
+        Self { process: host::process().id, ms: millis(boot_clock::now().unwrap_or_default()) }
     }
 
     /// How long it is until then; none if that is over, or by another process's clock.

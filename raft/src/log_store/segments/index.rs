@@ -15,7 +15,7 @@ use super::format::{Layout, Record};
 use crate::codec::decode_entry;
 use crate::log_store::append_file::with_open;
 use crate::log_store::blocks::{BLOCK, Blocks};
-use crate::log_store::disk::{DiskError, DiskResult};
+use crate::log_store::device::{DiskError, DiskResult};
 use crate::types::Entry;
 
 /// A segment that the log needs.

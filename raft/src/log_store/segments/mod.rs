@@ -38,7 +38,7 @@ use self::index::Segment;
 pub(super) use self::load::{Loaded, load};
 use super::append_file::AppendFile;
 use super::blocks::BLOCK;
-use super::disk::Change;
+use super::device::Change;
 use super::options::Options;
 use crate::codec::encode_entry;
 use crate::data_dir::data_id::DataId;

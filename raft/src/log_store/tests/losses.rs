@@ -116,9 +116,9 @@ async fn a_log_of_format_1_is_given_an_id_and_keeps_what_it_has() {
     append(&mut log, 1, 1..=5).await;
     // As it was before there were ids.
     let mut batch = WriteBatch::default();
-    log.shared.disk.database.put_meta(&mut batch, key::FORMAT, &1u32).unwrap();
-    log.shared.disk.database.remove_meta(&mut batch, key::DATA).unwrap();
-    log.shared.disk.database.write(batch, true).unwrap();
+    database(&log).put_meta(&mut batch, key::FORMAT, &1u32).unwrap();
+    database(&log).remove_meta(&mut batch, key::DATA).unwrap();
+    database(&log).write(batch, true).unwrap();
     drop(log);
     std::fs::remove_file(extent::path(directory.path())).unwrap();
     let log = open(directory.path());
@@ -126,6 +126,6 @@ async fn a_log_of_format_1_is_given_an_id_and_keeps_what_it_has() {
     let data = log.data();
     drop(log);
     let mut log = open_named(directory.path(), data).unwrap();
-    assert_eq!(log.shared.disk.database.meta::<u32>(key::FORMAT).unwrap(), Some(3));
+    assert_eq!(database(&log).meta::<u32>(key::FORMAT).unwrap(), Some(3));
     assert_eq!((log.current_vote(), indexes(&mut log).await.len()), (Some(Vote::new(3, 2)), 5));
 }

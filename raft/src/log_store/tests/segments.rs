@@ -36,7 +36,7 @@ fn named(directory: &Path, prefix: &str) -> Vec<PathBuf> {
 }
 
 fn format_of(log: &LogStore) -> u32 {
-    log.shared.disk.database.meta(key::FORMAT).unwrap().unwrap()
+    database(log).meta(key::FORMAT).unwrap().unwrap()
 }
 
 fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
@@ -170,7 +170,7 @@ async fn the_format_stays_that_of_the_previous_release_until_finalization() {
     drop(log);
     let mut log = reopen(directory.path()).unwrap();
     assert_eq!(indexes(&mut log).await, [30, 31]);
-    assert_eq!(log.shared.disk.database.recover().unwrap().last, Some(id(1, 5)), "it holds no entry");
+    assert_eq!(database(&log).recover().unwrap().last, Some(id(1, 5)), "it holds no entry");
 }
 
 #[tokio::test]

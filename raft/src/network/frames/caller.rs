@@ -175,7 +175,9 @@ impl Answers {
     fn end(&self) {
         let mut waiting = self.lock();
         waiting.is_closed = true;
-        waiting.askers.clear();
+        // The askers wake up in the order in which they asked, not in that of the map.
+        let mut askers: Vec<_> = waiting.askers.drain().collect();
+        askers.sort_unstable_by_key(|(number, _)| *number);
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {

@@ -23,7 +23,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tls::Stream;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 
@@ -34,7 +33,7 @@ use super::credentials::{Credentials, Verdict};
 use super::handshake::{self, HandshakeError};
 use super::secret::Key;
 use super::version::Version;
-use crate::listener::Acceptor;
+use crate::host::socket::{PeerListener, Socket};
 use crate::types::NodeId;
 
 /// How long a stranger has for its whole proof.
@@ -64,12 +63,11 @@ struct Passed {
 type Ended = Result<Passed, Why>;
 
 /// Serves every caller that has proved itself, until it is dropped; the connections end with it.
-pub(crate) async fn run<F, S>(credentials: Credentials, listener: TcpListener, serve: F)
+pub(crate) async fn run<F, S>(credentials: Credentials, listener: PeerListener, serve: F)
 where
     F: Fn(Stream, Caller) -> S,
     S: Future<Output = ()> + Send + 'static,
 {
-    let acceptor = Acceptor::new("raft", listener);
     let mut door = Door {
         credentials,
         slots: Slots::default(),
@@ -79,7 +77,7 @@ where
     let (mut proving, mut serving) = (JoinSet::new(), JoinSet::new());
     loop {
         tokio::select! {
-            (stream, address) = acceptor.accept() => door.admit(stream, address, &mut proving),
+            (stream, address) = listener.accept() => door.admit(stream, address, &mut proving),
             Some(ended) = proving.join_next_with_id() => {
                 if let Some(Passed { stream, caller, slot, root }) = door.ended(ended) {
                     let (served, secrets) = (serve(stream, caller), door.credentials.secrets.clone());
@@ -107,7 +105,7 @@ struct Door {
 }
 
 impl Door {
-    fn admit(&mut self, stream: TcpStream, address: SocketAddr, proving: &mut JoinSet<Ended>) {
+    fn admit(&mut self, stream: Socket, address: SocketAddr, proving: &mut JoinSet<Ended>) {
         let block = Block::of(address.ip());
         if let Some(gone) = self.waiting.make_room(block) {
             self.refusals.refused(gone, Why::Crowded);
@@ -137,16 +135,16 @@ impl Door {
 }
 
 async fn prove(
-    stream: TcpStream,
+    stream: Socket,
     me: Credentials,
     slots: Slots,
     greeted: Arc<AtomicBool>,
     delay: Duration,
 ) -> Ended {
     let failed = |_| Why::Closed;
-    stream.set_nodelay(true).map_err(failed)?;
+    stream.set_nodelay().map_err(failed)?;
     sleep(delay).await;
-    let mut stream = me.tls.accept(stream);
+    let mut stream = stream.accept(&me.tls);
     let proven = handshake::answer(&mut stream, &me, || greeted.store(true, Ordering::Relaxed)).await;
     let proven = proven.map_err(|error| why(&error))?;
     let claim = &proven.claim;

@@ -1,19 +1,20 @@
 //! The sender.
 
-use std::io::{self, Read, SeekFrom};
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_util::{Stream, TryStreamExt, stream};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use openraft::Snapshot;
 use openraft::raft::SnapshotResponse;
-use tokio::fs::File;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt};
 use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::super::body::Outgoing;
@@ -21,6 +22,7 @@ use super::super::pool::{CallError, Pool};
 use super::super::{path, wire};
 use super::form::{BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, STALLED_AFTER, UNKNOWN_LENGTH};
 use crate::TypeConfig;
+use crate::host::{blocking_io, spawn_blocking};
 use crate::state_machine::{checkpoints, files};
 use crate::types::{NodeId, Vote};
 
@@ -73,14 +75,30 @@ pub(crate) async fn send(
 
 async fn send_file(pool: &Pool, mut head: Head, path: &Path) -> Result<SnapshotResponse<NodeId>, CallError> {
     let lost = |error: io::Error| pool.lost(error);
-    let mut file = File::open(path).await.map_err(lost)?;
-    head.bytes = file.metadata().await.map_err(lost)?.len();
-    head.seal = seal(&mut file, head.bytes).await.map_err(lost)?;
+    let path = path.to_owned();
+    let opened = blocking_io(move || {
+        let mut file = File::open(path)?;
+        let bytes = file.metadata()?.len();
+        Ok((bytes, seal(&mut file, bytes)?, file))
+    });
+    let file;
+    (head.bytes, head.seal, file) = opened.await.map_err(lost)?;
     head.from = ask_offset(pool, &head).await?;
-    file.seek(SeekFrom::Start(head.from)).await.map_err(lost)?;
-    let answer = request(pool, &head, file, head.bytes - head.from).await?;
+    let answer = request(pool, &head, read_chunks(file, head.from), head.bytes - head.from).await?;
     count_sent(head.bytes - head.from);
     Ok(answer)
+}
+
+/// The content of a file from `offset` on.
+fn read_chunks(file: File, offset: u64) -> impl Stream<Item = io::Result<Bytes>> {
+    stream::try_unfold((file, offset), |(mut file, offset)| {
+        blocking_io(move || {
+            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+            file.seek(SeekFrom::Start(offset))?;
+            let read = (&file).take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+            Ok((read > 0).then(|| (chunk.into(), (file, offset + read as u64))))
+        })
+    })
 }
 
 async fn send_checkpoint(
@@ -111,7 +129,8 @@ async fn send_checkpoint(
         if is_last {
             head.bytes = end;
         }
-        let answer = request(pool, &head, &part[part.len() - length as usize..], length).await?;
+        let unsent = &part[part.len() - length as usize..];
+        let answer = request(pool, &head, copy_chunks(unsent), length).await?;
         if is_last {
             count_sent(end - arrived);
         }
@@ -119,6 +138,10 @@ async fn send_checkpoint(
             return Ok(answer);
         }
     }
+}
+
+fn copy_chunks(bytes: &[u8]) -> impl Stream<Item = io::Result<Bytes>> + Send {
+    stream::iter(bytes.chunks(CHUNK_BYTES).map(|chunk| Ok(Bytes::copy_from_slice(chunk))))
 }
 
 /// Reads the next part of a stream in the background. Only the last part is shorter than [`PART_BYTES`].
@@ -139,7 +162,7 @@ fn count_sent(bytes: u64) {
 async fn request(
     pool: &Pool,
     head: &Head,
-    content: impl AsyncRead + Unpin,
+    content: impl Stream<Item = io::Result<Bytes>>,
     length: u64,
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
     let progress = Progress::new();
@@ -152,7 +175,7 @@ async fn request(
 async fn exchange(
     pool: &Pool,
     head: &Head,
-    content: impl AsyncRead + Unpin,
+    content: impl Stream<Item = io::Result<Bytes>>,
     length: u64,
     progress: &Progress,
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
@@ -199,29 +222,29 @@ async fn ask_offset(pool: &Pool, head: &Head) -> Result<u64, CallError> {
 }
 
 /// The checksum of the two ends of a file.
-async fn seal(file: &mut File, bytes: u64) -> io::Result<u32> {
+fn seal(file: &mut File, bytes: u64) -> io::Result<u32> {
     let mut end = Vec::new();
-    (&mut *file).take(SEALED_END).read_to_end(&mut end).await?;
+    (&mut *file).take(SEALED_END).read_to_end(&mut end)?;
     let first = crc32c::crc32c(&end);
-    file.seek(SeekFrom::Start(bytes.saturating_sub(SEALED_END))).await?;
+    file.seek(SeekFrom::Start(bytes.saturating_sub(SEALED_END)))?;
     end.clear();
-    (&mut *file).take(SEALED_END).read_to_end(&mut end).await?;
+    (&mut *file).take(SEALED_END).read_to_end(&mut end)?;
     Ok(crc32c::crc32c_append(first, &end))
 }
 
 /// Moves the content into the request's body. Ends early if the receiver no longer wants it.
 async fn pump(
-    mut content: impl AsyncRead + Unpin,
+    content: impl Stream<Item = io::Result<Bytes>>,
     first: Bytes,
     chunks: mpsc::Sender<Bytes>,
     progress: &Progress,
 ) -> io::Result<()> {
-    let mut next = first;
-    while !next.is_empty() && chunks.send(next).await.is_ok() {
+    let (mut content, mut next) = (pin!(content), Some(first));
+    while let Some(chunk) = next
+        && chunks.send(chunk).await.is_ok()
+    {
         progress.note();
-        let mut buffer = BytesMut::with_capacity(CHUNK_BYTES);
-        content.read_buf(&mut buffer).await?;
-        next = buffer.freeze();
+        next = content.try_next().await?;
     }
     Ok(())
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::replica::Replica;
@@ -16,6 +15,7 @@ use crate::election::leadership::STATUS_TIMEOUT;
 use crate::election::majority::is_quorum;
 use crate::failure;
 use crate::health::alarms::{Alarms, Kind};
+use crate::host::spawn_blocking;
 use crate::log_store::LogReader;
 use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;

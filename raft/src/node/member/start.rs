@@ -6,12 +6,12 @@ use std::time::Duration;
 use adapter::Adapter;
 use conf::{ClusterConfig, Live};
 use openraft::SnapshotPolicy;
-use tokio::net::TcpListener;
 
 use super::wiring::Components;
 use super::{Member, spawn};
 use crate::election::state::Elections;
 use crate::health::HealthMonitor;
+use crate::host::PeerListener;
 use crate::network::client::RaftNetworkClients;
 use crate::network::commits::Commits;
 use crate::network::credentials::Credentials;
@@ -37,7 +37,7 @@ impl Member {
         live: Live,
         Enrollment { id, cluster_id, how }: Enrollment,
         adapter: Arc<dyn Adapter>,
-        listener: TcpListener,
+        listener: PeerListener,
         proxies: Arc<Proxies>,
     ) -> Result<Arc<Self>, StartError> {
         let config = &ClusterConfig::clone(&live.load());

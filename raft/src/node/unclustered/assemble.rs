@@ -3,13 +3,13 @@
 use std::sync::{Arc, PoisonError};
 
 use conf::ClusterConfig;
-use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use super::{RETRY, Unclustered};
 use crate::data_dir::identity;
 use crate::discovery::roll::Roll;
 use crate::failure;
+use crate::host;
 use crate::membership::change::{ChangeError, Joined};
 use crate::node::assembly::survey::survey;
 use crate::node::assembly::{self, Step, removal};
@@ -31,7 +31,7 @@ impl Unclustered {
                 cluster = enrollment.cluster_id,
                 "this node is entering a cluster"
             );
-            let listener = self.listener.try_clone().and_then(TcpListener::from_std).map_err(unusable)?;
+            let listener = self.listener.get().map_err(unusable)?;
             drop(self.answering.lock().unwrap_or_else(PoisonError::into_inner).take());
             self.start_member(enrollment, listener).await
         };
@@ -63,7 +63,7 @@ impl Unclustered {
                 Step::Found { id, cluster } => {
                     let configured = Some(config.cluster.id.clone()).filter(|id| !id.is_empty());
                     let cluster_id =
-                        cluster.or(configured).unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
+                        cluster.or(configured).unwrap_or_else(|| format!("{:032x}", host::random::<u128>()));
                     let how = How::Discovered(assembly::founders(&roll));
                     enrollment::write(&data_dir, &how)?;
                     identity::create(&data_dir, id, &cluster_id)?;

@@ -8,16 +8,14 @@ mod assemble;
 mod service;
 
 use std::io;
-use std::net::TcpListener as StdListener;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use adapter::Adapter;
 use conf::{ClusterConfig, Live};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -29,6 +27,7 @@ use crate::backup::Backups;
 use crate::data_dir::identity;
 use crate::discovery::{self, NodeDiscovery};
 use crate::error::{ProposeError, ReadError};
+use crate::host::{self, PeerListener};
 use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
 use crate::network::gate;
@@ -70,16 +69,16 @@ struct Arriving {
 /// The listener for other nodes, which outlives an attempt to become a member. None for a node on its way into its
 /// cluster: it is the member's there.
 #[derive(Default)]
-struct Listening(Mutex<Option<StdListener>>);
+struct Listening(Mutex<Option<PeerListener>>);
 
 impl Listening {
-    fn new(listener: StdListener) -> Self {
+    fn new(listener: PeerListener) -> Self {
         Self(Mutex::new(Some(listener)))
     }
 
-    fn try_clone(&self) -> io::Result<StdListener> {
+    fn get(&self) -> io::Result<PeerListener> {
         let listener = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        listener.as_ref().ok_or(io::ErrorKind::NotConnected)?.try_clone()
+        listener.clone().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
     /// From now on, whoever connects is refused, once nobody else listens.
@@ -115,9 +114,8 @@ impl Unclustered {
     pub(super) fn start(
         config: Live,
         adapter: Arc<dyn Adapter>,
-        listener: TcpListener,
+        listener: PeerListener,
     ) -> Result<Arc<Self>, StartError> {
-        let listener = listener.into_std().map_err(|error| StartError::Config(error.to_string()))?;
         let unclustered = Arc::new(Self::new(config, adapter, Listening::new(listener), None));
         unclustered.answer_callers().map_err(|error| StartError::Config(error.to_string()))?;
         let (config, node) = (unclustered.config.load_full(), Arc::clone(&unclustered));
@@ -137,7 +135,7 @@ impl Unclustered {
         config: Live,
         enrollment: Enrollment,
         adapter: Arc<dyn Adapter>,
-        listener: TcpListener,
+        listener: PeerListener,
     ) -> (Arc<Self>, AbortOnDropHandle<Result<(), StartError>>) {
         let (end, ended) = watch::channel(());
         let members = enrollment.how.places();
@@ -170,24 +168,21 @@ impl Unclustered {
     async fn start_member(
         &self,
         enrollment: Enrollment,
-        listener: TcpListener,
+        listener: PeerListener,
     ) -> Result<Arc<Member>, StartError> {
-        let unusable = |error: io::Error| StartError::Config(format!("listen.raft: {error}"));
-        let listener = listener.into_std().map_err(unusable)?;
-        let listen = || listener.try_clone().and_then(TcpListener::from_std).map_err(unusable);
         let start = |enrollment, listener| {
             let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
             Member::start(self.config.clone(), enrollment, adapter, listener, proxies)
         };
-        let refusal = match start(enrollment, listen()?).await {
+        let refusal = match start(enrollment, listener.clone()).await {
             Err(error) if replacement::may_cure(&error) && self.may_rejoin() => error,
             started => return started,
         };
         let retries = if matches!(refusal, StartError::Stranger { .. }) { 0 } else { replacement::RETRIES };
-        match replacement::obtain(&self.config, listen()?, retries).await {
+        match replacement::obtain(&self.config, listener.clone(), retries).await {
             Ok(joined) => {
                 let enrollment = replacement::start_over(&self.config.load(), joined)?;
-                start(enrollment, listen()?).await
+                start(enrollment, listener.clone()).await
             }
             Err(error) => {
                 tracing::warn!(%error, "this node cannot rejoin under a new id");
@@ -253,7 +248,7 @@ impl Unclustered {
     /// The same, with this in the handshake in place of its id.
     fn answer_callers_as(&self, node: NodeId) -> std::io::Result<()> {
         let credentials = Credentials::of(&self.config, node, "").map_err(std::io::Error::other)?;
-        let listener = self.listener.try_clone().and_then(TcpListener::from_std)?;
+        let listener = self.listener.get()?;
         // It lets nobody in.
         let answering = gate::run(credentials, listener, |_, _| async {});
         *self.answering.lock().unwrap_or_else(PoisonError::into_inner) =
@@ -294,7 +289,7 @@ impl Unclustered {
         let _turn = self.turn.try_lock().map_err(|_| refused("this node is joining a cluster"))?;
         let config = ClusterConfig::clone(&self.config.load());
         let wanted = cluster_id.or_else(|| Some(config.cluster.id.clone()).filter(|id| !id.is_empty()));
-        let cluster_id = wanted.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
+        let cluster_id = wanted.unwrap_or_else(|| format!("{:032x}", host::random::<u128>()));
         let id = config.node.id.max(1);
         let me = Peer { raft: config.advertised_raft(), ..Peer::default() };
         let how = How::Founder(Members::from([(id, me)]));
@@ -359,11 +354,11 @@ impl Unclustered {
         for seed in found {
             let place = NodeDiscovery::new(seed.clone(), None);
             let pool = Pool::new(0, place, credentials.clone(), Arc::clone(&uncounted));
-            if let Err(error) = pool.open_ahead(tokio::time::Instant::now() + share).await {
+            if let Err(error) = pool.open_ahead(Instant::now() + share).await {
                 absent.push(error.to_string());
                 continue;
             }
-            let deadline = tokio::time::Instant::now() + JOIN_TIMEOUT;
+            let deadline = Instant::now() + JOIN_TIMEOUT;
             answer = Some(match pool.call(path::JOIN, wire::encode(&join), deadline).await {
                 Ok(answer) => match wire::decode::<Result<Joined, ChangeError>>(&answer) {
                     Ok(Ok(joined)) => return Ok(joined),
@@ -409,7 +404,7 @@ impl Unclustered {
     }
 
     async fn start_enrolled(&self, enrollment: Enrollment) -> Result<(), ChangeError> {
-        let listener = self.listener.try_clone().and_then(TcpListener::from_std).map_err(not_started)?;
+        let listener = self.listener.get().map_err(not_started)?;
         drop(self.answering.lock().unwrap_or_else(PoisonError::into_inner).take());
         tracing::info!(
             node = enrollment.id,
@@ -463,7 +458,7 @@ impl Unclustered {
             Some(arriving) => (arriving.id, arriving.cluster_id.clone(), Role::Starting),
             None => (config.node.id, String::new(), Role::Learner),
         };
-        let of_process = NodeStatus::of_process(&config, self.adapter.health(), self.started);
+        let of_process = NodeStatus::of_process(&config, self.adapter.health(), self.started.into_std());
         NodeStatus { id, cluster_id, role, ..of_process }
     }
 }

@@ -1,0 +1,138 @@
+//! Where the log is stored: in [files](super::disk), or on a simulated disk.
+
+use std::any::Any;
+use std::ops::Range;
+use std::path::Path;
+
+use super::error::OpenError;
+use super::extent::Reach;
+use crate::data_dir::data_id::DataId;
+use crate::task::boxed::Boxed;
+use crate::types::{Entry, LogId, Vote};
+
+/// An open log. One writer and any number of readers use it at the same time. Calls may block.
+pub trait Device: Any + Send + Sync {
+    /// The log's directory.
+    fn path(&self) -> &Path;
+
+    /// Records which log this is, makes its content durable, and proves that it can be written.
+    fn claim(&self, data: DataId) -> Result<(), OpenError>;
+
+    /// Writes changes; a crash keeps a prefix of them. With `sync`, they are durable on completion, as is everything
+    /// written before.
+    fn write(&self, changes: &[Change<'_>], sync: bool) -> DiskResult<()>;
+
+    /// Makes everything written durable on completion.
+    fn sync(&self) -> DiskResult<()>;
+
+    /// The completion of the last write or sync. `None` if it was complete when the call returned, which is always
+    /// so outside a simulation.
+    fn completion(&self) -> Option<Boxed<'static, ()>> {
+        None
+    }
+
+    /// Reads entries from `indexes` in order: the first, and more while their bytes are at most `max_bytes`. Missing
+    /// indexes are skipped.
+    fn read(&self, indexes: Range<u64>, max_bytes: usize) -> DiskResult<Vec<Entry>>;
+
+    /// Frees the space of the entries before `end`, whose purge is durable.
+    fn drop_files_before(&self, _end: u64) -> DiskResult<()> {
+        Ok(())
+    }
+
+    /// Lets the log switch to segments, after which earlier releases cannot open it.
+    fn allow_segments(&self) {}
+
+    /// The free space, if it is known.
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
+}
+
+/// The state of a log when it is opened.
+#[derive(Debug, Default)]
+pub struct Recovered {
+    /// Which log it is. `None` for a new log, and for one of format 1.
+    pub data: Option<DataId>,
+    /// The last vote.
+    pub vote: Option<Vote>,
+    /// The last entry that is known to be committed.
+    pub committed: Option<LogId>,
+    /// The last purged entry.
+    pub purged: Option<LogId>,
+    /// The last entry, or else the last purged one.
+    pub last: Option<LogId>,
+    /// The approximate size of the entries.
+    pub bytes: u64,
+}
+
+impl Recovered {
+    /// How far the log is.
+    pub(super) fn reach(&self) -> Reach {
+        Reach { end: self.last.map_or(0, |last| last.index + 1), vote: self.vote }
+    }
+}
+
+/// One change of the log.
+pub enum Change<'a> {
+    /// Adds entries.
+    Append(&'a [Entry]),
+    /// Sets the vote.
+    Vote(Vote),
+    /// Sets the last committed entry.
+    Committed(LogId),
+    /// Removes these entries, which are the last ones.
+    Truncate(Range<u64>),
+    /// Removes the first entries.
+    Purge {
+        /// Where the log begins.
+        first: u64,
+        /// The last entry to remove.
+        upto: LogId,
+    },
+}
+
+/// Why an operation has failed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum DiskError {
+    /// RocksDB says so.
+    #[error(transparent)]
+    RocksDb(#[from] rocksdb::Error),
+    /// A value of `meta` cannot be written or read.
+    #[error("`{key}` is malformed: {reason}")]
+    Meta {
+        /// Its key.
+        key: String,
+        /// What is wrong.
+        reason: postcard::Error,
+    },
+    /// What stands in the place of an entry is none, or is another one.
+    #[error("entry {index}: {reason}")]
+    Entry {
+        /// The place.
+        index: u64,
+        /// What is wrong.
+        reason: String,
+    },
+    /// An entry stands under something that is no index.
+    #[error("an entry's key is malformed")]
+    Key,
+    /// The log lacks one of its column families.
+    #[error("the column family `{0}` is missing")]
+    NoFamily(String),
+    /// The journal cannot be written.
+    #[error("its journal cannot be written: {0}")]
+    Journal(String),
+    /// The segments cannot be written.
+    #[error("its segments cannot be written: {0}")]
+    Segments(String),
+    /// Nothing may be written.
+    #[error("an earlier write has failed, or the log is not claimed yet")]
+    Unusable,
+    /// The file that says how far the log has been cannot be written.
+    #[error("its extent file cannot be written: {0}")]
+    Extent(String),
+}
+
+/// The result of an operation.
+pub type DiskResult<T> = Result<T, DiskError>;
