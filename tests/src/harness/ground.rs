@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use super::failure::{Failure, Result};
 use super::process::run;
 use crate::clock_shim::ClockShim;
+use super::plan::Kind;
+use crate::engine::Engine;
 use crate::netns::Network;
 
 /// What there is.
@@ -24,6 +26,21 @@ pub struct Ground {
 }
 
 impl Ground {
+    /// Whether this machine and this engine allow a fault.
+    pub fn allows(&self, kind: Kind, engine: Engine) -> bool {
+        use Kind::*;
+        match kind {
+            Isolate | OneWay | CutLink | Slow | OneFollower | LinkMatrix => self.network,
+            SlowDisk | StalledDisk | NoSnapshotSpace => self.disk_shim.is_some(),
+            StalledApply => self.disk_shim.is_some() && !engine.is_kiwi(),
+            BitFlip => !engine.is_kiwi(),
+            Clock => self.clocks.is_some(),
+            FullDisk => self.disks,
+            KillStorage | HungStorage => engine.is_kiwi(),
+            _ => true,
+        }
+    }
+
     /// Tries everything out. The directory is for what is tried.
     pub fn explore(dir: &Path) -> Result<Self> {
         let mut missing = Vec::new();

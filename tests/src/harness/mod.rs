@@ -20,17 +20,15 @@
 //! | [`deployment`] | the nodes, each in a network namespace of its own |
 //! | [`runner`] | the rounds, from the first node to the verdict |
 
-pub mod checker;
 pub mod client;
 pub mod deployment;
-pub mod failure;
 pub mod ground;
-pub mod history;
 pub mod nemesis;
-pub mod plan;
 pub mod process;
 mod progress;
 pub mod record;
 pub mod runner;
 mod symptom;
 pub mod workload;
+
+pub use checker::{self, failure, history, plan};

@@ -106,7 +106,7 @@ impl Run {
         let dir = options.dir.join("nodes");
         std::fs::create_dir_all(&dir)?;
         let ground = Ground::explore(&dir)?;
-        options.kinds.retain(|kind| kind.is_possible(&ground, options.engine));
+        options.kinds.retain(|kind| ground.allows(*kind, options.engine));
         if options.kinds.is_empty() {
             return Err(Failure::Machine("none of the faults is possible here".to_owned()));
         }

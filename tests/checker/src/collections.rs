@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::{Verdict, in_real_time};
-use crate::harness::history::{Operation, Outcome};
+use crate::history::{Operation, Outcome};
 
 /// What is asked of a collection. Each key is one kind's.
 #[derive(Clone, Debug, PartialEq, Eq)]

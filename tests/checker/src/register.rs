@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use super::Verdict;
-use crate::harness::history::{Operation, Outcome};
+use crate::history::{Operation, Outcome};
 
 /// What can be asked of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]

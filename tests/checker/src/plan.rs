@@ -8,9 +8,6 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
-use super::ground::Ground;
-use crate::engine::Engine;
-
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
@@ -114,20 +111,6 @@ impl Kind {
     /// Its name.
     pub fn name(self) -> &'static str {
         KINDS.iter().find(|(kind, _)| *kind == self).map_or("", |(_, name)| name)
-    }
-
-    /// Whether this machine and this engine allow it.
-    pub fn is_possible(self, ground: &Ground, engine: Engine) -> bool {
-        match self {
-            Isolate | OneWay | CutLink | Slow | OneFollower | LinkMatrix => ground.network,
-            SlowDisk | StalledDisk | NoSnapshotSpace => ground.disk_shim.is_some(),
-            StalledApply => ground.disk_shim.is_some() && !engine.is_kiwi(),
-            BitFlip => !engine.is_kiwi(),
-            Clock => ground.clocks.is_some(),
-            FullDisk => ground.disks,
-            KillStorage | HungStorage => engine.is_kiwi(),
-            _ => true,
-        }
     }
 
     /// Whether it can last beside another one. What takes a majority away, or restarts nodes in an order of its own,

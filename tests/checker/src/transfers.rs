@@ -2,7 +2,7 @@
 //! all of them together always hold nothing.
 
 use super::Verdict;
-use crate::harness::history::Operation;
+use crate::history::Operation;
 
 /// What is asked of the accounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::harness::history::Outcome;
+    use crate::history::Outcome;
 
     #[test]
     fn a_view_that_has_half_of_a_transfer_is_found() {

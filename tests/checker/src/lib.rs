@@ -1,5 +1,8 @@
 //! Whether a history keeps what was promised.
 //!
+//! `make prove` and the simulator share this crate: the checkers below, the [`history`] that they judge, the [`plan`] of
+//! faults that a seed draws, and the kinds of [`failure`].
+//!
 //! | module | what it checks |
 //! |---|---|
 //! | [`register`] | linearizability of each key, by search for an order that explains all replies |
@@ -15,7 +18,10 @@
 pub mod collections;
 mod cycle;
 pub mod expiry;
+pub mod failure;
+pub mod history;
 pub mod levels;
+pub mod plan;
 pub mod once;
 pub mod queues;
 pub mod register;
@@ -25,8 +31,8 @@ pub mod transfers;
 
 use std::fmt::Debug;
 
-use super::failure::Failure;
-use super::history::Operation;
+use crate::failure::Failure;
+use crate::history::Operation;
 
 /// What a checker says.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{Verdict, in_real_time};
-use crate::harness::history::Operation;
+use crate::history::Operation;
 
 /// What is asked of a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::harness::history::Outcome;
+    use crate::history::Outcome;
 
     fn op(at: u64, call: Call, outcome: Outcome<Reply>) -> RevisionOperation {
         let (invoked, completed) = (Duration::from_millis(at), Duration::from_millis(at + 1));

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::Verdict;
-use crate::harness::history::Operation;
+use crate::history::Operation;
 
 /// How recent a read is asked to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -129,7 +129,7 @@ fn sessions(operations: &[&LevelOperation]) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::history::Outcome;
+    use crate::history::Outcome;
 
     fn op(client: u32, from: u64, to: u64, call: Call, outcome: Outcome<i64>) -> LevelOperation {
         let (invoked, completed) = (Duration::from_millis(from), Duration::from_millis(to));

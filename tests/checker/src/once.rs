@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use super::{Verdict, in_real_time};
-use crate::harness::history::Operation;
+use crate::history::Operation;
 
 /// One of the things that a command does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -213,7 +213,7 @@ mod tests {
 
     use super::Step::{Counter, Incr, Pop, Push, Queue, Slot, Swap, Take};
     use super::*;
-    use crate::harness::history::Outcome;
+    use crate::history::Outcome;
 
     fn op(from: u64, to: u64, steps: &[(Step, &[i64])]) -> OnceOperation {
         let (invoked, completed) = (Duration::from_millis(from), Duration::from_millis(to));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
-use crate::harness::history::Operation;
+use crate::history::Operation;
 
 /// What is asked of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::harness::history::Outcome;
+    use crate::history::Outcome;
 
     fn history(calls: &[(Call, Outcome<Reply>)]) -> Vec<QueueOperation> {
         let operation = |(at, (call, outcome)): (usize, &(Call, Outcome<Reply>))| Operation {

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::Verdict;
-use crate::harness::history::{Operation, Outcome};
+use crate::history::{Operation, Outcome};
 
 /// What a client of this workload asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

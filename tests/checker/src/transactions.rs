@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::{Verdict, cycle};
-use crate::harness::history::{Operation, Outcome};
+use crate::history::{Operation, Outcome};
 
 /// What a transaction does to one list of its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
