@@ -33,6 +33,7 @@ help:
 	@echo 'make drill   a Redis of 2 GB moves into a cluster under load and leader kills, and back (DRILL_MB=2048)'
 	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
 	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
+	@echo 'make simulate  a simulated cluster under faults, one run for each seed (SEEDS=1000 SIMULATE="--help")'
 	@echo 'make kubernetes  the Helm chart on a real API server, and the Compose example (needs micromamba)'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
 	@echo 'make bench   performance targets, and a comparison with Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
@@ -182,6 +183,12 @@ proof: deps-test
 prove: deps-test
 	$(TEST_CARGO) build --profile bench --locked --package raft-proxy --package tests --bin raft-proxy --bin kiwi-stand-in --bin prove
 	$(CARGO_TARGET_DIR)/release/prove $(PROVE)
+
+# Prints the command that replays each seed that fails.
+.PHONY: simulate
+simulate: deps-test
+	$(TEST_CARGO) build --profile bench --locked --workspace --bin simulate
+	$(CARGO_TARGET_DIR)/release/simulate $(if $(SEEDS),--seeds $(SEEDS)) $(SIMULATE)
 
 # The crates of this repository are compiled once more, with counters; RocksDB is not. What was found is in the directory
 # that is named, for FUZZ seconds for each target, and is there the next time.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use tests::engine::Engine;
 use tests::harness::failure::Failure;
-use tests::harness::plan::{KINDS, Kind};
+use tests::harness::plan::{KINDS, Kind, PROGRESS, RECOVERY};
 use tests::harness::runner::{Options, Run};
 use tests::harness::workload::Clients;
 
@@ -38,10 +38,10 @@ struct Arguments {
     #[arg(long)]
     rounds: Option<usize>,
     /// Seconds after the last fault within which every node must answer
-    #[arg(long, default_value_t = 10.0)]
+    #[arg(long, default_value_t = RECOVERY.as_secs_f64())]
     recovery: f64,
     /// Seconds within which writes must resume during a fault that spares a majority
-    #[arg(long, default_value_t = 5.0)]
+    #[arg(long, default_value_t = PROGRESS.as_secs_f64())]
     progress: f64,
     /// Where journal, histories and logs are left; without it, a directory for the seed under target/prove
     #[arg(long)]

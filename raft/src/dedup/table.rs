@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::ticket::Ticket;
+use crate::host::{Bug, has_bug};
 
 /// Processes in the table.
 const MAX_ORIGINS: usize = 64;
@@ -44,7 +45,7 @@ impl Table {
             None => Window { origin: ticket.origin, ..Window::default() },
         };
         window.last_index = index;
-        let is_new = window.insert(ticket);
+        let is_new = window.insert(ticket) || has_bug(Bug::RetryAppliedTwice);
         self.windows.push(window);
         while self.windows.len() > MAX_ORIGINS || self.windows[0].last_index + MAX_IDLE_ENTRIES < index {
             self.horizon = self.windows.remove(0).last_index;

@@ -10,7 +10,6 @@ use tokio::time::{Duration, Instant};
 
 use crate::election::leadership::Leadership;
 use crate::read::lease::Lease;
-use crate::time::boot_clock;
 use crate::types::{NodeId, Vote};
 
 /// How often a member checks for a majority, and how often a waiting request looks at the result.
@@ -32,7 +31,7 @@ pub(crate) fn is_heard(leadership: &Leadership, lease: &Lease) -> bool {
 
 /// Whether a quorum has recently answered the leader with this vote.
 pub(crate) fn has_answered(leadership: &Leadership, lease: &Lease, vote: Vote) -> bool {
-    let Some(now) = boot_clock::now() else { return true };
+    let Some(now) = Lease::now() else { return true };
     let metrics = leadership.metrics();
     lease.hears_quorum(
         vote,

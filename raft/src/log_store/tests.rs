@@ -249,7 +249,7 @@ async fn an_entry_can_be_read_before_it_is_on_disk_and_is_not_copied() {
 
 #[test]
 fn the_window_forgets_what_is_on_disk_and_keeps_what_is_not() {
-    let mut window = Window::new(1000, &super::disk::Recovered::default());
+    let mut window = Window::new(1000, &super::device::Recovered::default());
     let (first, _) = window.append(&[entry(1, 1, 600), entry(1, 2, 600)]).unwrap();
     let (second, _) = window.append(&[entry(1, 3, 600)]).unwrap();
     assert_eq!(window.usage().0, 3, "nothing is on disk");
@@ -376,7 +376,7 @@ fn a_directory_that_is_a_file_is_a_clear_error() {
 #[test]
 fn a_purge_behind_the_end_moves_the_end_also_where_the_last_entry_is_of_a_later_term() {
     // This node led in term 5 for a moment, and nobody has what it appended. What was committed meanwhile is of term 3.
-    let recovered = super::disk::Recovered { last: Some(id(5, 50)), ..Default::default() };
+    let recovered = super::device::Recovered { last: Some(id(5, 50)), ..Default::default() };
     let mut window = Window::new(1000, &recovered);
     window.purge(id(3, 100));
     assert_eq!((window.last, window.purged), (Some(id(3, 100)), Some(id(3, 100))));

@@ -21,7 +21,7 @@ use super::queue::{self, Receiver, Sender};
 use super::window;
 use crate::TypeConfig;
 use crate::failure;
-use crate::host;
+use crate::host::{self, Bug, has_bug};
 use crate::types::{Entry, LogId, Vote};
 
 /// A batch is closed at this many bytes of entries; what still waits comes in the next.
@@ -183,6 +183,8 @@ impl Thread {
             self.extend(Reach { end: least, ..known }, true)?;
         }
         let sync = jobs.iter().any(|job| match job {
+            Job::Append { .. } if has_bug(Bug::AckBeforeSync) => false,
+            Job::Vote(..) if has_bug(Bug::VoteNotSynced) => false,
             Job::Append { .. } => self.shared.options.durability == Durability::Fsync,
             Job::Committed => false,
             Job::Vote(..) | Job::Truncate(..) | Job::Purge { .. } => true,

@@ -33,12 +33,11 @@ use super::{path, snapshot, wire};
 use crate::TypeConfig;
 use crate::codec::encode_entry;
 use crate::election::state::Elections;
-use crate::host;
+use crate::host::{self, Bug, has_bug};
 use crate::log_store::durable::Durable;
 use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
 use crate::report::logger::RaftLogger;
-use crate::time::boot_clock;
 use crate::types::{Entry, LogId, NodeId, Peer, Vote};
 
 type AppendResult = Result<AppendEntriesResponse<NodeId>, CallError>;
@@ -254,7 +253,9 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
         self.watermark.raise(rpc.leader_commit.map_or(0, |committed| committed.index));
         let asked = Asked::by(&rpc);
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
-            if self.way.durable.hangs(self.heartbeat_interval * HUNG_AFTER) {
+            if self.way.durable.hangs(self.heartbeat_interval * HUNG_AFTER)
+                && !has_bug(Bug::HeartbeatsWithHungDisk)
+            {
                 // Not as "unreachable": openraft would go on waiting for a while when the disk goes on.
                 return Err(RPCError::Network(NetworkError::new(&Hung)));
             }
@@ -398,7 +399,9 @@ impl Way {
     /// That a follower has taken entries up to `last` is heard when they are on disk here too. Else its voice and this
     /// leader's would be a majority while only one of them has them there.
     async fn when_durable(&self, last: u64, answer: AppendResult) -> AppendResult {
-        if matches!(answer, Ok(AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_))) {
+        if matches!(answer, Ok(AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_)))
+            && !has_bug(Bug::LeaderCountsUnsynced)
+        {
             self.durable.reaches(last).await;
         }
         answer
@@ -412,7 +415,7 @@ impl Way {
         deadline: Instant,
     ) -> AppendResult {
         self.contact.check(&self.pool, self.target, rpc.vote).await?;
-        let (sent, vote) = (boot_clock::now(), rpc.vote);
+        let (sent, vote) = (Lease::now(), rpc.vote);
         let matched = self.matched.of(self.target, vote);
         let bytes = entries.iter().map(Bytes::len).sum();
         let encode = |version| {

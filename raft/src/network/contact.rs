@@ -14,6 +14,7 @@ use super::pool::{CallError, Pool};
 use super::{path, wire};
 use crate::election::leadership::Leadership;
 use crate::election::majority;
+use crate::host::{Bug, has_bug};
 use crate::read::lease::Lease;
 use crate::types::{NodeId, Vote};
 
@@ -37,7 +38,10 @@ impl Contact {
 
     /// Fails if the leader with this vote must not send anything to `target` now.
     pub(super) async fn check(&self, pool: &Pool, target: NodeId, vote: Vote) -> Result<(), CallError> {
-        let Some(leadership) = self.leadership.get() else { return Ok(()) };
+        let Some(leadership) = self.leadership.get().filter(|_| !has_bug(Bug::HeartbeatsWithoutQuorum))
+        else {
+            return Ok(());
+        };
         if majority::has_answered(leadership, &self.lease, vote) || self.is_confirmed(leadership, vote) {
             return Ok(());
         }

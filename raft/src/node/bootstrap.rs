@@ -29,6 +29,7 @@ use tokio::time::{Instant, sleep};
 use super::error::StartError;
 use crate::data_dir::data_id::DataId;
 use crate::election::leadership::STATUS_TIMEOUT;
+use crate::host::{Bug, has_bug};
 use crate::network::message::{Beginning, Introduction, Stage};
 use crate::network::path;
 use crate::network::peers::Peers;
@@ -200,6 +201,10 @@ fn difference(its: &Beginning, mine: &Beginning) -> String {
 }
 
 fn decide(me: &Newcomer, heard: &Answers) -> Option<Result<Admission, StartError>> {
+    let is_member = |said: &Introduction| matches!(said.stage, Stage::Member { .. });
+    if has_bug(Bug::WipedNodeVotes) && heard.values().filter_map(Answer::given).any(is_member) {
+        return Some(Ok(Admission::Join));
+    }
     if let Some(error) = contradiction(me, heard) {
         return Some(Err(error));
     }

@@ -23,6 +23,7 @@ use crate::apply::applying::Applying;
 use crate::election::leadership::{Leadership, Patience};
 use crate::election::majority;
 use crate::error::ReadError;
+use crate::host::{Bug, has_bug};
 use crate::log_store::LogStore;
 use crate::network::proxies::LeaderPlace;
 use crate::network::{message, path, wire};
@@ -248,7 +249,7 @@ impl Reads {
         // In this order: what anybody can have been shown by the time of the clock is at most the mark of before,
         // unless another leads by then; and a vote for another is written down before it is given.
         let (vote, index) = self.standing().ok()?;
-        let (index, now) = (index?, boot_clock::now()?);
+        let (index, now) = (index?, Lease::now()?);
         let holds = self.lease.holds(vote, &self.leadership.voters(), now);
         (holds && self.log.current_vote() == Some(vote)).then_some(index)
     }
@@ -264,7 +265,9 @@ impl Reads {
             };
             match index {
                 Ok(index) => {
-                    self.applied(*read_index.get_or_init(|| index)).await;
+                    if !has_bug(Bug::ReadBeforeApply) {
+                        self.applied(*read_index.get_or_init(|| index)).await;
+                    }
                     if proof == Proof::Quorum {
                         self.freshness.shown(began);
                     }
@@ -302,7 +305,7 @@ impl Reads {
         let deadline = Instant::now() + self.timeout();
         while Instant::now() < deadline {
             if let (vote, Some(index)) = self.standing()?
-                && self.confirmed(vote).await
+                && (has_bug(Bug::ReadWithoutQuorum) || self.confirmed(vote).await)
             {
                 return Ok(index);
             }

@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 
+use crate::host::{Bug, has_bug};
 use crate::task::finishing::Finishing;
 use crate::time::alarm::Alarm;
 use crate::types::NodeId;
@@ -85,8 +86,11 @@ impl Rounds {
 
     /// Runs a round for the reads that wait; whether others wait for the next one by then.
     async fn run<F: Future<Output = Index>>(&self, round: impl Fn() -> F) -> bool {
-        let reads = std::mem::take(&mut self.lock().reads);
+        let mut reads = std::mem::take(&mut self.lock().reads);
         let index = round().await;
+        if has_bug(Bug::ReusedReadIndex) {
+            reads.append(&mut self.lock().reads);
+        }
         for read in reads {
             // Who no longer waits needs no answer.
             let _ = read.send(index);

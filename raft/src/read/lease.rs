@@ -24,7 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::time::boot_clock::Moment;
+use crate::host::{self, Bug, has_bug};
+use crate::time::boot_clock::{self, Moment};
 use crate::types::{NodeId, Vote};
 
 /// See the module.
@@ -53,6 +54,15 @@ impl Lease {
     pub(crate) fn new(own: NodeId, raft: &conf::Raft) -> Self {
         let counted_percent = if raft.lease_reads { 100_u32.saturating_sub(raft.max_clock_drift) } else { 0 };
         Self { own, counted_percent, state: Mutex::default() }
+    }
+
+    /// The clock that leases are measured by.
+    pub(crate) fn now() -> Option<Moment> {
+        if has_bug(Bug::LeaseKeptOverPause) {
+            Some(host::process().began.elapsed())
+        } else {
+            boot_clock::now()
+        }
     }
 
     /// A follower has taken an AppendEntries of the leader with this vote, which had not left before `sent`, and
@@ -116,7 +126,7 @@ impl Lease {
     /// Ends the lease under this vote for good. Must be called before anybody is asked to take over.
     pub(crate) fn revoke(&self, vote: Vote) {
         let mut state = self.state();
-        if state.revoked.is_none_or(|revoked| vote > revoked) {
+        if state.revoked.is_none_or(|revoked| vote > revoked) && !has_bug(Bug::LeaseKeptOverTransfer) {
             state.revoked = Some(vote);
         }
     }

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use openraft::{CommittedLeaderId, Snapshot, SnapshotMeta};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::*;

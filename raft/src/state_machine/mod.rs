@@ -72,6 +72,7 @@ use crate::apply::awaited::Awaited;
 use crate::apply::checkpoint::Checkpointer;
 use crate::backup::Source;
 use crate::health::alarms::{Alarms, Kind};
+use crate::host::{Bug, has_bug};
 use crate::log_store::LogReader;
 use crate::read::watermark::Watermark;
 use crate::report::logger::RaftLogger;
@@ -439,6 +440,9 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         let applied = mark.applied;
         // No snapshot is made while an upload is under way.
         (self.mark, self.pieces) = (mark, Pieces::default());
+        if has_bug(Bug::DedupLostInSnapshot) {
+            self.mark.tickets = Default::default();
+        }
         self.shared.logger.snapshot_installed(applied);
         let index = applied.map_or(0, |applied| applied.index);
         self.shared.history.note(index, self.mark.history.as_slice());

@@ -30,7 +30,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::host;
+use crate::host::{self, Bug, has_bug};
 use crate::time::boot_clock;
 use crate::types::NodeId;
 
@@ -163,6 +163,9 @@ impl LogClock {
 
     /// The time of the next batch. Only for who leads.
     pub(crate) fn next_ms(&self) -> u64 {
+        if has_bug(Bug::ExpiryByWallClock) {
+            return host::unix_ms();
+        }
         self.lock().next(Now::read())
     }
 

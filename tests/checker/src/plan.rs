@@ -8,6 +8,11 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
+/// While one fault spares a majority, writes must never pause for this long.
+pub const PROGRESS: Duration = Duration::from_secs(5);
+/// Every node must serve clients within this time after the last fault.
+pub const RECOVERY: Duration = Duration::from_secs(10);
+
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {

@@ -5,9 +5,9 @@
 use std::path::{Path, PathBuf};
 
 use super::failure::{Failure, Result};
+use super::plan::Kind;
 use super::process::run;
 use crate::clock_shim::ClockShim;
-use super::plan::Kind;
 use crate::engine::Engine;
 use crate::netns::Network;
 

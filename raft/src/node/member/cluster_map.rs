@@ -32,7 +32,7 @@ pub(super) struct ClusterMap {
     /// When the members were last polled, and the result.
     seen: tokio::sync::Mutex<Option<(Instant, Vec<MemberStatus>)>>,
     /// The leader that did not answer, and when it was asked.
-    doubted: Mutex<Option<(NodeId, std::time::Instant)>>,
+    doubted: Mutex<Option<(NodeId, Instant)>>,
 }
 
 impl ClusterMap {
@@ -53,7 +53,7 @@ impl ClusterMap {
         {
             return members.clone();
         }
-        let began = std::time::Instant::now();
+        let began = Instant::now();
         let members = self.reporter.ask_members(POLL_TIMEOUT).await;
         if let Route::To(leader) = self.replica.leadership.route()
             && members.iter().any(|member| member.id == leader && member.node.is_none())

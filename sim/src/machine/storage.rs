@@ -1,0 +1,127 @@
+//! The memory adapter, made to behave like an engine on disk: after a crash it holds what it had flushed.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::sync::{Arc, Mutex};
+
+use adapter::events::Listeners;
+use adapter::memory::MemoryAdapter;
+use adapter::snapshot::Digest;
+use adapter::{
+    Adapter, Applied, DatabaseKey, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot,
+    StorageError,
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use checker::failure::Failure;
+use rand::Rng;
+
+use super::Machine;
+use super::disk::create_directory;
+use crate::lock;
+
+/// The share of applied runs after which the storage flushes without being asked.
+const BACKGROUND_FLUSHES: f64 = 0.01;
+
+/// The first position that any node had at each index, and that node's slot. A position holds the log id, the members,
+/// the deduplication table and a running hash of the log, so equal positions mean equal histories.
+#[derive(Default)]
+pub(crate) struct Ledger(Mutex<BTreeMap<u64, (usize, Bytes)>>);
+
+pub(crate) struct Storage {
+    memory: MemoryAdapter,
+    machine: Arc<Machine>,
+}
+
+impl Storage {
+    pub(crate) fn open(machine: &Arc<Machine>) -> io::Result<Self> {
+        let mut flushed = lock(&machine.disk.storage);
+        if create_directory(&machine.disk.directory.join("data"))? {
+            *flushed = MemoryAdapter::new();
+        }
+        Ok(Self { memory: flushed.fork(), machine: Arc::clone(machine) })
+    }
+
+    fn persist(&self) {
+        *lock(&self.machine.disk.storage) = self.memory.fork();
+    }
+
+    /// Checks that every other node had the same position at this index.
+    fn compare(&self) {
+        let (Machine { slot, trace, ledger, .. }, position) = (&*self.machine, self.applied().position);
+        trace.record(("applied", slot, &position.mark));
+        let mut ledger = lock(&ledger.0);
+        let (first, mark) = ledger.entry(position.index).or_insert_with(|| (*slot, position.mark.clone()));
+        if *mark != position.mark {
+            let (first, second, index) = (*first + 1, slot + 1, position.index);
+            let why = format!("machines {first} and {second} have different positions at index {index}");
+            trace.fail(Failure::Broken(why));
+        }
+    }
+
+    async fn ready(&self) {
+        let mut condition = self.machine.disk.condition.subscribe();
+        let _ = condition.wait_for(|condition| !condition.is_stalled && !condition.is_storage_stalled).await;
+    }
+}
+
+#[async_trait]
+impl Adapter for Storage {
+    fn applied(&self) -> Applied {
+        self.memory.applied()
+    }
+
+    async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
+        self.ready().await;
+        let replies = self.memory.apply(run).await?;
+        self.compare();
+        if lock(&self.machine.disk.random).random_bool(BACKGROUND_FLUSHES) {
+            self.persist();
+        }
+        Ok(replies)
+    }
+
+    fn listeners(&self) -> &Listeners {
+        self.memory.listeners()
+    }
+
+    async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
+        self.memory.read(database, args, now_ms).await
+    }
+
+    async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
+        self.memory.read_together(calls, now_ms).await
+    }
+
+    async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
+        self.memory.due_keys(now_ms, limit).await
+    }
+
+    async fn flush(&self) -> Result<Position, StorageError> {
+        self.ready().await;
+        self.machine.disk.access().await;
+        self.persist();
+        self.memory.flush().await
+    }
+
+    fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        self.memory.snapshot()
+    }
+
+    async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
+        self.ready().await;
+        self.machine.disk.access().await;
+        let applied = self.memory.install_blocking(stream)?;
+        self.compare();
+        self.persist();
+        Ok(applied)
+    }
+
+    async fn digest(&self) -> Result<(Position, Digest), StorageError> {
+        self.memory.digest().await
+    }
+
+    fn health(&self) -> Health {
+        self.memory.health()
+    }
+}

@@ -1,0 +1,92 @@
+//! One run: the cluster forms, clients work through two planned rounds of faults and a storm, and all is checked.
+
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
+use std::time::Duration;
+
+use checker::failure::{Failure, Result};
+use checker::plan::{Kind, Plan};
+use raft::host::{self, Bug};
+use rand::Rng;
+
+use crate::trace::Trace;
+use crate::workload::{Load, probe};
+use crate::world::World;
+use crate::{nemesis, scheduler};
+
+const ROUNDS: usize = 2;
+/// How long clients work between two rounds.
+const CALM: Duration = Duration::from_millis(300);
+
+/// What determines a run.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Everything is drawn from it.
+    pub seed: u64,
+    /// The faults of the planned rounds; not empty.
+    pub kinds: Vec<Kind>,
+    /// The planted bug to switch on.
+    pub bug: Option<Bug>,
+}
+
+/// What a run has shown.
+#[derive(Debug)]
+pub struct Report {
+    /// The number of calls that were answered, or why the run is no pass.
+    pub verdict: Result<usize>,
+    /// A hash of every connection, applied position and client reply, each with its time.
+    pub trace: u64,
+    /// The simulated time.
+    pub elapsed: Duration,
+    /// The faults, starts and exits.
+    pub journal: Vec<String>,
+}
+
+/// Runs one seed. Call it once in a process: it sets the panic hook, and the order in which tokio drops the tasks of a
+/// crashed node depends on a process-wide counter.
+pub fn run(options: &Options) -> Report {
+    let trace = Arc::<Trace>::default();
+    let (failing, print) = (Arc::clone(&trace), panic::take_hook());
+    // tokio catches the panics of tasks.
+    panic::set_hook(Box::new(move |panic| {
+        failing.fail(Failure::Broken(panic.to_string()));
+        print(panic);
+    }));
+    let verdict = panic::catch_unwind(AssertUnwindSafe(|| build_and_run(options, &trace)));
+    let verdict = verdict.unwrap_or_else(|_| Err(Failure::Machine("the simulator panicked".to_owned())));
+    Report { verdict, trace: trace.hash(), elapsed: trace.now(), journal: trace.journal() }
+}
+
+fn build_and_run(options: &Options, trace: &Arc<Trace>) -> Result<usize> {
+    if !host::CAN_SIMULATE || !scheduler::IS_SEEDED {
+        let why = "this build lacks debug assertions or `--cfg tokio_unstable`; use `make simulate`";
+        return Err(Failure::Machine(why.to_owned()));
+    }
+    // Nodes sync their small files, which costs nothing in memory.
+    let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
+    let mut world = World::new(options.seed, options.bug, Arc::clone(trace), directory.path())?;
+    let verdict = play(&mut world, options);
+    world.describe();
+    verdict
+}
+
+fn play(world: &mut World, options: &Options) -> Result<usize> {
+    world.members().into_iter().try_for_each(|slot| world.start(slot))?;
+    probe::recovery(world)?;
+    let (load, plan) = (Load::start(world), Plan::new(options.seed, &options.kinds));
+    let storm = world.random.random_range(0..=ROUNDS);
+    for step in 0..=ROUNDS {
+        world.sleep(CALM)?;
+        if step == storm {
+            nemesis::storm::run(world)?;
+        } else {
+            // The first rounds of a plan have no pairs.
+            let number = plan.once() + world.random.random_range(0..1000);
+            nemesis::round(world, &plan.round(number))?;
+        }
+        probe::recovery(world)?;
+    }
+    let replies = load.check(world)?;
+    probe::replicas(world)?;
+    Ok(replies)
+}

@@ -1,0 +1,190 @@
+//! Clients call a node's [`Handle`] as the proxy does, in a task of that node's process.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use adapter::{CommandBuffer, Reply};
+use bytes::Bytes;
+use checker::failure::Failure;
+use checker::history::{Operation, Outcome};
+use raft::{Consistency, Handle, ProposeError};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+use crate::lock;
+use crate::node::Request;
+use crate::trace::Trace;
+use crate::world::MACHINES;
+
+/// The longest pause between two calls of a client.
+const PAUSE: Duration = Duration::from_millis(120);
+/// The pause after a call without a reply.
+pub(crate) const RETRY: Duration = Duration::from_millis(20);
+
+/// The nodes, as clients reach them. Faults of the network do not affect clients.
+pub(crate) struct Cluster {
+    pub(crate) trace: Arc<Trace>,
+    nodes: Mutex<[Option<UnboundedSender<Request>>; MACHINES]>,
+}
+
+/// A command, and how it is run.
+#[derive(Clone, Debug)]
+pub(crate) enum Command {
+    Write(String),
+    /// At a level, in a session that has seen an index.
+    Read(String, Consistency, u64),
+}
+
+impl Command {
+    pub(crate) fn read(words: String) -> Self {
+        Self::Read(words, Consistency::Linearizable, 0)
+    }
+
+    /// The reply, and the index that a session has seen with it.
+    async fn run(self, node: Handle) -> Outcome<(Reply, u64)> {
+        match self {
+            Self::Write(words) => {
+                let mut commands = CommandBuffer::default();
+                commands.push(&words.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+                match node.propose(commands).await {
+                    Ok(mut done) => Outcome::Ok((done.replies.pop().unwrap_or(Reply::NullArray), done.index)),
+                    Err(ProposeError::Unknown) => Outcome::Unknown,
+                    Err(_) => Outcome::Fail,
+                }
+            }
+            Self::Read(words, level, seen) => {
+                if node.read_barrier(level, seen).await.is_err() {
+                    return Outcome::Fail;
+                }
+                let args = words.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+                let read = node.adapter().read(0, args, node.now_ms()).await;
+                Outcome::Ok((read.reply, node.seen_upto()))
+            }
+        }
+    }
+}
+
+impl Cluster {
+    pub(crate) fn new(trace: Arc<Trace>) -> Self {
+        Self { trace, nodes: Mutex::default() }
+    }
+
+    pub(crate) fn connect(&self, slot: usize, requests: UnboundedSender<Request>) {
+        lock(&self.nodes)[slot] = Some(requests);
+    }
+
+    /// Has a node run `work`. It is cancelled after `patience`, as when a client disconnects.
+    pub(crate) async fn ask<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        &self,
+        slot: usize,
+        patience: Duration,
+        work: impl FnOnce(Handle) -> F + Send + 'static,
+    ) -> Outcome<T> {
+        let (mut reply, answer) = oneshot::channel();
+        let request: Request = Box::new(|node| {
+            Box::pin(async move {
+                tokio::select! {
+                    biased;
+                    result = work(node) => drop(reply.send(result)),
+                    () = reply.closed() => {}
+                }
+            })
+        });
+        if lock(&self.nodes)[slot].as_ref().is_none_or(|node| node.send(request).is_err()) {
+            return Outcome::Fail;
+        }
+        timeout(patience, answer).await.ok().and_then(Result::ok).map_or(Outcome::Unknown, Outcome::Ok)
+    }
+
+    pub(crate) async fn call(
+        &self,
+        slot: usize,
+        patience: Duration,
+        command: Command,
+    ) -> Outcome<(Reply, u64)> {
+        match self.ask(slot, patience, |node| command.run(node)).await {
+            Outcome::Ok(outcome) => outcome,
+            Outcome::Fail => Outcome::Fail,
+            Outcome::Unknown => Outcome::Unknown,
+        }
+    }
+}
+
+/// Makes one call at a time, and moves to another node now and then, and whenever it gets no reply.
+pub(super) struct Client {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) number: u32,
+    pub(super) random: StdRng,
+    /// The highest index that it has seen.
+    pub(super) seen: u64,
+    slot: usize,
+}
+
+impl Client {
+    pub(super) fn new(cluster: &Arc<Cluster>, seed: u64, number: u32) -> Self {
+        let random = StdRng::seed_from_u64(seed ^ (u64::from(number) << 32));
+        Self { cluster: Arc::clone(cluster), number, random, seen: 0, slot: number as usize % MACHINES }
+    }
+
+    /// Makes a call. `parse` returns `None` for a reply that the command cannot have, which fails the run.
+    pub(super) async fn call<C, R>(
+        &mut self,
+        (key, call): (String, C),
+        command: Command,
+        parse: impl FnOnce(&Reply) -> Option<R>,
+    ) -> Operation<C, R> {
+        let patience = match (&command, self.random.random_range(0..8)) {
+            (_, 0) => 6000,
+            (Command::Write(_), 1..4) => 2000,
+            _ => 300,
+        };
+        let (trace, node) = (Arc::clone(&self.cluster.trace), self.slot);
+        let invoked = trace.stamp();
+        let outcome = self.cluster.call(node, Duration::from_millis(patience), command.clone()).await;
+        let completed = trace.stamp();
+        trace.record((self.number, format!("{outcome:?}")));
+        if !matches!(outcome, Outcome::Ok(_)) || self.random.random_ratio(1, 4) {
+            self.slot = self.random.random_range(0..MACHINES);
+        }
+        let outcome = match outcome {
+            Outcome::Ok((reply, index)) => {
+                self.seen = self.seen.max(index);
+                parse(&reply).map(Outcome::Ok).unwrap_or_else(|| {
+                    trace.fail(Failure::Broken(format!("{command:?} was answered {reply:?}")));
+                    Outcome::Unknown
+                })
+            }
+            Outcome::Fail => {
+                sleep(RETRY).await;
+                Outcome::Fail
+            }
+            Outcome::Unknown => Outcome::Unknown,
+        };
+        Operation { client: self.number, node, key, call, invoked, completed, outcome }
+    }
+
+    /// Some calls follow each other at once, which is when a stale read shows.
+    pub(super) async fn pause(&mut self) {
+        if self.random.random_ratio(3, 4) {
+            sleep(self.random.random_range(Duration::ZERO..PAUSE)).await;
+        }
+    }
+}
+
+pub(super) fn text(reply: &Reply) -> Option<String> {
+    let Reply::Bulk(bytes) = reply else { return None };
+    String::from_utf8(bytes.to_vec()).ok()
+}
+
+/// A counter's value, or 1 for `OK`.
+pub(super) fn number(reply: &Reply) -> Option<i64> {
+    match reply {
+        Reply::Null => Some(0),
+        Reply::Integer(number) => Some(*number),
+        Reply::Status(status) if status == "OK" => Some(1),
+        reply => text(reply)?.parse().ok(),
+    }
+}

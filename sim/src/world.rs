@@ -1,0 +1,265 @@
+//! The machines, their processes, the network and the clients, advanced together one tick at a time.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use checker::failure::{Failure, Result};
+use conf::ClusterConfig;
+use raft::host::Bug;
+use raft::status::{NodeStatus, Role};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use tokio::runtime::Runtime;
+use tokio::sync::oneshot;
+
+use crate::machine::Machine;
+use crate::machine::disk::{Condition, Disk};
+use crate::network::{Network, address};
+use crate::node::{self, Pause, Process};
+use crate::scheduler;
+use crate::trace::Trace;
+use crate::workload::client::Cluster;
+
+/// The size of the cluster.
+pub(crate) const VOTERS: usize = 5;
+/// One machine is spare, for membership changes.
+pub(crate) const MACHINES: usize = VOTERS + 1;
+/// How long anything may take that has no bound of its own.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// How often a condition is checked.
+const POLL: Duration = Duration::from_millis(20);
+
+/// A machine and its node.
+pub(crate) struct Slot {
+    pub(crate) machine: Arc<Machine>,
+    pub(crate) config: ClusterConfig,
+    process: Option<Process>,
+    /// Whether a fault allows the process to exit.
+    pub(crate) may_exit: bool,
+    /// Why the last process exited, if it did so by itself.
+    pub(crate) exit: Option<String>,
+}
+
+pub(crate) struct World {
+    pub(crate) trace: Arc<Trace>,
+    pub(crate) random: StdRng,
+    pub(crate) network: Network,
+    pub(crate) slots: Vec<Slot>,
+    /// The slot that holds no member.
+    pub(crate) spare: usize,
+    /// The options that all nodes share.
+    pub(crate) config: ClusterConfig,
+    pub(crate) cluster: Arc<Cluster>,
+    clients: Runtime,
+}
+
+impl World {
+    /// Draws the machines. None runs yet.
+    pub(crate) fn new(seed: u64, bug: Option<Bug>, trace: Arc<Trace>, directory: &Path) -> Result<Self> {
+        let mut random = StdRng::seed_from_u64(seed);
+        let (config, ledger) = (node::draw_config(&mut random), Arc::default());
+        let max_latency = Duration::from_millis(random.random_range(1..30));
+        let mut network = Network::new(random.random(), max_latency);
+        let slot = |slot: usize| {
+            let latency = Duration::from_millis(random.random_range(1..12));
+            let machine = Arc::new(Machine {
+                slot,
+                trace: Arc::clone(&trace),
+                ledger: Arc::clone(&ledger),
+                kernel: network.attach(),
+                disk: Arc::new(Disk::new(directory.join((slot + 1).to_string()), latency, random.random())),
+                uptime: Duration::from_secs(random.random_range(10..1_000_000)),
+                clock_ahead_ms: AtomicI64::new(0),
+                bug,
+            });
+            let config = node::founder(&config, &machine);
+            Slot { machine, config, process: None, may_exit: false, exit: None }
+        };
+        let slots = (0..MACHINES).map(slot).collect();
+        let (cluster, clients) = (Arc::new(Cluster::new(Arc::clone(&trace))), scheduler::runtime(seed)?);
+        Ok(Self { trace, random, network, slots, spare: VOTERS, config, cluster, clients })
+    }
+
+    pub(crate) fn tick(&mut self) -> Result<()> {
+        scheduler::tick(&self.clients);
+        for slot in 0..MACHINES {
+            let Some(process) = &self.slots[slot].process else { continue };
+            process.tick();
+            if let Some(reason) = process.exit().cloned() {
+                self.exited(slot, reason)?;
+            }
+        }
+        self.network.tick()?;
+        self.trace.tick()
+    }
+
+    fn exited(&mut self, slot: usize, reason: String) -> Result<()> {
+        let what = format!("machine {} exits: {reason}", slot + 1);
+        if !self.slots[slot].may_exit {
+            return Err(Failure::Broken(what));
+        }
+        self.trace.say(what);
+        raft::node::note_if_corrupt(&self.slots[slot].config, &reason);
+        self.crash(slot);
+        self.slots[slot].exit = Some(reason);
+        Ok(())
+    }
+
+    pub(crate) fn sleep(&mut self, duration: Duration) -> Result<()> {
+        let end = self.trace.now() + duration;
+        while self.trace.now() < end {
+            self.tick()?;
+        }
+        Ok(())
+    }
+
+    /// Runs until `look` finds something.
+    pub(crate) fn until<T>(
+        &mut self,
+        what: &str,
+        mut look: impl FnMut(&mut Self) -> Result<Option<T>>,
+    ) -> Result<T> {
+        let deadline = self.trace.now() + PATIENCE;
+        while self.trace.now() < deadline {
+            if let Some(found) = look(self)? {
+                return Ok(found);
+            }
+            self.sleep(POLL)?;
+        }
+        Err(Failure::Broken(format!("waited {PATIENCE:?} for {what}")))
+    }
+
+    /// Starts a task among the clients.
+    pub(crate) fn spawn<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> Task<T> {
+        let (done, result) = oneshot::channel();
+        self.clients.spawn(async { drop(done.send(task.await)) });
+        Task(result)
+    }
+
+    /// Runs until a task has ended.
+    pub(crate) fn join<T>(&mut self, what: &str, mut task: Task<T>) -> Result<T> {
+        self.until(what, |_| Ok(task.0.try_recv().ok()))
+    }
+
+    /// Starts the node of a slot, unless it runs.
+    pub(crate) fn start(&mut self, slot: usize) -> Result<()> {
+        let Slot { machine, config, process: process @ None, exit, .. } = &mut self.slots[slot] else {
+            return Ok(());
+        };
+        self.trace.say(format_args!("machine {} starts", slot + 1));
+        let (started, requests) = Process::start(machine, config.clone(), self.random.random())?;
+        (*process, *exit) = (Some(started), None);
+        self.cluster.connect(slot, requests);
+        Ok(())
+    }
+
+    /// Cuts the power of a slot, and checks that its node has not acted on a vote that is lost.
+    pub(crate) fn crash(&mut self, slot: usize) {
+        let (status, disk) = (self.status(slot), Arc::clone(self.disk(slot)));
+        let Some(process) = self.slots[slot].process.take() else { return };
+        self.trace.say(format_args!("machine {} crashes", slot + 1));
+        let promised = status.map_or(0, |status| status.term).min(disk.with_log(|log| log.term()));
+        process.kill();
+        disk.lose_power();
+        let kept = disk.with_log(|log| log.term());
+        if kept < promised {
+            let why = format!("machine {} took part in term {promised}, and restarts in {kept}", slot + 1);
+            self.trace.fail(Failure::Broken(why));
+        }
+    }
+
+    pub(crate) fn pause(&mut self, slot: usize, how: Pause) {
+        self.trace.say(format_args!("machine {} is paused: {how:?}", slot + 1));
+        self.slots[slot].process.iter_mut().for_each(|process| process.pause(how));
+    }
+
+    pub(crate) fn resume(&mut self, slot: usize) {
+        if let Some(process) = self.slots[slot].process.as_mut().filter(|process| process.is_paused()) {
+            self.trace.say(format_args!("machine {} resumes", slot + 1));
+            process.resume();
+        }
+    }
+
+    pub(crate) fn disk(&self, slot: usize) -> &Arc<Disk> {
+        &self.slots[slot].machine.disk
+    }
+
+    pub(crate) fn impair(&self, slot: usize, condition: Condition) {
+        self.disk(slot).condition.send_replace(condition);
+    }
+
+    pub(crate) fn set_clock(&self, slot: usize, ahead_ms: i64) {
+        self.slots[slot].machine.clock_ahead_ms.store(ahead_ms, Ordering::Relaxed);
+    }
+
+    /// Ends all faults of links, disks and clocks, and all pauses.
+    pub(crate) fn heal(&mut self) {
+        self.trace.say("links, disks and clocks are healed");
+        self.network.mend_all();
+        for slot in 0..MACHINES {
+            self.impair(slot, Condition::default());
+            self.set_clock(slot, 0);
+            self.resume(slot);
+        }
+    }
+
+    /// The slots of the members.
+    pub(crate) fn members(&self) -> Vec<usize> {
+        (0..MACHINES).filter(|slot| *slot != self.spare).collect()
+    }
+
+    pub(crate) fn inspect<T>(&self, slot: usize, look: impl FnOnce(&raft::Handle) -> T) -> Option<T> {
+        self.slots[slot].process.as_ref()?.inspect(look)
+    }
+
+    pub(crate) fn status(&self, slot: usize) -> Option<NodeStatus> {
+        self.inspect(slot, |node| node.status())
+    }
+
+    /// The node that leads in the highest term.
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let statuses = (0..MACHINES).filter_map(|slot| Some((slot, self.status(slot)?)));
+        let leaders = statuses.filter(|(_, status)| status.role == Role::Leader);
+        leaders.max_by_key(|(_, status)| (status.term, status.id)).map(|(slot, _)| slot)
+    }
+
+    pub(crate) fn wait_for_leader(&mut self) -> Result<usize> {
+        self.until("a leader", |world| Ok(world.leader()))
+    }
+
+    /// Whether every member runs, and knows exactly the members as voters.
+    pub(crate) fn is_settled(&self) -> bool {
+        let member = |slot: &usize| Some((self.status(*slot)?.id, address(*slot).to_string(), true));
+        let Some(mut wanted) = self.members().iter().map(member).collect::<Option<Vec<_>>>() else {
+            return false;
+        };
+        wanted.sort_unstable();
+        self.members().into_iter().all(|slot| {
+            let roster = self.inspect(slot, |node| node.roster()).unwrap_or_default();
+            roster.into_iter().map(|member| (member.id, member.raft, member.voter)).eq(wanted.iter().cloned())
+        })
+    }
+
+    /// Adds the state of each node to the journal.
+    pub(crate) fn describe(&self) {
+        for (slot, status) in (0..MACHINES).filter_map(|slot| Some((slot, self.status(slot)?))) {
+            let NodeStatus { id, role, term, leader, last_log, applied, snapshot, purged, .. } = status;
+            self.trace.say(format_args!(
+                "machine {}: node {id}, {role:?} in term {term}, leader {leader:?}, log {purged}..={last_log}, \
+                 applied {applied}, snapshot {snapshot}",
+                slot + 1
+            ));
+        }
+    }
+}
+
+impl Drop for World {
+    fn drop(&mut self) {
+        self.slots.iter_mut().filter_map(|slot| slot.process.take()).for_each(Process::kill);
+    }
+}
+
+/// The result of [`World::spawn`].
+pub(crate) struct Task<T>(oneshot::Receiver<T>);

@@ -1,0 +1,41 @@
+//! The simulator as `make simulate` runs it.
+
+#![cfg(test)]
+
+use std::process::Command;
+
+/// Whether it passed, and what it printed.
+fn simulate(arguments: &str) -> (bool, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(arguments.split(' ')).output().unwrap();
+    (output.status.success(), String::from_utf8(output.stdout).unwrap())
+}
+
+fn trace(printed: &str) -> &str {
+    &printed.split_once(", trace ").unwrap().1[..16]
+}
+
+#[test]
+fn one_seed_gives_one_trace() {
+    let runs = [1, 2, 3].map(|seed| {
+        let [first, second] = [(); 2].map(|()| simulate(&format!("--seed={seed}")));
+        assert_eq!(first, second);
+        first.1
+    });
+    assert!(trace(&runs[0]) != trace(&runs[1]) && trace(&runs[1]) != trace(&runs[2]));
+}
+
+#[test]
+fn a_range_of_seeds_passes() {
+    let (passed, printed) = simulate("--seeds=40 --jobs=1");
+    assert!(passed && printed == "40 seeds passed, 0 failed\n", "{printed}");
+}
+
+#[test]
+fn a_planted_bug_fails_and_the_printed_command_replays_it() {
+    let (passed, printed) = simulate("--seeds=2 --jobs=1 --bug=read-before-apply");
+    assert!(!passed && printed.contains("PROMISE BROKEN"), "{printed}");
+    let arguments =
+        printed.split_once("Replay: make simulate SIMULATE='").unwrap().1.split_once('\'').unwrap().0;
+    let (passed, replayed) = simulate(arguments);
+    assert!(!passed && trace(&replayed) == trace(&printed), "{replayed}");
+}
