@@ -107,6 +107,8 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         target.join(format!("prove/seed-{seed}-{}", now.map_or(0, |now| now.as_secs())))
     });
+    // A real Kiwi runs in a directory of its own.
+    let dir = std::path::absolute(dir).map_err(|error| Failure::Machine(error.to_string()))?;
     Ok(Options {
         engine,
         nodes: usize::from(arguments.nodes),
