@@ -11,6 +11,8 @@ pub(crate) struct Sum {
     pub(crate) expired: u64,
     /// Keys that were evicted.
     pub(crate) evicted: u64,
+    /// Scripts that were evicted from the cache of `EVAL`.
+    pub(crate) evicted_scripts: u64,
     /// Keys whose content is removed from the disk later.
     pub(crate) freed_later: u64,
 }
@@ -21,6 +23,7 @@ pub struct Activity {
     changes: AtomicU64,
     expired: AtomicU64,
     evicted: AtomicU64,
+    evicted_scripts: AtomicU64,
     freed_later: AtomicU64,
     saved: AtomicU64,
 }
@@ -39,6 +42,11 @@ impl Activity {
     /// Keys that were evicted.
     pub fn evicted(&self) -> u64 {
         self.evicted.load(Relaxed)
+    }
+
+    /// Scripts that were evicted from the cache of `EVAL`.
+    pub fn evicted_scripts(&self) -> u64 {
+        self.evicted_scripts.load(Relaxed)
     }
 
     /// Keys that are gone, and whose content was removed from the disk later, or still is.
@@ -65,6 +73,9 @@ impl Activity {
         }
         if done.evicted > 0 {
             self.evicted.fetch_add(done.evicted, Relaxed);
+        }
+        if done.evicted_scripts > 0 {
+            self.evicted_scripts.fetch_add(done.evicted_scripts, Relaxed);
         }
         if done.freed_later > 0 {
             self.freed_later.fetch_add(done.freed_later, Relaxed);

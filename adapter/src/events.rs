@@ -307,6 +307,11 @@ impl Gathered {
         self.sum.evicted += 1;
     }
 
+    /// A script was evicted from the cache of `EVAL`.
+    pub(crate) fn script_evicted(&mut self) {
+        self.sum.evicted_scripts += 1;
+    }
+
     /// So many keys are gone, and their content is removed from the disk later.
     pub(crate) fn frees_later(&mut self, keys: u64) {
         self.sum.freed_later += keys;

@@ -11,7 +11,7 @@ use super::closed::Closed;
 use super::running::Running;
 use super::state::Connection;
 use crate::clients::Directive;
-use crate::resp::Requests;
+use crate::resp::{ProtocolError, Requests};
 
 /// How long the last reply may take to leave before the connection is closed anyway.
 const LAST_REPLY: Duration = Duration::from_secs(5);
@@ -32,6 +32,7 @@ impl Connection<Stream> {
         }
         if let Closed::Protocol(error) = &closed {
             self.shared.stats.protocol_error();
+            self.shared.stats.oversized_requests.add(u64::from(*error == ProtocolError::BigRequest));
             self.answer(&Reply::Error(format!("ERR Protocol error: {error}").into()));
         }
         if matches!(closed, Closed::LargeReply(_) | Closed::Http) {

@@ -78,6 +78,8 @@ pub struct Stats {
     pub errors: Count,
     /// Connections that were closed because they broke the protocol.
     pub protocol_errors: Count,
+    /// Of those, the ones whose request exceeded `limits.query_buffer_bytes`.
+    pub oversized_requests: Count,
     /// Keys that reads have looked for and found.
     pub hits: Count,
     /// Keys that they have not found.
@@ -94,6 +96,8 @@ pub struct Stats {
     expired_before: AtomicU64,
     /// The same for evicted keys.
     evicted_before: AtomicU64,
+    /// The same for evicted scripts.
+    evicted_scripts_before: AtomicU64,
     /// Keys that had been freed later.
     freed_before: AtomicU64,
 }
@@ -110,6 +114,7 @@ impl Stats {
             output_bytes: Count::of(metrics::counter!("raft_proxy_output_bytes_total")),
             errors: Count::plain(),
             protocol_errors: Count::of(metrics::counter!("raft_proxy_protocol_errors_total")),
+            oversized_requests: Count::plain(),
             hits: Count::of(metrics::counter!("raft_proxy_keyspace_hits_total")),
             misses: Count::of(metrics::counter!("raft_proxy_keyspace_misses_total")),
             by_command: CommandStats::new(registry),
@@ -120,6 +125,7 @@ impl Stats {
             reads: metrics::histogram!("raft_proxy_read_duration_seconds"),
             expired_before: AtomicU64::new(0),
             evicted_before: AtomicU64::new(0),
+            evicted_scripts_before: AtomicU64::new(0),
             freed_before: AtomicU64::new(0),
         }
     }
@@ -179,6 +185,11 @@ impl Stats {
         activity.evicted().saturating_sub(self.evicted_before.load(Ordering::Relaxed))
     }
 
+    /// How many scripts were evicted since the counts were reset.
+    pub fn evicted_scripts(&self, activity: &Activity) -> u64 {
+        activity.evicted_scripts().saturating_sub(self.evicted_scripts_before.load(Ordering::Relaxed))
+    }
+
     /// Of how many keys the content was left to be removed later, since the counts were set back.
     pub fn freed_later(&self, activity: &Activity) -> u64 {
         activity.freed_later().saturating_sub(self.freed_before.load(Ordering::Relaxed))
@@ -195,6 +206,7 @@ impl Stats {
             &self.output_bytes,
             &self.errors,
             &self.protocol_errors,
+            &self.oversized_requests,
             &self.hits,
             &self.misses,
         ] {
@@ -204,6 +216,7 @@ impl Stats {
         self.by_kind.reset();
         self.expired_before.store(activity.expired(), Ordering::Relaxed);
         self.evicted_before.store(activity.evicted(), Ordering::Relaxed);
+        self.evicted_scripts_before.store(activity.evicted_scripts(), Ordering::Relaxed);
         self.freed_before.store(activity.freed_later(), Ordering::Relaxed);
     }
 }

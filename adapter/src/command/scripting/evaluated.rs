@@ -86,6 +86,7 @@ fn insert(keyspace: &mut dyn KeyspaceMut, script: &Script) -> Outcome<()> {
         totals.oldest = last_use;
         totals.forget(keyspace, &sha)?;
         in_database_mut(keyspace, SCRIPTS, |keyspace| keyspace.remove(&sha))?;
+        keyspace.gathered().script_evicted();
     }
     in_database_mut(keyspace, SCRIPTS, |keyspace| keyspace.string_put(script.sha(), script.body(), None))?;
     keyspace.zset_put(USES, script.sha(), totals.insertions as f64)?;

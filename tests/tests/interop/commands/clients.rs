@@ -1,5 +1,6 @@
 //! What clients of Redis 7.4 and 8 rely on besides replies to data commands.
 
+use std::io::Write;
 use std::process::Command;
 
 use tests::ask::wait_for;
@@ -54,6 +55,26 @@ fn the_server_is_redis_7_4_to_clients_and_scripts() {
     wait_for("the connection to be old enough", || {
         client.ask(&format!("CLIENT KILL ID {id} MAXAGE 1")) == ":1"
     });
+}
+
+#[test]
+fn info_counts_evicted_scripts_and_oversized_requests() {
+    let node = Solo::start(&[("limits.query_buffer_bytes", "1MiB"), ("limits.max_bulk_bytes", "1MiB")]);
+    let mut client = node.client();
+    let counts =
+        || ["evicted_scripts", "client_query_buffer_limit_disconnections"].map(|name| node.info(name));
+    // The cache holds 64 MiB, which is 74 of them.
+    for number in 0..77 {
+        let script = format!("return {number}{}", " ".repeat(900_000));
+        assert_eq!(client.call(&[b"EVAL", script.as_bytes(), b"0"]).integer(), Some(number));
+    }
+    let mut flooder = node.client();
+    let request = format!("*9\r\n{}", format!("$900000\r\n{}\r\n", "x".repeat(900_000)).repeat(2));
+    // The node may close the connection before all of it is written.
+    let _ = flooder.stream.write_all(request.as_bytes());
+    wait_for("the counts", || counts() == ["3", "1"]);
+    client.check(&[("CONFIG RESETSTAT", "+OK")]);
+    assert_eq!(counts(), ["0", "0"]);
 }
 
 #[test]
