@@ -2,13 +2,14 @@
 //!
 //! `DRILL_MB` is its size, and `DRILL_MAX_PAUSE_MS` bounds the pause of writes. `make drill` sets both.
 
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, PATIENCE, binary};
 use tests::contents;
 use tests::differential::resp::Frame;
 use tests::engine::{self, Engine};
@@ -20,7 +21,7 @@ use super::{Migrate, assert_has, data, info};
 const FLAVOR: Flavor = Flavor::Redis8;
 /// The size without `DRILL_MB`, in bytes.
 const SMALLEST: u64 = 300_000;
-/// Up to this size the test holds both contents in memory. Beyond it, `migrate` and `DEBUG DIGEST` compare alone.
+/// Up to this size the test holds both contents in memory. Beyond it, `migrate` and digests compare them.
 const COMPARED_MB: u64 = 256;
 
 fn variable(name: &str) -> Option<u64> {
@@ -122,8 +123,12 @@ fn drill(engine: Engine) {
     node.check(&[("GET rounds", &acknowledged)]);
     if megabytes <= COMPARED_MB {
         contents::assert_equal(stock.port, port);
+        cluster.assert_equal_digests();
+    } else {
+        let (address, timeout) = (format!("127.0.0.1:{port}"), patience.as_secs().to_string());
+        let compare = ["ctl", "digest", "--all", "--addr", &address, "--timeout", &timeout];
+        assert!(Command::new(binary()).args(compare).status().unwrap().success());
     }
-    cluster.assert_equal_digests();
 
     let back = Stock::start(FLAVOR, &[]);
     let mut replica = back.client();
