@@ -49,10 +49,12 @@ impl MajorityWatch {
             return false;
         }
         // A leader has waited for two election timeouts by now, a follower for one.
-        if self.replica.leadership.leader() != Some(self.replica.id) && since.elapsed() < silence {
+        let leads = self.replica.leadership.leader() == Some(self.replica.id);
+        if !leads && since.elapsed() < silence {
             return true;
         }
-        let members = self.reporter.ask_members(silence).await;
+        // A leader's clients cannot move to its successor until it has given up.
+        let members = self.reporter.ask_members(if leads { silence / 2 } else { silence }).await;
         let reachable: Vec<_> =
             members.iter().filter(|member| member.node.is_some()).map(|member| member.id).collect();
         is_quorum(&self.replica.leadership.voters(), &reachable)
