@@ -12,7 +12,8 @@ use super::call::{Call, plain, print_json};
 
 /// How far ahead of the newest log entry the index lies that nodes are compared at: nothing where nobody writes, and
 /// more with each try, until the writes that come meanwhile do not overtake it before all are asked.
-const AHEAD: [u64; 6] = [0, 10, 100, 1_000, 10_000, 100_000];
+/// The second 0 is for a single write that overtakes the first attempt: an idle cluster reaches no later index.
+const AHEAD: [u64; 7] = [0, 10, 0, 100, 1_000, 10_000, 100_000];
 
 #[derive(Tabled)]
 struct Row {
