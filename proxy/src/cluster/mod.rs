@@ -3,6 +3,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`respondent`] | answers requests from the proxies of other members |
+//! | [`view`] | caches the cluster version and the state of the members |
 //! | [`shared_state`] | reads the proxies' own replicated state |
 //! | [`adoption`] | turns the existing data of a storage into the cluster's |
 //! | [`shedding`] | disconnects waiting clients when the node has no majority |
@@ -11,3 +12,4 @@ pub mod adoption;
 pub(crate) mod respondent;
 pub(crate) mod shared_state;
 pub(crate) mod shedding;
+pub(crate) mod view;

@@ -6,7 +6,7 @@ use crate::resp::ProtocolError;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Closed {
+pub(crate) enum Closed {
     #[error("the client has closed it")]
     ByClient,
     #[error("the client closed it while the process was stalled")]

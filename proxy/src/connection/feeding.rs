@@ -11,11 +11,11 @@ use adapter::Spec;
 use adapter::command::{Flags, Group as Commands, Handler};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::Connection;
 use super::closed::Closed;
-use super::group::Group;
-use super::state::Connection;
+use super::commands::group::Group;
 use crate::blocked::{Awaited, KeyHash, key_hash};
-use crate::resp::Requests;
+use crate::session::Session;
 
 /// A push is forgotten after this long without another one. Its handover has ended by then.
 const MEMORY: Duration = Duration::from_secs(1);
@@ -42,6 +42,37 @@ impl Fed {
             *self = Self::default();
         }
     }
+
+    /// Notes the keys that a command feeds. Returns those whose blocked clients must be served before it runs.
+    pub(super) fn note_keys(
+        &mut self,
+        session: &Session,
+        spec: &'static Spec,
+        args: &[&[u8]],
+    ) -> Option<Vec<KeyHash>> {
+        let feeds = feeds(spec);
+        let is_ordered = spec.handler.may_write() || session.consistency.is_linearizable();
+        if !feeds && (self.keys.is_empty() || !is_ordered) {
+            return None;
+        }
+        let mut due = Vec::new();
+        if ALL_KEYS.contains(&spec.name) || self.keys.len() >= MAX_KEYS {
+            due.extend(std::mem::take(&mut self.keys).into_keys());
+        }
+        for key in spec.key_indices(args).into_iter().map(|index| key_hash(args[index])) {
+            let feeder = match feeds {
+                true if self.keys.len() < MAX_KEYS => self.keys.insert(key, spec.name),
+                // A queued push takes effect only at EXEC.
+                false if session.transaction.is_none() => self.keys.remove(&key),
+                _ => self.keys.get(&key).copied(),
+            };
+            due.extend(feeder.filter(|feeder| *feeder != spec.name).map(|_| key));
+        }
+        if feeds {
+            self.last = Some(Instant::now());
+        }
+        (!due.is_empty()).then_some(due)
+    }
 }
 
 /// Whether a command may add elements to a list, a sorted set or a stream.
@@ -57,48 +88,21 @@ fn feeds(spec: &Spec) -> bool {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Notes the keys that a command feeds. Returns those whose blocked clients must be served before it runs.
-    pub(super) fn note_keys(&mut self, spec: &'static Spec, args: &[&[u8]]) -> Option<Vec<KeyHash>> {
-        let (fed, feeds) = (&mut self.fed, feeds(spec));
-        let is_ordered = spec.handler.may_write() || self.session.consistency.is_linearizable();
-        if !feeds && (fed.keys.is_empty() || !is_ordered) {
-            return None;
-        }
-        let mut due = Vec::new();
-        if ALL_KEYS.contains(&spec.name) || fed.keys.len() >= MAX_KEYS {
-            due.extend(std::mem::take(&mut fed.keys).into_keys());
-        }
-        for key in spec.key_indices(args).into_iter().map(|index| key_hash(args[index])) {
-            let feeder = match feeds {
-                true if fed.keys.len() < MAX_KEYS => fed.keys.insert(key, spec.name),
-                // A queued push takes effect only at EXEC.
-                false if self.session.transaction.is_none() => fed.keys.remove(&key),
-                _ => fed.keys.get(&key).copied(),
-            };
-            due.extend(feeder.filter(|feeder| *feeder != spec.name).map(|_| key));
-        }
-        if feeds {
-            fed.last = Some(Instant::now());
-        }
-        (!due.is_empty()).then_some(due)
-    }
-
     /// If clients are blocked on these keys, runs the commands so far and waits until those clients are served.
     pub(super) async fn serve_waiters_first(
         &mut self,
+        group: &mut Group<'_>,
         keys: Vec<KeyHash>,
-        group: &mut Group,
-        requests: &Requests,
     ) -> Result<(), Closed> {
         let mut awaited = match self.fed.awaited.take() {
             Some(awaited) => awaited,
-            None => self.shared.blocked.after_handover(Vec::new(), 0).await,
+            None => self.caller.shared.blocked.after_handover(Vec::new(), 0).await,
         };
         if keys.iter().any(|key| awaited.contains(*key)) {
-            self.run_group(group, requests).await?;
-            awaited = self.shared.blocked.after_handover(keys, self.session.written).await;
+            self.run_group(group).await?;
+            awaited = self.caller.shared.blocked.after_handover(keys, self.caller.session.written).await;
             // A read must see the pops, which come after this pipeline's last write.
-            self.committed = None;
+            self.store.forget_write();
         }
         self.fed.awaited = Some(awaited);
         Ok(())

@@ -1,53 +1,96 @@
-//! One client: its bytes become pipelines, pipelines become replies, in order.
+//! One client: its bytes become pipelines, and pipelines become replies, in order.
 //!
-//! Each connection is one task. It reads, runs *every* complete command that has arrived ([`pipeline`]), writes all
-//! their replies with one system call, and reads again. While replies wait for a client that does not read them,
-//! input is still taken, up to `reply_buffer_bytes` of them; from there on the client is waited for.
+//! Each connection is one task. It reads, runs every complete command that has arrived, writes all replies with one
+//! system call, and reads again. While a client does not read its replies, input is still accepted until they exceed
+//! `reply_buffer_bytes`.
 //!
-//! | module | what it says |
+//! The steps:
+//!
+//! | module | responsibility |
 //! |---|---|
-//! | [`state`] | what a connection is made of |
-//! | [`serve`] | its life, from the first request to the close |
-//! | [`pipeline`] | the commands that have arrived, cut into groups |
-//! | [`group`] | commands that run together: one log entry, and reads behind it |
-//! | [`riding`] | which reads stand in a log entry, between writes |
-//! | [`time_slice`] | a long pipeline of reads yields to other tasks |
-//! | [`transaction`] | what is queued behind `MULTI`, and how it runs |
-//! | [`blocking`] | commands that wait for what they need |
-//! | [`feeding`] | blocked clients are served before the pusher's next command |
-//! | [`failure`] | retryable failure replies |
-//! | [`subscribing`] | Pub/Sub |
+//! | [`serve`] | the loop, from the first request to the close; [`closed`] has the reasons to close |
+//! | [`pipeline`] | admits, classifies and dispatches each command |
+//! | [`admission`], [`routing`], [`paused`] | whether a command is rejected, redirected or delayed |
+//! | [`classify`] | how an admitted command runs |
+//! | [`commands`] | runs it |
 //! | [`replicating`] | serves a stock replica after `SYNC` or `PSYNC` |
-//! | [`routing`] | where a command goes that is for the leader |
-//! | [`paused`] | waiting while clients are paused |
-//! | [`waiting`] | waiting for the client, as long as it may take |
-//! | [`exchange`] | one wait: input, room to write, or somebody who wants it closed |
-//! | [`holdings`], [`running`] | the memory that the connection holds, and what of it the requests that run take |
-//! | [`closed`] | why it ended |
 //!
-//! What has been agreed on with the client is its [`Session`](crate::session::Session).
+//! The parts that own the state:
+//!
+//! | module | state |
+//! |---|---|
+//! | [`caller`], [`user`] | who the client is, and its [`Session`](crate::session::Session) |
+//! | [`socket`] | the stream, its buffers and its slot |
+//! | [`store`] | the connection's position in the log |
+//! | [`counts`] | the statistics of the current pipeline |
+//! | [`feeding`] | the keys to which the client has recently pushed |
 
-mod blocking;
+mod admission;
+mod caller;
+mod classify;
 mod closed;
-mod exchange;
-mod failure;
+mod commands;
+mod counts;
 mod feeding;
-mod group;
-mod holdings;
 mod paused;
 mod pipeline;
 mod replicating;
-mod riding;
 mod routing;
-mod running;
 mod serve;
-mod state;
-mod subscribing;
-mod time_slice;
-mod transaction;
+mod socket;
+mod store;
 mod user;
-mod waiting;
 
+use std::sync::Arc;
+
+use adapter::Reply;
+use raft::listener::Slot;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use self::caller::Caller;
+use self::closed::Closed;
+use self::commands::pubsub::Publisher;
+use self::counts::Counts;
+use self::feeding::Fed;
+use self::socket::Socket;
+use self::store::Store;
+use crate::clients::Client;
+use crate::shared::Shared;
+pub(crate) use commands::time_slice::SliceQueue;
 pub(crate) use serve::TOO_MANY;
-pub use state::Connection;
-pub(crate) use time_slice::SliceQueue;
+
+/// A client's connection.
+pub struct Connection<S> {
+    // Dropped first: the registry must forget the client before its descriptor is closed.
+    caller: Caller,
+    socket: Socket<S>,
+    store: Store,
+    counts: Counts,
+    fed: Fed,
+    publisher: Publisher,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
+    /// A connection that is registered as `client`. It leaves the registry and frees its slot when it is dropped.
+    pub fn new(shared: Arc<Shared>, client: Arc<Client>, stream: S, slot: Slot) -> Self {
+        Self {
+            caller: Caller::new(shared, client),
+            socket: Socket::new(stream, slot),
+            store: Store::default(),
+            counts: Counts::default(),
+            fed: Fed::default(),
+            publisher: Publisher::default(),
+        }
+    }
+
+    /// Sets whether the client has connected to `listen.sentinel`.
+    pub(crate) fn at_sentinel(mut self, is_sentinel: bool) -> Self {
+        self.caller.session.is_sentinel = is_sentinel;
+        self
+    }
+
+    /// Adds the reply to the current command. Not `async`, which would enlarge the future.
+    fn put(&mut self, reply: &Reply) -> impl Future<Output = Result<(), Closed>> {
+        self.socket.put(&self.caller, reply)
+    }
+}

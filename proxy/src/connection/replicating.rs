@@ -10,15 +10,15 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::MissedTickBehavior;
 
+use super::caller::Caller;
 use super::closed::Closed;
-use super::exchange::{Event, exchange};
-use super::state::Connection;
+use super::socket::{Event, Socket};
 use crate::clients::Directive;
 use crate::replicas::Replica;
 use crate::replicas::handshake::FullSync;
 use crate::replicas::transfer::{Part, Transfer};
+use crate::resp::Requests;
 use crate::resp::lookup::find;
-use crate::resp::{Requests, output};
 
 /// More is added to the output while it holds at most this many bytes.
 const ROOM: usize = 256 * 1024;
@@ -41,7 +41,9 @@ enum Phase {
 }
 
 /// The state of the connection.
-struct Link<'a> {
+struct Link<'a, S> {
+    caller: &'a mut Caller,
+    socket: &'a mut Socket<S>,
     /// None if the client wants only the file.
     replica: Option<&'a Replica>,
     acknowledges: bool,
@@ -54,73 +56,79 @@ struct Link<'a> {
     asked: Option<u64>,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Serves a replica until the connection ends.
-    pub(super) async fn replicate(&mut self, sync: FullSync) -> Result<Infallible, Closed> {
-        let FullSync { snapshot, target, scope, joined, acknowledges } = sync;
-        let (address, index, now) = (self.client.address, snapshot.index, Instant::now());
-        tracing::info!(%address, index, format = target.name(), "a full synchronization begins");
-        let backups = self.shared.handle.backups().clone();
-        let transfer = Transfer::start(backups, snapshot, (target, scope), joined.is_some());
-        let link = Link {
-            replica: joined.as_ref().map(|joined| &*joined.replica),
-            acknowledges,
-            snapshot_index: index,
-            phase: Phase::Preparing,
-            heard: now,
-            kept_alive: now,
-            asked: None,
-        };
-        let Err(closed) = self.serve_link(link, transfer).await;
-        if joined.is_some() || matches!(closed, Closed::Replication(_)) {
-            tracing::warn!(%address, %closed, "a replica is disconnected");
-        }
-        Err(closed)
+/// Serves a replica until the connection ends.
+pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send>(
+    caller: &mut Caller,
+    socket: &mut Socket<S>,
+    sync: FullSync,
+) -> Result<Infallible, Closed> {
+    let FullSync { snapshot, target, scope, joined, acknowledges } = sync;
+    let (address, index, now) = (caller.client.address, snapshot.index, Instant::now());
+    tracing::info!(%address, index, format = target.name(), "a full synchronization begins");
+    let backups = caller.shared.handle.backups().clone();
+    let transfer = Transfer::start(backups, snapshot, (target, scope), joined.is_some());
+    let mut link = Link {
+        caller,
+        socket,
+        replica: joined.as_ref().map(|joined| &*joined.replica),
+        acknowledges,
+        snapshot_index: index,
+        phase: Phase::Preparing,
+        heard: now,
+        kept_alive: now,
+        asked: None,
+    };
+    let Err(closed) = link.run(transfer).await;
+    if joined.is_some() || matches!(closed, Closed::Replication(_)) {
+        tracing::warn!(%address, %closed, "a replica is disconnected");
     }
+    Err(closed)
+}
 
-    async fn serve_link(&mut self, mut link: Link<'_>, mut transfer: Transfer) -> Result<Infallible, Closed> {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
+    async fn run(&mut self, mut transfer: Transfer) -> Result<Infallible, Closed> {
         let mut requests = Requests::default();
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            if let Some(gap) = link.replica.and_then(Replica::gap) {
+            if let Some(gap) = self.replica.and_then(Replica::gap) {
                 return Err(Closed::Replication(gap.to_string()));
             }
-            while self.output.len() <= ROOM
-                && let Some(bytes) = link.replica.and_then(Replica::next)
+            while self.socket.unsent() <= ROOM
+                && let Some(bytes) = self.replica.and_then(Replica::next)
             {
                 self.add_output(bytes);
             }
-            self.count_memory(false);
-            let is_complete = link.replica.is_none() && link.phase == Phase::Streaming;
-            if self.client.directive() != Directive::Serve || is_complete && self.output.is_empty() {
+            self.socket.count_memory(self.caller, false);
+            let is_complete = self.replica.is_none() && self.phase == Phase::Streaming;
+            if self.caller.client.directive() != Directive::Serve || is_complete && self.socket.unsent() == 0
+            {
                 return Err(Closed::Asked);
             }
-            self.check_permission(&link).await?;
-            let wants_part = link.phase != Phase::Streaming && self.output.len() <= ROOM;
+            self.check_permission().await?;
+            let wants_part = self.phase != Phase::Streaming && self.socket.unsent() <= ROOM;
             let unsent = if is_complete { 0 } else { ROOM };
-            let Self { stream, parser, output, sending, client, .. } = self;
             tokio::select! {
-                event = exchange(stream, Some(parser), output, (unsent, sending), client) => match event? {
+                event = self.socket.exchange_once(&self.caller.client, true, unsent) => match event? {
                     Event::End => return Err(Closed::ByClient),
-                    Event::Input => self.read_acknowledgements(&mut link, &mut requests)?,
-                    Event::Sent => link.heard = Instant::now(),
+                    Event::Input => self.read_acknowledgements(&mut requests)?,
+                    Event::Sent => self.heard = Instant::now(),
                     Event::Asked => {}
                 },
-                part = transfer.next(), if wants_part => self.add_part(&mut link, part.ok_or(Closed::Asked)?)?,
-                _ = ticks.tick() => self.keep_alive(&mut link)?,
+                part = transfer.next(), if wants_part => self.add_part(part.ok_or(Closed::Asked)?)?,
+                _ = ticks.tick() => self.keep_alive()?,
             }
         }
     }
 
     /// Ends the connection if its user may no longer send the command that began it.
-    async fn check_permission(&mut self, link: &Link<'_>) -> Result<(), Closed> {
-        if self.session.users_seen == self.shared.users.changes() {
+    async fn check_permission(&mut self) -> Result<(), Closed> {
+        if self.caller.session.users_seen == self.caller.shared.users.changes() {
             return Ok(());
         }
-        self.look_at_user().await?;
-        let args: &[&[u8]] = if link.acknowledges { &[b"psync", b"?", b"-1"] } else { &[b"sync"] };
-        let is_allowed = find(args).is_ok_and(|found| self.not_allowed(&found, args).is_none());
+        self.caller.refresh_user().await?;
+        let args: &[&[u8]] = if self.acknowledges { &[b"psync", b"?", b"-1"] } else { &[b"sync"] };
+        let is_allowed = find(args).is_ok_and(|found| self.caller.not_allowed(&found, args).is_none());
         if is_allowed {
             Ok(())
         } else {
@@ -128,24 +136,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    fn add_part(&mut self, link: &mut Link<'_>, part: Part) -> Result<(), Closed> {
+    fn add_part(&mut self, part: Part) -> Result<(), Closed> {
         match part {
             Part::Size(bytes) => {
-                link.phase = Phase::Transferring;
+                self.phase = Phase::Transferring;
                 self.add_output(format!("${bytes}\r\n").into());
             }
             Part::File(bytes) => self.add_output(bytes),
             Part::Commands(commands) => {
-                self.add_output(link.replica.map(|replica| replica.sending(&commands)).unwrap_or_default());
+                self.add_output(self.replica.map(|replica| replica.sending(&commands)).unwrap_or_default());
             }
             Part::End(Ok(())) => {
-                link.phase = Phase::Streaming;
-                link.replica.inspect(|replica| replica.continue_after(link.snapshot_index));
+                self.phase = Phase::Streaming;
+                self.replica.inspect(|replica| replica.continue_after(self.snapshot_index));
             }
             Part::End(Err(error)) => {
                 // Later it would be taken for a part of the file.
-                if link.phase == Phase::Preparing {
-                    self.answer(&Reply::Error(format!("ERR {error}").into()));
+                if self.phase == Phase::Preparing {
+                    self.socket.answer(self.caller, &Reply::Error(format!("ERR {error}").into()));
                 }
                 return Err(Closed::Replication(error.to_string()));
             }
@@ -153,17 +161,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    fn read_acknowledgements(&mut self, link: &mut Link<'_>, requests: &mut Requests) -> Result<(), Closed> {
+    fn read_acknowledgements(&mut self, requests: &mut Requests) -> Result<(), Closed> {
         // A replica that is loading the file sends empty lines.
-        link.heard = Instant::now();
-        self.is_active();
-        self.parser.parse(&self.limits().0, usize::MAX, requests)?;
+        self.heard = Instant::now();
+        self.caller.mark_active();
+        self.socket.parse(&self.caller.limits().0, usize::MAX, requests)?;
         for index in 0..requests.len() {
             if let [name, option, offset, ..] = requests.args(index).collect::<Vec<_>>()[..]
                 && arg::is(name, "replconf")
                 && arg::is(option, "ack")
                 && let Some(offset) = arg::parse_i64(offset).and_then(|offset| u64::try_from(offset).ok())
-                && let Some(replica) = link.replica
+                && let Some(replica) = self.replica
             {
                 replica.acknowledge(offset);
             }
@@ -172,25 +180,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    fn keep_alive(&mut self, link: &mut Link<'_>) -> Result<(), Closed> {
-        let must_speak = link.acknowledges && link.phase == Phase::Streaming;
-        if !must_speak && self.output.is_empty() {
-            link.heard = Instant::now();
-        } else if link.heard.elapsed() > TIMEOUT {
+    fn keep_alive(&mut self) -> Result<(), Closed> {
+        let must_speak = self.acknowledges && self.phase == Phase::Streaming;
+        if !must_speak && self.socket.unsent() == 0 {
+            self.heard = Instant::now();
+        } else if self.heard.elapsed() > TIMEOUT {
             return Err(Closed::Replication(format!("no sign of life for {} s", TIMEOUT.as_secs())));
         }
-        let is_due = link.kept_alive.elapsed() >= KEEP_ALIVE;
+        let is_due = self.kept_alive.elapsed() >= KEEP_ALIVE;
         if is_due {
-            link.kept_alive = Instant::now();
+            self.kept_alive = Instant::now();
         }
-        let command = match (link.phase, link.replica) {
+        let command = match (self.phase, self.replica) {
             (Phase::Preparing, _) if is_due => b"\n",
             (Phase::Streaming, Some(replica)) => {
-                let unacknowledged = replica.unacknowledged().filter(|_| link.acknowledges);
-                let command = if unacknowledged > link.asked {
-                    link.asked = unacknowledged;
+                let unacknowledged = replica.unacknowledged().filter(|_| self.acknowledges);
+                let command = if unacknowledged > self.asked {
+                    self.asked = unacknowledged;
                     GET_ACK
-                } else if is_due && self.shared.handle.proxies().has_majority() {
+                } else if is_due && self.caller.shared.handle.proxies().has_majority() {
                     // Without a majority this node may miss writes. Its silence lets the replica notice.
                     PING
                 } else {
@@ -206,11 +214,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     fn add_output(&mut self, bytes: Bytes) {
-        self.shared.stats.output_bytes.add(bytes.len() as u64);
-        if bytes.len() < output::LARGE {
-            self.output.open().extend_from_slice(&bytes);
-        } else {
-            self.output.push(bytes);
-        }
+        self.socket.add_raw(self.caller, bytes);
     }
 }

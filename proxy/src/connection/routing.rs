@@ -11,28 +11,26 @@ use adapter::{Reply, Spec};
 use conf::Routing;
 use raft::handle::Lead;
 
-use super::state::Connection;
+use super::caller::Caller;
 
-impl<S> Connection<S> {
-    /// The redirect that answers a command, if its client is to send it elsewhere.
-    pub(super) fn redirect(&self, spec: &Spec, args: &[&[u8]]) -> Option<Reply> {
-        let applies = match self.shared.config.load().cluster.routing {
-            Routing::Forward => false,
-            Routing::Redirect => true,
-            Routing::Auto => self.session.cluster_aware,
-        };
-        let is_routed = match spec.handler {
-            Handler::Write(_) | Handler::Nested(_) => true,
-            Handler::Read(_) => !self.session.reads_here(),
-            Handler::Front => spec.name == "watch" && !self.session.reads_here(),
-        };
-        if !applies || !is_routed {
-            return None;
-        }
-        let Lead::At(leader) = self.shared.handle.lead() else { return None };
-        let key = args[*spec.key_indices(args).first()?];
-        Some(moved(slot::of(key), &leader))
+/// The redirect that answers a command, if its client is to send it elsewhere.
+pub(super) fn redirect(caller: &Caller, spec: &Spec, args: &[&[u8]]) -> Option<Reply> {
+    let applies = match caller.shared.config.load().cluster.routing {
+        Routing::Forward => false,
+        Routing::Redirect => true,
+        Routing::Auto => caller.session.cluster_aware,
+    };
+    let is_routed = match spec.handler {
+        Handler::Write(_) | Handler::Nested(_) => true,
+        Handler::Read(_) => !caller.session.reads_here(),
+        Handler::Front => spec.name == "watch" && !caller.session.reads_here(),
+    };
+    if !applies || !is_routed {
+        return None;
     }
+    let Lead::At(leader) = caller.shared.handle.lead() else { return None };
+    let key = args[*spec.key_indices(args).first()?];
+    Some(moved(slot::of(key), &leader))
 }
 
 /// `MOVED slot host:port`. Redis writes IPv6 addresses without brackets; clients cut at the last colon.

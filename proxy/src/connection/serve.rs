@@ -1,15 +1,16 @@
-//! The life of a connection: it reads, runs what has arrived, writes, and reads again, until one of the two closes it.
+//! The loop of a connection: it reads, runs what has arrived, writes, and reads again, until either side closes it.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use adapter::Reply;
 use raft::listener::Refusal;
 use tls::Stream;
 use tokio::io::AsyncWriteExt;
+use tokio::time::timeout;
 
 use super::closed::Closed;
-use super::running::Running;
-use super::state::Connection;
+use super::{Connection, replicating};
 use crate::clients::Directive;
 use crate::resp::{ProtocolError, Requests};
 
@@ -17,49 +18,20 @@ use crate::resp::{ProtocolError, Requests};
 const LAST_REPLY: Duration = Duration::from_secs(5);
 /// For how long after its last reply a draining connection waits for the client to close first.
 const LINGER: Duration = Duration::from_millis(250);
-/// What a client is told when there are too many.
+/// The reply to a client beyond `max_clients`.
 pub(crate) const TOO_MANY: &str = "ERR max number of clients reached";
 
 impl Connection<Stream> {
-    /// Serves the client until one of the two closes the connection. Answers why it was turned away, if it was.
+    /// Serves the client until either side closes the connection. Returns why it was refused, if it was.
     pub async fn run(mut self) -> Option<Refusal> {
         let Err(mut closed) = self.serve().await;
-        if matches!(closed, Closed::Unproven) && self.slot.is_reserved() && !self.has_spoken {
+        if matches!(closed, Closed::Unproven) && self.socket.seat.is_reserved_and_silent() {
             closed = Closed::TooMany;
         }
-        if matches!(closed, Closed::TooMany) {
-            self.answer(&Reply::error(TOO_MANY));
-        }
-        if let Closed::Protocol(error) = &closed {
-            self.shared.stats.protocol_error();
-            self.shared.stats.oversized_requests.add(u64::from(*error == ProtocolError::BigRequest));
-            self.answer(&Reply::Error(format!("ERR Protocol error: {error}").into()));
-        }
-        if matches!(closed, Closed::LargeReply(_) | Closed::Http) {
-            tracing::warn!(client = self.client.id, address = %self.client.address, %closed, "connection closed");
-        } else {
-            tracing::debug!(client = self.client.id, address = %self.client.address, %closed, "connection closed");
-        }
-        let is_told = matches!(
-            closed,
-            Closed::Protocol(_) | Closed::Asked | Closed::Failed | Closed::TooMany | Closed::Replication(_)
-        );
-        if is_told && self.client.directive() != Directive::Close {
-            if matches!(closed, Closed::Asked) && !self.session.closing {
-                self.deliver();
-            }
-            let _ = tokio::time::timeout(LAST_REPLY, self.send_down_to(0)).await;
-            let _ = self.stream.shutdown().await;
-            if self.client.directive() == Directive::Drain && !self.session.closing {
-                // Closing with unread input resets the connection, which discards replies that are still on their way.
-                let linger = LINGER.saturating_sub(self.client.shown().active.elapsed());
-                let mut sink = tokio::io::sink();
-                let _ = tokio::time::timeout(linger, tokio::io::copy(&mut self.stream, &mut sink)).await;
-            }
-        }
+        self.close(&closed).await;
         match closed {
             Closed::TooMany => {
-                self.shared.stats.turned_away();
+                self.caller.shared.stats.turned_away();
                 Some(Refusal::TooMany)
             }
             Closed::Unproven => Some(Refusal::Unproven),
@@ -67,52 +39,88 @@ impl Connection<Stream> {
         }
     }
 
-    async fn serve(&mut self) -> Result<std::convert::Infallible, Closed> {
+    async fn serve(&mut self) -> Result<Infallible, Closed> {
         let mut requests = Requests::default();
         loop {
-            self.look_at_certificate().await?;
-            let (limits, most) = self.limits();
-            let parsed = self.parser.parse(&limits, most, &mut requests);
-            let full = requests.len() == most;
-            let ran = !requests.is_empty();
-            if ran && self.shared.stalls.is_recent() && self.stream.is_closed_by_peer() {
-                return Err(Closed::Abandoned);
-            }
-            if ran {
-                self.has_spoken = true;
-                self.prove()?;
-                self.running = Some(Running::from(&requests));
-            } else {
-                self.is_active();
-            }
-            self.count_memory(false);
-            if self.client.directive() == Directive::Close {
-                return Err(Closed::Asked);
-            }
-            self.look_at_user().await?;
-            if ran {
+            self.caller.check_certificate(&self.socket.stream).await?;
+            let (limits, most) = self.caller.limits();
+            let parsed = self.socket.parse(&limits, most, &mut requests);
+            let (has_requests, is_full) = (!requests.is_empty(), requests.len() == most);
+            self.receive(&requests)?;
+            self.caller.refresh_user().await?;
+            if has_requests {
                 self.run_pipeline(&requests).await?;
-                self.publish(&requests);
+                self.counts.end_pipeline(&self.caller, &requests, self.socket.end_pipeline());
                 requests.clear();
-                self.running = None;
             }
             parsed?;
-            if let Some(sync) = self.session.handshake.as_mut().and_then(|handshake| handshake.sync.take()) {
-                return Box::pin(self.replicate(*sync)).await;
+            let session = &mut self.caller.session;
+            if let Some(sync) = session.handshake.as_mut().and_then(|handshake| handshake.sync.take()) {
+                return Box::pin(replicating::serve(&mut self.caller, &mut self.socket, *sync)).await;
             }
-            if self.session.closing || self.client.directive() != Directive::Serve {
+            if session.closing || self.caller.client.directive() != Directive::Serve {
                 return Err(Closed::Asked);
             }
-            self.prove()?;
-            self.deliver();
-            if ran {
-                self.parser.rest();
-                self.count_output().await?;
+            self.socket.seat.prove(&self.caller)?;
+            self.socket.deliver(&self.caller);
+            if has_requests {
+                self.socket.release_input();
+                self.socket.count_output(&self.caller).await?;
             }
-            let has_more = std::mem::take(&mut self.has_more) || full;
-            if !(ran && has_more) {
-                self.wait().await?;
+            let has_more = self.socket.take_has_more() || is_full;
+            if !(has_requests && has_more) {
+                self.socket.wait(&self.caller).await?;
             }
+        }
+    }
+
+    /// Accounts for the requests that were parsed, if any. Fails if they must not run.
+    fn receive(&mut self, requests: &Requests) -> Result<(), Closed> {
+        let Self { caller, socket, .. } = self;
+        if requests.is_empty() {
+            caller.mark_active();
+        } else if caller.shared.stalls.is_recent() && socket.stream.is_closed_by_peer() {
+            return Err(Closed::Abandoned);
+        } else {
+            socket.begin_pipeline(caller, requests)?;
+        }
+        socket.count_memory(caller, false);
+        if caller.client.directive() == Directive::Close { Err(Closed::Asked) } else { Ok(()) }
+    }
+
+    /// Logs why the connection ends, and sends the last replies if the client is to get them.
+    async fn close(&mut self, closed: &Closed) {
+        let Self { caller, socket, .. } = self;
+        let client = &caller.client;
+        if matches!(closed, Closed::TooMany) {
+            socket.answer(caller, &Reply::error(TOO_MANY));
+        }
+        if let Closed::Protocol(error) = closed {
+            caller.shared.stats.protocol_error();
+            caller.shared.stats.oversized_requests.add(u64::from(*error == ProtocolError::BigRequest));
+            socket.answer(caller, &Reply::Error(format!("ERR Protocol error: {error}").into()));
+        }
+        if matches!(closed, Closed::LargeReply(_) | Closed::Http) {
+            tracing::warn!(client = client.id, address = %client.address, %closed, "connection closed");
+        } else {
+            tracing::debug!(client = client.id, address = %client.address, %closed, "connection closed");
+        }
+        let gets_replies = matches!(
+            closed,
+            Closed::Protocol(_) | Closed::Asked | Closed::Failed | Closed::TooMany | Closed::Replication(_)
+        );
+        if !gets_replies || client.directive() == Directive::Close {
+            return;
+        }
+        if matches!(closed, Closed::Asked) && !caller.session.closing {
+            socket.deliver(caller);
+        }
+        let _ = timeout(LAST_REPLY, socket.send_down_to(caller, 0)).await;
+        let _ = socket.stream.shutdown().await;
+        if client.directive() == Directive::Drain && !caller.session.closing {
+            // Closing with unread input resets the connection, which discards replies that are in flight.
+            let linger = LINGER.saturating_sub(client.shown().active.elapsed());
+            let _ = timeout(linger, tokio::io::copy(&mut socket.stream, &mut tokio::io::sink())).await;
         }
     }
 }

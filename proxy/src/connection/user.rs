@@ -1,58 +1,55 @@
-//! Who the client is, and what it may do.
+//! The user of a connection, and its permissions.
 
 use std::mem::take;
 use std::sync::Arc;
 
+use adapter::Stop;
 use adapter::acl::{DEFAULT, User};
 use adapter::command::{Group, Handler};
-use adapter::{Spec, Stop};
 use conf::Consistency;
 use tls::Stream;
 
+use super::caller::Caller;
+use super::classify::READ;
 use super::closed::Closed;
-use super::pipeline::READ;
-use super::state::Connection;
 use crate::audit::{Event, Kind as Audited, Outcome, UNKNOWN};
 use crate::clients::Client;
+use crate::front;
 use crate::front::consistency::leveled;
-use crate::front::{self, in_log::script_reads_by_log};
 use crate::pubsub::Kind;
 use crate::resp::Requests;
 use crate::resp::lookup::{Found, find};
 use crate::shared::Shared;
 use crate::users::{Place, Proof, Reason, Table, Who};
 
-impl Connection<Stream> {
-    /// Once the handshake is done, has the client be the user that its certificate stands for, if it may (Valkey's
-    /// `tls-auth-clients-user`).
-    pub(super) async fn look_at_certificate(&mut self) -> Result<(), Closed> {
+impl Caller {
+    /// After the TLS handshake, logs the client in as the user of its certificate (Valkey's `tls-auth-clients-user`).
+    pub(super) async fn check_certificate(&mut self, stream: &Stream) -> Result<(), Closed> {
         if self.has_shown_certificate {
             return Ok(());
         }
         let by = self.shared.config.load().tls.auth_clients_user;
-        let Some(names) = self.stream.users(by) else { return Ok(()) };
+        let Some(names) = stream.users(by) else { return Ok(()) };
         self.has_shown_certificate = true;
         if names.is_empty() {
             return Ok(());
         }
         self.session.proof = Proof::Certificate(names);
         self.session.is_provisional = true;
-        Box::pin(self.look_again()).await
+        Box::pin(self.reload_user()).await
     }
-}
 
-impl<S> Connection<S> {
-    /// Looks at the user again if users have changed. Closes the connection if it has none any more, or hears what it may
-    /// not hear any more.
-    pub(super) async fn look_at_user(&mut self) -> Result<(), Closed> {
+    /// Reloads the user if the users have changed. Closes the connection if the user is deleted, or has lost the
+    /// permission for one of its subscriptions.
+    pub(super) async fn refresh_user(&mut self) -> Result<(), Closed> {
         if self.session.users_seen == self.shared.users.changes() {
             return Ok(());
         }
-        // On the heap, since it is rare: the connection is as large as the largest of its parts.
-        Box::pin(self.look_again()).await
+        // Boxed because it is rare, and this future is part of every connection.
+        Box::pin(self.reload_user()).await
     }
 
-    async fn look_again(&mut self) -> Result<(), Closed> {
+    async fn reload_user(&mut self) -> Result<(), Closed> {
         let shared = Arc::clone(&self.shared);
         let users = &shared.users;
         let (has_caught_up, changes) = (users.has_caught_up(), users.changes());
@@ -83,8 +80,8 @@ impl<S> Connection<S> {
         Ok(())
     }
 
-    /// Who the client is by what it has shown, as far as this node knows. That is settled once the node has caught up with
-    /// the log; then it is nobody if it has come in by a password that is wrong now.
+    /// The user that the client's credentials prove, as far as this node knows. The result is final once the node has
+    /// caught up with the log; it is none if the password is no longer valid.
     async fn prove_again(&mut self, table: &Table, has_caught_up: bool) -> Option<Who> {
         let config = self.shared.config.load_full();
         let proven = table.proven(&config, &self.session.proof);
@@ -99,20 +96,20 @@ impl<S> Connection<S> {
             Proof::Password(..) => proven,
             Proof::Certificate(names) => {
                 let user = table.certified(&config, &names).map(|(name, _)| name);
-                tell_of_certificate(&self.shared, &self.client, &names, user).await;
+                audit_certificate(&self.shared, &self.client, &names, user).await;
                 proven.or_else(default)
             }
         }
     }
 
-    /// Has a node that has just started catch up with the log before it does more for a client than tell how it is: it may
-    /// know rights that the client has no more, and lack those that it has got. Answers why it cannot.
+    /// Makes a node that has just started catch up with the log before it runs commands that depend on permissions, which
+    /// may have changed while it was down. Returns the error if it cannot.
     pub(super) async fn learn_users(&mut self, requests: &Requests) -> Option<Stop> {
         let is_unknown = matches!(self.session.proof, Proof::Certificate(_))
             && self.session.user.as_ref().is_none_or(|user| user.name == DEFAULT);
         let is_early = |index| {
             let args: Vec<&[u8]> = requests.args(index).collect();
-            find(&args).is_ok_and(|found| self.rests_on_users(&found, &args) || is_unknown)
+            find(&args).is_ok_and(|found| self.needs_current_users(&found, &args) || is_unknown)
         };
         if !(0..requests.len()).any(is_early) {
             return None;
@@ -120,9 +117,9 @@ impl<S> Connection<S> {
         self.shared.users.learn().await.err()
     }
 
-    /// Whether a command changes something, or looks at data. Who takes what this node has, however old, is served by
-    /// the rights that it knows.
-    pub(super) fn rests_on_users(&self, found: &Found, args: &[&[u8]]) -> bool {
+    /// Whether a command changes something or reads current data. Stale reads are checked against the permissions that
+    /// this node knows.
+    pub(super) fn needs_current_users(&self, found: &Found, args: &[&[u8]]) -> bool {
         let spec = found.spec;
         let level = match spec.name {
             READ => leveled(args).ok().map(|leveled| leveled.consistency),
@@ -134,13 +131,13 @@ impl<S> Connection<S> {
         }
     }
 
-    /// Why the client's user may not make a call; none if it may. It is noted.
+    /// Why the user may not make a call, if so. The denial is recorded.
     pub(super) fn not_allowed(&self, found: &Found, args: &[&[u8]]) -> Option<Stop> {
         let place = if self.session.transaction.is_some() { Place::Transaction } else { Place::TopLevel };
         self.not_allowed_in(place, found, found, args)
     }
 
-    /// The same of a call that another brings about.
+    /// The same for a call inside another one.
     pub(super) fn not_allowed_in(
         &self,
         place: Place,
@@ -157,15 +154,10 @@ impl<S> Connection<S> {
         }
         Some(stop)
     }
-
-    /// Whether a command that only reads goes through the log.
-    pub(super) fn reads_by_log(&self, spec: &Spec) -> bool {
-        script_reads_by_log(spec, &self.session.user, self.session.tracker.remembers(spec))
-    }
 }
 
-/// Notes who has logged in by a certificate that may stand for the users of these names, or that nobody has.
-async fn tell_of_certificate(shared: &Shared, client: &Client, names: &[String], user: Option<&str>) {
+/// Audits a login with a certificate that has these names, or its failure.
+async fn audit_certificate(shared: &Shared, client: &Client, names: &[String], user: Option<&str>) {
     let Some(first) = names.first() else { return };
     if user.is_none() {
         let denials = &shared.users.denials;

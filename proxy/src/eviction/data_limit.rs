@@ -17,7 +17,7 @@ const AGE_MS: u64 = 100;
 
 /// The size of the data, as it was a moment ago.
 #[derive(Debug)]
-pub(crate) struct DataLimit {
+pub(super) struct DataLimit {
     began: Instant,
     /// When the size is looked up again, in milliseconds since the beginning.
     next_ms: AtomicU64,
@@ -33,7 +33,7 @@ impl Default for DataLimit {
 impl DataLimit {
     /// Whether the data takes more than `most` bytes, where 0 is no bound. If so, the storage is asked to give back
     /// what it need not keep.
-    pub(crate) fn is_passed(&self, most: u64, adapter: &dyn Adapter) -> bool {
+    pub(super) fn is_passed(&self, most: u64, adapter: &dyn Adapter) -> bool {
         if most == 0 {
             return false;
         }

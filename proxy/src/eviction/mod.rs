@@ -23,6 +23,7 @@ use raft::proxies::LeaderPlace;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use self::data_limit::DataLimit;
 use self::evictor::Evictor;
 use self::usage::{Recent, Usage};
 use crate::cluster::respondent::{self, Topic};
@@ -71,6 +72,7 @@ impl Settings {
 pub(crate) struct Eviction {
     handle: Handle,
     config: Live,
+    data_limit: DataLimit,
     /// The last verdict, and this node's settings at that time.
     verdict: watch::Sender<Option<(Settings, Verdict)>>,
     /// Whether that verdict is [`Verdict::Wait`].
@@ -87,6 +89,7 @@ impl Eviction {
         Arc::new(Self {
             handle,
             config,
+            data_limit: DataLimit::default(),
             verdict: watch::Sender::new(None),
             holds_writes: AtomicBool::new(false),
             tracks_usage: AtomicBool::new(false),
@@ -96,8 +99,15 @@ impl Eviction {
         })
     }
 
-    /// Whether writes that add data are refused; none if that is not up to eviction.
-    pub(crate) fn is_full(&self, config: &ClusterConfig) -> Option<bool> {
+    /// Whether writes that add data are refused: the data exceeds `limits.max_data_bytes`, and eviction makes no room.
+    pub(crate) fn is_full(&self) -> bool {
+        let config = self.config.load();
+        let is_passed = || self.data_limit.is_passed(config.limits.max_data_bytes, self.handle.adapter());
+        self.refuses_writes(&config).unwrap_or_else(is_passed)
+    }
+
+    /// The leader's verdict on writes that add data; none if eviction is off.
+    fn refuses_writes(&self, config: &ClusterConfig) -> Option<bool> {
         let settings = Settings::of(config)?;
         match *self.verdict.borrow() {
             Some((known, Verdict::Off)) if known == settings => None,

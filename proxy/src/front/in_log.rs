@@ -169,7 +169,7 @@ fn terms(shared: &Shared, caller: &Client, user: &Who) -> Terms {
         instructions: limits.script_instructions,
         memory: limits.script_memory as u64,
         version: shared.cluster_version(),
-        is_full: shared.is_full(),
+        is_full: shared.eviction.is_full(),
         origin: origin_of(caller.id),
         user: user.clone(),
     }

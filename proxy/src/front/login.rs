@@ -15,14 +15,14 @@ use crate::resp::lookup::Found;
 pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Answered<Reply> {
     let Some(given) = user(args) else { return answer(context, found, args).await };
     let address = context.client.address;
-    context.shared.guesses.wait(address.ip()).await;
+    context.shared.users.guesses.wait(address.ip()).await;
     let answered = answer(context, found, args).await;
     let is_known = context.shared.users.now().await?.find(&context.shared.config.load(), given).is_some();
     let user = if is_known { &*String::from_utf8_lossy(given) } else { UNKNOWN };
     let outcome = match &answered {
         Ok(_) => Outcome::Done,
         Err(Stop::Error(text)) if text.starts_with("WRONGPASS") => {
-            context.shared.guesses.failed(address.ip());
+            context.shared.users.guesses.failed(address.ip());
             Outcome::Failed("wrong user name or password")
         }
         // No password was looked at.

@@ -52,7 +52,7 @@ pub(super) async fn login(shared: &Shared, call: &Call) -> Login {
 pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
     let (config, address) = (shared.config.load_full(), call.peer.address.ip());
     let Some(header) = call.authorization() else { return certified(shared, &config, call).await };
-    shared.guesses.wait(address).await;
+    shared.users.guesses.wait(address).await;
     let Ok(users) = shared.users.now().await else { return Login::Wrong };
     let user = name_and_password(header).and_then(|(name, password)| {
         let user = users.find(&config, if name.is_empty() { DEFAULT } else { &name })?;
@@ -60,7 +60,7 @@ pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
         (!user.has_no_password && user.is(&password)).then_some(user)
     });
     if user.is_none() && !shared.users.is_open(&config) {
-        shared.guesses.failed(address);
+        shared.users.guesses.failed(address);
     }
     user.map_or(Login::Wrong, Login::User)
 }

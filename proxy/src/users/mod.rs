@@ -5,7 +5,7 @@
 //! answered, and all nodes have applied it, no right is in force that it has taken away.
 //!
 //! A node that has just started may lack changes that were made while it was away. It looks at what is in it
-//! ([`Connection::learn_users`](crate::connection::Connection)) for who asks how it is, and at the log for all others.
+//! (`learn_users` in [`connection`](crate::connection)) for who asks how it is, and at the log for all others.
 //!
 //! While nobody has changed it, the user `default` is what each node's `listen.password` says, and may do everything.
 
@@ -29,6 +29,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use conf::{ClusterConfig, Consistency, Live};
 use raft::Handle;
+use raft::listener::Guesses;
 use raft::status::Role;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep};
@@ -62,6 +63,8 @@ pub(crate) struct Users {
     has_caught_up: AtomicBool,
     /// Who was refused what.
     pub(crate) denials: Arc<Denials>,
+    /// Recent wrong passwords, by address.
+    pub(crate) guesses: Guesses,
 }
 
 /// What somebody has shown to be a user, for as long as it may have to be looked at again.
@@ -191,6 +194,7 @@ impl Users {
             committing: Mutex::default(),
             has_caught_up: AtomicBool::new(false),
             denials,
+            guesses: Guesses::default(),
         }
     }
 

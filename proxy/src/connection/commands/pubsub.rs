@@ -7,16 +7,18 @@
 
 use std::time::Instant;
 
-use adapter::command::Group as Commands;
+use adapter::command::{Group as Commands, Handler};
 use adapter::{Reply, Spec};
 use raft::version::WITH_SHARED_STATE;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::closed::Closed;
-use super::state::Connection;
+use crate::connection::Connection;
+use crate::connection::caller::Caller;
+use crate::connection::closed::Closed;
 use crate::pubsub::{Kind, Receivers, Subscribed};
 use crate::resp::Protocol;
 use crate::resp::lookup::Found;
+use crate::session::Session;
 
 /// Messages of a pipeline that are on their way at once.
 const AT_ONCE: usize = 1024;
@@ -37,15 +39,41 @@ const ALLOWED: &[&str] = &[
     "unsubscribe",
 ];
 
+/// A connection's state as a publisher.
+#[derive(Default)]
+pub(crate) struct Publisher {
+    pending: Option<Published>,
+    /// The client has run a script or a transaction, which may publish from the log.
+    publishes_in_log: bool,
+}
+
+impl Publisher {
+    /// Whether a `PUBLISH` is not answered yet.
+    pub(crate) fn has_pending(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// Notes a command that is about to run.
+    pub(crate) fn note_command(&mut self, session: &Session, spec: &Spec) {
+        self.publishes_in_log |= matches!(spec.handler, Handler::Nested(_)) || session.transaction.is_some();
+    }
+
+    /// The index of the client's last write that may have published something, or 0.
+    fn last_logged_message(&self, Caller { shared, session, .. }: &Caller) -> u64 {
+        let may_have = self.publishes_in_log || shared.config.load().listen.keyspace_events.publishes();
+        if may_have && shared.has_version(WITH_SHARED_STATE) { session.written } else { 0 }
+    }
+}
+
 /// Messages whose receivers are not counted yet.
-pub(super) struct Published {
+struct Published {
     /// When the first of them was published.
     began: Instant,
     receivers: Vec<Receivers>,
 }
 
 /// Whether a command publishes a message.
-pub(super) fn publishes(spec: &Spec) -> bool {
+pub(crate) fn publishes(spec: &Spec) -> bool {
     matches!(spec.name, "publish" | "spublish")
 }
 
@@ -62,18 +90,16 @@ fn change_of(spec: &Spec) -> Option<(Kind, bool)> {
     })
 }
 
-impl<S> Connection<S> {
-    /// Whether the client may not call this now.
-    pub(super) fn is_barred(&self, found: &Found) -> bool {
-        self.session.subscribed.is_some()
-            && self.session.protocol == Protocol::Resp2
-            && !(found.parent.is_none() && ALLOWED.contains(&found.spec.name))
-    }
+/// Whether a subscriber may not call this.
+pub(crate) fn is_barred(session: &Session, found: &Found) -> bool {
+    session.subscribed.is_some()
+        && session.protocol == Protocol::Resp2
+        && !(found.parent.is_none() && ALLOWED.contains(&found.spec.name))
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs a command of Pub/Sub.
-    pub(super) async fn run_pubsub(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+    pub(crate) async fn run_pubsub(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         debug_assert!(found.spec.group == Commands::PubSub, "another command");
         if publishes(found.spec) {
             return self.publish_message(found, args).await;
@@ -82,9 +108,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             return self.run_front(found, args).await;
         };
         for confirmation in confirmations {
-            self.answer(&confirmation);
-            if self.output.len() >= self.count_at {
-                self.count_output().await?;
+            self.socket.answer(&self.caller, &confirmation);
+            if self.socket.is_due_for_count() {
+                self.socket.count_output(&self.caller).await?;
             }
         }
         Ok(())
@@ -93,87 +119,78 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs a command that changes the subscriptions. Answers the confirmations; nothing if it is another command.
     pub(super) async fn change_subscriptions(&mut self, found: Found, args: &[&[u8]]) -> Option<Vec<Reply>> {
         let (kind, begins) = change_of(found.spec)?;
-        self.count(found);
+        self.counts.add(found);
         let (began, names) = (Instant::now(), &args[1..]);
         let confirmations =
             if begins { self.subscribe(kind, names).await } else { self.unsubscribe(kind, names) };
-        self.has_resubscribed = !self.session.is_sentinel;
+        self.store.has_resubscribed = !self.caller.session.is_sentinel;
         // Whoever sees it in CLIENT LIST may count on it.
-        self.show_command();
-        self.count_group(began.elapsed());
+        self.counts.show_last(&self.caller);
+        self.counts.end_group(&self.caller, began.elapsed());
         Some(confirmations)
     }
 
-    /// Waits until scripts and transactions count this client's subscriptions. One wait serves a whole pipeline.
-    pub(super) async fn await_subscriptions(&mut self) {
-        if std::mem::take(&mut self.has_resubscribed) {
-            Box::pin(self.shared.pubsub.in_log.flushed()).await;
-        }
-    }
-
-    /// The index of this client's last write that may have published something, or 0.
-    fn last_logged_message(&self) -> u64 {
-        let may_have = self.publishes_in_log || self.shared.config.load().listen.keyspace_events.publishes();
-        if may_have && self.shared.has_version(WITH_SHARED_STATE) { self.session.written } else { 0 }
-    }
-
     async fn subscribe(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
-        let bytes = self.session.subscribed.as_ref().map_or(0, |subscribed| subscribed.bytes());
-        if bytes + Subscribed::bytes_of(names) > self.shared.config.load().limits.query_buffer_bytes {
+        let bytes = self.caller.session.subscribed.as_ref().map_or(0, |subscribed| subscribed.bytes());
+        if bytes + Subscribed::bytes_of(names) > self.caller.shared.config.load().limits.query_buffer_bytes {
             return vec![TOO_MANY];
         }
-        let pubsub = &self.shared.pubsub;
-        if !self.session.is_sentinel && !pubsub.here.follows_log() {
-            pubsub.follow_log(&self.shared.handle).await;
+        let pubsub = &self.caller.shared.pubsub;
+        if !self.caller.session.is_sentinel && !pubsub.here.follows_log() {
+            pubsub.follow_log(&self.caller.shared.handle).await;
             // The log that was just applied may have turned keyspace notifications on.
-            self.shared.settings.refresh().await;
-        } else if !self.session.is_sentinel && !self.has_resubscribed {
+            self.caller.shared.settings.refresh().await;
+        } else if !self.caller.session.is_sentinel && !self.store.has_resubscribed {
             pubsub.in_log.caught_up().await;
         }
-        let table = if self.session.is_sentinel { &pubsub.of_sentinel } else { &pubsub.here };
-        let new = || Box::new(Subscribed::new(table, &self.client));
-        self.session.subscribed.get_or_insert_with(new).add(kind, names)
+        let table = if self.caller.session.is_sentinel { &pubsub.of_sentinel } else { &pubsub.here };
+        let new = || Box::new(Subscribed::new(table, &self.caller.client));
+        self.caller.session.subscribed.get_or_insert_with(new).add(kind, names)
     }
 
     fn unsubscribe(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
-        let mut subscribed = self.session.subscribed.take();
-        let none = || Box::new(Subscribed::new(&self.shared.pubsub.here, &self.client));
+        let mut subscribed = self.caller.session.subscribed.take();
+        let none = || Box::new(Subscribed::new(&self.caller.shared.pubsub.here, &self.caller.client));
         let confirmations = subscribed.get_or_insert_with(none).remove(kind, names);
-        self.session.subscribed = subscribed.filter(|subscribed| !subscribed.is_empty());
+        self.caller.session.subscribed = subscribed.filter(|subscribed| !subscribed.is_empty());
         // What was published before.
-        self.deliver_all();
+        self.socket.deliver_all(&self.caller);
         confirmations
     }
 
     /// `PUBLISH`, `SPUBLISH`
     async fn publish_message(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
-        self.count(found);
-        self.show_command();
-        let (after, sharded) = (self.last_logged_message(), found.spec.name == "spublish");
-        self.shared.pubsub.in_log.delivered(after).await;
-        let receivers = self.shared.pubsub.publish_after(after, args[1], args[2], sharded);
+        self.counts.add(found);
+        self.counts.show_last(&self.caller);
+        let (after, sharded) =
+            (self.publisher.last_logged_message(&self.caller), found.spec.name == "spublish");
+        self.caller.shared.pubsub.in_log.delivered(after).await;
+        let receivers = self.caller.shared.pubsub.publish_after(after, args[1], args[2], sharded);
         let none = || Published { began: Instant::now(), receivers: Vec::new() };
-        let published = self.published.get_or_insert_with(none);
+        let published = self.publisher.pending.get_or_insert_with(none);
         published.receivers.push(receivers);
         // A subscriber has its own messages behind each reply.
-        if published.receivers.len() == AT_ONCE || self.session.skip || self.session.subscribed.is_some() {
+        if published.receivers.len() == AT_ONCE
+            || self.caller.session.skip
+            || self.caller.session.subscribed.is_some()
+        {
             self.answer_published().await?;
         }
         Ok(())
     }
 
     /// Answers to how many clients the messages went that were published last.
-    pub(super) async fn answer_published(&mut self) -> Result<(), Closed> {
-        let Some(Published { began, receivers }) = self.published.take() else { return Ok(()) };
+    pub(crate) async fn answer_published(&mut self) -> Result<(), Closed> {
+        let Some(Published { began, receivers }) = self.publisher.pending.take() else { return Ok(()) };
         let mut counts = Vec::with_capacity(receivers.len());
         for receivers in receivers {
             counts.push(receivers.count().await);
         }
-        self.count_group(began.elapsed());
+        self.counts.end_group(&self.caller, began.elapsed());
         for count in counts {
             self.put(&Reply::count(count)).await?;
         }
-        self.deliver_all();
+        self.socket.deliver_all(&self.caller);
         Ok(())
     }
 }

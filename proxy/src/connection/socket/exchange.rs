@@ -14,7 +14,7 @@ use crate::resp::{Output, RequestParser};
 
 /// What ended the wait.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Event {
+pub(crate) enum Event {
     /// Input has arrived.
     Input,
     /// The client has closed its side.

@@ -11,25 +11,21 @@
 //! `RAFT.ONCE id sequence EXEC` runs what was queued once, however often it is queued and sent.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Instant;
 
 use adapter::command::by::Author;
 use adapter::command::{once, revision, scripting};
-use adapter::error::Outcome;
 use adapter::{DatabaseKey, ReadCall, Reply, Stop, StorageError};
 use bytes::Bytes;
 use raft::version::{WITH_REVISIONS, WITH_SHARED_STATE};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::closed::Closed;
-use super::group::Removal;
-use super::state::Connection;
+use crate::connection::Connection;
+use crate::connection::closed::Closed;
+use crate::front::databases;
 use crate::front::in_log::{InLog, script_reads_by_log};
-use crate::front::{self, databases};
 use crate::resp::errors::RespError;
 use crate::resp::lookup::{Found, named};
-use crate::resp::reply;
 use crate::session::transaction::{Queued, Transaction, says_what_is_tracked};
 use crate::session::{Watched, watched_bytes};
 use crate::stats::monitors::{Caller, is_shown, written};
@@ -52,24 +48,20 @@ const UNQUEUED: &[&str] = &["migrate", "psync", "raft.read", "save", "shutdown",
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Takes a command behind `MULTI`.
-    pub(super) async fn queue(&mut self, admitted: Outcome<Found>, args: &[&[u8]]) -> Result<(), Closed> {
-        let found = match admitted {
-            Ok(found) => found,
-            Err(stop) => return self.refuse_call(args, stop).await,
-        };
-        self.counted.last = Some((found.spec, found.parent));
+    pub(crate) async fn queue(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+        self.counts.set_last(Some(found));
         match (found.parent, found.spec.name) {
             (None, "exec") => self.exec(found, args, &[]).await,
-            (None, once::ONCE) if once::runs_exec(args) && databases::has_several(&self.shared) => {
+            (None, once::ONCE) if once::runs_exec(args) && databases::has_several(&self.caller.shared) => {
                 let before: Vec<Bytes> = args[..3].iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
                 self.exec(found, args, &before).await
             }
             (None, "discard") => {
-                self.session.transaction = None;
-                self.session.watched = Watched::default();
-                self.count(found);
-                if self.shared.monitors.watch() {
-                    self.show_to_monitors(found.spec, args);
+                self.caller.session.transaction = None;
+                self.caller.session.watched = Watched::default();
+                self.counts.add(found);
+                if self.caller.shared.monitors.watch() {
+                    self.caller.show_to_monitors(found.spec, args);
                 }
                 self.put(&Reply::OK).await
             }
@@ -78,29 +70,37 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             (None, "quit" | "reset") => self.run_front(found, args).await,
             (None, name) if UNQUEUED.contains(&name) => self.refuse(&NOT_ALLOWED).await,
             _ => {
-                let most = self.shared.config.load().limits.query_buffer_bytes;
-                let Some(transaction) = &mut self.session.transaction else { return Ok(()) };
+                let most = self.caller.shared.config.load().limits.query_buffer_bytes;
+                let Some(transaction) = &mut self.caller.session.transaction else { return Ok(()) };
                 let size: usize = args.iter().map(|arg| arg.len()).sum();
                 if transaction.bytes().saturating_add(size) > most {
                     return self.refuse(&TOO_LARGE).await;
                 }
-                let database = transaction.selected.unwrap_or(self.session.database);
+                let database = transaction.selected.unwrap_or(self.caller.session.database);
                 if found.spec.name == "select" {
-                    let selected = databases::selected(&self.shared, args).ok();
+                    let selected = databases::selected(&self.caller.shared, args).ok();
                     transaction.selected = selected.or(transaction.selected);
                 }
-                if self.shared.monitors.watch() && is_shown(found.spec) {
-                    let database = transaction.selected.unwrap_or(self.session.database);
+                if self.caller.shared.monitors.watch() && is_shown(found.spec) {
+                    let database = transaction.selected.unwrap_or(self.caller.session.database);
                     transaction.show(database, written(args));
                 }
-                let connection = self.client.number;
+                let connection = self.caller.client.number;
                 let author = match transaction.sets_tracking {
                     true => Some(Author { connection, tracks: reads(found.spec) }),
-                    false => self.session.tracker.author(connection, found.spec),
+                    false => self.caller.session.tracker.author(connection, found.spec),
                 };
-                let (user, tracks) = (&self.session.user, author.is_some_and(|author| author.tracks));
+                let (user, tracks) = (&self.caller.session.user, author.is_some_and(|author| author.tracks));
                 let reads_by_log = script_reads_by_log(found.spec, user, tracks);
-                match InLog::of(&self.shared, database, found.spec, args, &self.client, user, tracks) {
+                match InLog::of(
+                    &self.caller.shared,
+                    database,
+                    found.spec,
+                    args,
+                    &self.caller.client,
+                    user,
+                    tracks,
+                ) {
                     Ok(_) if found.spec.name == "ssubscribe" => {
                         transaction.queued.push(Queued::Answered(NO_SHARD_CHANNELS));
                     }
@@ -110,7 +110,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     Ok(in_log) => {
                         transaction.push(found, &in_log, author, args);
                         transaction.writes |= reads_by_log;
-                        transaction.queued_by(&self.session.user);
+                        transaction.queued_by(&self.caller.session.user);
                     }
                     Err(stop) => transaction.queued.push(Queued::Answered(Reply::from(stop))),
                 }
@@ -119,74 +119,42 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    /// Answers why a call was refused. A refused `EXEC` ends the transaction, and says so also where there is none.
-    pub(super) async fn refuse_call(&mut self, args: &[&[u8]], stop: Stop) -> Result<(), Closed> {
-        if front::audited::is_denied(&stop) {
-            let context =
-                front::Context { shared: &self.shared, session: &mut self.session, client: &self.client };
-            Box::pin(front::audited::denied(&context, args, &stop)).await;
-        }
-        let named = named(args);
-        self.counted.last = named.map(|found| (found.spec, found.parent));
-        if let Some(found) = named {
-            self.shared.stats.by_command.rejected(found.spec);
-        }
-        match (named, Reply::from(stop)) {
-            (Some(Found { parent: None, spec }), Reply::Error(text)) if spec.name == "exec" => {
-                self.session.transaction = None;
-                self.session.watched = Watched::default();
-                let why = text.strip_prefix("ERR ").unwrap_or(&text);
-                let text = format!("EXECABORT Transaction discarded because of: {why}");
-                self.put(&Reply::Error(text.into())).await
-            }
-            (_, reply) => self.refuse(&reply).await,
-        }
-    }
-
-    /// Answers why a command was not queued; `EXEC` runs nothing then.
-    pub(super) async fn refuse(&mut self, why: &Reply) -> Result<(), Closed> {
-        if let Some(transaction) = &mut self.session.transaction {
-            transaction.is_refused = true;
-        }
-        self.put(why).await
-    }
-
     /// `EXEC`, as it was called with `args`; `once` are the arguments before it in a `RAFT.ONCE`.
     async fn exec(&mut self, exec: Found, args: &[&[u8]], once: &[Bytes]) -> Result<(), Closed> {
-        let Some(mut transaction) = self.session.transaction.take() else { return Ok(()) };
-        let watched = std::mem::take(&mut self.session.watched);
+        let Some(mut transaction) = self.caller.session.transaction.take() else { return Ok(()) };
+        let watched = std::mem::take(&mut self.caller.session.watched);
         if transaction.is_refused || watched.has_failed {
             return self.put(&ABORTED).await;
         }
-        transaction.queued_by(&self.session.user);
+        transaction.queued_by(&self.caller.session.user);
         self.note_what_is_denied(exec, &mut transaction);
         let queued = std::mem::take(&mut transaction.queued);
         let mut said = self.say_what_is_tracked(&queued).await.into_iter();
         for command in &queued {
             if let Queued::Data(found) | Queued::Message(found, ..) = command {
-                self.count(*found);
+                self.counts.add(*found);
             }
         }
-        self.count(exec);
-        self.show_command();
+        self.counts.add(exec);
+        self.counts.show_last(&self.caller);
         let began = Instant::now();
         // What reads only may be done as often as it is sent.
         let answered = if transaction.writes {
             let answered = self.propose_watched(&mut transaction, &watched.keys, once).await;
-            self.shared.stats.wrote(began.elapsed());
+            self.caller.shared.stats.wrote(began.elapsed());
             answered
         } else {
             let answered = self.read_watched(&transaction, &watched.keys).await;
-            self.shared.stats.read(began.elapsed());
+            self.caller.shared.stats.read(began.elapsed());
             answered
         };
         let took = began.elapsed();
         if let Ok(Some(replies)) = &answered {
-            self.count_failures(replies);
+            self.counts.add_failures(&self.caller, replies);
             self.show_transaction(&transaction, args);
         }
-        self.count_group(took);
-        self.note_if_slow(took, || args.to_vec(), queued.len());
+        self.counts.end_group(&self.caller, took);
+        self.caller.note_if_slow(took, || args.to_vec(), queued.len());
         let mut answered = match answered {
             Ok(Some(replies)) => replies.into_iter(),
             Ok(None) => return self.put(&Reply::NullArray).await,
@@ -199,8 +167,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Queued::Data(_) => answered.next(),
                 // Before cluster version 5 the log counts no subscribers.
                 Queued::Message(_, channel, sharded) => answered.next().map(|reply| match reply {
-                    Reply::Integer(_) if !self.shared.has_version(WITH_SHARED_STATE) => {
-                        Reply::count(self.shared.pubsub.here.receivers(&channel, sharded) as u64)
+                    Reply::Integer(_) if !self.caller.shared.has_version(WITH_SHARED_STATE) => {
+                        Reply::count(self.caller.shared.pubsub.here.receivers(&channel, sharded) as u64)
                     }
                     other => other,
                 }),
@@ -208,7 +176,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 Queued::Front(found, _) if says_what_is_tracked(&found) => said.next(),
                 Queued::Front(found, args) => {
                     let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-                    if let Some(stop) = self.not_allowed_in(Place::Transaction, &exec, &found, &args) {
+                    if let Some(stop) = self.caller.not_allowed_in(Place::Transaction, &exec, &found, &args) {
                         replies.push(Reply::from(stop));
                         continue;
                     }
@@ -225,7 +193,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.put_exec(count, replies).await?;
         if is_early && transaction.authors.iter().flatten().any(|author| author.tracks) {
             // Whoever unsubscribes is first sent what has come, also that a key has changed whose value stands here.
-            self.shared.tracking.doubt(&self.client);
+            self.caller.shared.tracking.doubt(&self.caller.client);
         }
         Ok(())
     }
@@ -241,17 +209,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
             let args = scripting::called(&args);
             if let Some(found) = named(args) {
-                self.not_allowed_in(Place::Transaction, &exec, &found, args);
+                self.caller.not_allowed_in(Place::Transaction, &exec, &found, args);
             }
         }
     }
 
     /// Shows to who watches what was done, and the `EXEC` behind it.
     fn show_transaction(&self, transaction: &Transaction, exec: &[&[u8]]) {
-        let monitors = &self.shared.monitors;
+        let monitors = &self.caller.shared.monitors;
         if monitors.watch() {
-            let database = transaction.selected.unwrap_or(self.session.database);
-            let caller = Caller::Client(self.client.address);
+            let database = transaction.selected.unwrap_or(self.caller.session.database);
+            let caller = Caller::Client(self.caller.client.address);
             for (database, args) in &transaction.shown {
                 monitors.show_written(*database, caller, args);
             }
@@ -265,8 +233,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if replies.len() == count {
             return self.put(&Reply::Array(replies)).await;
         }
-        if self.session.answers() {
-            reply::header(b'*', count, &mut self.output);
+        if self.caller.session.answers() {
+            self.socket.begin_array(count);
         }
         for reply in &replies {
             self.put(reply).await?;
@@ -289,38 +257,44 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     /// `WATCH`: the revision of each key, unless it is watched already.
-    pub(super) async fn watch(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
-        self.count(found);
-        self.show_command();
+    pub(crate) async fn watch(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+        self.counts.add(found);
+        self.counts.show_last(&self.caller);
         let began = Instant::now();
         let reply = match self.note_revisions(&args[1..]).await {
             Ok(()) => Reply::OK,
             Err(reply) => {
-                self.session.watched.has_failed = true;
+                self.caller.session.watched.has_failed = true;
                 reply
             }
         };
-        self.count_group(began.elapsed());
+        self.counts.end_group(&self.caller, began.elapsed());
         self.put(&reply).await
     }
 
     async fn note_revisions(&mut self, keys: &[&[u8]]) -> Result<(), Reply> {
         // Revisions came with databases.
-        databases::learn_version(&self.shared, WITH_REVISIONS).await.map_err(|error| error.reply())?;
-        if !databases::has_several(&self.shared) {
+        databases::learn_version(&self.caller.shared, WITH_REVISIONS).await.map_err(|error| error.reply())?;
+        if !databases::has_several(&self.caller.shared) {
             return Err(Reply::from(revision::NONE_KEPT));
         }
-        let (watched, database) = (&self.session.watched.keys, self.session.database);
+        let (watched, database) = (&self.caller.session.watched.keys, self.caller.session.database);
         let named = keys.iter().map(|key| DatabaseKey { database, key: Bytes::copy_from_slice(key) });
         let new: BTreeSet<DatabaseKey> = named.filter(|key| !watched.contains_key(key)).collect();
         if new.is_empty() {
             return Ok(());
         }
-        if watched_bytes(watched.keys().chain(&new)) > self.shared.config.load().limits.query_buffer_bytes {
+        if watched_bytes(watched.keys().chain(&new))
+            > self.caller.shared.config.load().limits.query_buffer_bytes
+        {
             return Err(TOO_MANY_WATCHED);
         }
-        let revisions = revisions_of(self.read_together(revision_calls(new.iter()), &[]).await?)?;
-        self.session.watched.keys.extend(new.into_iter().zip(revisions));
+        let revisions = revisions_of(
+            self.store
+                .read_together(&mut self.caller, &mut self.counts, revision_calls(new.iter()), &[])
+                .await?,
+        )?;
+        self.caller.session.watched.keys.extend(new.into_iter().zip(revisions));
         Ok(())
     }
 
@@ -331,12 +305,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         watched: &BTreeMap<DatabaseKey, u64>,
         once: &[Bytes],
     ) -> Result<Option<Vec<Reply>>, Reply> {
-        let data = transaction.take_signed(&self.session.user).map_err(unreadable)?;
+        let data = transaction.take_signed(&self.caller.session.user).map_err(unreadable)?;
         if watched.is_empty() && once.is_empty() {
-            return self.propose(data).await.map(Some);
+            return self.store.propose(&mut self.caller, data, None).await.map(Some);
         }
         let whole = revision::exec(once, watched, &data).map_err(Reply::from)?;
-        match self.propose(whole).await?.pop() {
+        match self.store.propose(&mut self.caller, whole, None).await?.pop() {
             Some(Reply::Array(replies)) if replies.len() == data.count() as usize => Ok(Some(replies)),
             Some(Reply::Array(_)) => Err(ANOTHER),
             Some(reply @ Reply::Error(_)) => Err(reply),
@@ -359,41 +333,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             calls.into_iter().map(|(database, args)| ReadCall { database, args }).collect();
         let own = calls.len();
         calls.extend(revision_calls(watched.keys()));
-        let mut replies = self.read_together(calls, &tracked).await?;
+        let mut replies =
+            self.store.read_together(&mut self.caller, &mut self.counts, calls, &tracked).await?;
         let found = revisions_of(replies.split_off(own.min(replies.len())))?;
         Ok(found.iter().eq(watched.values()).then_some(replies))
-    }
-
-    /// The replies to reads of one view, or the one that answers all of them. The connection hears of changes to the
-    /// `tracked` keys.
-    pub(super) async fn read_together(
-        &mut self,
-        calls: Vec<ReadCall>,
-        tracked: &[Bytes],
-    ) -> Result<Vec<Reply>, Reply> {
-        let (number, table) = (self.client.number, Arc::clone(&self.shared.tracking));
-        let remember = || table.remember(number, tracked.iter().map(|key| &key[..]));
-        let (consistency, shared) = (self.session.consistency, Arc::clone(&self.shared));
-        let handle = &shared.handle;
-        self.barrier(consistency).await.map_err(|error| error.reply())?;
-        remember();
-        let mut outcomes = handle.adapter().read_together(calls.clone(), handle.now_ms()).await;
-        let due: Vec<DatabaseKey> =
-            outcomes.iter_mut().flat_map(|outcome| std::mem::take(&mut outcome.expired)).collect();
-        if consistency.removes_what_is_due() && !due.is_empty() {
-            match self.expire(&due).await {
-                Removal::Failed(error) => return Err(error),
-                Removal::Done | Removal::None => {
-                    // The table has forgotten what was removed.
-                    remember();
-                    outcomes = handle.adapter().read_together(calls, 0).await;
-                }
-            }
-        }
-        // They have seen no more than this.
-        self.session.saw(handle.seen_upto());
-        outcomes.iter().for_each(|outcome| self.count_lookups(outcome.lookups));
-        Ok(outcomes.into_iter().map(|outcome| outcome.reply).collect())
     }
 }
 

@@ -38,7 +38,7 @@ const GROWING: &[&str] = &[
 
 /// How a reading command may ride.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rides {
+pub(crate) enum Rides {
     /// Not at all: it may take long, or answer more than can be known before.
     No,
     /// It answers numbers and the like, at most one for each argument.
@@ -51,7 +51,7 @@ pub(super) enum Rides {
 
 impl Rides {
     /// How this command does.
-    pub(super) fn of(spec: &Spec) -> Self {
+    pub(crate) fn of(spec: &Spec) -> Self {
         match spec.name {
             _ if !spec.flags.has(Flags::FAST) || spec.flags.has(Flags::SLOW) => Self::No,
             _ if spec.flags.has(Flags::VIEW_ONLY) => Self::No,

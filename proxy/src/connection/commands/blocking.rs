@@ -9,11 +9,12 @@ use bytes::Bytes;
 use conf::Consistency;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::closed::Closed;
-use super::state::Connection;
-use super::waiting::at;
 use crate::blocked::{Pop, Waiting};
 use crate::clients::Directive;
+use crate::connection::Connection;
+use crate::connection::closed::Closed;
+use crate::connection::routing::redirect;
+use crate::connection::socket::at;
 use crate::front::in_log::InLog;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
@@ -28,9 +29,9 @@ const CLAIM_PAUSE_FACTOR: u32 = 20;
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Runs a command that waits if there is nothing for it yet.
-    pub(super) async fn run_blocking(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
-        self.count(found);
-        self.show_command();
+    pub(crate) async fn run_blocking(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+        self.counts.add(found);
+        self.counts.show_last(&self.caller);
         let began = Instant::now();
         let wait = match Wait::of(found.spec, args) {
             Ok(wait) => wait,
@@ -38,10 +39,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         };
         if !wait.takes() {
             let reply = self.read_when_there(found, args, wait).await?;
-            self.count_group(began.elapsed());
+            self.counts.end_group(&self.caller, began.elapsed());
             return self.put(&reply).await;
         }
-        if self.shared.blocked.wind_down.has_begun() {
+        if self.caller.shared.blocked.wind_down.has_begun() {
             return Err(self.hold_until_closed().await);
         }
         let (reply, worked) = match self.take_now(found, args, &wait).await? {
@@ -53,21 +54,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             && text.starts_with("NOPERM ")
         {
             // Its user has lost a right while it has waited: nothing was called.
-            self.counted.group.clear();
-            self.look_at_user().await?;
-            self.not_allowed(&found, args);
+            self.counts.discard_group();
+            self.caller.refresh_user().await?;
+            self.caller.not_allowed(&found, args);
             return self.refuse_call(args, Stop::Error(text.clone())).await;
         }
-        self.count_failures(std::slice::from_ref(&reply));
-        self.count_group(began.elapsed());
-        self.note_if_slow(worked, || args.to_vec(), 0);
+        self.counts.add_failures(&self.caller, std::slice::from_ref(&reply));
+        self.counts.end_group(&self.caller, began.elapsed());
+        self.caller.note_if_slow(worked, || args.to_vec(), 0);
         self.put(&reply).await
     }
 
     /// Holds a blocking pop during a shutdown. Returns why the connection ends.
     async fn hold_until_closed(&mut self) -> Closed {
         loop {
-            if let Err(closed) = self.stand_by().await {
+            if let Err(closed) = self.socket.stand_by(&mut self.caller).await {
                 return closed;
             }
         }
@@ -75,9 +76,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// The reply, if there is one at once. If none of the keys exists, nothing is written to the log.
     async fn take_now(&mut self, found: Found, args: &[&[u8]], wait: &Wait) -> Result<Option<Reply>, Closed> {
-        let database = self.session.database;
-        let user = &self.session.user;
-        let in_log = match InLog::of(&self.shared, database, found.spec, args, &self.client, user, false) {
+        let database = self.caller.session.database;
+        let user = &self.caller.session.user;
+        let in_log = match InLog::of(
+            &self.caller.shared,
+            database,
+            found.spec,
+            args,
+            &self.caller.client,
+            user,
+            false,
+        ) {
             Ok(in_log) => in_log.by_user(user),
             Err(stop) => return Ok(Some(Reply::from(stop))),
         };
@@ -85,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let needs_log = wait.group.is_some();
         if !needs_log && !self.has_any(&wait.keys).await {
             // This node may be behind. Blocking, and the nil that may follow, claim that the keys were empty.
-            if let Err(error) = self.barrier(Consistency::Linearizable).await {
+            if let Err(error) = self.store.barrier(&self.caller, Consistency::Linearizable).await {
                 return Ok(Some(error.reply()));
             }
             if !self.has_any(&wait.keys).await {
@@ -95,11 +104,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let mut commands = CommandBuffer::default();
         in_log.push(&mut commands, args);
         // A shutdown may have begun during the barrier.
-        if !self.shared.blocked.wind_down.admit_pop() {
+        if !self.caller.shared.blocked.wind_down.admit_pop() {
             return Err(self.hold_until_closed().await);
         }
         let pop = Box::new(Pop { place: 0, database, wait: wait.clone() });
-        Ok(match self.propose_with(commands, Some(pop)).await {
+        Ok(match self.store.propose(&mut self.caller, commands, Some(pop)).await {
             Ok(mut replies) => replies.pop().filter(|reply| !matches!(reply, Reply::Null | Reply::NullArray)),
             Err(reply) => Some(reply),
         })
@@ -108,7 +117,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// Whether one of the keys exists in this node's storage.
     async fn has_any(&self, keys: &[Bytes]) -> bool {
         let exists = [Bytes::from_static(b"EXISTS")].into_iter().chain(keys.iter().cloned()).collect();
-        self.shared.handle.adapter().read(self.session.database, exists, 0).await.reply != Reply::Integer(0)
+        self.caller.shared.handle.adapter().read(self.caller.session.database, exists, 0).await.reply
+            != Reply::Integer(0)
     }
 
     async fn wait_for_turn(
@@ -121,10 +131,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let deadline = wait.timeout.and_then(|timeout| began.checked_add(timeout));
         let checks = wait.claim_checks();
         loop {
-            let waiting = self.shared.blocked.wait(&self.client, self.session.database, wait.clone());
-            self.client.shown().is_blocked = true;
+            let waiting = self.caller.shared.blocked.wait(
+                &self.caller.client,
+                self.caller.session.database,
+                wait.clone(),
+            );
+            self.caller.client.shown().is_blocked = true;
             let ended = self.until_answered(found, args, &waiting, &checks, deadline).await;
-            self.client.shown().is_blocked = false;
+            self.caller.client.shown().is_blocked = false;
             drop(waiting);
             if let Some(reply) = ended? {
                 return Ok(reply);
@@ -138,9 +152,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     /// How long to wait before the next check for claimable entries; none if there is one now.
     async fn pause_before_claim(&self, checks: &[Vec<Bytes>]) -> Option<Duration> {
         let (began, (shortest, mut pause)) = (Instant::now(), CLAIM_PAUSES);
-        let handle = &self.shared.handle;
+        let handle = &self.caller.shared.handle;
         for check in checks {
-            match handle.adapter().read(self.session.database, check.clone(), handle.now_ms()).await.reply {
+            match handle
+                .adapter()
+                .read(self.caller.session.database, check.clone(), handle.now_ms())
+                .await
+                .reply
+            {
                 Reply::Integer(0) => return None,
                 Reply::Integer(ms) => pause = pause.min(Duration::from_millis(ms.unsigned_abs())),
                 _ => {}
@@ -170,12 +189,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             if let Some(answer) = waiting.answer() {
                 if let Some(index) = answer.index {
-                    self.session.wrote(index);
-                    self.committed = Some(index);
+                    self.store.wrote(&mut self.caller, index);
                 }
                 return Ok(Some(answer.reply));
             }
-            if let Some(moved) = self.redirect(found.spec, args)
+            if let Some(moved) = redirect(&self.caller, found.spec, args)
                 && waiting.give_up()
             {
                 return Ok(Some(moved));
@@ -187,13 +205,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             let has_turn = waiting.has_turn();
             let stand_by = async {
                 // What its own call changes it is told behind the reply.
-                if has_turn { self.stand_by_silently().await } else { self.stand_by().await }
+                if has_turn {
+                    self.socket.stand_by_silently(&mut self.caller).await
+                } else {
+                    self.socket.stand_by(&mut self.caller).await
+                }
             };
             tokio::select! {
                 stood = stand_by => match stood {
                     // A draining connection receives the reply to a pop that is in flight.
-                    Err(Closed::Asked) if self.client.directive() == Directive::Drain && !waiting.give_up() => {
-                        self.client.asked().await;
+                    Err(Closed::Asked) if self.caller.client.directive() == Directive::Drain && !waiting.give_up() => {
+                        self.caller.client.asked().await;
                     }
                     stood => stood?,
                 },
@@ -210,22 +232,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         args: &[&[u8]],
         mut wait: Wait,
     ) -> Result<Reply, Closed> {
-        let (timeout, database) = (wait.timeout, self.session.database);
+        let (timeout, database) = (wait.timeout, self.caller.session.database);
         // From here on nothing is missed.
-        let waiting = self.shared.blocked.wait(&self.client, database, wait.clone());
+        let waiting = self.caller.shared.blocked.wait(&self.caller.client, database, wait.clone());
         let first = wait.first_look().into_iter().map(|args| ReadCall { database, args });
-        let mut seen = match self.read_together(first.collect(), &[]).await {
-            Ok(seen) => seen.into_iter(),
-            Err(reply) => return Ok(reply),
-        };
+        let mut seen =
+            match self.store.read_together(&mut self.caller, &mut self.counts, first.collect(), &[]).await {
+                Ok(seen) => seen.into_iter(),
+                Err(reply) => return Ok(reply),
+            };
         match seen.next() {
             Some(Reply::Null | Reply::NullArray) | None => wait.begin_behind(seen.as_slice()),
             Some(reply) => return Ok(reply),
         }
-        self.client.shown().is_blocked = true;
+        self.caller.client.shown().is_blocked = true;
         let deadline = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let ended = self.until_read(found, args, &wait, &waiting, deadline).await;
-        self.client.shown().is_blocked = false;
+        self.caller.client.shown().is_blocked = false;
         ended
     }
 
@@ -243,13 +266,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             if let Some(answer) = waiting.answer() {
                 return Ok(answer.reply);
             }
-            if let Some(moved) = self.redirect(found.spec, args) {
+            if let Some(moved) = redirect(&self.caller, found.spec, args) {
                 return Ok(moved);
             }
             if waiting.is_to_look() || look_again.is_some_and(|at| at <= Instant::now()) {
                 look_again = None;
-                let call = ReadCall { database: self.session.database, args: wait.call() };
-                match self.read_together(vec![call], &[]).await.map(|mut replies| replies.pop()) {
+                let call = ReadCall { database: self.caller.session.database, args: wait.call() };
+                match self
+                    .store
+                    .read_together(&mut self.caller, &mut self.counts, vec![call], &[])
+                    .await
+                    .map(|mut replies| replies.pop())
+                {
                     Ok(Some(Reply::Null | Reply::NullArray) | None) => {}
                     // It may become a stream again.
                     Ok(Some(error)) if wait.keys.len() == 1 && error == Reply::from(WRONG_TYPE) => {}
@@ -262,7 +290,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 return Ok(Reply::NullArray);
             }
             tokio::select! {
-                stood = self.stand_by() => stood?,
+                stood = self.socket.stand_by(&mut self.caller) => stood?,
                 () = at(deadline.into_iter().chain(look_again).min()) => {}
             }
         }

@@ -1,0 +1,112 @@
+//! The checks that reject a command before it runs, in Redis's order.
+
+use adapter::command::{self, Flags, Group, Handler, once, text};
+use adapter::error::Outcome;
+use adapter::{Spec, Stop};
+use raft::version::{FIRST, WITH_DATABASES};
+
+use super::caller::Caller;
+use super::classify::READ;
+use super::commands::pubsub::{is_barred, publishes};
+use crate::eviction::data_limit;
+use crate::front::{self, NO_DEBUGGER, databases};
+use crate::resp::errors::RespError;
+use crate::resp::lookup::{Found, find};
+use crate::session::Session;
+
+/// The same on every storage.
+const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:' are reserved");
+
+const NO_AUTH: Stop = Stop::text("NOAUTH Authentication required.");
+
+/// Looks the command up and checks it. `stale_users` is why this node could not catch up with the users, if so.
+pub(super) fn check(caller: &Caller, args: &[&[u8]], stale_users: Option<&Stop>) -> Outcome<Found> {
+    let found = find(args)?;
+    check_caller(caller, &found, args)?;
+    // The proxy's own commands still run, so that a node without a majority can be administered.
+    if let Some(stop) = stale_users
+        && (found.spec.name == READ || !matches!(found.spec.handler, Handler::Front))
+        && caller.needs_current_users(&found, args)
+    {
+        return Err(stop.clone());
+    }
+    if !found.spec.flags.has(Flags::WRITE) {
+        return Ok(found);
+    }
+    if matches!(found.spec.handler, Handler::Nested(_)) {
+        command::nested_call(found.spec, args)?;
+    }
+    if names_reserved_key(found.spec, args) { Err(RESERVED_KEY) } else { Ok(found) }
+}
+
+/// Rejects a call that depends on the cluster version if that is too low or unknown.
+pub(super) async fn check_version(caller: &Caller, spec: &'static Spec, args: &[&[u8]]) -> Outcome<()> {
+    // A message that is published in a transaction goes through the log.
+    let is_queued = publishes(spec) && caller.session.transaction.is_some();
+    let needed = match command::recent::required_version(spec, args) {
+        FIRST if is_queued || databases::rests_on_version(spec, args) => WITH_DATABASES,
+        needed => needed,
+    };
+    if !caller.shared.has_version(needed) {
+        databases::learn_version(&caller.shared, needed).await.map_err(|error| error.stop())?;
+        databases::check_version(&caller.shared, spec, args)?;
+    }
+    Ok(())
+}
+
+/// Whether a call must wait for eviction to catch up. A transaction waits at `EXEC`, and any script may add data.
+pub(super) fn must_wait_for_room(caller: &Caller, args: &[&[u8]]) -> bool {
+    let needs_room = |found: Found| {
+        let is_nested = matches!(found.spec.handler, Handler::Nested(_));
+        let adds = || adds_to_data(&caller.session, &found, args);
+        match caller.session.transaction {
+            Some(_) => (is_nested || found.spec.name == "exec") && adds(),
+            None => is_nested || adds(),
+        }
+    };
+    caller.shared.eviction.holds_writes() && find(args).is_ok_and(needs_room)
+}
+
+/// Rejects a command that this client may not call now.
+fn check_caller(caller: &Caller, found: &Found, args: &[&[u8]]) -> Outcome<()> {
+    let (session, spec) = (&caller.session, found.spec);
+    if session.is_sentinel && !front::sentinel::offers(found) {
+        return Err(text::unknown_command(args));
+    }
+    if session.debugs && spec.group == Group::Scripting && !matches!(spec.handler, Handler::Front) {
+        return Err(NO_DEBUGGER);
+    }
+    if !spec.flags.has(Flags::NO_AUTH) && caller.must_authenticate() {
+        return Err(NO_AUTH);
+    }
+    if let Some(stop) = caller.not_allowed(found, args) {
+        return Err(stop);
+    }
+    if adds_to_data(session, found, args) && caller.shared.eviction.is_full() {
+        return Err(text::OUT_OF_MEMORY);
+    }
+    if is_barred(session, found) {
+        let name = spec.name_under(found.parent);
+        return Err(Stop::say(format!(
+            "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed \
+             in this context"
+        )));
+    }
+    Ok(())
+}
+
+/// Whether a call may add to the data, or to the queue of a transaction.
+fn adds_to_data(session: &Session, Found { spec, parent }: &Found, args: &[&[u8]]) -> bool {
+    match &session.transaction {
+        None => data_limit::adds(spec, args),
+        Some(transaction) if spec.name == "exec" || once::runs_exec(args) => transaction.adds_to_data,
+        Some(_) => parent.is_some() || !["discard", "quit", "reset"].contains(&spec.name),
+    }
+}
+
+/// Whether a command would write a key that the storages reserve.
+fn names_reserved_key(spec: &Spec, args: &[&[u8]]) -> bool {
+    let is_reserved = |arg: &&[u8]| arg.starts_with(adapter::RESERVED);
+    // Finding the keys costs more than scanning the arguments.
+    args.iter().any(is_reserved) && spec.key_indices(args).into_iter().any(|index| is_reserved(&args[index]))
+}

@@ -1,0 +1,129 @@
+//! The client of a connection, its session, and the server that it calls.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use adapter::{Reply, Spec};
+use conf::FailureReplies;
+use raft::handle::Lead;
+
+use super::closed::Closed;
+use crate::clients::{Client, Directive};
+use crate::front::Context;
+use crate::front::databases::selected;
+use crate::resp::RequestLimits;
+use crate::resp::errors::{Unserved, is_failure};
+use crate::session::Session;
+use crate::shared::Shared;
+use crate::stats::monitors;
+use crate::stats::slow_log::is_slow;
+
+/// See the module. The client is registered until this is dropped.
+pub(crate) struct Caller {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) client: Arc<Client>,
+    pub(crate) session: Session,
+    /// The client's certificate, if it has one, was checked.
+    pub(super) has_shown_certificate: bool,
+    /// This node was the leader when the client connected.
+    came_to_leader: bool,
+}
+
+impl Drop for Caller {
+    fn drop(&mut self) {
+        self.shared.tracking.leave(&self.client, &mut self.session.tracker);
+        self.shared.monitors.leave(&self.client);
+        self.shared.clients.remove(&self.client);
+        self.shared.stats.disconnected();
+    }
+}
+
+impl Caller {
+    pub(super) fn new(shared: Arc<Shared>, client: Arc<Client>) -> Self {
+        shared.stats.connected();
+        let session = Session::new(&shared.config.load(), &shared.users);
+        let came_to_leader = shared.handle.proxies().has_majority() && shared.handle.lead() == Lead::Here;
+        Self { shared, client, session, has_shown_certificate: false, came_to_leader }
+    }
+
+    /// The context of a command that the proxy answers itself.
+    pub(super) fn context(&mut self) -> Context<'_> {
+        Context { shared: &self.shared, session: &mut self.session, client: &self.client }
+    }
+
+    /// Whether the client must authenticate before anything else.
+    pub(super) fn must_authenticate(&self) -> bool {
+        // Nearly all connections are authenticated, and need not load the configuration.
+        !self.session.authenticated
+            && self.session.must_authenticate(&self.shared.config.load(), &self.shared.users)
+    }
+
+    /// The limits of the next requests, and how many are parsed at once. Before `AUTH` that is one, because `AUTH`
+    /// changes the limits of the requests after it.
+    pub(super) fn limits(&self) -> (RequestLimits, usize) {
+        let config = self.shared.config.load();
+        let limits = &config.limits;
+        let authenticated = !self.must_authenticate();
+        let requests = RequestLimits {
+            bulk_bytes: limits.max_bulk_bytes,
+            args: limits.max_args,
+            request_bytes: limits.query_buffer_bytes,
+            authenticated,
+        };
+        (requests, if authenticated { limits.max_pipeline.max(1) } else { 1 })
+    }
+
+    /// Resets the client's idle time.
+    pub(super) fn mark_active(&self) {
+        self.client.shown().active = Instant::now();
+    }
+
+    /// Under `listen.failure_replies = "retryable"`, the reply to send instead of a failure, in a format that Redis
+    /// clients recover from. An error closes the connection.
+    pub(super) fn retryable(&self, reply: &Reply) -> Result<Option<Reply>, Closed> {
+        let Some(unserved) = Unserved::of(reply) else { return Ok(None) };
+        let listen = &self.shared.config.load().listen;
+        if listen.failure_replies != FailureReplies::Retryable || listen.close_on_failure && is_failure(reply)
+        {
+            return Ok(None);
+        }
+        let Unserved::Rejected(reason) = unserved else { return Err(Closed::Failed) };
+        if self.came_to_leader && !self.shared.handle.proxies().has_majority() {
+            // Sentinel clients look for the new leader only after losing their connection to the old one.
+            self.client.ask(Directive::Drain);
+        }
+        let code = if self.session.cluster_aware { "CLUSTERDOWN" } else { "LOADING" };
+        Ok(Some(Reply::Error(format!("{code} {reason}").into())))
+    }
+
+    /// Adds a call to the slow log if it was slow. `more` other calls ran with it.
+    pub(super) fn note_if_slow<'a>(&self, took: Duration, args: impl FnOnce() -> Vec<&'a [u8]>, more: usize) {
+        let config = self.shared.config.load();
+        if is_slow(&config, took) {
+            self.shared.slow_log.add(&self.client, &args(), more, took, config.log.slow_commands);
+        }
+    }
+
+    /// Shows a command that is about to run to the clients of `MONITOR`. A monitor sees its own commands after their
+    /// replies, so those are returned to be shown later.
+    pub(super) fn announce(&self, spec: &'static Spec, args: &[&[u8]]) -> Option<&'static Spec> {
+        if !self.shared.monitors.watch() || self.session.transaction.is_some() {
+            return None;
+        }
+        if self.client.is_monitor() {
+            return Some(spec);
+        }
+        self.show_to_monitors(spec, args);
+        None
+    }
+
+    /// Shows a command to the clients of `MONITOR`.
+    pub(super) fn show_to_monitors(&self, spec: &Spec, args: &[&[u8]]) {
+        if monitors::is_shown(spec) {
+            // `SELECT` is shown with the database that it selects.
+            let selected = (spec.name == "select").then(|| selected(&self.shared, args).ok()).flatten();
+            let database = selected.unwrap_or(self.session.database);
+            self.shared.monitors.show(database, monitors::Caller::Client(self.client.address), args);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Decides how a command runs. Nothing here waits or changes state.
+
+use adapter::Stop;
+use adapter::command::{Group, Handler, blocking};
+use adapter::error::Outcome;
+use conf::Consistency;
+
+use super::commands::group::ReadCall;
+use super::commands::riding::Rides;
+use crate::front::consistency::{Leveled, leveled};
+use crate::front::in_log::script_reads_by_log;
+use crate::resp::lookup::Found;
+use crate::session::Session;
+
+/// The command that runs another one at a given consistency level.
+pub(super) const READ: &str = "raft.read";
+
+/// A script's permissions are checked where the log is applied.
+const NOT_AT_A_LEVEL: Stop = Stop::text(
+    "NOPERM only users who may do everything call scripts by RAFT.READ; without it the script is linearizable",
+);
+
+/// How a command runs.
+pub(super) enum Action {
+    /// It joins the log entry of the current group.
+    Write(Found),
+    /// It joins the reads of the current group.
+    Read(ReadCall, Consistency),
+    /// It runs alone, after the current group.
+    Alone(Kind, Found),
+    /// It was rejected.
+    Reject(Stop),
+    /// It is a `RAFT.READ` with invalid arguments.
+    Fail(Stop),
+    /// It is part of an HTTP request: a browser could be made to send an attacker's commands in the body.
+    Disconnect,
+}
+
+/// The commands that run alone.
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    /// Any command after `MULTI`.
+    Queued,
+    Blocking,
+    PubSub,
+    Watch,
+    /// Any other command that the proxy answers itself.
+    Front,
+}
+
+impl Action {
+    /// Whether the commands before this one must be answered first.
+    pub(super) fn ends_group(&self) -> bool {
+        matches!(self, Self::Alone(..) | Self::Reject(_) | Self::Fail(_))
+    }
+}
+
+/// Classifies the request with this index.
+pub(super) fn classify(
+    session: &Session,
+    admitted: Outcome<Found>,
+    request: usize,
+    args: &[&[u8]],
+) -> Action {
+    let found = match admitted {
+        Ok(found) => found,
+        Err(_) if is_http(args[0]) => return Action::Disconnect,
+        Err(stop) => return Action::Reject(stop),
+    };
+    let (spec, tracks) = (found.spec, session.tracker.remembers(found.spec));
+    let read = |inner, before| ReadCall { found, rides: Rides::of(inner), request, before, tracks };
+    match spec.handler {
+        _ if session.transaction.is_some() => Action::Alone(Kind::Queued, found),
+        _ if blocking::waits(spec, args) => Action::Alone(Kind::Blocking, found),
+        _ if spec.group == Group::PubSub => Action::Alone(Kind::PubSub, found),
+        _ if spec.handler.may_write() || script_reads_by_log(spec, &session.user, tracks) => {
+            Action::Write(found)
+        }
+        Handler::Read(_) => Action::Read(read(spec, 0), session.consistency),
+        _ if spec.name == READ => match leveled(args) {
+            Ok(Leveled { spec, .. }) if script_reads_by_log(spec, &session.user, false) => {
+                Action::Reject(NOT_AT_A_LEVEL)
+            }
+            Ok(Leveled { consistency, before, spec }) => Action::Read(read(spec, before), consistency),
+            Err(stop) => Action::Fail(stop),
+        },
+        _ if spec.name == "watch" => Action::Alone(Kind::Watch, found),
+        _ => Action::Alone(Kind::Front, found),
+    }
+}
+
+fn is_http(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}

@@ -1,0 +1,104 @@
+//! Reports a connection's memory to the registry, and throttles the client while all clients together hold too much.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::Socket;
+use crate::clients::{Directive, Holdings, LARGE};
+use crate::connection::caller::Caller;
+use crate::connection::closed::Closed;
+use crate::resp::Requests;
+
+/// How often a throttled client checks whether it still is.
+const HELD_BACK: Duration = Duration::from_millis(10);
+
+/// Each time the output of a pipeline grows by this much, it is counted and sent as far as the client reads it.
+const OUTPUT_STEP: usize = 256 * 1024;
+
+/// The memory of the requests that are running.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Running {
+    wire_bytes: usize,
+    arg_bytes: usize,
+    memory: usize,
+}
+
+impl From<&Requests> for Running {
+    fn from(requests: &Requests) -> Self {
+        Self { wire_bytes: requests.wire_bytes(), arg_bytes: requests.arg_bytes(), memory: requests.memory() }
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
+    /// Counts what the connection holds now. `stalled`: the client reads none of its replies.
+    pub(crate) fn count_memory(&mut self, caller: &Caller, stalled: bool) {
+        let (reply, reply_capacity) = self.output.open_bytes();
+        let (pieces, piece_bytes) = self.output.pieces();
+        let running = self.running.unwrap_or_default();
+        let holdings = Holdings {
+            query: self.parser.unparsed() + running.wire_bytes,
+            query_free: self.parser.free(),
+            arguments: self.parser.arg_bytes() + running.arg_bytes,
+            input: self.parser.memory() + running.memory,
+            reply,
+            reply_capacity,
+            pieces,
+            piece_bytes,
+            transaction: caller.session.transaction_bytes(),
+            subscriptions: caller.session.subscribed.as_ref().map_or(0, |subscribed| subscribed.bytes()),
+            pushes: caller.client.mailbox.bytes(),
+        };
+        self.count_at = self.output.len() + OUTPUT_STEP;
+        let moves = !stalled && (self.running.is_some() || self.output.len() > LARGE);
+        let grew = caller.shared.clients.memory.count(&caller.client, &holdings, moves);
+        if grew || (!moves && holdings.total() >= LARGE) {
+            caller.shared.clients.relieve(memory_bound(caller));
+        }
+    }
+
+    /// Whether the output has grown enough for [`Self::count_output`].
+    pub(crate) fn is_due_for_count(&self) -> bool {
+        self.output.len() >= self.count_at
+    }
+
+    /// Sends what the socket takes now, and counts the rest. If all clients together hold too much, waits until this
+    /// one has read most of its replies.
+    pub(crate) async fn count_output(&mut self, caller: &Caller) -> Result<(), Closed> {
+        self.send_now().await?;
+        self.count_memory(caller, false);
+        let memory = &caller.shared.clients.memory;
+        if self.output.len() > LARGE
+            && memory.exceeds(memory_bound(caller))
+            && !caller.client.usage.no_evict.load(Relaxed)
+        {
+            self.send_down_to(caller, LARGE).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits while the client is throttled and has little to read.
+    pub(super) async fn wait_for_memory(&mut self, caller: &Caller) -> Result<(), Closed> {
+        while self.output.len() <= LARGE && is_held_back(caller) {
+            caller.shared.clients.relieve(memory_bound(caller));
+            // Ends early if this client is chosen to be closed.
+            let _ = tokio::time::timeout(HELD_BACK, caller.client.asked()).await;
+            if caller.client.directive() != Directive::Serve {
+                return Err(Closed::Asked);
+            }
+            self.send_now().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether the client's input is not read, because all clients together hold too much.
+pub(super) fn is_held_back(caller: &Caller) -> bool {
+    caller.client.usage.is_large()
+        && caller.shared.clients.memory.holds_back(&caller.client, memory_bound(caller))
+}
+
+fn memory_bound(caller: &Caller) -> usize {
+    caller.shared.clients.memory.bytes(caller.shared.config.load().limits.max_client_memory)
+}

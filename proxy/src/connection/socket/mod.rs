@@ -1,0 +1,199 @@
+//! A connection's stream and its buffers.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | [`waiting`] | waits for the client, with timeouts |
+//! | [`exchange`] | one wait: for input, for room to write, or for a request to close |
+//! | [`memory`] | accounts for the buffers, and throttles the client |
+//! | [`seat`] | the slot at the listener |
+
+mod exchange;
+mod memory;
+mod seat;
+mod waiting;
+
+use adapter::Reply;
+use bytes::Bytes;
+use raft::listener::Slot;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use self::exchange::Sending;
+use self::memory::Running;
+use self::seat::Seat;
+use super::caller::Caller;
+use super::closed::Closed;
+use crate::clients::LARGE;
+use crate::resp::errors::is_failure;
+use crate::resp::{Output, ProtocolError, RequestLimits, RequestParser, Requests, output, reply};
+use crate::tracking;
+pub(super) use exchange::Event;
+pub(super) use waiting::at;
+
+/// A larger reply of many elements is encoded off the worker thread, which heartbeats need.
+const SLOW_REPLY_BYTES: usize = 1024 * 1024;
+
+/// See the module.
+pub(crate) struct Socket<S> {
+    pub(super) stream: S,
+    parser: RequestParser,
+    output: Output,
+    sending: Sending,
+    pub(super) seat: Seat,
+    /// Input has arrived while a command waited, and is not parsed yet.
+    has_more: bool,
+    /// The memory of the requests that are running.
+    running: Option<Running>,
+    /// The size of the output at which memory is counted again.
+    count_at: usize,
+    written: Written,
+}
+
+/// What was added to the output since the last pipeline ended.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Written {
+    pub(super) bytes: u64,
+    pub(super) errors: u64,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
+    pub(super) fn new(stream: S, slot: Slot) -> Self {
+        Self {
+            stream,
+            parser: RequestParser::default(),
+            output: Output::default(),
+            sending: Sending::default(),
+            seat: Seat::new(slot),
+            has_more: false,
+            running: None,
+            count_at: 0,
+            written: Written::default(),
+        }
+    }
+
+    /// Moves up to `most` complete requests from the input to `requests`.
+    pub(super) fn parse(
+        &mut self,
+        limits: &RequestLimits,
+        most: usize,
+        requests: &mut Requests,
+    ) -> Result<(), ProtocolError> {
+        self.parser.parse(limits, most, requests)
+    }
+
+    /// Frees the input buffer as far as it is unused.
+    pub(super) fn release_input(&mut self) {
+        self.parser.rest();
+    }
+
+    /// Whether input has arrived while a command waited, since the last call.
+    pub(super) fn take_has_more(&mut self) -> bool {
+        std::mem::take(&mut self.has_more)
+    }
+
+    /// Notes that these requests are about to run.
+    pub(super) fn begin_pipeline(&mut self, caller: &Caller, requests: &Requests) -> Result<(), Closed> {
+        self.seat.has_spoken = true;
+        self.seat.prove(caller)?;
+        self.running = Some(Running::from(requests));
+        Ok(())
+    }
+
+    /// Notes that they have run.
+    pub(super) fn end_pipeline(&mut self) -> Written {
+        self.running = None;
+        std::mem::take(&mut self.written)
+    }
+
+    /// The bytes of output that are not sent yet.
+    pub(super) fn unsent(&self) -> usize {
+        self.output.len()
+    }
+
+    /// Adds the reply to the current command. Waits if the client has too many unread replies.
+    pub(super) async fn put(&mut self, caller: &Caller, reply: &Reply) -> Result<(), Closed> {
+        let retryable = if caller.session.answers() { caller.retryable(reply)? } else { None };
+        self.put_verbatim(caller, retryable.as_ref().unwrap_or(reply)).await
+    }
+
+    /// The same, regardless of `listen.failure_replies`.
+    pub(super) async fn put_verbatim(&mut self, caller: &Caller, reply: &Reply) -> Result<(), Closed> {
+        if !caller.session.answers() {
+            return Ok(());
+        }
+        if is_failure(reply) && caller.shared.config.load().listen.close_on_failure {
+            return Err(Closed::Failed);
+        }
+        let most = caller.shared.config.load().limits.reply_buffer_bytes;
+        let mut is_slow_to_encode = false;
+        if !matches!(reply, Reply::Status(_) | Reply::Integer(_) | Reply::Null) {
+            let size = reply.size();
+            is_slow_to_encode = size > SLOW_REPLY_BYTES && !matches!(reply, Reply::Bulk(_));
+            if size > most {
+                return Err(Closed::LargeReply(size));
+            }
+            if self.output.len() + size > most {
+                self.send_down_to(caller, most - size).await?;
+            }
+        }
+        if is_slow_to_encode {
+            adapter::embedded::blocking(|| self.answer(caller, reply));
+        } else {
+            self.answer(caller, reply);
+        }
+        if self.is_due_for_count() {
+            self.count_output(caller).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds a reply, regardless of `CLIENT REPLY` and of the limits.
+    pub(super) fn answer(&mut self, caller: &Caller, reply: &Reply) {
+        self.encode(caller, reply);
+        if let Reply::Error(text) = reply {
+            self.written.errors += 1;
+            caller.shared.stats.by_kind.add(text);
+        }
+    }
+
+    /// Adds the header of an array whose elements follow one by one.
+    pub(super) fn begin_array(&mut self, length: usize) {
+        reply::header(b'*', length, &mut self.output);
+    }
+
+    /// Adds bytes that are not a reply.
+    pub(super) fn add_raw(&mut self, caller: &Caller, bytes: Bytes) {
+        caller.shared.stats.output_bytes.add(bytes.len() as u64);
+        if bytes.len() < output::LARGE {
+            self.output.open().extend_from_slice(&bytes);
+        } else {
+            self.output.push(bytes);
+        }
+    }
+
+    /// Adds pushes after the replies, since a push may invalidate a value that was just read. While the output is
+    /// large, pushes stay in the mailbox, where all receivers share one copy.
+    pub(super) fn deliver(&mut self, caller: &Caller) {
+        self.deliver_up_to(caller, LARGE);
+    }
+
+    /// Adds all pushes, because the next reply must follow them.
+    pub(super) fn deliver_all(&mut self, caller: &Caller) {
+        self.deliver_up_to(caller, usize::MAX);
+    }
+
+    fn deliver_up_to(&mut self, caller: &Caller, bytes: usize) {
+        while self.output.len() <= bytes
+            && let Some(push) = caller.client.mailbox.take()
+        {
+            if tracking::is_for(&push, caller.session.protocol) {
+                self.encode(caller, &push);
+            }
+        }
+    }
+
+    fn encode(&mut self, caller: &Caller, reply: &Reply) {
+        let before = self.output.len();
+        reply::encode(reply, caller.session.protocol, &mut self.output);
+        self.written.bytes += (self.output.len() - before) as u64;
+    }
+}

@@ -1,0 +1,118 @@
+//! A connection's access to the replicated data: proposals, read barriers, and the order between them.
+
+use adapter::{CommandBuffer, DatabaseKey, ReadCall, Reply, command};
+use bytes::Bytes;
+use conf::Consistency;
+use raft::{Handle, ReadError};
+
+use super::caller::Caller;
+use super::counts::Counts;
+use crate::blocked::Pop;
+use crate::resp::errors::RespError;
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Store {
+    /// The index of this pipeline's last committed write.
+    committed: Option<u64>,
+    /// The client has changed its subscriptions, and the log may not count them yet.
+    pub(super) has_resubscribed: bool,
+}
+
+impl Store {
+    /// Records that a write of this pipeline was committed.
+    pub(super) fn wrote(&mut self, caller: &mut Caller, index: u64) {
+        caller.session.wrote(index);
+        self.committed = Some(index);
+    }
+
+    /// Makes the next linearizable read wait for a full barrier.
+    pub(super) fn forget_write(&mut self) {
+        self.committed = None;
+    }
+
+    /// Waits until scripts and transactions count this client's subscriptions. One wait serves a whole pipeline.
+    pub(super) async fn await_subscriptions(&mut self, caller: &Caller) {
+        if std::mem::take(&mut self.has_resubscribed) {
+            Box::pin(caller.shared.pubsub.in_log.flushed()).await;
+        }
+    }
+
+    /// Proposes commands as one entry; one of them may be a blocking `pop`. Returns one reply for each command, or the
+    /// error that answers all of them.
+    pub(super) async fn propose(
+        &mut self,
+        caller: &mut Caller,
+        commands: CommandBuffer,
+        pop: Option<Box<Pop>>,
+    ) -> Result<Vec<Reply>, Reply> {
+        let count = commands.count() as usize;
+        self.await_subscriptions(caller).await;
+        let proposed = caller.shared.blocked.propose(commands, pop).await;
+        let committed = proposed.map_err(|error| error.reply())?;
+        let replies = committed.replies.len();
+        if replies != count {
+            tracing::error!(count, replies, "a group of commands got the wrong number of replies");
+            // The replies cannot be matched to the commands.
+            return Err(raft::ProposeError::Unknown.reply());
+        }
+        self.wrote(caller, committed.index);
+        Ok(committed.replies)
+    }
+
+    /// Waits until a read of the local storage satisfies the consistency level.
+    ///
+    /// After a write of the same pipeline, a linearizable read needs no quorum round, only that this node has applied
+    /// that write. The read had arrived before anything of the pipeline was proposed. So every write that was
+    /// acknowledged or observed before the read began precedes that write in the log, and the commit proves that the
+    /// leader was current. Later entries in the storage are committed too, so the read may see them.
+    pub(super) async fn barrier(&self, caller: &Caller, consistency: Consistency) -> Result<(), ReadError> {
+        let handle = &caller.shared.handle;
+        match self.committed {
+            Some(index) if consistency.is_linearizable() => {
+                handle.read_barrier(Consistency::Session, index).await
+            }
+            _ => handle.read_barrier(consistency, caller.session.seen).await,
+        }
+    }
+
+    /// Runs reads on one view, and tracks the `tracked` keys for the client. Returns one reply for each read, or the
+    /// error that answers all of them.
+    pub(super) async fn read_together(
+        &self,
+        caller: &mut Caller,
+        counts: &mut Counts,
+        calls: Vec<ReadCall>,
+        tracked: &[Bytes],
+    ) -> Result<Vec<Reply>, Reply> {
+        let (consistency, handle) = (caller.session.consistency, &caller.shared.handle);
+        let track =
+            || caller.shared.tracking.remember(caller.client.number, tracked.iter().map(|key| &key[..]));
+        self.barrier(caller, consistency).await.map_err(|error| error.reply())?;
+        track();
+        let mut outcomes = handle.adapter().read_together(calls.clone(), handle.now_ms()).await;
+        let due: Vec<DatabaseKey> =
+            outcomes.iter_mut().flat_map(|outcome| std::mem::take(&mut outcome.expired)).collect();
+        if consistency.removes_what_is_due() && !due.is_empty() {
+            expire(handle, &due).await?;
+            // The removal has dropped the keys from the tracking table.
+            track();
+            outcomes = handle.adapter().read_together(calls, 0).await;
+        }
+        caller.session.saw(handle.seen_upto());
+        outcomes.iter().for_each(|outcome| counts.add_lookups(outcome.lookups));
+        Ok(outcomes.into_iter().map(|outcome| outcome.reply).collect())
+    }
+}
+
+/// Removes expired keys through the log, and waits until the local storage has applied that.
+pub(super) async fn expire(handle: &Handle, keys: &[DatabaseKey]) -> Result<(), Reply> {
+    let index = match handle.propose(command::expire_due(keys)).await {
+        Ok(committed) => {
+            committed.replies.into_iter().find(Reply::is_error).map_or(Ok(committed.index), Err)?
+        }
+        Err(error) => return Err(error.reply()),
+    };
+    // The leader has applied the removal; a follower may not have.
+    handle.read_barrier(Consistency::Session, index).await.map_err(|error| error.reply())
+}

@@ -1,0 +1,54 @@
+//! Connects the subsystems to the sources of their events: the storage, other proxies, and scripts.
+
+use std::sync::Arc;
+
+use adapter::command::scripting;
+use raft::Handle;
+
+use super::Shared;
+use crate::cluster::respondent::Responder;
+use crate::front::sentinel;
+use crate::pubsub::storage_events::StorageEvents;
+use crate::replicas::Replicas;
+use crate::stats::script_calls::ScriptCalls;
+use crate::tracking::Tracking;
+
+/// Subscribes the subsystems that notify clients to the events of applied entries. Listeners are called in the order
+/// in which they were added.
+pub(super) fn listen_to_storage(
+    handle: &Handle,
+    tracking: &Arc<Tracking>,
+    replicas: &Arc<Replicas>,
+    events: StorageEvents,
+) {
+    let listeners = handle.adapter().listeners();
+    listeners.add(Arc::<Tracking>::clone(tracking));
+    listeners.add(Arc::<Replicas>::clone(replicas));
+    listeners.add(Arc::new(events));
+}
+
+/// Answers the requests of other members' proxies.
+pub(super) fn respond_to_proxies(shared: &Shared) {
+    shared.handle.proxies().respond_with(Arc::new(Responder {
+        eviction: Arc::downgrade(&shared.eviction),
+        backups: Arc::clone(&shared.backups),
+        subscriptions: Arc::clone(&shared.pubsub.here),
+        heard: Arc::default(),
+        in_log: Arc::downgrade(&shared.pubsub.in_log),
+        settings: Arc::downgrade(&shared.settings),
+        sentinel_address: sentinel::listener_address(&shared.config.load()).into(),
+        blocked: Arc::downgrade(&shared.blocked),
+    }));
+}
+
+/// Limits read-only scripts, and observes the commands that scripts call.
+pub(super) fn observe_scripts(shared: &Shared) {
+    let limits = &shared.config.load().limits;
+    scripting::limit_reads(limits.script_instructions, limits.script_memory as u64);
+    scripting::calls::observe(Arc::new(ScriptCalls {
+        stats: Arc::clone(&shared.stats),
+        monitors: Arc::clone(&shared.monitors),
+        clients: Arc::clone(&shared.clients),
+        denials: Arc::clone(&shared.users.denials),
+    }));
+}
