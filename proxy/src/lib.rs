@@ -31,7 +31,6 @@
 //! Nothing here knows how a write is committed: that is behind [`raft::Handle`]. Start reading at [`server::Server`],
 //! then [`connection::Connection`].
 
-mod age;
 pub mod audit;
 mod backup;
 mod blocked;

@@ -10,10 +10,10 @@ use conf::{ConfigError, Loaded};
 use raft::backup::Point;
 
 use super::catalog::{BACKUPS, BackupFile, Catalog, LOG, LogFile};
+use super::encryption::{self, Passphrase, SharedKey};
 use super::segment::{self, Segment};
 use super::store::Store;
 use super::{Error, Result, timeline};
-use crate::age::{self, Passphrase, SharedKey};
 
 /// More than the header of any backup, encrypted.
 const START_BYTES: u64 = 5 << 18;
@@ -74,7 +74,7 @@ impl Archive {
         snapshot.rewind().map_err(Error::of)?;
         let file = BackupFile { point: Point::of(&found.header).map_err(Error::of)?, time_ms };
         let mut upload = self.store.upload(&file.path(timeline), length)?;
-        let mut out = age::seal(&mut upload, self.passphrase.as_ref()).map_err(Error::of)?;
+        let mut out = encryption::seal(&mut upload, self.passphrase.as_ref()).map_err(Error::of)?;
         io::copy(&mut snapshot, &mut out).and_then(|_| out.finish()).map_err(Error::of)?;
         upload.complete().map(|()| file)
     }
@@ -83,15 +83,15 @@ impl Archive {
     pub(super) fn can_open(&self, timeline: &str, file: &BackupFile) -> Result<bool> {
         let (download, mut start) = (self.store.download(&file.path(timeline))?, Vec::new());
         download.take(START_BYTES).read_to_end(&mut start).map_err(Error::of)?;
-        let opened = age::open(Cursor::new(start), self.passphrase.as_ref()).ok();
+        let opened = encryption::open(Cursor::new(start), self.passphrase.as_ref()).ok();
         let header = opened.and_then(|mut stream| read_header(&mut stream).ok());
         Ok(header.is_some_and(|header| Point::of(&header) == Ok(file.point)))
     }
 
     /// The content of a file, decrypted.
     pub(super) fn read(&self, path: &str) -> Result<Box<dyn Read + Send>> {
-        match age::open(self.store.download(path)?, self.passphrase.as_ref()) {
-            Err(age::AgeError::Encrypted) => {
+        match encryption::open(self.store.download(path)?, self.passphrase.as_ref()) {
+            Err(encryption::AgeError::Encrypted) => {
                 Err(Error(format!("{path} is encrypted: set backup.passphrase_file")))
             }
             opened => opened.map_err(Error::because(path)),
@@ -100,15 +100,16 @@ impl Archive {
 
     pub(super) fn put_segment(&self, path: &str, before: Point, offset_ms: i64, frames: &[u8]) -> Result<()> {
         let mut bytes = Vec::new();
-        let mut out = match (&self.passphrase, self.log_key.get()) {
-            (None, _) => Ok(age::Output::Plain(&mut bytes)),
-            (Some(_), Some(key)) => key.seal(&mut bytes),
-            (Some(passphrase), None) => {
-                SharedKey::new(passphrase).and_then(|key| self.log_key.get_or_init(|| key).seal(&mut bytes))
-            }
+        segment::write(&mut bytes, before, offset_ms, frames).map_err(Error::of)?;
+        if let Some(passphrase) = &self.passphrase {
+            let key = match self.log_key.get() {
+                Some(key) => key,
+                None => SharedKey::new(passphrase)
+                    .map(|key| self.log_key.get_or_init(|| key))
+                    .map_err(Error::of)?,
+            };
+            bytes = key.seal(&bytes).map_err(Error::because("the log cannot be encrypted"))?;
         }
-        .map_err(Error::of)?;
-        segment::write(&mut out, before, offset_ms, frames).and_then(|()| out.finish()).map_err(Error::of)?;
         self.store.put(path, bytes)
     }
 

@@ -5,6 +5,7 @@
 //! | [`store`], [`s3`] | the destination: a directory or a bucket |
 //! | [`catalog`] | what the names of its files say: backups, log, gaps, and what has expired |
 //! | [`segment`] | the format of an archived part of the log |
+//! | [`encryption`] | files that are encrypted with a passphrase |
 //! | [`archive`] | the destination with its passphrase |
 //! | [`timeline`] | which directory of the destination belongs to this cluster |
 //! | [`scheduler`] | what runs on a node: [`full`] backups and the [`log`] on the leader |
@@ -16,6 +17,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod catalog;
+pub(crate) mod encryption;
 mod full;
 mod log;
 pub(crate) mod reader;

@@ -24,7 +24,7 @@ use super::failure::Failure;
 use super::flags::read_passphrase;
 use super::inspect::Report;
 use super::{private, stop, stream};
-use crate::age;
+use crate::backup::encryption;
 use checked::Checked;
 
 /// How long the node may take for one answer; it answers a piece that is not written yet after a second.
@@ -48,8 +48,8 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let passphrase = read_passphrase(args)?;
     let mut client = connect(args)?;
     let mut file = make_unfinished(&path)?;
-    let mut output =
-        age::seal(file.as_file_mut(), passphrase.as_ref()).map_err(Failure::because(path.display()))?;
+    let mut output = encryption::seal(file.as_file_mut(), passphrase.as_ref())
+        .map_err(Failure::because(path.display()))?;
     let index = receive(&mut client, &mut output, &path.display())?;
     output.finish().map_err(Failure::because(path.display()))?;
     file.as_file().sync_all().map_err(Failure::because(path.display()))?;
@@ -74,7 +74,7 @@ fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     let passphrase = read_passphrase(args)?;
     let mut client = connect(args)?;
     let cannot = || format!("cannot write {NAME_OF_OUTPUT}");
-    let output = age::seal(std::io::stdout(), passphrase.as_ref());
+    let output = encryption::seal(std::io::stdout(), passphrase.as_ref());
     let mut output = output.map_err(Failure::because(cannot()))?;
     let mut checked = Checked::new(&mut output);
     let received = receive(&mut client, &mut checked, &NAME_OF_OUTPUT);

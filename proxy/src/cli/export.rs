@@ -12,7 +12,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use super::failure::Failure;
 use super::flags::{json, login, passphrase, read_passphrase};
 use super::{backup, private, stream};
-use crate::age::Passphrase;
+use crate::backup::encryption::Passphrase;
 
 const BUFFER: usize = 256 * 1024;
 

@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, ArgMatches, value_parser};
 
 use super::exposed;
 use super::failure::Failure;
-use crate::age::Passphrase;
+use crate::backup::encryption::Passphrase;
 
 /// `--json`
 pub(super) fn json() -> Arg {

@@ -13,8 +13,8 @@ use super::failure::Failure;
 use super::flags::read_passphrase;
 use super::inspect::WITHOUT_QUORUM;
 use super::{private, settings, stream};
-use crate::age::Passphrase;
 use crate::audit::{Audit, Kind};
+use crate::backup::encryption::Passphrase;
 
 /// Checks the backup whole, then makes the directory.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use adapter::snapshot::{Survey, survey};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::failure::Failure;
-use crate::age::{self, Passphrase};
+use crate::backup::encryption::{self, Passphrase};
 
 /// A bar for bytes; none is drawn where standard error is no terminal. Without a length it only counts.
 pub(super) fn bar(what: &'static str, length: Option<u64>) -> ProgressBar {
@@ -28,7 +28,7 @@ pub(super) fn bar(what: &'static str, length: Option<u64>) -> ProgressBar {
 /// What a snapshot file holds, decrypted if it was encrypted with this.
 pub(super) fn open(path: &Path, passphrase: Option<&Passphrase>) -> Result<Box<dyn Read + Send>, Failure> {
     let file = File::open(path).map_err(Failure::because(path.display()))?;
-    age::open(file, passphrase).map_err(Failure::because(path.display()))
+    encryption::open(file, passphrase).map_err(Failure::because(path.display()))
 }
 
 /// A whole and undamaged snapshot file: what it holds, and how long it is. Anything else is an error that says what

@@ -6,9 +6,9 @@ use std::path::Path;
 use clap::ArgMatches;
 use tempfile::NamedTempFile;
 
-use crate::age;
 use crate::backup::archive::Archive;
 use crate::backup::catalog::Catalog;
+use crate::backup::encryption;
 use crate::backup::replay::{self, Target};
 use crate::cli::inspect::Report;
 use crate::cli::{Failure, backup, stop, stream};
@@ -46,7 +46,8 @@ pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Re
     stop::exit_after(move || drop(std::fs::remove_dir_all(interrupted)))?;
     let file = NamedTempFile::new_in(&scratch).map_err(Failure::because(&cannot))?;
     let passphrase = archive.passphrase.as_ref();
-    let mut out = age::seal(BufWriter::new(file.as_file()), passphrase).map_err(Failure::because(&cannot))?;
+    let mut out =
+        encryption::seal(BufWriter::new(file.as_file()), passphrase).map_err(Failure::because(&cannot))?;
     replay::export((archive, catalog), (base, target), scratch.path(), &mut out)?;
     out.finish().and_then(|()| file.as_file().sync_all()).map_err(Failure::because(&cannot))?;
 

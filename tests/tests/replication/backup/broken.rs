@@ -85,10 +85,10 @@ fn an_encrypted_backup_is_opened_by_its_passphrase_alone_and_nothing_is_made_of_
         assert!(!at("data").exists(), "something was made from a broken backup");
     };
     broken(&whole, "wrong", "the passphrase is wrong");
-    broken(&whole[..whole.len() - 1], "right", "the encrypted file is damaged at piece");
+    broken(&whole[..whole.len() - 1], "right", "the encrypted file is corrupt or truncated at chunk");
     let mut changed = whole.clone();
     changed[whole.len() / 2] ^= 1;
-    broken(&changed, "right", "the encrypted file is damaged at piece");
+    broken(&changed, "right", "the encrypted file is corrupt or truncated at chunk");
     broken(b"KRSNAP", "right", "it is not encrypted, though a passphrase is given");
     let restored = with_passphrase(restoring(&file), &at("right"));
     assert!(restored.status.success(), "{}", complaint(&restored));
