@@ -29,12 +29,12 @@ impl AuditFile {
     /// Adds a line, in the file that has the name now.
     pub(super) fn append(&mut self, line: &[u8]) -> io::Result<()> {
         if !self.file.is_in_place() {
-            tracing::warn!(file = %self.path.display(), "the audit log was moved or removed: a new file is begun");
+            tracing::warn!(file = %self.path.display(), "the audit log was moved or removed: starting a new file");
             self.file = open(&self.path, self.syncs)?;
         }
         if let Err(error) = self.file.make_room(line.len() as u64, self.bounds) {
             // Rather too long than lost.
-            tracing::warn!(%error, file = %self.path.display(), "the audit log cannot be put aside");
+            tracing::warn!(%error, file = %self.path.display(), "the audit log cannot be rotated");
         }
         self.file.write(line)
     }
@@ -77,9 +77,11 @@ fn open(path: &Path, syncs: bool) -> io::Result<LogFile> {
 fn close(path: &Path, mode: u32) {
     let file = path.display();
     match fs::set_permissions(path, Permissions::from_mode(mode & !NOT_FOR_OTHERS)) {
-        Ok(()) => tracing::warn!(%file, "the audit log was open to others, and is not any more"),
+        Ok(()) => {
+            tracing::warn!(%file, "the audit log was accessible to other users; its permissions are now restricted")
+        }
         Err(error) => {
-            tracing::warn!(%error, %file, "the audit log is open to others, and cannot be closed to them")
+            tracing::warn!(%error, %file, "the audit log is accessible to other users, and chmod failed")
         }
     }
 }

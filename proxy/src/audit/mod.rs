@@ -120,7 +120,7 @@ impl Audit {
         if let Some(inner) = &self.0
             && !inner.writer.flush(PATIENCE)
         {
-            tracing::error!("the last lines of the audit log are lost: its file does not take them");
+            tracing::error!("the last lines of the audit log are lost: they cannot be written to its file");
         }
     }
 }

@@ -145,7 +145,7 @@ impl Thread {
         if self.state.fails.load(Ordering::Relaxed) {
             self.set_fails(false);
             self.complained = None;
-            tracing::info!("the audit log is written again");
+            tracing::info!("the audit log is writable again");
         }
         for record in records {
             metrics::counter!("raft_proxy_audit_lines_total", "event" => record.event.name()).increment(1);

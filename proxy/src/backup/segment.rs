@@ -70,7 +70,7 @@ impl Segment {
         let is_consecutive =
             entries.iter().zip(file.first..).all(|(entry, index)| entry.log_id.index == index);
         if !is_consecutive || entries.iter().fold(before, Point::after) != file.last {
-            return Err(Error::of("its entries are not those that its name says"));
+            return Err(Error::of("its entries do not match its name"));
         }
         Ok(Self { before, offset_ms, entries })
     }

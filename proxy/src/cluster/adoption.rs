@@ -34,7 +34,7 @@ const TOKEN_BITS: u32 = 48;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AdoptionError {
     /// Whoever did it is gone.
-    #[error("it was broken off")]
+    #[error("it was interrupted")]
     BrokenOff,
     /// There is nothing to give up.
     #[error("no data is being adopted")]
@@ -43,7 +43,7 @@ pub enum AdoptionError {
     #[error("this node's storage is of kind {0}: there is nothing to adopt")]
     NothingToAdopt(String),
     /// Somebody gave it up.
-    #[error("it was given up")]
+    #[error("it was aborted")]
     GivenUp,
     /// The storage cannot be read, or not be handed over.
     #[error(transparent)]
@@ -94,8 +94,8 @@ fn start(handle: Handle) -> watch::Receiver<Option<End>> {
     tokio::spawn(async move {
         let result = adopt(&handle).await;
         match &result {
-            Ok(()) => tracing::info!("the storage's data is adopted"),
-            Err(error) => tracing::error!(%error, "the storage's data is not adopted"),
+            Ok(()) => tracing::info!("the storage's data was adopted"),
+            Err(error) => tracing::error!(%error, "the storage's data was not adopted"),
         }
         ended.send_replace(Some(result));
     });
@@ -114,7 +114,7 @@ pub(crate) async fn resume(adoption: Arc<Adoption>, handle: Handle) {
         }
     };
     if begun {
-        tracing::info!("the adoption of the storage's data goes on");
+        tracing::info!("resuming the adoption of the storage's data");
         // It has been logged.
         let _ = adoption.run(&handle).await;
     }
@@ -134,7 +134,7 @@ async fn adopt(handle: &Handle) -> End {
         match state(handle).await {
             Ok(Some(state)) if state.token == token && state.complete => break,
             Ok(_) => return Err(AdoptionError::GivenUp),
-            Err(error) => tracing::warn!(%error, "adopting waits for the cluster"),
+            Err(error) => tracing::warn!(%error, "the adoption is waiting for the cluster"),
         }
         sleep(RETRY).await;
     }
@@ -176,7 +176,7 @@ async fn hand_over(source: &dyn ImportSource) -> Result<(), ImportError> {
     loop {
         match source.hand_over().await {
             Err(error @ ImportError::Unreachable(_)) => {
-                tracing::warn!(%error, "all data is in the log; its storage is waited for");
+                tracing::warn!(%error, "all data is in the log; waiting for the storage");
                 sleep(NEWS).await;
             }
             handed => return handed,
@@ -227,7 +227,7 @@ async fn propose(handle: &Handle, command: impl Fn() -> CommandBuffer) -> End {
                 return Err(AdoptionError::Propose(error));
             }
             Err(error @ (ProposeError::Unknown | ProposeError::NoLeader | ProposeError::Busy)) => {
-                tracing::debug!(%error, "adopting waits for the cluster");
+                tracing::debug!(%error, "the adoption is waiting for the cluster");
                 sleep(RETRY).await;
             }
         }

@@ -210,7 +210,7 @@ impl Reloader {
             Ok(newer)
         });
         let newer = newer.inspect_err(|error| {
-            tracing::error!(%error, "the configuration was not reloaded: the node goes on with what it has");
+            tracing::error!(%error, "the configuration was not reloaded: the node keeps its current configuration");
         })?;
         let mut next = loaded.clone();
         let changes = next.reload(newer);
@@ -247,7 +247,7 @@ impl Reloader {
             if !stronger.is_empty() {
                 tracing::warn!(
                     options = stronger.join(", "),
-                    "what is in the file is overridden at the next start"
+                    "options in the file will be overridden at the next start"
                 );
             }
         }

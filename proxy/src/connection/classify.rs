@@ -17,7 +17,7 @@ pub(super) const READ: &str = "raft.read";
 
 /// A script's permissions are checked where the log is applied.
 const NOT_AT_A_LEVEL: Stop = Stop::text(
-    "NOPERM only users who may do everything call scripts by RAFT.READ; without it the script is linearizable",
+    "NOPERM only unrestricted users may call scripts with RAFT.READ; without it the script is linearizable",
 );
 
 /// How a command runs.

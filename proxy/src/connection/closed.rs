@@ -7,25 +7,25 @@ use crate::resp::ProtocolError;
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Closed {
-    #[error("the client has closed it")]
+    #[error("the client closed it")]
     ByClient,
     #[error("the client closed it while the process was stalled")]
     Abandoned,
     #[error("it was asked to close")]
     Asked,
-    #[error("its user was removed, or may not hear any more what it is subscribed to")]
+    #[error("its user was removed, or lost the permission for a subscribed channel")]
     NoUser,
     #[error("it sent an HTTP request")]
     Http,
-    #[error("the cluster had no answer for it")]
+    #[error("the cluster could not serve its request")]
     Failed,
     #[error("it was idle for too long")]
     Idle,
-    #[error("it had sent no command, and another one needed its place")]
+    #[error("it had sent no command, and another connection needed its slot")]
     MadeRoom,
-    #[error("it has not proved in time who it is")]
+    #[error("it did not authenticate in time")]
     Unproven,
-    #[error("there are too many, and it is not for administration")]
+    #[error("max_clients is reached, and the command is not administrative")]
     TooMany,
     #[error("{0}")]
     Replication(String),

@@ -185,7 +185,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
         if !must_speak && self.socket.unsent() == 0 {
             self.heard = Instant::now();
         } else if self.heard.elapsed() > TIMEOUT {
-            return Err(Closed::Replication(format!("no sign of life for {} s", TIMEOUT.as_secs())));
+            return Err(Closed::Replication(format!("no response for {} s", TIMEOUT.as_secs())));
         }
         let is_due = self.kept_alive.elapsed() >= KEEP_ALIVE;
         if is_due {

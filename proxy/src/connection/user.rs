@@ -55,7 +55,7 @@ impl Caller {
         let (has_caught_up, changes) = (users.has_caught_up(), users.changes());
         let patience = shared.config.load().raft.request_timeout;
         let table = users.once_loaded(patience).await.map_err(|error| {
-            tracing::warn!(?error, "the users cannot be read, so nobody is served");
+            tracing::warn!(?error, "the users cannot be read, so the connection is closed");
             Closed::NoUser
         })?;
         let who = if self.session.is_provisional {

@@ -101,7 +101,7 @@ fn cluster_id(given: &[u8]) -> Outcome<String> {
         std::str::from_utf8(given).ok().zip(option).map(|(text, option)| (option.set)(&mut config, text));
     match set {
         Some(Ok(())) if !config.cluster.id.is_empty() => Ok(config.cluster.id),
-        _ => Err(Stop::text("ERR invalid cluster id: it has up to 64 letters, digits, - and _")),
+        _ => Err(Stop::text("ERR invalid cluster id: use up to 64 letters, digits, - and _")),
     }
 }
 

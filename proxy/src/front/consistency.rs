@@ -80,9 +80,7 @@ pub(crate) fn leveled(args: &[&[u8]]) -> Outcome<Leveled> {
         return Ok(Leveled { consistency, before, spec: inner.spec });
     }
     let name = inner.spec.name_under(inner.parent);
-    Err(Stop::say(format!(
-        "ERR RAFT.READ is for commands that read data and write none, '{name}' is no such command"
-    )))
+    Err(Stop::say(format!("ERR RAFT.READ accepts only read-only data commands, and '{name}' is not one")))
 }
 
 fn consistency(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
@@ -115,7 +113,7 @@ fn patience(given: &[u8]) -> Outcome<Duration> {
 
 async fn wait_for_token(context: &mut Context<'_>, token: &[u8], ms: &[u8]) -> Outcome<Reply> {
     let token =
-        number(token).map_err(|_| Stop::text("ERR a token is a number that RAFT.TOKEN has answered"))?;
+        number(token).map_err(|_| Stop::text("ERR a token must be a number returned by RAFT.TOKEN"))?;
     let patience = patience(ms)?;
     // Also if it takes too long: what the session reads from here on is not to be older.
     context.session.seen = context.session.seen.max(token);

@@ -57,8 +57,8 @@ pub(super) fn require_version(shared: &Shared, version: u16) -> Outcome<()> {
         return Ok(());
     }
     Err(Stop::say(format!(
-        "ERR this command is there once the cluster version is {version} or later: upgrade all nodes, then call \
-         RAFT.CLUSTER VERSION FINALIZE"
+        "ERR this command is not available until the cluster version is {version} or later: upgrade all nodes, \
+         then call RAFT.CLUSTER VERSION FINALIZE"
     )))
 }
 

@@ -17,12 +17,12 @@ use crate::users::Who;
 
 /// While a program may be put back in place that knows of none.
 const NOT_YET_KEPT: Stop = Stop::text(
-    "ERR there are no scripts and no sessions until the cluster version is 3 or later: upgrade all nodes, then call \
+    "ERR scripts and sessions are not available until the cluster version is 3 or later: upgrade all nodes, then call \
      RAFT.CLUSTER VERSION FINALIZE",
 );
 
 const NOT_YET_WAITING: Stop = Stop::text(
-    "ERR no command waits until the cluster version is 3 or later: upgrade all nodes, then call \
+    "ERR blocking commands are not available until the cluster version is 3 or later: upgrade all nodes, then call \
      RAFT.CLUSTER VERSION FINALIZE",
 );
 

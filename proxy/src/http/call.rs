@@ -85,7 +85,7 @@ impl Call {
     /// The body, which must be JSON of this form.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         serde_json::from_slice(&self.body)
-            .map_err(|error| Failure::bad(format!("the body is not what it must be: {error}")))
+            .map_err(|error| Failure::bad(format!("the body is invalid: {error}")))
     }
 
     /// The names of the arguments behind the question mark.

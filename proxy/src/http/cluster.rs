@@ -119,7 +119,7 @@ pub(super) fn is_replacement(call: &Call) -> bool {
 
 fn member_id(call: &Call) -> Result<u64, Failure> {
     let id = call.argument("id").and_then(|id| id.parse().ok());
-    id.ok_or_else(|| Failure::bad("id must be the number of a member"))
+    id.ok_or_else(|| Failure::bad("id must be the id of a member"))
 }
 
 async fn changed(shared: &Shared, change: Change) -> Result<Answer, Failure> {

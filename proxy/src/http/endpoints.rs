@@ -29,13 +29,13 @@ struct Endpoint {
 
 /// All of them.
 const ENDPOINTS: &[Endpoint] = &[
-    Endpoint { path: "/", method: "GET", arguments: &[], command: &[], about: "what can be asked" },
+    Endpoint { path: "/", method: "GET", arguments: &[], command: &[], about: "the list of endpoints" },
     Endpoint {
         path: "/livez",
         method: "GET",
         arguments: &["verbose"],
         command: &[],
-        about: "200 while the process works",
+        about: "200 while the process is alive",
     },
     Endpoint {
         path: "/readyz",
@@ -49,21 +49,21 @@ const ENDPOINTS: &[Endpoint] = &[
         method: "GET",
         arguments: &[],
         command: &[],
-        about: "how this node is, and its cluster",
+        about: "the status of this node and its cluster",
     },
     Endpoint {
         path: "/cluster/members",
         method: "GET",
         arguments: &[],
         command: &[],
-        about: "the members, each asked how it is",
+        about: "the members, with the status that each reports",
     },
     Endpoint {
         path: "/cluster/members",
         method: "POST",
         arguments: &[],
         command: &["RAFT.NODE", "ADD"],
-        about: "adds a node, or puts it in the place of another",
+        about: "adds a node, or replaces another with it",
     },
     Endpoint {
         path: "/cluster/members",
@@ -105,7 +105,7 @@ const ENDPOINTS: &[Endpoint] = &[
         method: "GET",
         arguments: &[],
         command: &[],
-        about: "all links between the members, and what follows from them",
+        about: "all links between the members, and the resulting health",
     },
     Endpoint {
         path: "/metrics",
@@ -133,14 +133,14 @@ const ENDPOINTS: &[Endpoint] = &[
         method: "GET",
         arguments: &[],
         command: &[],
-        about: "what is logged, by target",
+        about: "the log levels, by target",
     },
     Endpoint {
         path: "/log-level",
         method: "PUT",
         arguments: &[],
         command: &["CONFIG", "SET"],
-        about: "changes what is logged",
+        about: "changes the log levels",
     },
     Endpoint { path: "/ui", method: "GET", arguments: &[], command: &[], about: "the web console" },
     Endpoint {
@@ -227,7 +227,7 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer
         (_, "/cluster/events") => node(state).and_then(|_| state.timeline.answer()),
         (_, "/ui/state") => console::view::answer(node(state)?, &state.timeline, call).await,
         (_, other) => console::assets::find(&call.path)
-            .ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("there is nothing at {other}"))),
+            .ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("there is no endpoint {other}"))),
     }
 }
 
@@ -242,7 +242,7 @@ fn find(call: &Call) -> Result<&'static Endpoint, Failure> {
     }
     let allowed: Vec<&str> = there().map(|endpoint| endpoint.method).collect();
     Err(if allowed.is_empty() {
-        Failure::new(StatusCode::NOT_FOUND, format!("there is nothing at {path}; GET / lists what there is"))
+        Failure::new(StatusCode::NOT_FOUND, format!("there is no endpoint {path}; GET / lists the endpoints"))
     } else {
         Failure::method(call.method.as_str(), path, &allowed.join(", "))
     })
@@ -251,7 +251,10 @@ fn find(call: &Call) -> Result<&'static Endpoint, Failure> {
 /// The node, or that there is none yet.
 fn node(state: &State) -> Result<&Arc<Shared>, Failure> {
     state.node.get().ok_or_else(|| {
-        Failure::new(StatusCode::SERVICE_UNAVAILABLE, "this node is starting: it waits for the other members")
+        Failure::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this node is starting and waiting for the other members",
+        )
     })
 }
 

@@ -122,7 +122,7 @@ impl Http {
             served = self.answer_all(stream, peer, &slot) => if let Err(error) = served {
                 tracing::debug!(%error, %peer, "an HTTP connection ended early");
             },
-            () = slot.given_up() => tracing::debug!(%peer, "an idle HTTP connection made room for another"),
+            () = slot.given_up() => tracing::debug!(%peer, "an idle HTTP connection was closed to free its slot"),
         }
     }
 

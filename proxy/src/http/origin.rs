@@ -23,16 +23,16 @@ static FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 pub(super) fn check(config: &ClusterConfig, call: &Call, trusted: bool) -> Result<(), Failure> {
     let (headers, hosts) = (&call.headers, hosts(call));
     if let Some(site) = texts(headers, &FETCH_SITE).find(|site| !matches!(site, &"same-origin" | &"none")) {
-        return Err(forbidden(format!("a change is not taken from a web page (Sec-Fetch-Site: {site})")));
+        return Err(forbidden(format!("changes are not accepted from a web page (Sec-Fetch-Site: {site})")));
     }
     if let Some(origin) = texts(headers, &ORIGIN).find(|origin| !hosts.iter().any(|host| is_of(origin, host)))
     {
-        return Err(forbidden(format!("a change is not taken from a web page of {origin:?}")));
+        return Err(forbidden(format!("changes are not accepted from a web page of {origin:?}")));
     }
     if let Some(host) = hosts.iter().find(|host| !trusted && !is_known(config, name(host))) {
         return Err(forbidden(format!(
-            "a change is not taken under the name {host:?}: use an address, localhost, or a name that advertise.raft, \
-             advertise.resp or cluster.members has"
+            "changes are not accepted under the host name {host:?}: use an address, localhost, or a name that \
+             advertise.raft, advertise.resp or cluster.members has"
         )));
     }
     let is_json = |text: &str| {

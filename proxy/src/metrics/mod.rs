@@ -43,9 +43,9 @@ pub fn registry() -> Arc<Registry> {
 pub fn install() -> Arc<Registry> {
     let registry = registry();
     if metrics::set_global_recorder(Arc::clone(&registry)).is_err() {
-        tracing::debug!("metrics are recorded already");
+        tracing::debug!("a metrics recorder is already installed");
     } else if let Err(error) = registry.exporter.start_upkeep() {
-        tracing::error!(%error, "the upkeep of metrics cannot start, so samples use memory until each scrape");
+        tracing::error!(%error, "the metrics maintenance thread cannot start, so samples use memory until each scrape");
     }
     metrics::gauge!("raft_proxy_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1);
     metrics::gauge!("process_start_time_seconds").set(unix_time().as_secs_f64());

@@ -163,7 +163,7 @@ async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) 
         };
         let answers = answer.ok().and_then(|answer| postcard::from_bytes::<Vec<Answer>>(&answer).ok());
         let Some(answers) = answers.filter(|answers| answers.len() == count) else {
-            tracing::debug!(member, count, "a member has not answered about Pub/Sub");
+            tracing::debug!(member, count, "a member did not answer a Pub/Sub request");
             queue.lost.increment(count as u64);
             queue.give_up();
             drop(askers);

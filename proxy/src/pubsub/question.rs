@@ -73,7 +73,7 @@ impl Heard {
     /// Does what a member asks for, and answers it; with nothing if that is malformed, or comes too late.
     pub fn answer(&self, subscriptions: &Subscriptions, from: NodeId, question: &[u8]) -> Bytes {
         let Ok(Question { process, number, calls }) = postcard::from_bytes(question) else {
-            tracing::warn!(from, "a member's question about Pub/Sub is malformed");
+            tracing::warn!(from, "a member's Pub/Sub request is malformed");
             return Bytes::new();
         };
         // Held until all is done: the next question must not overtake this one.

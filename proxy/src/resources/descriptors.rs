@@ -101,7 +101,7 @@ impl Descriptors {
                 limit,
                 asked = asked.limits.max_clients,
                 max_clients = clients,
-                "limits.max_clients is lowered to what the limit of open files allows, less what files and peers need"
+                "limits.max_clients is lowered to what the limit of open files allows, minus files and peers"
             );
         }
         if asked.storage.max_open_files > files {

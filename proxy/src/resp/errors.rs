@@ -114,9 +114,7 @@ impl RespError for ChangeError {
             Self::Busy(change) => format!("ERR a membership change is in progress: {change}").into(),
             Self::Refused(reason) | Self::Unreachable(reason) => format!("ERR {reason}").into(),
             Self::Unknown => NOT_COMMITTED.into(),
-            Self::GoesOn(reason) => {
-                format!("ERR the change goes on, but is not finished yet: {reason}").into()
-            }
+            Self::GoesOn(reason) => format!("ERR the change is still in progress: {reason}").into(),
             Self::TransferTimedOut => "ERR transfer timed out".into(),
             Self::DifferentLeader => "ERR different node elected leader".into(),
             Self::StandAlone => "ERR this node runs without a cluster (cluster.enabled = false)".into(),
@@ -143,7 +141,7 @@ impl RespError for TakeError {
     fn text(&self) -> Cow<'static, str> {
         match self {
             Self::Read(error) => error.text(),
-            Self::Behind => "ERR the storage is being rebuilt; ask again later, or another node".into(),
+            Self::Behind => "ERR the storage is being rebuilt; retry later or on another node".into(),
             Self::Busy => format!("BUSY {MOST} snapshots are already being read").into(),
             Self::Unknown => format!(
                 "ERR there is no such snapshot; its connection was closed, or it was not read for {} seconds",

@@ -107,7 +107,7 @@ impl Server {
         if tokio::time::timeout(drain, drained).await.is_ok() {
             return true;
         }
-        tracing::warn!(connections = self.clients(), "connections are closed before they have finished");
+        tracing::warn!(connections = self.clients(), "closing connections that did not drain in time");
         self.shared.clients.ask_all(Directive::Close);
         false
     }
@@ -168,7 +168,7 @@ impl Server {
         let local = match prepare(&stream).and_then(|()| stream.local_addr()) {
             Ok(local) => local,
             Err(error) => {
-                tracing::debug!(%error, %address, "a connection was gone before it was served");
+                tracing::debug!(%error, %address, "a connection was closed before it was served");
                 return;
             }
         };

@@ -71,7 +71,7 @@ fn level(name: &str) -> Result<LevelFilter, Expected> {
     // An empty one would be read as `error`.
     let level: LevelFilter = if name.is_empty() { None } else { name.parse().ok() }.ok_or_else(wanted)?;
     if level > STATIC_MAX_LEVEL {
-        let below = format!("{WANTED}; what is below {STATIC_MAX_LEVEL} is compiled out of this program");
+        let below = format!("{WANTED}; levels below {STATIC_MAX_LEVEL} are compiled out of this binary");
         return Err(below.into());
     }
     Ok(level)

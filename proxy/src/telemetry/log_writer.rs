@@ -165,7 +165,7 @@ impl Thread {
         self.shared.waiting.fetch_sub(line.len(), Ordering::AcqRel);
         let lost = self.shared.lost.swap(0, Ordering::Relaxed);
         if lost > 0 {
-            tracing::warn!(lost, "log lines are lost: they came faster than they could be written");
+            tracing::warn!(lost, "log lines were dropped: they arrived faster than they could be written");
         }
     }
 
@@ -175,7 +175,7 @@ impl Thread {
         if self.complained.is_none_or(|at| at.elapsed() >= COMPLAINT_INTERVAL) {
             self.complained = Some(Instant::now());
             // Nobody is left to tell if standard error is gone too.
-            let _ = writeln!(io::stderr(), "raft-proxy: the log cannot be written as it should: {error}");
+            let _ = writeln!(io::stderr(), "raft-proxy: the log cannot be written or rotated: {error}");
         }
     }
 }

@@ -98,7 +98,7 @@ fn bounds(log: &Log) -> Bounds {
 fn log_panics() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        tracing::error!(%panic, "the process ends: a bug");
+        tracing::error!(%panic, "the process exits because of a bug");
         print(panic);
     }));
 }

@@ -66,7 +66,7 @@ impl<S: Subscriber> Layer<S> for Repeated {
             seen.entry(metadata.callsite()).or_insert_with(|| Seen::new(now)).next(now)
         };
         if let Some(left_out @ 1..) = next {
-            tracing::info!(left_out, of = metadata.target(), "lines like the next one were left out");
+            tracing::info!(left_out, of = metadata.target(), "lines like the next one were suppressed");
         }
         next.is_some()
     }

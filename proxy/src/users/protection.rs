@@ -20,8 +20,8 @@ pub(crate) const DENIED: &str = "DENIED Redis is running in protected mode becau
     accepting connections from the outside.";
 
 /// What a client from another machine is told that asks for a change while no password is set.
-pub(crate) const CHANGES_DENIED: &str = "no password is set (listen.password): changes of the cluster and of its configuration are taken from this machine \
-     only";
+pub(crate) const CHANGES_DENIED: &str = "no password is set (listen.password): changes to the cluster and its \
+     configuration are accepted from this machine only";
 
 /// Whether a connection is not to be served. `is_open`: everybody is `default` without a password.
 pub(crate) fn denies(config: &ClusterConfig, is_open: bool, peer: SocketAddr, local: SocketAddr) -> bool {

@@ -96,19 +96,19 @@ async fn what_is_no_level_changes_nothing_and_is_told() {
         ),
         (
             "RAFT.READ eventual SET k v",
-            "-ERR RAFT.READ is for commands that read data and write none, 'set' is no such command\r\n",
+            "-ERR RAFT.READ accepts only read-only data commands, and 'set' is not one\r\n",
         ),
         (
             "RAFT.READ eventual PING",
-            "-ERR RAFT.READ is for commands that read data and write none, 'ping' is no such command\r\n",
+            "-ERR RAFT.READ accepts only read-only data commands, and 'ping' is not one\r\n",
         ),
         (
             "RAFT.READ eventual RAFT.READ eventual GET k",
-            "-ERR RAFT.READ is for commands that read data and write none, 'raft.read' is no such command\r\n",
+            "-ERR RAFT.READ accepts only read-only data commands, and 'raft.read' is not one\r\n",
         ),
         (
             "RAFT.READ eventual CLIENT ID",
-            "-ERR RAFT.READ is for commands that read data and write none, 'client|id' is no such command\r\n",
+            "-ERR RAFT.READ accepts only read-only data commands, and 'client|id' is not one\r\n",
         ),
     ] {
         client.ask(format!("{call}\r\n"), reply).await;
@@ -196,7 +196,7 @@ async fn a_token_that_was_waited_for_is_the_sessions_own() {
     reader.ask("RAFT.WAIT 3 20\r\n", "-TIMEOUT this node has not applied index 3 yet\r\n").await;
     reader.ask("RAFT.READ session GET a\r\n", "$1\r\n1\r\n").await;
     assert_eq!(*server.service.barriers.lock().unwrap(), [(Consistency::Session, 3)]);
-    let no_token = "-ERR a token is a number that RAFT.TOKEN has answered\r\n";
+    let no_token = "-ERR a token must be a number returned by RAFT.TOKEN\r\n";
     reader.ask("RAFT.WAIT x 1\r\n", no_token).await;
     reader.ask("RAFT.WAIT -1 1\r\n", no_token).await;
     reader.ask("RAFT.WAIT 1 x\r\n", "-ERR timeout is not an integer or out of range\r\n").await;

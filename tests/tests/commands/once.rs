@@ -48,10 +48,7 @@ fn a_lost_reply_is_given_again_by_every_node_also_after_failovers_snapshots_and_
                 ("MULTI", "+OK"),
                 ("INCR n", "+QUEUED"),
                 ("INCR n", "+QUEUED"),
-                (
-                    &once("3 EXEC"),
-                    "-ERR sequence number is that of another transaction, or of another command",
-                ),
+                (&once("3 EXEC"), "-ERR sequence number was already used for another transaction or command"),
             ]);
         }
         let mut client = Client::connect(cluster.ports()[0]);

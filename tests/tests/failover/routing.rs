@@ -205,7 +205,7 @@ fn every_cluster_command_answers_as_in_redis() {
         ("CLUSTER RESET NOW", "ERR syntax error"),
         (
             "CLUSTER RESET HARD",
-            "ERR CLUSTER RESET can't be called: this node is a member, with data and a vote. Have the cluster remove it with CLUSTER FORGET",
+            "ERR CLUSTER RESET can't be called: this node is a member, with data and a vote. Remove it with CLUSTER FORGET",
         ),
         ("CLUSTER SAVECONFIG", "OK"),
         ("ASKING", "OK"),

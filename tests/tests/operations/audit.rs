@@ -157,7 +157,7 @@ fn a_full_disk_holds_nobody_up_and_what_waited_is_written_when_there_is_room() {
     fs::remove_file(&audit).unwrap();
     wait_for("what waited to be written", || outcomes(&audit, "change", "CONFIG SET maxclients").len() == 20);
     assert_eq!(outcomes(&audit, "node", "the node starts"), ["begun"]);
-    wait_for("the node to say so", || cluster.log(0).contains("the audit log is written again"));
+    wait_for("the node to say so", || cluster.log(0).contains("the audit log is writable again"));
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn a_file_that_is_moved_removed_or_open_to_others_is_put_right() {
         outcomes(&audit, "change", &format!("CONFIG SET maxclients {number}")).contains(&"done".to_owned())
     };
     assert_eq!(fs::metadata(&audit).unwrap().permissions().mode() & 0o777, 0o640);
-    assert!(cluster.log(0).contains("the audit log was open to others"));
+    assert!(cluster.log(0).contains("the audit log was accessible to other users"));
     set(101);
     wait_for("the first lines", || has(101));
     let moved = audit.with_extension("moved");

@@ -30,7 +30,7 @@ fn replace_program(cluster: &mut Cluster, index: usize, speaks: Option<u16>) {
     cluster.leader();
 }
 
-/// The first calls after an election were refused with "this command is there once the cluster version is 4 or later".
+/// The first calls after an election were refused with an error that asked for cluster version 4.
 #[test]
 fn a_new_cluster_knows_every_command_from_its_first_moment_on() {
     for nodes in [1, 1, 1, 1, 1, 1, 3, 3] {
@@ -108,7 +108,7 @@ fn upgrade(engine: Engine) {
     for line in ["PFADD key element", "GEOADD key 1 1 member", "MIGRATE 127.0.0.1 1 key 0 1"] {
         let refused = ask::<Value>(&mut cluster.connect(0), line).map_err(|error| text_of(&error));
         let refused = refused.unwrap_err();
-        assert!(refused.contains("once the cluster version is 4 or later"), "{refused}");
+        assert!(refused.contains("the cluster version is 4 or later"), "{refused}");
     }
 
     assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 5".to_owned())));
@@ -160,7 +160,7 @@ fn refuse_what_is_new(cluster: &Cluster) {
     ];
     for call in calls {
         let refused = text_of(&call.query::<Value>(&mut connection).unwrap_err());
-        assert!(refused.contains("once the cluster version is 4 or later"), "{refused}");
+        assert!(refused.contains("the cluster version is 4 or later"), "{refused}");
     }
 }
 

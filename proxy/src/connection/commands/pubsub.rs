@@ -23,8 +23,7 @@ use crate::session::Session;
 /// Messages of a pipeline that are on their way at once.
 const AT_ONCE: usize = 1024;
 
-const TOO_MANY: Reply =
-    Reply::error("ERR the names that the connection is subscribed to are larger than query_buffer_bytes");
+const TOO_MANY: Reply = Reply::error("ERR the connection's subscriptions are larger than query_buffer_bytes");
 
 /// What a connection may call while it is subscribed to something, in RESP2: there messages look like replies.
 const ALLOWED: &[&str] = &[

@@ -38,7 +38,7 @@ const TOO_MANY_WATCHED: Reply = Reply::error("ERR the watched keys are larger th
 const NOT_ALLOWED: Reply = Reply::error("ERR Command not allowed inside a transaction");
 const ABORTED: Reply = Reply::error("EXECABORT Transaction discarded because of previous errors.");
 const ANOTHER: Reply =
-    Reply::error("ERR sequence number is that of another transaction, or of another command");
+    Reply::error("ERR sequence number was already used for another transaction or command");
 const TOO_LARGE: Reply = Reply::error("ERR the transaction is larger than query_buffer_bytes");
 const NO_MONITOR: Reply = Reply::error("ERR MONITOR isn't allowed for DENY BLOCKING client");
 const NO_SHARD_CHANNELS: Reply = Reply::error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client");

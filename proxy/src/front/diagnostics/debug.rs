@@ -32,7 +32,8 @@ const BAD_PROTOCOL: Stop = Stop::text(
     "ERR Wrong protocol type name. Please use one of the following: \
      string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false",
 );
-const NO_REPLICATION: Stop = Stop::text("ERR the replication id is that of the cluster, and stays");
+const NO_REPLICATION: Stop =
+    Stop::text("ERR the replication id belongs to the cluster and cannot be changed");
 
 /// Tunes what is not here; suites go on when they are told that it is done.
 const WITHOUT_EFFECT: &[&str] = &["pause-cron", "quicklist-packed-threshold", "replybuffer", "dict-resizing"];

@@ -130,7 +130,7 @@ fn age(seconds: u64) -> String {
 fn advice(event: &str) -> &'static str {
     match event {
         "command" => "SLOWLOG GET shows the calls; LATENCY HISTOGRAM how long each command takes.",
-        "fast-command" => "clients wait for the log or for the processor, not for their commands.",
+        "fast-command" => "clients are waiting for the log or the CPU, not for their commands.",
         "aof-fsync-always" => "the disk of the Raft log is slow to sync: give the log a disk of its own.",
         "log-apply" => "the storage is slow to apply the log: large commands and scripts hold up all others.",
         "expire-cycle" => "many keys expire at once: spread their deadlines.",

@@ -59,8 +59,8 @@ async fn stats(context: &Context<'_>) -> Reply {
 /// A report for people.
 fn report(memory: &Memory) -> String {
     format!(
-        "This process has {}, and has had {} at most. Clients hold {}. The rest is buffers and caches of the storage and \
-         of the log: the option node.cache_memory says what these may have together. Data is on disk.\n",
+        "This process uses {}, with a peak of {}. Clients hold {}. The rest is buffers and caches of the storage and \
+         of the log: the option node.cache_memory limits their total. Data is on disk.\n",
         human(memory.used),
         human(memory.peak),
         human(memory.clients)

@@ -35,7 +35,7 @@ use crate::resp::lookup::Found;
 use crate::users::protection;
 
 const NO_MODULES: Stop = Stop::text(
-    "ERR modules cannot be loaded: every node would have to run the same, and nothing makes sure of that",
+    "ERR modules cannot be loaded: all nodes would have to run the same modules, which cannot be guaranteed",
 );
 
 /// Runs a command; `None` is no reply, of who is about to stop.

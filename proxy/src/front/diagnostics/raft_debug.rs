@@ -9,11 +9,10 @@ use super::{debug, saving};
 use crate::front::context::Context;
 use crate::front::help;
 
-const ONLY_READS: Stop = Stop::text(
-    "ERR only commands that read can be run past the log: a write would make this node differ from the others",
-);
+const ONLY_READS: Stop =
+    Stop::text("ERR only read commands can bypass the log: a write would make this node diverge");
 const NO_CONFIGURATION: Stop =
-    Stop::text("ERR who votes is in the log: use RAFT.NODE PROMOTE and RAFT.NODE DEMOTE");
+    Stop::text("ERR the set of voters is stored in the log: use RAFT.NODE PROMOTE and RAFT.NODE DEMOTE");
 
 /// `RAFT.DEBUG (COMPACT [async] | USED_NODE_IDS | EXEC command … | NODECFG id flags)`
 pub(super) async fn run(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {

@@ -12,7 +12,7 @@ use crate::shared::Shared;
 
 const IN_PROGRESS: Stop = Stop::text("ERR Background save already in progress");
 const NOT_SAVED: Stop =
-    Stop::text("ERR there is no snapshot: the node is in no cluster, or its log says why");
+    Stop::text("ERR no snapshot was created: the node is not in a cluster, or see its log for the cause");
 
 /// What is known of snapshots.
 pub(in crate::front) struct Saves {
@@ -74,7 +74,7 @@ fn begin(context: &Context<'_>) -> Outcome<()> {
     let handle = context.shared.handle.clone();
     tokio::spawn(async move {
         if !handle.save().await {
-            tracing::warn!("the snapshot that a client has asked for was not made");
+            tracing::warn!("the snapshot that a client requested was not created");
         }
     });
     Ok(())

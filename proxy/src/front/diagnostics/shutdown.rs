@@ -24,7 +24,7 @@ pub(super) async fn run(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Op
     if has("save") && !has("force") {
         saving::save(context).await?;
     }
-    tracing::info!(client = context.client.id, address = %context.client.address, "a client has asked to shut down");
+    tracing::info!(client = context.client.id, address = %context.client.address, "a client requested a shutdown");
     raise(Signal::SIGTERM).map_err(|error| Stop::say(format!("ERR Errors trying to SHUTDOWN: {error}")))?;
     context.session.closing = true;
     Ok(None)

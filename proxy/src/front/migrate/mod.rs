@@ -37,10 +37,10 @@ const BATCH_BYTES: usize = 1024 * 1024;
 const BATCH_KEYS: usize = 256;
 
 const CHANGED: Stop = Stop::text(
-    "TRYAGAIN a key was changed while it was sent: it stays here, and the target has its value from before. Call again \
-     with REPLACE",
+    "TRYAGAIN a key was changed during the transfer: it stays here, and the target has its previous value. \
+     Retry with REPLACE",
 );
-const KILLED: Stop = Stop::text("IOERR the connection was closed meanwhile");
+const KILLED: Stop = Stop::text("IOERR the connection was closed during the transfer");
 
 /// `MIGRATE host port key|"" database timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key …]`
 pub(super) async fn migrate(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {

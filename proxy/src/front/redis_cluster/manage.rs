@@ -139,8 +139,8 @@ pub(super) fn reset(args: &[&[u8]]) -> Outcome<Reply> {
         _ => return Err(wrong_number(args[1])),
     }
     Err(Stop::text(
-        "ERR CLUSTER RESET can't be called: this node is a member, with data and a vote. Have the cluster remove it \
-         with CLUSTER FORGET",
+        "ERR CLUSTER RESET can't be called: this node is a member, with data and a vote. \
+             Remove it with CLUSTER FORGET",
     ))
 }
 

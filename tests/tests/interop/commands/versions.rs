@@ -103,7 +103,7 @@ fn a_mixed_cluster_agrees_until_it_is_finalized() {
     for line in writes() {
         assert!(old.ask(line).starts_with("-ERR"), "{line}");
         for line in [(*line).to_owned(), format!("RAFT.IF none 0 THEN {line}")] {
-            assert!(new.ask(&line).contains("once the cluster version is 5 or later"), "{line}");
+            assert!(new.ask(&line).contains("the cluster version is 5 or later"), "{line}");
         }
     }
     for (line, error) in WRITES.iter().chain(READS) {

@@ -124,10 +124,7 @@ fn wrong_arguments_are_told_in_words() {
             "ERR wrong number of arguments for 'raft.transfer_leader' command",
         ),
         ("RAFT.CLUSTER INIT".to_owned(), "ERR Already cluster member"),
-        (
-            "RAFT.CLUSTER INIT a/b".to_owned(),
-            "ERR invalid cluster id: it has up to 64 letters, digits, - and _",
-        ),
+        ("RAFT.CLUSTER INIT a/b".to_owned(), "ERR invalid cluster id: use up to 64 letters, digits, - and _"),
         ("RAFT.CLUSTER JOIN 127.0.0.1:1".to_owned(), "ERR Already cluster member"),
         ("RAFT.CLUSTER JOIN nowhere".to_owned(), "ERR invalid node address"),
         ("RAFT.CLUSTER JOIN".to_owned(), "ERR wrong number of arguments for 'raft.cluster|join' command"),
