@@ -37,13 +37,18 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    /// None if backups are off. Must be called before the log is opened, which it holds.
+    /// None if backups are off.
     pub(crate) fn new(config: &ClusterConfig) -> Result<Option<Self>> {
         let prepare = |_| {
-            let hold = || LogHold::place(&config.node.data_dir, config.backup.max_log_bytes);
+            let hold = || LogHold::new(config.backup.max_log_bytes);
             Ok(Self { archive: Archive::open(&config.backup)?, hold: archives_log(config).then(hold) })
         };
         config.backup.destination().map(prepare).transpose()
+    }
+
+    /// What keeps log entries until they are archived, if the log is archived.
+    pub(crate) fn hold(&self) -> Option<Arc<LogHold>> {
+        self.hold.clone()
     }
 
     /// Starts the tasks. They end when the set is dropped.

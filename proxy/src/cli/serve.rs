@@ -227,7 +227,8 @@ async fn serve(
     let (handle, arrival): (Handle, _) = match listeners.raft {
         Some(raft) => {
             let raft = tokio::net::TcpListener::from_std(raft).map_err(Failure::because("cannot listen"))?;
-            let begun = Node::begin(live.clone(), adapter, raft);
+            let hold = backups.as_ref().and_then(|backups| backups.hold());
+            let begun = Node::begin_archived(live.clone(), adapter, raft, hold);
             let (handle, arrival) = begun.map_err(Failure::because("cannot start the node"))?;
             (handle, Some(arrival))
         }

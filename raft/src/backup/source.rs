@@ -1,6 +1,5 @@
 //! What backups and the log archive read from a member: its snapshots, and its committed entries.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use adapter::snapshot::{Header, Origin};
@@ -12,13 +11,10 @@ use tokio::sync::watch;
 use super::TakeError;
 use crate::apply::checkpoint::Checkpointer;
 use crate::codec::encode_entry;
-use crate::data_dir::by_directory::ByDirectory;
 use crate::log_store::LogReader;
 use crate::state_machine::history::{self, History};
 use crate::state_machine::{Mark, MarkError, Progress};
 use crate::types::Entry;
-
-static SOURCES: ByDirectory<Source> = ByDirectory::new();
 
 /// A place in one history of the log. Two logs that share a point have the same entries up to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,15 +61,6 @@ pub struct Source {
 }
 
 impl Source {
-    /// Offers it to the backups of this directory, until the result is dropped.
-    pub(crate) fn offer(self, data_dir: &Path) -> Arc<Self> {
-        SOURCES.insert(data_dir, self)
-    }
-
-    pub(super) fn of(data_dir: &Path) -> Option<Arc<Self>> {
-        SOURCES.get(data_dir)
-    }
-
     /// The index of the last applied entry.
     pub fn applied(&self) -> u64 {
         self.progress.borrow().applied.map_or(0, |applied| applied.index)

@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::source::Source;
 use super::unconfirmed::Unconfirmed;
 use crate::error::ReadError;
+use crate::log_store::{LogHold, LogStore};
 use crate::state_machine::reserve::Reserve;
 
 /// The most snapshots that are read at once.
@@ -132,12 +133,28 @@ pub struct Backups(Arc<Inner>);
 struct Inner {
     directory: PathBuf,
     taken: Mutex<HashMap<String, Arc<Taken>>>,
+    source: Mutex<Weak<Source>>,
+    log_hold: Option<Arc<LogHold>>,
 }
 
 impl Backups {
     /// Their files will be in this directory.
     pub fn new(directory: &Path) -> Self {
-        Self(Arc::new(Inner { directory: directory.to_owned(), taken: Mutex::default() }))
+        Self::archiving(directory, None)
+    }
+
+    /// The same, for a node whose log is kept until `log_hold` releases it.
+    pub(crate) fn archiving(directory: &Path, log_hold: Option<Arc<LogHold>>) -> Self {
+        let (taken, source) = Default::default();
+        Self(Arc::new(Inner { directory: directory.to_owned(), taken, source, log_hold }))
+    }
+
+    /// Connects the backups to a member's data, which has just been opened.
+    pub(crate) fn attach(&self, log: &mut LogStore, source: Weak<Source>) {
+        if let Some(hold) = &self.0.log_hold {
+            log.set_hold(Arc::clone(hold));
+        }
+        *self.0.source.lock().unwrap_or_else(PoisonError::into_inner) = source;
     }
 
     /// Has a snapshot written, and answers at once. Must be called on a runtime.
@@ -170,9 +187,9 @@ impl Backups {
         Ok(begun)
     }
 
-    /// The member that runs in this directory; none for a standalone node, or before its state machine is open.
+    /// The member of this node; none for a standalone node, or before its state machine is open.
     pub fn source(&self) -> Option<Arc<Source>> {
-        Source::of(&self.0.directory)
+        self.0.source.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
     }
 
     /// Begins a snapshot of what this member has applied, labelled as taken without a quorum.

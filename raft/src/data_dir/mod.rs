@@ -4,11 +4,9 @@
 //! |---|---|
 //! | [`identity`] | the node, cluster and log that a directory belongs to |
 //! | [`data_id`] | the random ID by which other members recognize a directory |
-//! | [`by_directory`] | finds a part of a running node by its directory |
 //! | [`restore`] | creates a directory from a backup |
 //! | [`recover`] | makes a single-node cluster after permanent loss of quorum |
 
-pub(crate) mod by_directory;
 pub mod data_id;
 pub mod identity;
 pub mod recover;

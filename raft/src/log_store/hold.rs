@@ -3,14 +3,10 @@
 //! openraft considers the entries purged and never reads them again. After a restart it finds them, and asks again.
 
 use std::collections::VecDeque;
-use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::data_dir::by_directory::ByDirectory;
 use crate::types::LogId;
-
-static HOLDS: ByDirectory<LogHold> = ByDirectory::new();
 
 /// How far the log is archived.
 pub struct LogHold {
@@ -19,9 +15,9 @@ pub struct LogHold {
 }
 
 impl LogHold {
-    /// Holds the log that is opened in this directory from now on, for up to `max_bytes` beyond its usual size.
-    pub fn place(data_dir: &Path, max_bytes: u64) -> Arc<Self> {
-        HOLDS.insert(data_dir, Self { archived: AtomicU64::new(0), max_bytes })
+    /// Holds a log for up to `max_bytes` beyond its usual size.
+    pub fn new(max_bytes: u64) -> Arc<Self> {
+        Arc::new(Self { archived: AtomicU64::new(0), max_bytes })
     }
 
     /// The entries up to this index are no longer needed.
@@ -38,8 +34,8 @@ pub(super) struct Postponed {
 }
 
 impl Postponed {
-    pub(super) fn of(data_dir: &Path) -> Option<Arc<Self>> {
-        HOLDS.get(data_dir).map(|hold| Arc::new(Self { hold, purges: Mutex::default() }))
+    pub(super) fn new(hold: Arc<LogHold>) -> Arc<Self> {
+        Arc::new(Self { hold, purges: Mutex::default() })
     }
 
     /// Postpones a purge. The log may grow by half of the free disk space meanwhile, at most.
@@ -71,10 +67,8 @@ mod tests {
 
     #[test]
     fn a_purge_waits_for_the_archive_up_to_the_limit_and_half_of_the_free_disk() {
-        let (directory, id) = (Path::new("held"), |index| LogId { index, ..LogId::default() });
-        assert!(Postponed::of(directory).is_none());
-        let hold = LogHold::place(directory, 1000);
-        let postponed = Postponed::of(directory).unwrap();
+        let (hold, id) = (LogHold::new(1000), |index| LogId { index, ..LogId::default() });
+        let postponed = Postponed::new(Arc::clone(&hold));
         [10, 20, 30].into_iter().for_each(|index| postponed.push(id(index), index, u64::MAX));
         assert_eq!(postponed.take_due(1009), None);
         assert_eq!(postponed.take_due(1010), Some(id(10)));

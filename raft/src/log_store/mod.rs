@@ -126,7 +126,12 @@ impl LogStore {
             path,
             reason: format!("cannot start its writer thread: {error}"),
         })?;
-        Ok(Self { shared, writer: Arc::new(writer), postponed: Postponed::of(data_dir) })
+        Ok(Self { shared, writer: Arc::new(writer), postponed: None })
+    }
+
+    /// Postpones purges for `hold`. Clones that exist already are not affected.
+    pub(crate) fn set_hold(&mut self, hold: Arc<LogHold>) {
+        self.postponed = Some(Postponed::new(hold));
     }
 
     /// The newest vote that is on disk. It is set before openraft, and so any candidate or leader, hears of it.

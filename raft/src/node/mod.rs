@@ -62,8 +62,10 @@ pub use self::corruption::{note_if_corrupt, repair, repair_on};
 pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
 use self::unclustered::Unclustered;
+use crate::backup::Backups;
 use crate::handle::Handle;
 use crate::host::PeerListener;
+use crate::log_store::LogHold;
 use crate::task::boxed::Boxed;
 
 /// A member of a cluster.
@@ -91,14 +93,25 @@ impl Node {
         adapter: Arc<dyn Adapter>,
         raft_listener: impl Into<PeerListener>,
     ) -> Result<(Handle, Arrival), StartError> {
+        Self::begin_archived(config, adapter, raft_listener, None)
+    }
+
+    /// As [`Self::begin`]. With a `hold`, log entries stay on disk until it releases them.
+    pub fn begin_archived(
+        config: impl Into<Live>,
+        adapter: Arc<dyn Adapter>,
+        raft_listener: impl Into<PeerListener>,
+        hold: Option<Arc<LogHold>>,
+    ) -> Result<(Handle, Arrival), StartError> {
         let (live, raft_listener) = (config.into(), raft_listener.into());
+        let backups = Backups::archiving(&live.load().node.data_dir, hold);
         let enrolled = enrollment::find(&live.load())?;
         Ok(match enrolled {
             Some(enrollment) => {
-                let (node, task) = Unclustered::arrive(live, enrollment, adapter, raft_listener);
+                let (node, task) = Unclustered::arrive(live, enrollment, adapter, raft_listener, backups);
                 (Handle::new(node), Arrival(Some(task)))
             }
-            None => (Handle::new(Unclustered::start(live, adapter, raft_listener)?), Arrival(None)),
+            None => (Handle::new(Unclustered::start(live, adapter, raft_listener, backups)?), Arrival(None)),
         })
     }
 }

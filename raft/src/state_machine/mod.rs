@@ -46,8 +46,8 @@ mod tests;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::UNIX_EPOCH;
 
 use adapter::{Adapter, Applied, Batch, running_digest};
@@ -118,7 +118,7 @@ pub struct KiwiStateMachine {
     shared: Arc<Machine>,
     mark: Mark,
     pieces: Pieces,
-    _backup_source: Arc<Source>,
+    backup_source: Arc<Source>,
 }
 
 impl KiwiStateMachine {
@@ -192,7 +192,7 @@ impl KiwiStateMachine {
             }),
             mark,
             pieces,
-            _backup_source: backup_source.offer(data_dir),
+            backup_source: Arc::new(backup_source),
         })
     }
 
@@ -200,6 +200,11 @@ impl KiwiStateMachine {
     /// applied.
     pub fn progress(&self) -> watch::Receiver<Progress> {
         self.shared.progress.subscribe()
+    }
+
+    /// What backups read, for as long as the state machine exists.
+    pub(crate) fn backup_source(&self) -> Weak<Source> {
+        Arc::downgrade(&self.backup_source)
     }
 
     /// What reads may have seen.

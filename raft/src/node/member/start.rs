@@ -9,6 +9,7 @@ use openraft::SnapshotPolicy;
 
 use super::wiring::Components;
 use super::{Member, spawn};
+use crate::backup::Backups;
 use crate::election::state::Elections;
 use crate::health::HealthMonitor;
 use crate::host::PeerListener;
@@ -39,6 +40,7 @@ impl Member {
         adapter: Arc<dyn Adapter>,
         listener: PeerListener,
         proxies: Arc<Proxies>,
+        backups: Backups,
     ) -> Result<Arc<Self>, StartError> {
         let config = &ClusterConfig::clone(&live.load());
         let credentials = Credentials::of(&live, id, &cluster_id)?;
@@ -48,7 +50,8 @@ impl Member {
         let listening_at = listener.local_addr().ok();
         let serving = spawn(Arc::clone(&server).run(listener));
 
-        let opened = Opened::open(config, id, &cluster_id, Arc::clone(&adapter)).await?;
+        let mut opened = Opened::open(config, id, &cluster_id, Arc::clone(&adapter)).await?;
+        backups.attach(&mut opened.log, opened.state_machine.backup_source());
         let beginning = opened.beginning(&how);
         let candidacy = opened.candidacy(id, &how, &peers)?;
         if let (Some(_), Some(beginning)) = (&candidacy, &beginning) {
@@ -115,6 +118,7 @@ impl Member {
             digests,
             history,
             proxies,
+            backups,
             is_founder: matches!(admission, Some(Admission::Form(_))),
         };
         let member = parts.assemble();

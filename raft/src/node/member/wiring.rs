@@ -83,6 +83,7 @@ pub(super) struct Components {
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
     pub(super) proxies: Arc<Proxies>,
+    pub(super) backups: Backups,
     /// Whether the node forms a new cluster.
     pub(super) is_founder: bool,
 }
@@ -149,7 +150,7 @@ impl Components {
                 manager: Arc::clone(&manager),
             }),
             introducer: Introducer { replica: Arc::clone(&replica), data, beginning },
-            backups: Backups::new(&self.live.load().node.data_dir),
+            backups: self.backups,
             replica,
             proposer,
             reads,

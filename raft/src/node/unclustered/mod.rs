@@ -115,8 +115,9 @@ impl Unclustered {
         config: Live,
         adapter: Arc<dyn Adapter>,
         listener: PeerListener,
+        backups: Backups,
     ) -> Result<Arc<Self>, StartError> {
-        let unclustered = Arc::new(Self::new(config, adapter, Listening::new(listener), None));
+        let unclustered = Arc::new(Self::new(config, adapter, Listening::new(listener), backups, None));
         unclustered.answer_callers().map_err(|error| StartError::Config(error.to_string()))?;
         let (config, node) = (unclustered.config.load_full(), Arc::clone(&unclustered));
         let seeking = if config.cluster.size > 0 {
@@ -136,6 +137,7 @@ impl Unclustered {
         enrollment: Enrollment,
         adapter: Arc<dyn Adapter>,
         listener: PeerListener,
+        backups: Backups,
     ) -> (Arc<Self>, AbortOnDropHandle<Result<(), StartError>>) {
         let (end, ended) = watch::channel(());
         let members = enrollment.how.places();
@@ -147,7 +149,7 @@ impl Unclustered {
         known.sort_by_key(|member| member.id);
         let arriving =
             Arriving { id: enrollment.id, cluster_id: enrollment.cluster_id.clone(), known, ended };
-        let unclustered = Arc::new(Self::new(config, adapter, Listening::default(), Some(arriving)));
+        let unclustered = Arc::new(Self::new(config, adapter, Listening::default(), backups, Some(arriving)));
         let node = Arc::clone(&unclustered);
         let task = tokio::spawn(async move {
             // Dropped when the attempt has ended, also by being given up.
@@ -172,7 +174,7 @@ impl Unclustered {
     ) -> Result<Arc<Member>, StartError> {
         let start = |enrollment, listener| {
             let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
-            Member::start(self.config.clone(), enrollment, adapter, listener, proxies)
+            Member::start(self.config.clone(), enrollment, adapter, listener, proxies, self.backups.clone())
         };
         let refusal = match start(enrollment, listener.clone()).await {
             Err(error) if replacement::may_cure(&error) && self.may_rejoin() => error,
@@ -210,8 +212,13 @@ impl Unclustered {
         self.start_enrolled(enrollment).await
     }
 
-    fn new(config: Live, adapter: Arc<dyn Adapter>, listener: Listening, arriving: Option<Arriving>) -> Self {
-        let backups = Backups::new(&config.load().node.data_dir);
+    fn new(
+        config: Live,
+        adapter: Arc<dyn Adapter>,
+        listener: Listening,
+        backups: Backups,
+        arriving: Option<Arriving>,
+    ) -> Self {
         Self {
             config,
             adapter,
@@ -412,7 +419,9 @@ impl Unclustered {
             "this node is entering a cluster"
         );
         let (adapter, proxies) = (Arc::clone(&self.adapter), Arc::clone(&self.proxies));
-        let member = Member::start(self.config.clone(), enrollment, adapter, listener, proxies).await;
+        let member =
+            Member::start(self.config.clone(), enrollment, adapter, listener, proxies, self.backups.clone())
+                .await;
         let member = match member {
             Ok(member) => member,
             Err(error) => {

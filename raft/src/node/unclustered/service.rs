@@ -216,7 +216,7 @@ impl Service for Unclustered {
     }
 
     fn backups(&self) -> &Backups {
-        self.member.get().map_or(&self.backups, |member| member.backups())
+        &self.backups
     }
 
     fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
