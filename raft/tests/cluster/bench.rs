@@ -22,10 +22,11 @@ pub struct Running {
 }
 
 pub struct Cluster {
-    directory: tempfile::TempDir,
     pub addresses: Vec<SocketAddr>,
     pub nodes: Vec<Option<Running>>,
     pub adjust: fn(&mut ClusterConfig),
+    /// Dropped last: a running node that loses its files fails, and aborts the process.
+    directory: tempfile::TempDir,
 }
 
 fn runtime() -> Runtime {
