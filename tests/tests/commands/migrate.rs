@@ -1,7 +1,7 @@
 //! `MIGRATE` to a real Redis, beside one that does the same; and to targets that fail.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -113,6 +113,9 @@ fn target(
                 while matches!(stream.read(&mut buffer), Ok(1..)) {}
             }
         }
+        // Closing with unread commands would reset the connection, and discard replies that are not yet sent.
+        let _ = stream.shutdown(Shutdown::Write);
+        while matches!(stream.read(&mut buffer), Ok(1..)) {}
     };
     (port, thread::spawn(move || serve(listener.accept().unwrap().0)))
 }
