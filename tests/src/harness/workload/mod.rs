@@ -3,15 +3,15 @@
 //!
 //! | module | what its clients do | judged by |
 //! |---|---|---|
-//! | [`register`] | read, set, increment and remove a few registers at the same time | [`checker::register`](super::checker::register) |
-//! | [`collections`] | add to lists, sets and counters | [`checker::collections`](super::checker::collections) |
-//! | [`levels`] | read a counter at every level | [`checker::levels`](super::checker::levels) |
-//! | [`expiry`] | set keys that expire, and look for them | [`checker::expiry`](super::checker::expiry) |
-//! | [`transactions`] | append to lists and read them by `EXEC`, some under `WATCH` | [`checker::transactions`](super::checker::transactions) |
-//! | [`transfers`] | carry amounts between accounts by `EXEC` | [`checker::transfers`](super::checker::transfers) |
-//! | [`revisions`] | raise counters by `RAFT.IF` | [`checker::revisions`](super::checker::revisions) |
-//! | [`queues`] | push elements, and wait for them | [`checker::queues`](super::checker::queues) |
-//! | [`once`] | repeat commands by `RAFT.ONCE` until they are answered | [`checker::once`](super::checker::once) |
+//! | [`register`] | read, set, increment and remove a few registers at the same time | [`checker::register`] |
+//! | [`collections`] | add to lists, sets and counters | [`checker::collections`] |
+//! | [`levels`] | read a counter at every level | [`checker::levels`] |
+//! | [`expiry`] | set keys that expire, and look for them | [`checker::expiry`] |
+//! | [`transactions`] | append to lists and read them by `EXEC`, some under `WATCH` | [`checker::transactions`] |
+//! | [`transfers`] | carry amounts between accounts by `EXEC` | [`checker::transfers`] |
+//! | [`revisions`] | raise counters by `RAFT.IF` | [`checker::revisions`] |
+//! | [`queues`] | push elements, and wait for them | [`checker::queues`] |
+//! | [`once`] | repeat commands by `RAFT.ONCE` until they are answered | [`checker::once`] |
 
 pub mod collections;
 pub mod expiry;
