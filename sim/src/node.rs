@@ -14,7 +14,6 @@ use rand::{Rng, SeedableRng};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::Instant;
-use tracing::Span;
 
 use crate::machine::storage::Storage;
 use crate::machine::{Machine, ProcessHost};
@@ -143,13 +142,9 @@ impl Process {
     }
 
     fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _span = span(&self.host.machine).entered();
+        let _span = tracing::info_span!("", machine = self.host.machine.slot + 1).entered();
         host::enter(Arc::clone(&self.host) as Arc<dyn Host>, work)
     }
-}
-
-fn span(machine: &Machine) -> Span {
-    tracing::info_span!("", at = ?machine.trace.now(), machine = machine.slot + 1)
 }
 
 async fn main(

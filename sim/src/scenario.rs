@@ -9,7 +9,7 @@ use checker::plan::{Kind, Plan};
 use raft::host::{self, Bug};
 use rand::Rng;
 
-use crate::trace::Trace;
+use crate::trace::{self, Trace};
 use crate::workload::{Load, probe};
 use crate::world::World;
 use crate::{nemesis, scheduler};
@@ -27,6 +27,8 @@ pub struct Options {
     pub kinds: Vec<Kind>,
     /// The planted bug to switch on.
     pub bug: Option<Bug>,
+    /// Whether to print the nodes' logs.
+    pub log: bool,
 }
 
 /// What a run has shown.
@@ -46,6 +48,9 @@ pub struct Report {
 /// crashed node depends on a process-wide counter.
 pub fn run(options: &Options) -> Report {
     let trace = Arc::<Trace>::default();
+    if options.log {
+        trace::print_logs(Arc::clone(&trace));
+    }
     let (failing, print) = (Arc::clone(&trace), panic::take_hook());
     // tokio catches the panics of tasks.
     panic::set_hook(Box::new(move |panic| {
@@ -85,6 +90,7 @@ fn play(world: &mut World, options: &Options) -> Result<usize> {
             nemesis::round(world, &plan.round(number))?;
         }
         probe::recovery(world)?;
+        world.until("the members to settle", |world| Ok(world.is_settled().then_some(())))?;
     }
     let replies = load.check(world)?;
     probe::replicas(world)?;

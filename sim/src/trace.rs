@@ -1,11 +1,15 @@
 //! Simulated time, the journal, and a hash of everything that happens.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use checker::failure::{Failure, Result};
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::FormatTime;
+use tracing_subscriber::prelude::*;
 
 use crate::lock;
 
@@ -69,5 +73,20 @@ impl Trace {
 
     pub(crate) fn journal(&self) -> Vec<String> {
         lock(&self.0).journal.clone()
+    }
+}
+
+/// Prints the nodes' logs from now on, with simulated times.
+pub(crate) fn print_logs(trace: Arc<Trace>) {
+    let targets = [("turmoil", LevelFilter::OFF), ("openraft", LevelFilter::WARN)];
+    let targets = Targets::new().with_default(LevelFilter::INFO).with_targets(targets);
+    tracing_subscriber::fmt().with_timer(Timer(trace)).with_ansi(false).finish().with(targets).init();
+}
+
+struct Timer(Arc<Trace>);
+
+impl FormatTime for Timer {
+    fn format_time(&self, out: &mut Writer<'_>) -> fmt::Result {
+        write!(out, "{:9.3}", self.0.now().as_secs_f64())
     }
 }

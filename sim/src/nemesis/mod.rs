@@ -97,7 +97,7 @@ pub(crate) fn round(world: &mut World, round: &Round) -> Result<()> {
         endings.push(begin(world, fault.kind, *slot)?);
     }
     match round.faults[..] {
-        [fault] if fault.kind.spares_a_majority() => probe::progress(world, &struck, round.hold)?,
+        [fault] if fault.kind.spares_a_majority() => probe::progress(world, fault.kind, &struck, round.hold)?,
         _ => world.sleep(round.hold)?,
     }
     world.heal();

@@ -7,6 +7,7 @@ use checker::failure::Result;
 use checker::history::Outcome;
 use raft::Handle;
 use raft::handle::Change;
+use raft::status::Role;
 use tokio::time::sleep;
 
 use super::{Ending, others};
@@ -63,7 +64,12 @@ pub(super) fn replace(world: &mut World, slot: usize) -> Result<Ending> {
     Ok(Ending::last(move |world| {
         world.join("a node to join and another to be removed", task)?;
         world.spare = slot;
-        world.until("the members to settle", |world| Ok(world.is_settled().then_some(())))?;
+        // Another fault may still keep a member down.
+        world.until("the running members to learn of a removal", |world| {
+            let rosters =
+                world.members().into_iter().filter_map(|other| world.inspect(other, |node| node.roster()));
+            Ok(rosters.flatten().all(|member| member.raft != address(slot).to_string()).then_some(()))
+        })?;
         world.crash(slot);
         Ok(world.disk(slot).wipe()?)
     }))
@@ -84,7 +90,11 @@ pub(super) fn outrun(world: &mut World, slot: usize) -> Ending {
     Ending::last(move |world| {
         world.until("the log to be purged", |world| {
             let mut keeping = others(world, slot);
-            keeping.retain(|other| world.status(*other).is_some_and(|status| status.purged <= had));
+            keeping.retain(|other| {
+                world
+                    .status(*other)
+                    .is_some_and(|status| status.purged <= had && status.role != Role::Removed)
+            });
             keeping.iter().for_each(|other| snapshot(world, *other));
             world.sleep(5 * RETRY)?;
             Ok(keeping.is_empty().then_some(()))

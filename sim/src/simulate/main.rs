@@ -9,8 +9,6 @@ use std::process::ExitCode;
 
 use checker::plan::Kind;
 use clap::Parser;
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::prelude::*;
 
 use self::batch::Batch;
 use self::bugs::Planted;
@@ -58,13 +56,8 @@ fn main() -> ExitCode {
 
 /// The journal is indented, and the verdict is not.
 fn run_one(batch: &Batch, seed: u64, log: bool) -> bool {
-    if log {
-        let targets = Targets::new().with_default(LevelFilter::INFO).with_target("turmoil", LevelFilter::OFF);
-        let targets = targets.with_target("openraft", LevelFilter::WARN);
-        tracing_subscriber::fmt().without_time().with_ansi(false).finish().with(targets).init();
-    }
     let kinds = if batch.kinds.is_empty() { sim::KINDS.to_vec() } else { batch.kinds.clone() };
-    let report = sim::run(&sim::Options { seed, kinds, bug: batch.bug.map(|planted| planted.bug) });
+    let report = sim::run(&sim::Options { seed, kinds, bug: batch.bug.map(|planted| planted.bug), log });
     report.journal.iter().for_each(|line| println!(" {line}"));
     let summary = format!("seed {seed}, trace {:016x}, {:.1?}", report.trace, report.elapsed);
     match &report.verdict {

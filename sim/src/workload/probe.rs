@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use checker::failure::{Failure, Result};
 use checker::history::Outcome;
-use checker::plan::{PROGRESS, RECOVERY};
+use checker::plan::{Kind, PROGRESS, RECOVERY};
 use futures_util::FutureExt;
 use tokio::time::{sleep, timeout};
 
@@ -15,18 +15,20 @@ use crate::world::World;
 
 /// How long one call is waited for.
 const ATTEMPT: Duration = Duration::from_millis(500);
+/// The same over slow links, which a forwarded write crosses four times.
+const SLOW_ATTEMPT: Duration = Duration::from_secs(2);
 /// The pause between two probes through one node.
 const PAUSE: Duration = Duration::from_millis(300);
 /// Writes have resumed when so many are acknowledged in a row through one node.
 const IN_A_ROW: usize = 3;
 
-async fn is_served(cluster: &Cluster, slot: usize, command: Command) -> bool {
-    matches!(cluster.call(slot, ATTEMPT, command).await, Outcome::Ok(_))
+async fn is_served(cluster: &Cluster, slot: usize, attempt: Duration, command: Command) -> bool {
+    matches!(cluster.call(slot, attempt, command).await, Outcome::Ok(_))
 }
 
-async fn accepts_writes(cluster: &Cluster, slot: usize) -> bool {
+async fn accepts_writes(cluster: &Cluster, slot: usize, attempt: Duration) -> bool {
     for _ in 0..IN_A_ROW {
-        if !is_served(cluster, slot, Command::Write("SET probe done".to_owned())).await {
+        if !is_served(cluster, slot, attempt, Command::Write("SET probe done".to_owned())).await {
             return false;
         }
     }
@@ -35,14 +37,14 @@ async fn accepts_writes(cluster: &Cluster, slot: usize) -> bool {
 
 /// Writes through the nodes that are not struck, for `hold` and then until writes succeed. Fails if none do for
 /// [`PROGRESS`].
-pub(crate) fn progress(world: &mut World, struck: &[usize], hold: Duration) -> Result<()> {
-    let began = world.trace.now();
+pub(crate) fn progress(world: &mut World, kind: Kind, struck: &[usize], hold: Duration) -> Result<()> {
+    let (began, attempt) = (world.trace.now(), if kind == Kind::Slow { SLOW_ATTEMPT } else { ATTEMPT });
     let last = Arc::new(Mutex::new(began));
     for slot in world.members().into_iter().filter(|slot| !struck.contains(slot)) {
         let (cluster, last) = (Arc::clone(&world.cluster), Arc::downgrade(&last));
         world.spawn(async move {
             while last.strong_count() > 0 {
-                if accepts_writes(&cluster, slot).await {
+                if accepts_writes(&cluster, slot, attempt).await {
                     last.upgrade().inspect(|last| *lock(last) = cluster.trace.now());
                 }
                 sleep(PAUSE).await;
@@ -64,7 +66,9 @@ pub(crate) fn recovery(world: &mut World) -> Result<()> {
         let cluster = Arc::clone(&world.cluster);
         let serves = async move {
             let read = || Command::read("GET probe".to_owned());
-            while !(accepts_writes(&cluster, slot).await && is_served(&cluster, slot, read()).await) {
+            while !(accepts_writes(&cluster, slot, ATTEMPT).await
+                && is_served(&cluster, slot, ATTEMPT, read()).await)
+            {
                 sleep(RETRY).await;
             }
         };
