@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::machine::Machine;
 use crate::machine::disk::{Condition, Disk};
+use crate::machine::storage::Ledger;
 use crate::network::{Network, address};
 use crate::node::{self, Pause, Process};
 use crate::scheduler;
@@ -59,7 +60,7 @@ impl World {
     /// Draws the machines. None runs yet.
     pub(crate) fn new(seed: u64, bug: Option<Bug>, trace: Arc<Trace>, directory: &Path) -> Result<Self> {
         let mut random = StdRng::seed_from_u64(seed);
-        let (config, ledger) = (node::draw_config(&mut random), Arc::default());
+        let (config, ledger) = (node::draw_config(&mut random), Arc::<Ledger>::default());
         let max_latency = Duration::from_millis(random.random_range(1..30));
         let mut network = Network::new(random.random(), max_latency);
         let slot = |slot: usize| {
@@ -74,6 +75,7 @@ impl World {
                 clock_ahead_ms: AtomicI64::new(0),
                 bug,
             });
+            ledger.add(&machine.disk);
             let config = node::founder(&config, &machine);
             Slot { machine, config, process: None, may_exit: false, exit: None }
         };

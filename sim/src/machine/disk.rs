@@ -2,6 +2,7 @@
 //! in memory, each of which lasts as long as its subdirectory, so the node can move or remove them as usual.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io};
@@ -35,6 +36,8 @@ pub(crate) struct Disk {
     latency: Duration,
     pub(super) random: Mutex<StdRng>,
     pub(super) log: Mutex<Arc<Mutex<Image>>>,
+    /// The highest index that was ever durable in a log on this disk.
+    pub(super) synced_upto: AtomicU64,
     /// What the storage has flushed.
     pub(super) storage: Mutex<MemoryAdapter>,
 }
@@ -48,8 +51,16 @@ pub(crate) struct Backup {
 
 impl Disk {
     pub(crate) fn new(directory: PathBuf, latency: Duration, seed: u64) -> Self {
-        let (condition, log, storage) = Default::default();
-        Self { directory, condition, latency, random: Mutex::new(StdRng::seed_from_u64(seed)), log, storage }
+        let (condition, log, synced_upto, storage) = Default::default();
+        Self {
+            directory,
+            condition,
+            latency,
+            random: Mutex::new(StdRng::seed_from_u64(seed)),
+            log,
+            synced_upto,
+            storage,
+        }
     }
 
     /// Takes as long as one access.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
@@ -149,7 +150,7 @@ impl Device for Log {
     fn claim(&self, data: DataId) -> Result<(), OpenError> {
         let mut image = lock(&self.image);
         image.data = Some(data);
-        image.persist();
+        sync(&self.disk, &mut image);
         Ok(())
     }
 
@@ -182,11 +183,11 @@ impl Device for Log {
             return None;
         }
         let (delay, access) = (self.disk.condition.borrow().delay, self.disk.access());
-        let image = Arc::clone(&self.image);
+        let (disk, image) = (Arc::clone(&self.disk), Arc::clone(&self.image));
         Some(Box::pin(async move {
             sleep(delay).await;
             access.await;
-            lock(&image).persist();
+            sync(&disk, &mut lock(&image));
         }))
     }
 
@@ -203,6 +204,12 @@ impl Device for Log {
         }
         Ok(entries)
     }
+}
+
+fn sync(disk: &Disk, image: &mut Image) {
+    image.persist();
+    let last = image.durable.entries.keys().next_back();
+    disk.synced_upto.fetch_max(last.copied().unwrap_or(0), Ordering::Relaxed);
 }
 
 fn encode(entry: &Entry) -> Record {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use adapter::events::Listeners;
@@ -17,16 +18,32 @@ use checker::failure::Failure;
 use rand::Rng;
 
 use super::Machine;
-use super::disk::create_directory;
+use super::disk::{Disk, create_directory};
 use crate::lock;
+use crate::world::VOTERS;
 
 /// The share of applied runs after which the storage flushes without being asked.
 const BACKGROUND_FLUSHES: f64 = 0.01;
 
-/// The first position that any node had at each index, and that node's slot. A position holds the log id, the members,
-/// the deduplication table and a running hash of the log, so equal positions mean equal histories.
+/// What is known of all machines together.
 #[derive(Default)]
-pub(crate) struct Ledger(Mutex<BTreeMap<u64, (usize, Bytes)>>);
+pub(crate) struct Ledger {
+    /// The first position that any node had at each index, and that node's slot. A position holds the log id, the
+    /// members, the deduplication table and a running hash of the log, so equal positions mean equal histories.
+    positions: Mutex<BTreeMap<u64, (usize, Bytes)>>,
+    disks: Mutex<Vec<Arc<Disk>>>,
+}
+
+impl Ledger {
+    pub(crate) fn add(&self, disk: &Arc<Disk>) {
+        lock(&self.disks).push(Arc::clone(disk));
+    }
+
+    /// How many disks have ever synced the log up to this index.
+    fn copies(&self, index: u64) -> usize {
+        lock(&self.disks).iter().filter(|disk| disk.synced_upto.load(Ordering::Relaxed) >= index).count()
+    }
+}
 
 pub(crate) struct Storage {
     memory: MemoryAdapter,
@@ -46,14 +63,20 @@ impl Storage {
         *lock(&self.machine.disk.storage) = self.memory.fork();
     }
 
-    /// Checks that every other node had the same position at this index.
-    fn compare(&self) {
+    /// Checks that a majority has synced this index, and that every other node had the same position there.
+    fn check(&self) {
         let (Machine { slot, trace, ledger, .. }, position) = (&*self.machine, self.applied().position);
         trace.record(("applied", slot, &position.mark));
-        let mut ledger = lock(&ledger.0);
-        let (first, mark) = ledger.entry(position.index).or_insert_with(|| (*slot, position.mark.clone()));
+        let (index, copies) = (position.index, ledger.copies(position.index));
+        if copies <= VOTERS / 2 {
+            trace.fail(Failure::Broken(format!(
+                "index {index} is applied, and synced on only {copies} disks"
+            )));
+        }
+        let mut positions = lock(&ledger.positions);
+        let (first, mark) = positions.entry(index).or_insert_with(|| (*slot, position.mark.clone()));
         if *mark != position.mark {
-            let (first, second, index) = (*first + 1, slot + 1, position.index);
+            let (first, second) = (*first + 1, slot + 1);
             let why = format!("machines {first} and {second} have different positions at index {index}");
             trace.fail(Failure::Broken(why));
         }
@@ -74,7 +97,7 @@ impl Adapter for Storage {
     async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
         self.ready().await;
         let replies = self.memory.apply(run).await?;
-        self.compare();
+        self.check();
         if lock(&self.machine.disk.random).random_bool(BACKGROUND_FLUSHES) {
             self.persist();
         }
@@ -112,7 +135,7 @@ impl Adapter for Storage {
         self.ready().await;
         self.machine.disk.access().await;
         let applied = self.memory.install_blocking(stream)?;
-        self.compare();
+        self.check();
         self.persist();
         Ok(applied)
     }

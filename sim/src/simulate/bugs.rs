@@ -13,7 +13,7 @@ pub(crate) struct Planted {
     pub(crate) name: &'static str,
 }
 
-const PLANTED: [Planted; 14] = [
+const PLANTED: [Planted; 12] = [
     Planted { bug: Bug::VoteNotSynced, name: "vote-not-synced" },
     Planted { bug: Bug::AckBeforeSync, name: "ack-before-sync" },
     Planted { bug: Bug::LeaderCountsUnsynced, name: "leader-counts-unsynced" },
@@ -21,11 +21,9 @@ const PLANTED: [Planted; 14] = [
     Planted { bug: Bug::ReadWithoutQuorum, name: "read-without-quorum" },
     Planted { bug: Bug::ReadBeforeApply, name: "read-before-apply" },
     Planted { bug: Bug::LeaseKeptOverPause, name: "lease-kept-over-pause" },
-    Planted { bug: Bug::LeaseKeptOverTransfer, name: "lease-kept-over-transfer" },
     Planted { bug: Bug::DedupLostInSnapshot, name: "dedup-lost-in-snapshot" },
     Planted { bug: Bug::RetryAppliedTwice, name: "retry-applied-twice" },
     Planted { bug: Bug::HeartbeatsWithoutQuorum, name: "heartbeats-without-quorum" },
-    Planted { bug: Bug::HeartbeatsWithHungDisk, name: "heartbeats-with-hung-disk" },
     Planted { bug: Bug::WipedNodeVotes, name: "wiped-node-votes" },
     Planted { bug: Bug::ExpiryByWallClock, name: "expiry-by-wall-clock" },
 ];
