@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use adapter::error::Outcome;
 use adapter::{Reply, Spec};
 use conf::FailureReplies;
 use raft::handle::Lead;
@@ -11,6 +12,7 @@ use super::closed::Closed;
 use crate::clients::{Client, Directive};
 use crate::front::Context;
 use crate::front::databases::selected;
+use crate::front::in_log::InLog;
 use crate::resp::RequestLimits;
 use crate::resp::errors::{Unserved, is_failure};
 use crate::session::Session;
@@ -49,6 +51,17 @@ impl Caller {
     /// The context of a command that the proxy answers itself.
     pub(super) fn context(&mut self) -> Context<'_> {
         Context { shared: &self.shared, session: &mut self.session, client: &self.client }
+    }
+
+    /// Checks a call of this client for the log. See [`InLog::of`].
+    pub(super) fn in_log(
+        &self,
+        database: u8,
+        spec: &'static Spec,
+        args: &[&[u8]],
+        tracks: bool,
+    ) -> Outcome<InLog> {
+        InLog::of(&self.shared, database, spec, args, &self.client, &self.session.user, tracks)
     }
 
     /// Whether the client must authenticate before anything else.

@@ -15,7 +15,6 @@ use crate::connection::Connection;
 use crate::connection::closed::Closed;
 use crate::connection::routing::redirect;
 use crate::connection::socket::at;
-use crate::front::in_log::InLog;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
 
@@ -78,15 +77,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     async fn take_now(&mut self, found: Found, args: &[&[u8]], wait: &Wait) -> Result<Option<Reply>, Closed> {
         let database = self.caller.session.database;
         let user = &self.caller.session.user;
-        let in_log = match InLog::of(
-            &self.caller.shared,
-            database,
-            found.spec,
-            args,
-            &self.caller.client,
-            user,
-            false,
-        ) {
+        let in_log = match self.caller.in_log(database, found.spec, args, false) {
             Ok(in_log) => in_log.by_user(user),
             Err(stop) => return Ok(Some(Reply::from(stop))),
         };

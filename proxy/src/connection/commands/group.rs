@@ -126,15 +126,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let author = self.caller.session.tracker.author(self.caller.client.number, found.spec);
         let tracks = author.is_some_and(|author| author.tracks);
         let (database, user) = (self.caller.session.database, &self.caller.session.user);
-        let in_log = match InLog::of(
-            &self.caller.shared,
-            database,
-            found.spec,
-            args,
-            &self.caller.client,
-            user,
-            tracks,
-        ) {
+        let in_log = match self.caller.in_log(database, found.spec, args, tracks) {
             Ok(in_log) => in_log.by(author).by_user(user),
             Err(stop) => {
                 self.run_group(group).await?;
