@@ -34,6 +34,17 @@ impl Store {
         self.cf(family).map(sizes).into_iter().flatten().sum()
     }
 
+    /// The names of a family's files, once RocksDB has no compaction left to do.
+    #[cfg(test)]
+    pub(crate) fn settled_files(
+        &self,
+        family: Family,
+    ) -> Result<std::collections::BTreeSet<String>, rocksdb::Error> {
+        self.db.wait_for_compact(&rocksdb::WaitForCompactOptions::default())?;
+        let files = self.db.live_files()?.into_iter().filter(|file| file.column_family_name == family.name());
+        Ok(files.map(|file| file.name).collect())
+    }
+
     /// Removes the tombstones in a range, and the rows under them.
     pub(crate) fn compact(&self, family: Family, range: &KeyRange) -> Result<(), StorageError> {
         self.lock_and_drain()?;

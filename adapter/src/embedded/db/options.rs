@@ -13,9 +13,6 @@ const METADATA_BLOCK: usize = 4096;
 const MEMTABLE_FILTER: f64 = 0.02;
 /// Arena blocks per write buffer.
 const ARENA_BLOCKS: usize = 512;
-/// A file with a window of this many entries of which this many are deletions is compacted early, so that scans do
-/// not wade through tombstones.
-const TOMBSTONES: (usize, usize) = (4096, 2048);
 /// Records and rows come sorted, thousands at a time ([`record_cache`](super::record_cache)): each begins to look for its place in
 /// the memtable where the last one was put. The option wants a prefix of keys that are near each other; the empty one is
 /// that of all. RocksDB's C interface has no call for it.
@@ -70,8 +67,9 @@ pub(crate) fn family(config: &Storage, family: Family, cache: &Cache) -> Result<
     options.set_arena_block_size((config.write_buffer_bytes / ARENA_BLOCKS).clamp(4 * 1024, 1024 * 1024));
     options.set_level_compaction_dynamic_level_bytes(true);
     options.set_compression_per_level(&compression());
-    let (window, deletions) = TOMBSTONES;
-    options.add_compact_on_deletion_collector_factory(window, deletions, 0.0);
+    // No compaction on deletion: keys are spread by their hash, so one small file of tombstones overlaps all the data.
+    // The upkeep thread compacts tombstones where that pays.
+
     if matches!(family, Family::Meta | Family::Fields | Family::Members | Family::Elements) {
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER);

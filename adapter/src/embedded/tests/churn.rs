@@ -149,6 +149,19 @@ fn a_bulk_removal_is_compacted_without_a_scan() {
 }
 
 #[test]
+fn a_few_thousand_removals_do_not_rewrite_the_other_keys() {
+    let node = Node::at(NEW);
+    let store = node.adapter.store_for_tests();
+    node.apply((0..20_000).map(|n| format!("SET key:{n} value")));
+    store.merge_files(|| false).unwrap();
+    let before = store.settled_files(Family::Meta).unwrap();
+    node.apply((0..5000).map(|n| format!("DEL key:{n}")));
+    node.flush();
+    let after = store.settled_files(Family::Meta).unwrap();
+    assert!(!before.is_empty() && after.is_superset(&before), "{before:?} became {after:?}");
+}
+
+#[test]
 fn removing_fields_that_share_a_deadline_steps_over_none_that_are_gone() {
     let node = Node::at(NEW);
     node.apply((1000..2000).map(|n| format!("HSETEX h PXAT 99999 FIELDS 1 f{n} v")));
