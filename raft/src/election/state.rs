@@ -51,6 +51,27 @@ struct LeaderContact {
     stood: u64,
     /// How many have openraft stand right now; it may not have heard of it.
     standing: u32,
+    /// How many vote requests are being decided.
+    ballots: u32,
+    /// When a vote was last granted.
+    voted: Option<Instant>,
+}
+
+/// A vote request that is being decided: see [`Elections::ballot`].
+pub(crate) struct Ballot<'a>(&'a Elections);
+
+impl Ballot<'_> {
+    pub(crate) fn end(self, is_granted: bool) {
+        if is_granted {
+            self.0.heard().voted = Some(Instant::now());
+        }
+    }
+}
+
+impl Drop for Ballot<'_> {
+    fn drop(&mut self) {
+        self.0.heard().ballots -= 1;
+    }
 }
 
 /// Counts as standing until openraft has been told.
@@ -159,7 +180,7 @@ impl Elections {
     ) -> Result<(), openraft::error::Fatal<NodeId>> {
         let (_standing, before) = (self.begin(&mut self.heard()), Instant::now());
         if current() != gives_up {
-            return self.stand_for_election(raft).await;
+            return self.stand_for_election(raft).await.map(drop);
         }
         self.release(before);
         raft.trigger().elect().await
@@ -171,19 +192,30 @@ impl Elections {
         Standing(self)
     }
 
-    /// Has this node stand, unless it has promised a leader not to. An error means that openraft has ended.
-    pub(crate) async fn stand_for_election(&self, raft: &Raft) -> Result<(), openraft::error::Fatal<NodeId>> {
-        let standing = {
-            let mut heard = self.heard();
-            if self.lease_left(&heard) > Duration::ZERO {
-                return Ok(());
-            }
-            self.begin(&mut heard)
-        };
+    /// A vote request is about to be handed to openraft. The node does not stand meanwhile, nor for an election timeout
+    /// after a grant: its higher term would depose the candidate just as that has won.
+    pub(crate) fn ballot(&self) -> Ballot<'_> {
+        self.heard().ballots += 1;
+        Ballot(self)
+    }
+
+    /// Begins to stand, unless the node has promised a leader not to, or backs another candidate.
+    fn try_begin(&self) -> Option<Standing<'_>> {
+        let mut heard = self.heard();
+        let backs_another = heard.ballots > 0 || heard.voted.is_some_and(|at| at.elapsed() < self.timeout.0);
+        (self.lease_left(&heard).is_zero() && !backs_another).then(|| self.begin(&mut heard))
+    }
+
+    /// Has this node stand if it may, and returns whether it does. An error means that openraft has ended.
+    pub(crate) async fn stand_for_election(
+        &self,
+        raft: &Raft,
+    ) -> Result<bool, openraft::error::Fatal<NodeId>> {
+        let Some(standing) = self.try_begin() else { return Ok(false) };
         // openraft sees to it that a leader and a learner do not stand.
         let told = raft.trigger().elect().await;
         drop(standing);
-        told
+        told.map(|()| true)
     }
 
     /// When the last append of a leader was taken.
@@ -265,6 +297,18 @@ mod tests {
         assert!(!*presence.borrow());
         elections.leader_heard(&elections.taking());
         assert!(*presence.borrow());
+    }
+
+    #[test]
+    fn a_node_that_votes_for_another_does_not_stand() {
+        let elections = Elections::new((Duration::from_secs(60), Duration::from_secs(60)));
+        elections.release(Instant::now());
+        let ballot = elections.ballot();
+        assert!(elections.try_begin().is_none(), "it may be granting its vote");
+        ballot.end(false);
+        assert!(elections.try_begin().is_some());
+        elections.ballot().end(true);
+        assert!(elections.try_begin().is_none());
     }
 
     #[test]

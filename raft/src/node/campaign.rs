@@ -174,7 +174,7 @@ impl Campaign {
             if decided || self.elections.has_leader() || !self.may_stand() {
                 return;
             }
-            tracing::info!(%candidate, "a candidate's log is behind this node's: starting an election");
+            tracing::info!(%candidate, "a candidate's log is behind this node's: starting a pre-vote");
             if self.stand().await == Tried::Ended {
                 return;
             }
@@ -196,9 +196,12 @@ impl Campaign {
         if !self.may_stand() {
             return Tried::Settled;
         }
-        tracing::info!(node = self.id, "pre-vote succeeded: starting an election");
         match self.elections.stand_for_election(&self.raft).await {
-            Ok(()) => Tried::Settled,
+            Ok(true) => {
+                tracing::info!(node = self.id, "pre-vote succeeded: starting an election");
+                Tried::Settled
+            }
+            Ok(false) => Tried::Denied,
             Err(_) => Tried::Ended,
         }
     }

@@ -63,7 +63,9 @@ impl Server {
             Question::Vote => {
                 let rpc: VoteRequest<NodeId> = wire::decode(&body)?;
                 let (candidate, its_log) = (rpc.vote, rpc.last_log_id);
+                let ballot = self.elections.ballot();
                 let answer = node.raft().vote(rpc.clone()).await.map_err(stopping)?;
+                ballot.end(answer.vote_granted);
                 RaftLogger::of(node.raft()).voted(&rpc, &answer);
                 if !answer.vote_granted && answer.last_log_id > its_log {
                     self.elections.lesser_candidate(candidate);
