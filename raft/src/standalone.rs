@@ -90,7 +90,7 @@ impl Standalone {
 /// Has it told when the wall clock has jumped. For ever.
 async fn watch_clock(id: NodeId, clock: Arc<LogClock>) {
     loop {
-        clock.heard(id, None, &BTreeMap::new());
+        clock.heard(id, None, Duration::ZERO, &BTreeMap::new());
         tokio::time::sleep(CLOCK_PAUSE).await;
     }
 }

@@ -36,6 +36,8 @@ pub(super) struct Link {
     pub(super) fault: Option<Fault>,
     /// How long an answer takes lately.
     pub(super) round_trip: Option<Duration>,
+    /// How long the last answer took; none if the last question had none.
+    pub(super) last_round_trip: Option<Duration>,
     /// Equal outcomes in a row, the present one included.
     answers: u32,
     failures: u32,
@@ -45,6 +47,7 @@ impl Link {
     /// A question was answered after `took`. From `slow_from` on the link is slow, and up again below half of it.
     pub(super) fn answered(&mut self, took: Duration, slow_from: Duration) {
         (self.answers, self.failures) = (self.answers.saturating_add(1), 0);
+        self.last_round_trip = Some(took);
         let smoothed = match self.round_trip {
             Some(before) if self.measured.works() => (before * (WEIGHT - 1) + took) / WEIGHT,
             _ => took,
@@ -62,6 +65,7 @@ impl Link {
     /// A question was not answered.
     pub(super) fn failed(&mut self, fault: Fault) {
         (self.answers, self.failures) = (0, self.failures.saturating_add(1));
+        self.last_round_trip = None;
         if self.failures >= FAILURES {
             (self.measured, self.fault, self.round_trip) = (Measured::Down, Some(fault), None);
         }

@@ -279,6 +279,11 @@ impl HealthMonitor {
         self.state().links.get(&id).is_some_and(|link| link.measured == link::Measured::Down)
     }
 
+    /// How long a member's reports may be in transit: the last round trip to it, or the longest that is waited for.
+    pub(crate) fn transit(&self, id: NodeId) -> Duration {
+        self.state().links.get(&id).and_then(|link| link.last_round_trip).unwrap_or(LONGEST_WAIT)
+    }
+
     /// What the others' clocks say now, of those that have been heard lately.
     pub(crate) fn clocks(&self) -> BTreeMap<NodeId, ClockReport> {
         self.state().reports.clocks(self.interval * FRESH, Instant::now())

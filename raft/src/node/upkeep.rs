@@ -104,7 +104,9 @@ pub(super) async fn keep_time(
             health.fetch_clocks(needed).await;
         }
         clock.applied(adapter.applied().now_ms);
-        clock.heard(me, leadership.leader(), &health.clocks());
+        let leader = leadership.leader();
+        let transit = leader.map(|leader| health.transit(leader)).unwrap_or_default();
+        clock.heard(me, leader, transit, &health.clocks());
         let skews = clock.skews(me).members;
         let skew = skews.get(&me).filter(|skew| skew.abs() >= ALARMING_SKEW);
         let skew = skew.map(|skew| format!("the wall clock differs from the others' by {} s", skew / 1000));

@@ -21,7 +21,8 @@
 //!
 //! Followers keep the same time by the leader's reports, for their reads and for the moment when they lead. A report
 //! may have been on its way for long, and then says less than it should: so one that says more than a node reckons is
-//! believed at once, and less only when nothing else has been heard for [`PERSISTENCE`].
+//! believed at once. One that says less counts only beyond the round trip to the leader, and only when nothing else
+//! has been heard for [`PERSISTENCE`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -102,6 +103,8 @@ struct State {
     /// Since when the leader's reports say less than the anchor, and the most that they said; none if the last one
     /// did not.
     behind: Option<Behind>,
+    /// How long the leader's reports may be in transit.
+    transit: Duration,
     /// The others' wall clocks, when they were heard of last.
     others: BTreeMap<NodeId, Anchor>,
     /// How far the log's time is meant to be ahead of the wall clocks.
@@ -179,10 +182,17 @@ impl LogClock {
         self.lock().applied(Duration::from_millis(applied_ms), Now::read());
     }
 
-    /// What the others' clocks say now.
-    pub(crate) fn heard(&self, me: NodeId, leader: Option<NodeId>, clocks: &BTreeMap<NodeId, ClockReport>) {
+    /// What the others' clocks say now. The leader's may lag by `transit`.
+    pub(crate) fn heard(
+        &self,
+        me: NodeId,
+        leader: Option<NodeId>,
+        transit: Duration,
+        clocks: &BTreeMap<NodeId, ClockReport>,
+    ) {
         let now = Now::read();
         let mut state = self.lock();
+        state.transit = transit;
         state.heard(me, leader, clocks, now);
         state.warn(me, now);
     }
@@ -297,6 +307,11 @@ impl State {
     fn follow(&mut self, said: Anchor, now: Now) {
         if self.anchor.is_none_or(|anchor| said.log >= anchor.aged(now)) {
             (self.anchor, self.behind) = (Some(said), None);
+            return;
+        }
+        let said = Anchor { log: said.log + self.transit, ..said };
+        if self.anchor.is_some_and(|anchor| said.log >= anchor.aged(now)) {
+            self.behind = None;
             return;
         }
         let behind = self.behind.get_or_insert(Behind { since: now.monotonic, best: said });
@@ -495,6 +510,17 @@ mod tests {
             new.heard(2, None, &BTreeMap::new(), own(secs(36)));
             let next = new.next(own(secs(36)));
             assert!(next.abs_diff(ms(secs(36))) <= 30, "{next} and {}", ms(secs(36)));
+        }
+    }
+
+    #[test]
+    fn a_slow_link_to_the_leader_sets_no_time_back() {
+        let mut state = State { transit: Duration::from_millis(700), ..State::default() };
+        for second in 1..20 {
+            let (now, late) = (secs(second), Duration::from_millis(if second == 1 { 0 } else { 350 }));
+            let said = ClockReport { wall: START + now, log: Some(START + now - late) };
+            state.heard(2, Some(1), &BTreeMap::from([(1, said)]), right(now));
+            assert_eq!(millis(state.reading(right(now))), ms(now));
         }
     }
 
