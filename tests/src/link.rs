@@ -12,10 +12,24 @@ use std::time::Duration;
 pub struct Link {
     /// Where it listens, on loopback.
     pub port: u16,
-    delay_ms: Arc<AtomicU64>,
+    delay: Arc<Delay>,
     cut: Arc<AtomicBool>,
     /// A bit for each sender whose requests do not arrive, and whose answers do not leave.
     cut_from: Arc<AtomicU64>,
+}
+
+#[derive(Default)]
+struct Delay {
+    ms: AtomicU64,
+    /// The bit of the one sender that is delayed; 0 for all.
+    only: AtomicU64,
+}
+
+impl Delay {
+    fn of(&self, sender: u64) -> Duration {
+        let is_delayed = [0, sender].contains(&self.only.load(Ordering::Relaxed));
+        Duration::from_millis(if is_delayed { self.ms.load(Ordering::Relaxed) } else { 0 })
+    }
 }
 
 /// Where in what a caller says its own id begins: right behind its hello. See `raft/src/network/handshake`.
@@ -28,10 +42,10 @@ impl Link {
     pub fn to(target: u16) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
-        let delay_ms = Arc::new(AtomicU64::new(0));
+        let shared_delay = Arc::<Delay>::default();
         let cut = Arc::new(AtomicBool::new(false));
         let cut_from = Arc::new(AtomicU64::new(0));
-        let (delay, is_cut, senders) = (Arc::clone(&delay_ms), Arc::clone(&cut), Arc::clone(&cut_from));
+        let (delay, is_cut, senders) = (Arc::clone(&shared_delay), Arc::clone(&cut), Arc::clone(&cut_from));
         thread::spawn(move || {
             for peer in listener.incoming().map_while(Result::ok) {
                 // A node that does not run refuses; the peer sees a connection that closes.
@@ -46,7 +60,8 @@ impl Link {
                 let (cut_to, receiver) = (Arc::clone(&senders), Arc::clone(&sender));
                 thread::spawn(move || {
                     let mut start = Vec::new();
-                    pass(from_peer, node, &delay, |said| {
+                    let delay = || delay.of(sender.load(Ordering::Relaxed));
+                    pass(from_peer, node, delay, |said| {
                         if start.len() < SENDER_AT + SENDER_BYTES {
                             start.extend_from_slice(said);
                             sender.store(sender_bit(&start), Ordering::Relaxed);
@@ -57,18 +72,28 @@ impl Link {
                     });
                 });
                 thread::spawn(move || {
-                    pass(from_node, peer, &AtomicU64::new(0), |_| {
-                        cut_to.load(Ordering::Relaxed) & receiver.load(Ordering::Relaxed) != 0
-                    });
+                    pass(
+                        from_node,
+                        peer,
+                        || Duration::ZERO,
+                        |_| cut_to.load(Ordering::Relaxed) & receiver.load(Ordering::Relaxed) != 0,
+                    );
                 });
             }
         });
-        Self { port, delay_ms, cut, cut_from }
+        Self { port, delay: shared_delay, cut, cut_from }
     }
 
     /// From now on, what peers send arrives this much later.
     pub fn delay(&self, by: Duration) {
-        self.delay_ms.store(by.as_millis() as u64, Ordering::Relaxed);
+        self.delay.only.store(0, Ordering::Relaxed);
+        self.delay.ms.store(by.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// From now on, only what one node sends arrives this much later.
+    pub fn delay_from(&self, node: u64, by: Duration) {
+        self.delay.only.store(1 << node, Ordering::Relaxed);
+        self.delay.ms.store(by.as_millis() as u64, Ordering::Relaxed);
     }
 
     /// From now on, nothing that peers send arrives, until [`Self::mend`].
@@ -94,10 +119,15 @@ fn sender_bit(start: &[u8]) -> u64 {
     id.map(u64::from_le_bytes).filter(|node| *node < 64).map_or(0, |node| 1 << node)
 }
 
-fn pass(mut from: TcpStream, mut to: TcpStream, delay_ms: &AtomicU64, mut is_cut: impl FnMut(&[u8]) -> bool) {
+fn pass(
+    mut from: TcpStream,
+    mut to: TcpStream,
+    delay: impl Fn() -> Duration,
+    mut is_cut: impl FnMut(&[u8]) -> bool,
+) {
     let mut buffer = vec![0; 64 * 1024];
     while let Ok(size @ 1..) = from.read(&mut buffer) {
-        thread::sleep(Duration::from_millis(delay_ms.load(Ordering::Relaxed)));
+        thread::sleep(delay());
         if is_cut(&buffer[..size]) || to.write_all(&buffer[..size]).is_err() {
             break;
         }

@@ -266,7 +266,7 @@ impl Leadership {
 
     /// The members that answer now, this node among them, and the newest version that each knows.
     pub(crate) async fn newest_versions(&self) -> BTreeMap<NodeId, u16> {
-        let answers = self.ask_others(STATUS_TIMEOUT).await.into_iter();
+        let answers = self.ask_others(path::STATUS, Bytes::new(), STATUS_TIMEOUT).await.into_iter();
         let newest =
             |answer: Bytes| wire::decode_status(&answer).map_or(0, |report| report.status.newest_version);
         answers.map(|(id, answer)| (id, newest(answer))).chain([(self.id, version::newest())]).collect()
@@ -274,16 +274,22 @@ impl Leadership {
 
     /// The status of the other members that answer in time.
     pub(crate) async fn reports(&self, patience: Duration) -> BTreeMap<NodeId, StatusReport> {
-        let answers = self.ask_others(patience).await.into_iter();
+        let answers = self.ask_others(path::STATUS, Bytes::new(), patience).await.into_iter();
         answers.filter_map(|(id, answer)| Some((id, wire::decode_status(&answer).ok()?))).collect()
     }
 
-    async fn ask_others(&self, patience: Duration) -> Vec<(NodeId, Bytes)> {
+    /// The members that answer a trivial question in time, this node among them.
+    pub(crate) async fn responsive(&self, patience: Duration) -> Vec<NodeId> {
+        let vote = wire::encode_vote(&self.metrics.borrow().vote);
+        let answers = self.ask_others(path::CONFIRM, vote, patience).await;
+        answers.into_iter().map(|(id, _)| id).chain([self.id]).collect()
+    }
+
+    async fn ask_others(&self, path: &'static str, body: Bytes, patience: Duration) -> Vec<(NodeId, Bytes)> {
         let (mut asking, deadline) = (JoinSet::new(), Instant::now() + patience);
         for id in self.others() {
-            let pool = self.peer(id);
-            asking
-                .spawn(async move { Some((id, pool?.call(path::STATUS, Vec::new(), deadline).await.ok()?)) });
+            let (pool, body) = (self.peer(id), body.clone());
+            asking.spawn(async move { Some((id, pool?.call(path, body, deadline).await.ok()?)) });
         }
         asking.join_all().await.into_iter().flatten().collect()
     }

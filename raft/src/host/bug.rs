@@ -17,16 +17,12 @@ pub enum Bug {
     ReadBeforeApply,
     /// The lease is measured by a clock that stops while the machine is suspended.
     LeaseKeptOverPause,
-    /// The leader keeps its lease when it transfers leadership.
-    LeaseKeptOverTransfer,
     /// Installing a snapshot empties the deduplication table.
     DedupLostInSnapshot,
     /// A retried write is applied again.
     RetryAppliedTwice,
     /// A leader that reaches no majority keeps sending heartbeats.
     HeartbeatsWithoutQuorum,
-    /// A leader whose disk hangs keeps sending heartbeats.
-    HeartbeatsWithHungDisk,
     /// A node that has lost its data directory resumes under its old id.
     WipedNodeVotes,
     /// The time in log entries jumps with the leader's wall clock.

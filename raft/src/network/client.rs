@@ -253,9 +253,7 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
         self.watermark.raise(rpc.leader_commit.map_or(0, |committed| committed.index));
         let asked = Asked::by(&rpc);
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
-            if self.way.durable.hangs(self.heartbeat_interval * HUNG_AFTER)
-                && !has_bug(Bug::HeartbeatsWithHungDisk)
-            {
+            if self.way.durable.hangs(self.heartbeat_interval * HUNG_AFTER) {
                 // Not as "unreachable": openraft would go on waiting for a while when the disk goes on.
                 return Err(RPCError::Network(NetworkError::new(&Hung)));
             }

@@ -1,11 +1,15 @@
-//! Whether this node's disk or storage is much slower than the others'.
+//! Whether this node's disk, storage or links are much slower than the others'.
 //!
 //! Every verdict is a comparison. A long command or an overloaded disk that slows all nodes alike is no fault of one
 //! node, and another leader would not help.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::election::majority::is_quorum;
+use crate::health::HealthView;
 use crate::network::message::Pace;
+use crate::types::NodeId;
 
 /// A storage that has applied nothing for this long is compared with the others.
 pub(super) const STALLED_AFTER: Duration = Duration::from_millis(2500);
@@ -52,10 +56,39 @@ pub(super) fn writes_faster(own: Duration, pace: Pace) -> bool {
     pace.log_write.is_some_and(|theirs| theirs * FACTOR <= own)
 }
 
+/// How long `node` takes to hear from a quorum, with these round trips to other members; none if it reaches no quorum.
+pub(super) fn quorum_round_trip(
+    configs: &[BTreeSet<NodeId>],
+    node: NodeId,
+    mut round_trips: Vec<(NodeId, Duration)>,
+) -> Option<Duration> {
+    round_trips.push((node, Duration::ZERO));
+    round_trips.sort_by_key(|(_, round_trip)| *round_trip);
+    let nodes: Vec<NodeId> = round_trips.iter().map(|(node, _)| *node).collect();
+    (0..nodes.len()).find(|last| is_quorum(configs, &nodes[..=*last])).map(|last| round_trips[last].1)
+}
+
+/// The members without alarms that reach a quorum much faster than in `own`.
+pub(super) fn better_connected(
+    configs: &[BTreeSet<NodeId>],
+    own: Duration,
+    view: &HealthView,
+) -> Vec<NodeId> {
+    let is_faster = |peer: &NodeId| {
+        let links = view.links.iter().filter(|link| link.from == *peer);
+        let round_trips =
+            links.filter_map(|link| Some((link.to, Duration::from_micros(link.round_trip_us?))));
+        quorum_round_trip(configs, *peer, round_trips.collect()).is_some_and(|theirs| theirs * FACTOR <= own)
+    };
+    let peers = view.members.iter().filter(|member| member.id != view.node && member.alarms.is_empty());
+    peers.map(|member| member.id).filter(is_faster).collect()
+}
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
+    use crate::health::{LinkHealth, LinkState, MemberHealth, MemberState};
 
     const SECOND: Duration = Duration::from_secs(1);
 
@@ -80,6 +113,42 @@ mod tests {
         assert!(!waited(12).is_outrun_by(12, ran(3, 9)));
         assert!(waited(15).is_outrun_by(12, ran(3, 12)));
         assert!(waited(3).is_outrun_by(12, ran(30, 600)), "that was another command");
+    }
+
+    #[test]
+    fn a_quorum_is_as_far_as_its_farthest_member() {
+        let five = [BTreeSet::from([1, 2, 3, 4, 5])];
+        let took = |seconds: &[(NodeId, u32)]| {
+            quorum_round_trip(&five, 1, seconds.iter().map(|(node, n)| (*node, SECOND * *n)).collect())
+        };
+        assert_eq!(took(&[(2, 9), (3, 1), (4, 2), (5, 9)]), Some(SECOND * 2));
+        assert_eq!(took(&[(2, 9), (3, 1), (6, 1)]), Some(SECOND * 9), "a learner does not count");
+        assert_eq!(took(&[(3, 1)]), None);
+    }
+
+    #[test]
+    fn links_are_slow_only_beside_much_faster_ones() {
+        let better = |between_peers_ms: Option<u64>| {
+            let link = |(from, to)| {
+                let millis = if to == 1 { Some(300) } else { between_peers_ms };
+                let round_trip_us = millis.map(|millis| millis * 1000);
+                LinkHealth { from, to, state: LinkState::Up, round_trip_us, fault: None }
+            };
+            let member = |id| MemberHealth {
+                id,
+                voter: true,
+                state: MemberState::Up,
+                heard_ms: None,
+                clock_skew_ms: None,
+                connections: None,
+                alarms: Vec::new(),
+            };
+            let (members, links) = ([1, 2, 3].map(member), [(2, 1), (2, 3), (3, 1), (3, 2)].map(link));
+            let view =
+                HealthView { node: 1, members: members.into(), links: links.into(), ..Default::default() };
+            better_connected(&[BTreeSet::from([1, 2, 3])], Duration::from_millis(300), &view)
+        };
+        assert_eq!([Some(2), Some(200), None].map(better), [vec![2, 3], vec![], vec![]]);
     }
 
     #[test]

@@ -46,6 +46,8 @@ struct State {
     until: BTreeMap<NodeId, Moment>,
     /// When the last append was sent that each follower has answered.
     answered: BTreeMap<NodeId, Moment>,
+    /// How long each follower took to answer its last append.
+    took: BTreeMap<NodeId, Duration>,
     /// There is no lease under this vote or an earlier one any more.
     revoked: Option<Vote>,
 }
@@ -79,7 +81,18 @@ impl Lease {
             *known = until.max(*known);
             let known = state.answered.entry(follower).or_default();
             *known = sent.max(*known);
+            state.took.insert(follower, Self::now().unwrap_or(sent).saturating_sub(sent));
         }
+    }
+
+    /// How long the last append took, for each follower that has answered one that was sent within this time.
+    pub(crate) fn round_trips(&self, vote: Vote, now: Moment, within: Duration) -> Vec<(NodeId, Duration)> {
+        let state = self.state();
+        let recent = state
+            .answered
+            .iter()
+            .filter(|(_, sent)| vote == state.vote && now.saturating_sub(**sent) <= within);
+        recent.filter_map(|(follower, _)| Some((*follower, *state.took.get(follower)?))).collect()
     }
 
     /// Whether a quorum has answered this leader lately: within this time, or since it was elected, if that is not as
@@ -126,7 +139,7 @@ impl Lease {
     /// Ends the lease under this vote for good. Must be called before anybody is asked to take over.
     pub(crate) fn revoke(&self, vote: Vote) {
         let mut state = self.state();
-        if state.revoked.is_none_or(|revoked| vote > revoked) && !has_bug(Bug::LeaseKeptOverTransfer) {
+        if state.revoked.is_none_or(|revoked| vote > revoked) {
             state.revoked = Some(vote);
         }
     }
@@ -143,6 +156,7 @@ impl State {
             (self.vote, self.since) = (vote, now);
             self.until.clear();
             self.answered.clear();
+            self.took.clear();
         }
     }
 }

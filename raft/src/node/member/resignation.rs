@@ -89,7 +89,7 @@ impl Resignation {
         if heirs.is_empty() || self.replica.leadership.route() != Route::Here || self.is_stopping() {
             return;
         }
-        tracing::warn!(reason, "this node is transferring leadership because of its disk or storage");
+        tracing::warn!(reason, "this node is transferring leadership because it holds up writes");
         let was_yielding = self.yielding.swap(true, Ordering::AcqRel);
         self.hand_over(heirs, Manner::Forced).await;
         if !was_yielding && !self.is_stopping() {

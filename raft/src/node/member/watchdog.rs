@@ -1,4 +1,4 @@
-//! A member checks its own disk and storage. It raises alarms, and hands leadership over if it holds up writes.
+//! A member checks its own disk, storage and links. It raises alarms, and hands leadership over if it holds up writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,13 +9,17 @@ use tokio::time::sleep;
 use super::replica::Replica;
 use super::resignation::Resignation;
 use crate::consensus::RaftConsensus;
-use crate::election::majority::is_quorum;
+use crate::election::majority::{self, is_quorum};
+use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
 use crate::membership::transfer::{Transfer, is_fit};
 use crate::network::message::StatusReport;
-use crate::node::fitness::{SLOW_WRITE, STALLED_AFTER, Wait, writes_faster};
+use crate::node::fitness::{
+    SLOW_WRITE, STALLED_AFTER, Wait, better_connected, quorum_round_trip, writes_faster,
+};
 use crate::node::reads::applied_index;
 use crate::proposer::Route;
+use crate::read::lease::Lease;
 use crate::types::NodeId;
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -27,13 +31,17 @@ const HUNG_WRITE: Duration = Duration::from_secs(5);
 const UNUSABLE_CHECKS: u32 = 2;
 /// Any node raises an alarm after this many. A Kiwi that starts beside its node is ready sooner.
 const DOWN_CHECKS: u32 = 6;
+/// A leader's links are slow if a majority takes longer than a heartbeat interval to answer this many probes in a row.
+const LINK_PROBES: u32 = 4;
 
 type Reports = BTreeMap<NodeId, StatusReport>;
 
-/// Checks this member's disk and storage periodically.
+/// Checks this member's disk, storage and links periodically.
 pub(super) struct Watchdog {
     pub(super) replica: Arc<Replica>,
     pub(super) alarms: Arc<Alarms>,
+    pub(super) health: Arc<HealthMonitor>,
+    pub(super) lease: Arc<Lease>,
     pub(super) transfer: Arc<Transfer<RaftConsensus>>,
     pub(super) resignation: Arc<Resignation>,
 }
@@ -51,7 +59,31 @@ impl Watchdog {
             self.alarms.set(Kind::StorageDown, (unusable >= DOWN_CHECKS).then_some(storage.detail));
             let leads = self.replica.leadership.route() == Route::Here;
             self.check_fitness(wait, applied, leads && unusable >= UNUSABLE_CHECKS).await;
+            if leads {
+                self.check_links().await;
+            }
         }
+    }
+
+    /// Hands over if a majority answers appends, but late, and other members are much better connected.
+    async fn check_links(&self) {
+        let Replica { id, leadership, config, .. } = &*self.replica;
+        let (voters, limit) = (leadership.voters(), config.load().raft.heartbeat_interval);
+        let Some(now) = Lease::now() else { return };
+        let appends =
+            self.lease.round_trips(self.replica.vote(), now, majority::patience(leadership) + limit);
+        let Some(own) = quorum_round_trip(&voters, *id, appends).filter(|own| *own >= limit) else { return };
+        // Large entries and the followers' disks also delay appends.
+        for _ in 0..LINK_PROBES {
+            if is_quorum(&voters, &leadership.responsive(limit).await) {
+                return;
+            }
+        }
+        let better = better_connected(&voters, limit, &self.health.view());
+        let mut heirs = self.transfer.rank(&Reports::new());
+        heirs.retain(|heir| better.contains(heir));
+        let reason = format!("a majority takes {} ms to answer", own.as_millis());
+        self.resignation.yield_to(heirs, &reason).await;
     }
 
     async fn check_fitness(&self, wait: Option<Wait>, applied: u64, is_unusable: bool) {

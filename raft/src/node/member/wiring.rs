@@ -342,6 +342,8 @@ impl Member {
         let watchdog = Watchdog {
             replica: Arc::clone(&self.replica),
             alarms: Arc::clone(&self.alarms),
+            health: Arc::clone(&self.health),
+            lease: Arc::clone(&self.campaign.lease),
             transfer: Arc::clone(&self.changes.transfer),
             resignation: Arc::clone(&self.resignation),
         };

@@ -1,5 +1,7 @@
 //! Partial partitions, and what a new leader sends.
 
+use std::time::Duration;
+
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
@@ -24,6 +26,26 @@ fn a_leader_that_reaches_one_of_four_followers_lets_the_others_elect() {
     cluster.mend_all();
     cluster.leader();
     assert_eq!(get(&cluster, leader, "during").as_deref(), Some("yes"));
+    cluster.assert_equal_digests();
+}
+
+#[test]
+fn a_leader_with_slow_links_hands_over() {
+    const DELAY: Duration = Duration::from_millis(350);
+    let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &[]);
+    let slow = cluster.leader();
+    let others = [(slow + 1) % 3, (slow + 2) % 3];
+    others.iter().for_each(|other| cluster.link(*other).delay_from(cluster.nodes[slow].id, DELAY));
+    wait_for("another leader", || {
+        // Writes keep the followers from timing out.
+        let _ = ask::<()>(&mut cluster.connect(others[0]), "SET during yes");
+        cluster
+            .status(others[0])
+            .and_then(|status| status.leader)
+            .is_some_and(|id| id != cluster.nodes[slow].id)
+    });
+    others.iter().for_each(|other| cluster.link(*other).delay(Duration::ZERO));
+    run(&cluster, cluster.leader(), "SET after yes");
     cluster.assert_equal_digests();
 }
 
