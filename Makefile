@@ -158,13 +158,15 @@ failover: python node
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
 
 # The long form of the migration that `make test` runs with 300 kB. It needs three times its size in memory.
+# The nodes run the release build: with assertions, two cores cannot catch up with the writer.
 .PHONY: drill
 drill: export DRILL_MB ?= 2048
 drill: export DRILL_MAX_PAUSE_MS ?= 2000
 drill: export ENGINES ?= embedded
-drill: servers
-	$(TEST_CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in
-	$(TEST_CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
+drill: build servers
+	@cp $(CARGO_TARGET_DIR)/release/raft-proxy $(CARGO_TARGET_DIR)/drill-raft-proxy
+	$(TEST_CARGO) build --profile bench --locked --workspace --bin kiwi-stand-in
+	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/drill-raft-proxy $(TEST_CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
 
 # Scheduled backups against a SeaweedFS that the tests start on loopback. Installing it needs micromamba.
 SEAWEEDFS ?= $(HOME)/.cache/kiwi-raft/seaweedfs
