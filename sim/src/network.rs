@@ -38,6 +38,8 @@ pub(crate) struct Network {
     sim: Sim<'static>,
     machines: usize,
     max_latency: Duration,
+    /// The longest [delay](Self::delay) so far.
+    pub(crate) longest_delay: Duration,
     /// The directions in which nothing arrives.
     cut: BTreeSet<(IpAddr, IpAddr)>,
 }
@@ -53,7 +55,7 @@ impl Network {
             .max_message_latency(max_latency)
             .tcp_capacity(CAPACITY)
             .build();
-        Self { sim, machines: 0, max_latency, cut: BTreeSet::new() }
+        Self { sim, machines: 0, max_latency, longest_delay: Duration::ZERO, cut: BTreeSet::new() }
     }
 
     /// Adds the machine of the next slot.
@@ -108,6 +110,7 @@ impl Network {
 
     /// Delays both directions of a link.
     pub(crate) fn delay(&mut self, one: usize, other: usize, latency: Duration) {
+        self.longest_delay = self.longest_delay.max(latency);
         self.sim.set_link_latency(ip(one), ip(other), latency);
     }
 }

@@ -14,7 +14,7 @@ use tracing_subscriber::prelude::*;
 use crate::lock;
 
 /// How far time advances in one step.
-pub(crate) const TICK: Duration = Duration::from_millis(2);
+pub(crate) const TICK: Duration = Duration::from_millis(4);
 
 /// Shared by all parts of a run.
 #[derive(Default)]

@@ -31,6 +31,12 @@ fn a_range_of_seeds_passes() {
 }
 
 #[test]
+fn a_majority_makes_progress_beside_a_node_with_slow_links() {
+    let (passed, printed) = simulate("--seeds=40 --jobs=1 --kinds=slow");
+    assert!(passed, "{printed}");
+}
+
+#[test]
 fn a_planted_bug_fails_and_the_printed_command_replays_it() {
     let (passed, printed) = simulate("--seeds=2 --jobs=1 --bug=read-before-apply");
     assert!(!passed && printed.contains("PROMISE BROKEN"), "{printed}");

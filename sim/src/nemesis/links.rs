@@ -1,5 +1,6 @@
 //! Links that are cut or slow.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use checker::plan::Kind;
@@ -9,22 +10,18 @@ use rand::seq::SliceRandom;
 use super::others;
 use crate::world::{MACHINES, VOTERS, World};
 
-/// Impairs links of the machine in `slot`, or, for a matrix, of a random minority. Slow links take less than
-/// `max_latency` each way. Returns the links.
-pub(super) fn impair(
-    world: &mut World,
-    kind: Kind,
-    slot: usize,
-    max_latency: Duration,
-) -> Vec<(usize, usize)> {
+/// What a slow link takes each way, in milliseconds.
+const SLOW_MS: Range<u64> = 40..400;
+
+/// Impairs links of the machine in `slot`, or, for a matrix, of a random minority. Returns the links.
+pub(super) fn impair(world: &mut World, kind: Kind, slot: usize) -> Vec<(usize, usize)> {
     let mut peers = others(world, slot);
     peers.shuffle(&mut world.random);
     let to_all = || (0..MACHINES).filter(|other| *other != slot).map(|other| (slot, other));
     let both_ways = |(from, to)| [(from, to), (to, from)];
     let links: Vec<(usize, usize)> = match kind {
         Kind::Slow => {
-            let latency =
-                Duration::from_millis(world.random.random_range(40..max_latency.as_millis() as u64));
+            let latency = Duration::from_millis(world.random.random_range(SLOW_MS));
             world.trace.say(format_args!("the links of machine {} take {latency:?}", slot + 1));
             to_all().for_each(|(from, to)| world.network.delay(from, to, latency));
             return to_all().collect();

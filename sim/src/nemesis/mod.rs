@@ -125,9 +125,7 @@ fn begin(world: &mut World, kind: Kind, slot: usize) -> Result<Ending> {
         Kind::KillAll => return Ok(crash(world, world.members())),
         Kind::Pause => pause(world, slot),
         Kind::Isolate | Kind::OneWay | Kind::CutLink | Kind::Slow | Kind::OneFollower | Kind::LinkMatrix => {
-            // With longer round trips, a leader may stay in office and hardly commit: see docs/simulation.md.
-            let max_latency = world.config.raft.heartbeat_interval / 2;
-            links::impair(world, kind, slot, max_latency);
+            links::impair(world, kind, slot);
         }
         Kind::Clock => step_clock(world, slot),
         Kind::FullDisk => return Ok(fill_disk(world, slot)),

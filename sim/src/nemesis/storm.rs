@@ -12,7 +12,6 @@ use crate::machine::disk::Condition;
 use crate::world::{MACHINES, World};
 
 const DURATION: Duration = Duration::from_secs(6);
-const MAX_LATENCY: Duration = Duration::from_millis(400);
 const LINK_FAULTS: [Kind; 5] = [Kind::Isolate, Kind::OneWay, Kind::Slow, Kind::OneFollower, Kind::LinkMatrix];
 
 #[derive(Default)]
@@ -63,7 +62,7 @@ impl Storm {
             }
             8..12 => {
                 let kind = LINK_FAULTS.choose(&mut world.random).copied().unwrap_or(Kind::Isolate);
-                let links = links::impair(world, kind, slot, MAX_LATENCY);
+                let links = links::impair(world, kind, slot);
                 self.undo_later(world, move |world| {
                     world.trace.say(format_args!("{kind} of machine {} ends", slot + 1));
                     links.into_iter().for_each(|(from, to)| world.network.mend(from, to));

@@ -13,6 +13,9 @@ use clap::Parser;
 use self::batch::Batch;
 use self::bugs::Planted;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Runs a cluster of five nodes under simulated faults, and checks what its clients see.
 #[derive(Parser)]
 struct Arguments {

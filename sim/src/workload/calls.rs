@@ -12,8 +12,6 @@ use rand::Rng;
 
 use super::client::{Client, Command, number};
 
-/// Clients turn to other registers after this time, so that no history is too long to judge.
-const REGISTER_LIFE: Duration = Duration::from_secs(2);
 const BOUND: Duration = Duration::from_millis(300);
 /// The counter that is read at every level.
 const COUNTER: &str = "levels";
@@ -29,10 +27,7 @@ pub(super) const LEVELS: [(Level, Consistency); 5] = [
 /// `step` counts the client's calls.
 pub(super) async fn register(client: &mut Client, step: u32) -> RegisterOperation {
     use register::Call;
-    let generation = client.cluster.trace.now().as_millis() / REGISTER_LIFE.as_millis();
-    let key = format!("register:{generation}");
-    // No other call writes this value, even by increments.
-    let value = (i64::from(client.number) * 1_000_000 + i64::from(step)) * 1000;
+    let (key, value) = (client.current_key("register"), client.unique(step));
     let write = |call, words| (call, Command::Write(words));
     let (call, command) = match client.random.random_range(0..20) {
         0..6 => (Call::Get, Command::read(format!("GET {key}"))),

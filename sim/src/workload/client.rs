@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use adapter::{CommandBuffer, Reply};
+use adapter::{CommandBuffer, ReadCall, Reply};
 use bytes::Bytes;
 use checker::failure::Failure;
 use checker::history::{Operation, Outcome};
@@ -19,8 +19,10 @@ use crate::node::Request;
 use crate::trace::Trace;
 use crate::world::MACHINES;
 
-/// The longest pause between two calls of a client.
-const PAUSE: Duration = Duration::from_millis(120);
+/// The longest pause between two calls of a client, in milliseconds. Each run draws one.
+const PAUSES: [u64; 4] = [120, 300, 600, 600];
+/// See [`Client::current_key`].
+const KEY_LIFE: Duration = Duration::from_secs(2);
 /// The pause after a call without a reply.
 pub(crate) const RETRY: Duration = Duration::from_millis(20);
 
@@ -30,7 +32,7 @@ pub(crate) struct Cluster {
     nodes: Mutex<[Option<UnboundedSender<Request>>; MACHINES]>,
 }
 
-/// A command, and how it is run.
+/// A command, and how it is run. Commands that are joined by `; ` are a transaction, whose reply is an array.
 #[derive(Clone, Debug)]
 pub(crate) enum Command {
     Write(String),
@@ -48,9 +50,11 @@ impl Command {
         match self {
             Self::Write(words) => {
                 let mut commands = CommandBuffer::default();
-                commands.push(&words.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+                for command in words.split("; ") {
+                    commands.push(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+                }
                 match node.propose(commands).await {
-                    Ok(mut done) => Outcome::Ok((done.replies.pop().unwrap_or(Reply::NullArray), done.index)),
+                    Ok(done) => Outcome::Ok((as_one(done.replies), done.index)),
                     Err(ProposeError::Unknown) => Outcome::Unknown,
                     Err(_) => Outcome::Fail,
                 }
@@ -59,12 +63,20 @@ impl Command {
                 if node.read_barrier(level, seen).await.is_err() {
                     return Outcome::Fail;
                 }
-                let args = words.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-                let read = node.adapter().read(0, args, node.now_ms()).await;
-                Outcome::Ok((read.reply, node.seen_upto()))
+                let call = |command: &str| {
+                    let args = command.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes()));
+                    ReadCall { database: 0, args: args.collect() }
+                };
+                let calls = words.split("; ").map(call).collect();
+                let reads = node.adapter().read_together(calls, node.now_ms()).await;
+                Outcome::Ok((as_one(reads.into_iter().map(|read| read.reply).collect()), node.seen_upto()))
             }
         }
     }
+}
+
+fn as_one(replies: Vec<Reply>) -> Reply {
+    <[Reply; 1]>::try_from(replies).map_or_else(Reply::Array, |[only]| only)
 }
 
 impl Cluster {
@@ -121,12 +133,22 @@ pub(super) struct Client {
     /// The highest index that it has seen.
     pub(super) seen: u64,
     slot: usize,
+    longest_pause: Duration,
 }
 
 impl Client {
+    /// The clients of a run share one `seed`.
     pub(super) fn new(cluster: &Arc<Cluster>, seed: u64, number: u32) -> Self {
         let random = StdRng::seed_from_u64(seed ^ (u64::from(number) << 32));
-        Self { cluster: Arc::clone(cluster), number, random, seen: 0, slot: number as usize % MACHINES }
+        let longest_pause = Duration::from_millis(PAUSES[seed as usize % PAUSES.len()]);
+        Self {
+            cluster: Arc::clone(cluster),
+            number,
+            random,
+            seen: 0,
+            slot: number as usize % MACHINES,
+            longest_pause,
+        }
     }
 
     /// Makes a call. `parse` returns `None` for a reply that the command cannot have, which fails the run.
@@ -166,10 +188,36 @@ impl Client {
         Operation { client: self.number, node, key, call, invoked, completed, outcome }
     }
 
+    /// Repeats a call until it is answered. The operation lasts from the first attempt on.
+    pub(super) async fn insist<C: Clone, R>(
+        &mut self,
+        call: (String, C),
+        command: Command,
+        parse: impl Fn(&Reply) -> Option<R>,
+    ) -> Operation<C, R> {
+        let invoked = self.cluster.trace.stamp();
+        loop {
+            let operation = self.call(call.clone(), command.clone(), &parse).await;
+            if operation.reply().is_some() {
+                return Operation { invoked, ..operation };
+            }
+        }
+    }
+
+    /// The key with this name that clients use now. They move on, so that no history is too long to judge.
+    pub(super) fn current_key(&self, name: &str) -> String {
+        format!("{name}:{}", self.cluster.trace.now().as_millis() / KEY_LIFE.as_millis())
+    }
+
+    /// A number that no other client and no other `step` of this one has. Those up to 999 above it are also unused.
+    pub(super) fn unique(&self, step: u32) -> i64 {
+        (i64::from(self.number) * 1_000_000 + i64::from(step)) * 1000
+    }
+
     /// Some calls follow each other at once, which is when a stale read shows.
     pub(super) async fn pause(&mut self) {
         if self.random.random_ratio(3, 4) {
-            sleep(self.random.random_range(Duration::ZERO..PAUSE)).await;
+            sleep(self.random.random_range(Duration::ZERO..self.longest_pause)).await;
         }
     }
 }
@@ -187,4 +235,19 @@ pub(super) fn number(reply: &Reply) -> Option<i64> {
         Reply::Status(status) if status == "OK" => Some(1),
         reply => text(reply)?.parse().ok(),
     }
+}
+
+/// The numbers in a reply: none for a null, and one for each element of an array.
+pub(super) fn numbers(reply: &Reply) -> Option<Vec<i64>> {
+    match reply {
+        Reply::Null => Some(Vec::new()),
+        Reply::Array(elements) => elements.iter().map(number).collect(),
+        reply => number(reply).map(|number| vec![number]),
+    }
+}
+
+/// The [`numbers`] of each command of a transaction.
+pub(super) fn numbers_of_each(reply: &Reply) -> Option<Vec<Vec<i64>>> {
+    let Reply::Array(replies) = reply else { return None };
+    replies.iter().map(numbers).collect()
 }

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | [`client`] | how a call reaches a node, and how it is recorded |
 //! | [`calls`] | what each kind of client calls |
+//! | [`drawn`] | the further workloads, of which each seed runs one |
 //! | [`probe`] | whether the cluster makes progress, and has recovered |
 
 mod calls;
 pub(crate) mod client;
+mod drawn;
 pub(crate) mod probe;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +21,7 @@ use adapter::Reply;
 use checker::collections::{CollectionOperation, Held};
 use checker::expiry::ExpiryOperation;
 use checker::failure::{Failure, Result};
-use checker::history::{History, Operation};
+use checker::history::History;
 use checker::levels::LevelOperation;
 use checker::register::RegisterOperation;
 use checker::{Verdict, collections, expiry, levels, register};
@@ -30,7 +32,8 @@ use crate::world::{Task, World};
 
 /// The steps of the search for a linearization of one register.
 const BUDGET: usize = 1_000_000;
-/// What clocks and elections may add to a time to live, or take from it.
+/// What clocks and elections may add to a time to live, or take from it. A node that first hears the log's time over a
+/// slow link also lags by that link's delay.
 const SLACK: Duration = Duration::from_millis(250);
 /// A kind of client with fewer replies has shown nothing.
 const LEAST_REPLIES: usize = 10;
@@ -44,6 +47,7 @@ pub(crate) struct Load {
     collections: Vec<Task<Vec<CollectionOperation>>>,
     levels: Vec<Task<Vec<LevelOperation>>>,
     expiry: Vec<Task<Vec<ExpiryOperation>>>,
+    drawn: drawn::Running,
 }
 
 impl Load {
@@ -71,7 +75,8 @@ impl Load {
         let readers = readers.map(|(n, level)| spawn!(n, |client, _| calls::read_count(client, level)));
         let levels = readers.chain([spawn!(200, |client, _| calls::count(client))]).collect();
         let expiry = vec![spawn!(300, |client, step| calls::expiring(client, step))];
-        Self { stop, registers, collections, levels, expiry }
+        let drawn = drawn::start(world, seed, &stop);
+        Self { stop, registers, collections, levels, expiry, drawn }
     }
 
     /// Stops the clients, reads the final values, and checks all histories. Returns the number of replies.
@@ -81,12 +86,14 @@ impl Load {
         let (levels, expiry) = (join(world, self.levels)?, join(world, self.expiry)?);
         let reader = Client::new(&world.cluster, 0, LAST_READER);
         let (registers, held) = world.join("the final reads", world.spawn(read_all(reader, registers)))?;
+        let (drawn, drawn_replies) = (self.drawn)(world)?;
 
         let mut verdicts = [
+            drawn,
             register::check(&registers, BUDGET),
             collections::check(&collections, &held),
             levels::check(&levels),
-            expiry::check(&expiry, SLACK),
+            expiry::check(&expiry, SLACK + world.network.longest_delay),
         ];
         verdicts.sort_by_key(|verdict| !matches!(verdict, Verdict::Broken(_)));
         verdicts.into_iter().try_for_each(Verdict::into_result)?;
@@ -95,7 +102,7 @@ impl Load {
         if replies.iter().any(|replies| *replies < LEAST_REPLIES) {
             return Err(Failure::Undecided(format!("too few calls were answered: {replies:?}")));
         }
-        Ok(replies.iter().sum())
+        Ok(replies.iter().sum::<usize>() + drawn_replies)
     }
 }
 
@@ -116,7 +123,7 @@ async fn read_all(
     for key in keys {
         let (call, words) = (register::Call::Get, format!("GET {key}"));
         let parse = |reply: &Reply| calls::register_reply(&register::Call::Get, reply);
-        registers.push(read(&mut client, (key, call), words, parse).await);
+        registers.push(client.insist((key, call), Command::read(words), parse).await);
     }
     let list = |reply: &Reply| match reply {
         Reply::Array(elements) => elements.iter().map(text).collect::<Option<_>>().map(Held::List),
@@ -124,23 +131,8 @@ async fn read_all(
     };
     let counter = |reply: &Reply| number(reply).map(Held::Counter);
     let reads = [
-        read(&mut client, ("list".to_owned(), ()), "LRANGE list 0 -1".to_owned(), list).await,
-        read(&mut client, ("counter".to_owned(), ()), "GET counter".to_owned(), counter).await,
+        client.insist(("list".to_owned(), ()), Command::read("LRANGE list 0 -1".to_owned()), list).await,
+        client.insist(("counter".to_owned(), ()), Command::read("GET counter".to_owned()), counter).await,
     ];
     (registers, reads.iter().filter_map(|read| Some((read.key.clone(), read.reply()?.clone()))).collect())
-}
-
-/// Retries a read until it is answered.
-async fn read<C: Clone, R>(
-    client: &mut Client,
-    call: (String, C),
-    words: String,
-    parse: impl Fn(&Reply) -> Option<R> + Copy,
-) -> Operation<C, R> {
-    loop {
-        let operation = client.call(call.clone(), Command::read(words.clone()), parse).await;
-        if operation.reply().is_some() {
-            return operation;
-        }
-    }
 }

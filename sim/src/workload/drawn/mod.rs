@@ -1,0 +1,100 @@
+//! The workloads of which each seed runs one, beside those of [`super::calls`]. Each is judged by the checker of the
+//! same name.
+
+mod once;
+mod queues;
+mod revisions;
+mod transactions;
+mod transfers;
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use checker::Verdict;
+use checker::failure::Result;
+use checker::history::{History, Operation, Outcome};
+use raft::{Handle, version};
+use rand::Rng;
+
+use super::client::{Client, RETRY};
+use super::{LAST_READER, join};
+use crate::world::{MACHINES, PATIENCE, World};
+
+/// The numbers of the clients.
+const CLIENTS: [u32; 2] = [400, 401];
+
+type OperationOf<W> = Operation<<W as Workload>::Call, <W as Workload>::Reply>;
+
+/// The state of one client.
+trait Workload: Default + Send + 'static {
+    type Call: Debug + Send;
+    type Reply: Debug + Send;
+    const NAME: &str;
+
+    /// Makes the next call. `step` counts the client's calls.
+    fn call(&mut self, client: &mut Client, step: u32) -> impl Future<Output = OperationOf<Self>> + Send;
+
+    /// Reads everything that belongs to a key, after all calls.
+    fn look(client: &mut Client, key: String) -> impl Future<Output = OperationOf<Self>> + Send;
+
+    fn check(history: &[OperationOf<Self>]) -> Verdict;
+}
+
+/// Waits for the clients to stop. Returns the verdict on their history, and the number of replies.
+pub(super) type Running = Box<dyn FnOnce(&mut World) -> Result<(Verdict, usize)>>;
+
+/// Draws a workload and starts its clients.
+pub(super) fn start(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Running {
+    let workloads = [
+        run::<once::Once>,
+        run::<queues::Queues>,
+        run::<revisions::Revisions>,
+        run::<transactions::Transactions>,
+        run::<transfers::Transfers>,
+    ];
+    workloads[world.random.random_range(0..workloads.len())](world, seed, stop)
+}
+
+fn run<W: Workload>(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Running {
+    world.trace.say(format_args!("the drawn workload is {}", W::NAME));
+    let clients = CLIENTS.map(|number| {
+        let (mut client, stop) = (Client::new(&world.cluster, seed, number), Arc::clone(stop));
+        world.spawn(async move {
+            wait_for_revisions(&client).await;
+            let (mut workload, mut history) = (W::default(), Vec::new());
+            while !stop.load(Ordering::Relaxed) {
+                history.push(workload.call(&mut client, history.len() as u32).await);
+                client.pause().await;
+            }
+            history
+        })
+    });
+    Box::new(|world| {
+        let mut history = join(world, clients.into())?;
+        let mut reader = Client::new(&world.cluster, 0, LAST_READER);
+        let reads = world.spawn(async move {
+            for key in history.iter().map(|operation| operation.key.clone()).collect::<BTreeSet<_>>() {
+                history.push(W::look(&mut reader, key).await);
+            }
+            history
+        });
+        let history = world.join("the final reads", reads)?;
+        Ok((W::check(&history), history.count()[0]))
+    })
+}
+
+/// A new cluster raises its version shortly after its first election. The proxy makes such commands wait for that.
+async fn wait_for_revisions(client: &Client) {
+    let has_them = |node: Handle| async move {
+        node.finalize_new().await;
+        node.cluster_version() >= version::WITH_REVISIONS
+    };
+    for slot in (0..MACHINES).cycle() {
+        if client.cluster.ask(slot, PATIENCE / 10, has_them).await == Outcome::Ok(true) {
+            return;
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
