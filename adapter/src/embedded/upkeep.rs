@@ -23,6 +23,9 @@ const PAUSE: Duration = Duration::from_millis(1);
 
 /// The interval in which a burst of deletes must have stopped.
 const QUIET: Duration = Duration::from_millis(50);
+/// After a compaction of bursts, the next waits this many times as long. RocksDB rewrites whole files, so steady deletes
+/// with short gaps would otherwise keep a core busy.
+const REST: u32 = 9;
 /// The range of a burst is compacted if its files have no more bytes than this for each delete.
 const BYTES_PER_DELETE: u64 = 1024;
 
@@ -45,11 +48,12 @@ impl Upkeep {
         let is_stopping = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&is_stopping);
         let thread = thread::Builder::new().name("upkeep".to_owned()).spawn(move || {
-            let mut looked = Instant::now();
+            let mut next_look = Instant::now() + QUIET;
             while !stop.load(Ordering::Acquire) {
-                if looked.elapsed() >= QUIET {
+                let began = Instant::now();
+                if began >= next_look {
                     compact_bursts(&host.store());
-                    looked = Instant::now();
+                    next_look = Instant::now() + QUIET.max(began.elapsed() * REST);
                 }
                 if do_one(&host) {
                     thread::sleep(PAUSE);
