@@ -22,8 +22,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft::ServerState;
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::election::leadership::Leadership;
 use crate::election::majority;
@@ -184,6 +185,15 @@ impl Campaign {
 
     /// Asks, and stands if a quorum would vote for this node.
     async fn stand(&self) -> Tried {
+        // While openraft waits for this node's disk, a leader's appends may be queued there. So would elections be,
+        // each with a higher term.
+        let (reached, barrier) = oneshot::channel::<()>();
+        self.raft.external_request(|_| reached.send(()).unwrap_or_default());
+        match timeout(ASK_AGAIN, barrier).await {
+            Ok(Ok(())) => {}
+            Ok(Err(_)) => return Tried::Ended,
+            Err(_) => return Tried::Denied,
+        }
         match self.ask().await {
             Poll::Granted => {}
             Poll::Denied => return Tried::Denied,

@@ -156,6 +156,20 @@ fn a_leader_with_a_slow_disk_hands_over() {
 }
 
 #[test]
+fn followers_that_wait_for_their_disks_queue_no_elections() {
+    let (cluster, disks) = three(&[], None);
+    let leader = cluster.leader();
+    let term = || cluster.status(leader).unwrap().term;
+    let (before, followers) = (term(), [(leader + 1) % 3, (leader + 2) % 3]);
+    followers.iter().for_each(|follower| disks[*follower].inject(DiskFault::Stalled, LOG));
+    assert!(ask::<()>(&mut cluster.connect(leader), "SET during maybe").is_err());
+    followers.iter().for_each(|follower| disks[*follower].heal());
+    wait_for("a write", || ask::<()>(&mut cluster.connect(leader), "SET after yes").is_ok());
+    assert!(term() <= before + 2, "term {before} became {}", term());
+    cluster.assert_equal_digests();
+}
+
+#[test]
 fn a_stall_beside_the_log_entries_raises_an_alarm_too() {
     let (cluster, disks) = three(&[], None);
     disks[0].inject(DiskFault::Stalled, "/data/log-extent");
