@@ -158,7 +158,7 @@ failover: python node
 	$(RUN_TESTS) --no-capture --run-ignored all -E 'binary(failover) & test(/^(jobs|matrix)::/)'
 
 # The long form of the migration that `make test` runs with 300 kB. It needs three times its size in memory.
-# The nodes run the release build: with assertions, two cores cannot catch up with the writer.
+# It bounds the pause of writes, so the nodes run the release build.
 .PHONY: drill
 drill: export DRILL_MB ?= 2048
 drill: export DRILL_MAX_PAUSE_MS ?= 2000
