@@ -43,6 +43,7 @@ use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::{CallError, Pool};
 use crate::network::wire::{self, Malformed};
+use crate::time::boot_clock::{self, Moment};
 use crate::time::log_clock::{ClockReport, LogClock, Skews};
 use crate::types::NodeId;
 
@@ -102,7 +103,7 @@ struct State {
 /// The newest datagram of a member.
 #[derive(Clone, Copy)]
 struct LastDatagram {
-    at: Instant,
+    at: Moment,
     incarnation: u64,
     round: u64,
 }
@@ -216,8 +217,8 @@ impl HealthMonitor {
         state.judge(self.me, self.interval);
     }
 
-    /// Asks for the others' clocks without waiting for the next round. Returns once `wanted` members have answered.
-    pub(crate) async fn fetch_clocks(&self, wanted: usize) {
+    /// Asks other members for their clocks without waiting for the next round. Returns once `wanted` have answered.
+    pub(crate) async fn fetch_clocks(&self, wanted: usize, is_asked: impl Fn(NodeId) -> bool) {
         let roster = self.roster();
         let body = {
             let mut state = self.state();
@@ -226,7 +227,7 @@ impl HealthMonitor {
             self.message(&state)
         };
         let mut asking = JoinSet::new();
-        for (id, pool) in self.pools() {
+        for (id, pool) in self.pools().into_iter().filter(|(id, _)| is_asked(*id)) {
             let body = body.clone();
             asking.spawn(async move { (id, ask(&pool, body, LONGEST_WAIT).await) });
         }
@@ -286,7 +287,7 @@ impl HealthMonitor {
 
     /// What the others' clocks say now, of those that have been heard lately.
     pub(crate) fn clocks(&self) -> BTreeMap<NodeId, ClockReport> {
-        self.state().reports.clocks(self.interval * FRESH, Instant::now())
+        self.state().reports.clocks(self.interval * FRESH, boot_clock::best_effort())
     }
 
     /// All links and members, as they are shown.
@@ -294,7 +295,7 @@ impl HealthMonitor {
         let roster = self.roster();
         let skews = self.clock.skews(self.me);
         let state = self.state();
-        let now = Instant::now();
+        let now = boot_clock::best_effort();
         let members: BTreeSet<NodeId> = roster.keys().copied().collect();
         let evidence = state.evidence(self.me, &members, self.interval, now);
         let voters = roster.iter().filter(|(_, member)| member.voter).map(|(id, _)| *id).collect();
@@ -328,7 +329,7 @@ impl HealthMonitor {
         id: NodeId,
         member: &Watched,
         skews: &Skews,
-        now: Instant,
+        now: Moment,
     ) -> MemberHealth {
         let age = if id == self.me { Some(Duration::ZERO) } else { state.reports.age(id, now) };
         let told = || state.alarms.get(&id).cloned().unwrap_or_default();
@@ -360,7 +361,7 @@ impl State {
     /// Makes this node's report anew.
     fn renew(&mut self, me: NodeId, interval: Duration, clock: ClockReport) -> Report {
         self.round += 1;
-        let now = Instant::now();
+        let now = boot_clock::best_effort();
         let others: Vec<NodeId> = self.roster.keys().copied().filter(|id| *id != me).collect();
         let links = others.into_iter().map(|to| {
             let link = self.links.entry(to).or_default();
@@ -371,7 +372,7 @@ impl State {
                 measured: link.measured,
                 fault: link.fault,
                 round_trip_us: link.round_trip.map(micros),
-                hears: heard.is_some_and(|heard| now.duration_since(heard.at) <= interval * HEARD),
+                hears: heard.is_some_and(|heard| now.saturating_sub(heard.at) <= interval * HEARD),
             }
         });
         let links = links.collect();
@@ -382,12 +383,12 @@ impl State {
 
     /// What is told to others.
     fn told(&self, interval: Duration) -> Vec<Report> {
-        self.reports.told(interval * FRESH, Instant::now())
+        self.reports.told(interval * FRESH, boot_clock::best_effort())
     }
 
     /// Takes what `sender` tells: its own report at first hand, the others' at second hand.
     fn take(&mut self, Message { reports, alarms }: Message, sender: NodeId, me: NodeId) {
-        let now = Instant::now();
+        let now = boot_clock::best_effort();
         // A node that is starting sends neither.
         if self.roster.contains_key(&sender) && !(reports.is_empty() && alarms.is_empty()) {
             self.alarms.insert(sender, alarms);
@@ -406,7 +407,8 @@ impl State {
 
     /// A datagram has arrived. One that was sent once more by somebody else counts for nothing.
     fn hear(&mut self, report: Report, interval: Duration) {
-        let (node, incarnation, round, now) = (report.node, report.incarnation, report.round, Instant::now());
+        let (node, incarnation, round, now) =
+            (report.node, report.incarnation, report.round, boot_clock::best_effort());
         if !self.roster.contains_key(&node) {
             return;
         }
@@ -431,7 +433,7 @@ impl State {
         me: NodeId,
         members: &'a BTreeSet<NodeId>,
         interval: Duration,
-        now: Instant,
+        now: Moment,
     ) -> Evidence<'a> {
         let mut reports = self.reports.fresh(interval * FRESH, now);
         reports.retain(|node, _| members.contains(node));
@@ -441,7 +443,7 @@ impl State {
     /// Looks at all reports, and tells what has changed.
     fn judge(&mut self, me: NodeId, interval: Duration) {
         let members: BTreeSet<NodeId> = self.roster.keys().copied().collect();
-        let evidence = self.evidence(me, &members, interval, Instant::now());
+        let evidence = self.evidence(me, &members, interval, boot_clock::best_effort());
         let links: Vec<_> = pairs(&members).map(|(from, to)| (from, to, evidence.link(from, to))).collect();
         let states: Vec<_> = members.iter().map(|id| (*id, evidence.member(*id))).collect();
         let details: BTreeMap<NodeId, LinkReport> = links

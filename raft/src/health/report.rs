@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use super::alarms::Alarm;
 use super::link::Measured;
 use super::view::Fault;
 use crate::network::wire::{self, Malformed};
+use crate::time::boot_clock::Moment;
 use crate::time::log_clock::ClockReport;
 use crate::types::NodeId;
 
@@ -69,13 +69,13 @@ pub(super) struct Reports {
 
 struct Known {
     report: Report,
-    /// When it was new here.
-    since: Instant,
+    /// When it was new here, by the boot clock: its clocks go on while this machine is suspended.
+    since: Moment,
 }
 
 impl Reports {
     /// Takes a report that came by way of somebody, or in a datagram: only a newer one counts.
-    pub(super) fn take(&mut self, report: Report, now: Instant) -> bool {
+    pub(super) fn take(&mut self, report: Report, now: Moment) -> bool {
         let newer = self.known.get(&report.node).is_none_or(|known| {
             (report.incarnation, report.round) > (known.report.incarnation, known.report.round)
         });
@@ -83,7 +83,7 @@ impl Reports {
     }
 
     /// Takes a report that its node has handed over itself, in an exchange that cannot be old.
-    pub(super) fn put(&mut self, report: Report, now: Instant) -> bool {
+    pub(super) fn put(&mut self, report: Report, now: Moment) -> bool {
         if report.links.len() > MAX_LINKS {
             return false;
         }
@@ -102,13 +102,13 @@ impl Reports {
     }
 
     /// The reports that were new at most `age` ago.
-    pub(super) fn fresh(&self, age: Duration, now: Instant) -> BTreeMap<NodeId, &Report> {
-        let fresh = self.known.iter().filter(|(_, known)| now.duration_since(known.since) <= age);
+    pub(super) fn fresh(&self, age: Duration, now: Moment) -> BTreeMap<NodeId, &Report> {
+        let fresh = self.known.iter().filter(|(_, known)| now.saturating_sub(known.since) <= age);
         fresh.map(|(node, known)| (*node, &known.report)).collect()
     }
 
     /// The reports that were new at most `age` ago, with what their clocks say by now.
-    pub(super) fn told(&self, age: Duration, now: Instant) -> Vec<Report> {
+    pub(super) fn told(&self, age: Duration, now: Moment) -> Vec<Report> {
         let mut clocks = self.clocks(age, now);
         let fresh = self.fresh(age, now).into_values().cloned();
         let aged = fresh
@@ -117,15 +117,15 @@ impl Reports {
     }
 
     /// What the clocks of members say now whose reports were new at most `age` ago.
-    pub(super) fn clocks(&self, age: Duration, now: Instant) -> BTreeMap<NodeId, ClockReport> {
-        let aged = self.known.iter().map(|(node, known)| (*node, known, now.duration_since(known.since)));
+    pub(super) fn clocks(&self, age: Duration, now: Moment) -> BTreeMap<NodeId, ClockReport> {
+        let aged = self.known.iter().map(|(node, known)| (*node, known, now.saturating_sub(known.since)));
         let fresh = aged.filter(|(_, _, since)| *since <= age);
         fresh.map(|(node, known, since)| (node, known.report.clock.aged(since))).collect()
     }
 
     /// How long ago the newest report of a member was new.
-    pub(super) fn age(&self, node: NodeId, now: Instant) -> Option<Duration> {
-        self.known.get(&node).map(|known| now.duration_since(known.since))
+    pub(super) fn age(&self, node: NodeId, now: Moment) -> Option<Duration> {
+        self.known.get(&node).map(|known| now.saturating_sub(known.since))
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn an_old_report_at_second_hand_replaces_no_newer_one() {
-        let (mut reports, now) = (Reports::default(), Instant::now());
+        let (mut reports, now) = (Reports::default(), Moment::ZERO);
         assert!(reports.take(report(5, 9), now));
         assert!(!reports.take(report(5, 9), now));
         assert!(!reports.take(report(4, 10), now));
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_node_whose_clock_went_back_is_believed_at_first_hand() {
-        let (mut reports, now) = (Reports::default(), Instant::now());
+        let (mut reports, now) = (Reports::default(), Moment::ZERO);
         assert!(reports.take(report(5, 9), now));
         assert!(reports.put(report(3, 1), now));
         assert_eq!(reports.fresh(Duration::ZERO, now)[&2].incarnation, 3);
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_report_that_was_not_renewed_is_not_fresh() {
-        let (mut reports, now) = (Reports::default(), Instant::now());
+        let (mut reports, now) = (Reports::default(), Moment::ZERO);
         assert!(reports.take(report(1, 1), now));
         let age = Duration::from_secs(4);
         assert_eq!(reports.fresh(age, now + age).len(), 1);

@@ -100,10 +100,14 @@ pub(super) async fn keep_time(
         // A node that has no membership yet may be one of many.
         let needed = leadership.voters().iter().map(|voters| voters.len() / 2).max().unwrap_or(1);
         clock.require(needed);
+        let applied_ms = adapter.applied().now_ms;
         if !clock.is_known() {
-            health.fetch_clocks(needed).await;
+            health.fetch_clocks(needed, |_| true).await;
+        } else if clock.is_outdated_by(applied_ms, &health.clocks()) {
+            let leader = leadership.leader().filter(|leader| *leader != me);
+            health.fetch_clocks(1, |member| leader.is_none_or(|leader| member == leader)).await;
         }
-        clock.applied(adapter.applied().now_ms);
+        clock.applied(applied_ms);
         let leader = leadership.leader();
         let transit = leader.map(|leader| health.transit(leader)).unwrap_or_default();
         clock.heard(me, leader, transit, &health.clocks());

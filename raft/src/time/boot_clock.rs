@@ -24,3 +24,8 @@ pub(crate) fn now() -> Option<Moment> {
         Some(host) => Some(host.boot_time()),
     }
 }
+
+/// Now, by the monotonic clock where the system has no boot clock.
+pub(crate) fn best_effort() -> Moment {
+    now().unwrap_or_else(|| host::process().began.elapsed())
+}

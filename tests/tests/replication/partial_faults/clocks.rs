@@ -7,7 +7,7 @@ use tests::clock_shim::ClockShim;
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 
-use super::{elect, get, run, wait_for_alarm};
+use super::{elect, get, health, run, wait_for_alarm};
 
 const HOUR: i64 = 3_600_000;
 
@@ -27,6 +27,34 @@ fn a_new_leader_with_a_wrong_clock_expires_nothing_before_the_first_health_round
         assert_eq!(get(&cluster, index, "k").as_deref(), Some("v"));
     }
     wait_for_alarm(&cluster, wrong, wrong, "clock-skew");
+}
+
+#[test]
+fn a_follower_keeps_the_log_time_through_a_step_of_all_clocks_before_the_first_health_round() {
+    let settings = [("raft.health_interval", "60s")];
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &settings).with_shipped_config("");
+    let clocks = ClockShim::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    // After a restart of all nodes, none knows the log time until the first write.
+    (0..3).for_each(|index| cluster.kill(index));
+    cluster.launch_all();
+    let leader = cluster.leader();
+    let (reader, restarted) = ((leader + 1) % 3, (leader + 2) % 3);
+    wait_for("the reader to hear the wall clocks", || {
+        health(&cluster, reader).members.iter().filter(|member| member.clock_skew_ms.is_some()).count() > 1
+    });
+    run(&cluster, leader, "SET k v EX 600");
+    wait_for("the reader to know the log time", || health(&cluster, reader).log_time_skew_ms.is_some());
+    cluster.kill(leader);
+    cluster.kill(restarted);
+    clocks.iter().for_each(|clock| clock.set_ahead(8 * HOUR));
+    cluster.launch(restarted);
+    run(&cluster, cluster.leader_other_than(leader), "SET other v");
+    for index in [reader, restarted] {
+        let ttl: i64 = ask(&mut cluster.connect(index), "TTL k").unwrap();
+        assert!((500..=600).contains(&ttl), "{ttl}");
+    }
 }
 
 fn unix_seconds() -> i64 {

@@ -1,0 +1,196 @@
+use super::*;
+
+const HOUR: Duration = Duration::from_secs(3600);
+const START: Duration = Duration::from_secs(1_800_000_000);
+
+fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// So long after the start, with the wall clock ahead by so much.
+fn at(monotonic: Duration, ahead: Duration) -> Now {
+    Now { monotonic, wall: START + monotonic + ahead }
+}
+
+fn right(monotonic: Duration) -> Now {
+    at(monotonic, Duration::ZERO)
+}
+
+fn ms(since_start: Duration) -> u64 {
+    millis(START + since_start)
+}
+
+/// A report of a wall clock that is ahead by so much, made now.
+fn wall(now: Duration, ahead: Duration) -> ClockReport {
+    ClockReport { wall: START + now + ahead, log: None }
+}
+
+#[test]
+fn a_lone_wall_clock_that_jumps_an_hour_ahead_and_back_moves_the_log_by_half_a_percent() {
+    let mut state = State::default();
+    assert_eq!(state.next(right(secs(0))), ms(secs(0)));
+    let mut last = state.next(at(secs(1), HOUR));
+    assert_eq!(last, ms(secs(1)) + 5);
+    for second in 2..100 {
+        let next = state.next(at(secs(second), HOUR));
+        assert_eq!(next - last, 1005);
+        last = next;
+    }
+    // Back again: it goes on, a little slower, until it is right.
+    for second in 100..300 {
+        let next = state.next(right(secs(second)));
+        assert!((995..=1000).contains(&(next - last)), "{}", next - last);
+        last = next;
+    }
+    assert_eq!(last, ms(secs(299)));
+}
+
+#[test]
+fn many_batches_in_a_short_time_gain_no_more_than_one() {
+    let mut state = State::default();
+    state.next(right(secs(0)));
+    for micros in 1..=1_000_000 {
+        state.next(at(Duration::from_micros(micros), HOUR));
+    }
+    assert_eq!(state.next(at(secs(1), HOUR)), ms(secs(1)) + 5);
+}
+
+#[test]
+fn a_log_that_is_an_hour_ahead_of_all_clocks_goes_on_at_the_pace_of_the_monotonic_clock() {
+    let mut state = State { floor: START + HOUR, ..State::default() };
+    assert_eq!(state.next(right(secs(0))), ms(HOUR));
+    assert_eq!(state.next(right(secs(10))), ms(HOUR + secs(10)) - 50);
+}
+
+#[test]
+fn one_of_three_clocks_counts_for_nothing_whichever_way_it_is_wrong() {
+    for wrong in [HOUR, Duration::ZERO] {
+        let mut state = State::default();
+        let clocks = BTreeMap::from([(2, wall(secs(0), wrong)), (3, wall(secs(0), Duration::ZERO))]);
+        state.heard(1, None, &clocks, right(secs(0)));
+        assert_eq!(state.next(right(secs(0))), ms(secs(0)));
+        let own = Now { monotonic: secs(60), wall: START - HOUR };
+        let clocks =
+            BTreeMap::from([(2, wall(secs(60), Duration::ZERO)), (3, wall(secs(60), Duration::ZERO))]);
+        state.heard(1, Some(1), &clocks, own);
+        assert_eq!(state.next(own), ms(secs(60)));
+        assert_eq!(state.skews(1, own).members[&1], -3_660_000);
+    }
+}
+
+#[test]
+fn a_member_does_not_go_by_its_own_wall_clock_alone() {
+    let mut state = State { floor: START, needed: 1, ..State::default() };
+    assert_eq!((state.is_known(), state.reading(at(secs(5), HOUR))), (false, START));
+    state.heard(1, None, &BTreeMap::from([(2, wall(secs(5), Duration::ZERO))]), at(secs(5), HOUR));
+    state.heard(1, None, &BTreeMap::new(), at(secs(20), HOUR));
+    assert_eq!((state.is_known(), state.next(at(secs(20), HOUR))), (true, ms(secs(20))));
+}
+
+#[test]
+fn only_a_majority_of_clocks_changes_the_offset_and_then_the_log_keeps_its_pace() {
+    let mut state = State { needed: 1, ..State::default() };
+    let mut hear = |other, own| {
+        state.heard(1, Some(1), &BTreeMap::from([(2, wall(secs(0), other))]), at(secs(0), own));
+        state.next(at(secs(0), own));
+        state.better_offset(at(secs(0), own))
+    };
+    assert_eq!(hear(HOUR, HOUR), None);
+    assert_eq!(hear(HOUR, Duration::ZERO), None);
+    assert_eq!(hear(Duration::ZERO, Duration::ZERO), Some(3_600_000));
+    state.offset = 3_600_000;
+    assert_eq!(state.next(right(secs(1000))), ms(HOUR + secs(1000)));
+    assert_eq!(state.better_offset(right(secs(1000))), None);
+}
+
+#[test]
+fn of_two_clocks_the_one_that_expires_less_is_believed() {
+    let mut state = State::default();
+    state.heard(1, None, &BTreeMap::from([(2, wall(secs(0), Duration::ZERO))]), at(secs(0), HOUR));
+    assert_eq!(state.next(at(secs(0), HOUR)), ms(secs(0)));
+}
+
+#[test]
+fn a_new_leader_goes_on_where_the_old_one_was_whatever_its_own_clock_says() {
+    let mut old = State::default();
+    old.next(right(secs(0)));
+    for own in [START - HOUR, START + HOUR] {
+        let mut new = State::default();
+        let own = |monotonic| Now { monotonic, wall: own + monotonic };
+        let told = ClockReport { wall: START + secs(30), log: Some(old.reading(right(secs(30)))) };
+        new.heard(2, Some(1), &BTreeMap::from([(1, told)]), own(secs(30)));
+        // The old leader is gone; nobody else is heard.
+        new.heard(2, None, &BTreeMap::new(), own(secs(36)));
+        let next = new.next(own(secs(36)));
+        assert!(next.abs_diff(ms(secs(36))) <= 30, "{next} and {}", ms(secs(36)));
+    }
+}
+
+#[test]
+fn a_slow_link_to_the_leader_sets_no_time_back() {
+    let mut state = State { transit: Duration::from_millis(700), ..State::default() };
+    for second in 1..20 {
+        let (now, late) = (secs(second), Duration::from_millis(if second == 1 { 0 } else { 350 }));
+        let said = ClockReport { wall: START + now, log: Some(START + now - late) };
+        state.heard(2, Some(1), &BTreeMap::from([(1, said)]), right(now));
+        assert_eq!(millis(state.reading(right(now))), ms(now));
+    }
+}
+
+#[test]
+fn a_report_that_was_long_on_its_way_sets_no_time_back_and_a_time_that_is_ahead_is_corrected() {
+    let said = |now, log| BTreeMap::from([(1, ClockReport { wall: START + now, log: Some(START + log) })]);
+    let mut state = State::default();
+    let mut hear = |monotonic, log| {
+        state.heard(2, Some(1), &said(monotonic, log), right(monotonic));
+        millis(state.reading(right(monotonic)))
+    };
+    assert_eq!(hear(secs(1), secs(1)), ms(secs(1)));
+    // Nine tenths of a second on its way, and the next one is not.
+    assert_eq!(hear(secs(2), Duration::from_millis(1100)), ms(secs(2)));
+    assert_eq!(hear(secs(3), secs(3)), ms(secs(3)));
+    // A leader whose log is behind: what all its reports say for long is so, as the quickest of them says it.
+    for late in [400, 150, 300] {
+        assert_eq!(hear(secs(4), secs(4) - Duration::from_millis(late)), ms(secs(4)));
+    }
+    let steering = 15;
+    let (then, told) = (secs(7), secs(7) - Duration::from_millis(200));
+    assert_eq!(hear(then, told), ms(then) - 150 + steering);
+}
+
+#[test]
+fn a_restarted_node_learns_the_time_from_whoever_knows_it_and_else_takes_the_wall_clocks() {
+    let knows = ClockReport { wall: START, log: Some(START - HOUR) };
+    let mut state = State::default();
+    state.heard(1, None, &BTreeMap::from([(2, knows)]), right(secs(0)));
+    assert_eq!(state.next(right(secs(0))), ms(secs(0)) - 3_600_000);
+    let mut state = State { floor: START - HOUR, ..State::default() };
+    state.heard(1, None, &BTreeMap::from([(2, wall(secs(0), Duration::ZERO))]), right(secs(0)));
+    assert_eq!(state.next(right(secs(0))), ms(secs(0)));
+}
+
+#[test]
+fn time_never_goes_back_behind_what_is_in_the_log() {
+    let mut state = State::default();
+    let first = state.next(right(secs(0)));
+    state.applied(START + secs(5), right(secs(1)));
+    assert_eq!(state.next(right(secs(1))), first + 5000);
+    // A leader that was slow tells of an earlier time.
+    let late = ClockReport { wall: START, log: Some(START) };
+    for second in 1..20 {
+        state.heard(1, Some(2), &BTreeMap::from([(2, late)]), right(secs(second)));
+        assert!(state.next(right(secs(second))) >= first + 5000);
+    }
+}
+
+#[test]
+fn a_later_batch_or_a_report_of_the_log_time_outdates_the_wall_clocks() {
+    let clock = LogClock::of_member(ms(secs(0)));
+    let walls = BTreeMap::from([(2, wall(secs(0), Duration::ZERO))]);
+    let chosen = BTreeMap::from([(2, ClockReport { wall: START, log: Some(START) })]);
+    assert!(!clock.is_outdated_by(ms(secs(0)), &walls));
+    assert!(clock.is_outdated_by(ms(secs(1)), &walls));
+    assert!(clock.is_outdated_by(ms(secs(0)), &chosen));
+    clock.heard(1, Some(2), Duration::ZERO, &chosen);
+    assert!(!clock.is_outdated_by(ms(secs(1)), &chosen));
+}
