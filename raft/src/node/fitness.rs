@@ -68,17 +68,18 @@ pub(super) fn quorum_round_trip(
     (0..nodes.len()).find(|last| is_quorum(configs, &nodes[..=*last])).map(|last| round_trips[last].1)
 }
 
-/// The members without alarms that reach a quorum much faster than in `own`.
+/// The members without alarms that reach a quorum in a small part of `limit`.
 pub(super) fn better_connected(
     configs: &[BTreeSet<NodeId>],
-    own: Duration,
+    limit: Duration,
     view: &HealthView,
 ) -> Vec<NodeId> {
     let is_faster = |peer: &NodeId| {
         let links = view.links.iter().filter(|link| link.from == *peer);
         let round_trips =
             links.filter_map(|link| Some((link.to, Duration::from_micros(link.round_trip_us?))));
-        quorum_round_trip(configs, *peer, round_trips.collect()).is_some_and(|theirs| theirs * FACTOR <= own)
+        quorum_round_trip(configs, *peer, round_trips.collect())
+            .is_some_and(|theirs| theirs * FACTOR <= limit)
     };
     let peers = view.members.iter().filter(|member| member.id != view.node && member.alarms.is_empty());
     peers.map(|member| member.id).filter(is_faster).collect()

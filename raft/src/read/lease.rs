@@ -42,14 +42,20 @@ struct State {
     vote: Vote,
     /// When that was seen first.
     since: Moment,
-    /// When each follower's promise runs out, by this node's clock.
-    until: BTreeMap<NodeId, Moment>,
-    /// When the last append was sent that each follower has answered.
-    answered: BTreeMap<NodeId, Moment>,
-    /// How long each follower took to answer its last append.
-    took: BTreeMap<NodeId, Duration>,
+    /// The followers that have answered under that vote.
+    followers: BTreeMap<NodeId, Follower>,
     /// There is no lease under this vote or an earlier one any more.
     revoked: Option<Vote>,
+}
+
+#[derive(Default)]
+struct Follower {
+    /// When its promise runs out, by this node's clock.
+    until: Moment,
+    /// When the last append was sent that it has answered.
+    sent: Moment,
+    /// How long its last answer took.
+    took: Duration,
 }
 
 impl Lease {
@@ -77,11 +83,10 @@ impl Lease {
         let mut state = self.state();
         state.see(vote, sent);
         if vote == state.vote {
-            let known = state.until.entry(follower).or_default();
-            *known = until.max(*known);
-            let known = state.answered.entry(follower).or_default();
-            *known = sent.max(*known);
-            state.took.insert(follower, Self::now().unwrap_or(sent).saturating_sub(sent));
+            let known = state.followers.entry(follower).or_default();
+            known.until = until.max(known.until);
+            known.sent = sent.max(known.sent);
+            known.took = Self::now().unwrap_or(sent).saturating_sub(sent);
         }
     }
 
@@ -89,10 +94,10 @@ impl Lease {
     pub(crate) fn round_trips(&self, vote: Vote, now: Moment, within: Duration) -> Vec<(NodeId, Duration)> {
         let state = self.state();
         let recent = state
-            .answered
+            .followers
             .iter()
-            .filter(|(_, sent)| vote == state.vote && now.saturating_sub(**sent) <= within);
-        recent.filter_map(|(follower, _)| Some((*follower, *state.took.get(follower)?))).collect()
+            .filter(|(_, known)| vote == state.vote && now.saturating_sub(known.sent) <= within);
+        recent.map(|(follower, known)| (*follower, known.took)).collect()
     }
 
     /// Whether a quorum has answered this leader lately: within this time, or since it was elected, if that is not as
@@ -111,7 +116,7 @@ impl Lease {
         }
         let is_late = |moment: Moment| now.saturating_sub(moment) > within;
         let hears = |voter: &&NodeId| {
-            **voter == self.own || state.answered.get(*voter).is_some_and(|sent| !is_late(*sent))
+            **voter == self.own || state.followers.get(*voter).is_some_and(|known| !is_late(known.sent))
         };
         !is_late(state.since)
             || configs.iter().all(|config| config.iter().filter(hears).count() * 2 > config.len())
@@ -131,7 +136,7 @@ impl Lease {
             return false;
         }
         let keeps = |voter: &&NodeId| {
-            **voter == self.own || state.until.get(*voter).is_some_and(|until| now < *until)
+            **voter == self.own || state.followers.get(*voter).is_some_and(|known| now < known.until)
         };
         configs.iter().all(|config| config.iter().filter(keeps).count() * 2 > config.len())
     }
@@ -154,9 +159,7 @@ impl State {
     fn see(&mut self, vote: Vote, now: Moment) {
         if vote > self.vote {
             (self.vote, self.since) = (vote, now);
-            self.until.clear();
-            self.answered.clear();
-            self.took.clear();
+            self.followers.clear();
         }
     }
 }
