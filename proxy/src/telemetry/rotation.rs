@@ -2,11 +2,16 @@
 //!
 //! `log`, `log.1`, `log.2` …: the higher the number, the older. Whoever moves the file away by other means (logrotate)
 //! has it [reopened](LogFile::reopen).
+//!
+//! `tracing-rolling-file` rotates the files. Lines are written here, because the audit log must sync them and must not
+//! keep a partial line on a full disk.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+use tracing_rolling_file::{RollingConditionBase, RollingFileAppender};
 
 /// How much is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,25 +105,32 @@ impl LogFile {
     }
 
     fn put_aside(&mut self, max_files: u32) -> io::Result<()> {
-        let kept = max_files.saturating_sub(1);
-        // Whatever the bound was before, nothing beyond it stays.
-        for number in kept.max(1).. {
-            if !remove(&self.numbered(number))? {
-                break;
-            }
-        }
-        for number in (1..kept).rev() {
-            rename(&self.numbered(number), &self.numbered(number + 1))?;
-        }
         let rights = self.file.metadata()?.permissions();
-        if kept == 0 {
-            remove(&self.path)?;
-        } else {
-            rename(&self.path, &self.numbered(1))?;
+        // A file that another program has moved is rotated already.
+        if self.is_in_place() {
+            self.rotate(max_files.saturating_sub(1))?;
         }
         self.reopen()?;
         // Who may read the one may read the next.
         self.file.set_permissions(rights)
+    }
+
+    /// Moves the file out of the way, and leaves at most `kept` archives.
+    fn rotate(&self, kept: u32) -> io::Result<()> {
+        // Whatever the bound was before, nothing beyond it stays.
+        for number in kept + 1.. {
+            if !remove(&self.numbered(number))? {
+                break;
+            }
+        }
+        if kept == 0 {
+            return remove(&self.path).map(drop);
+        }
+        // The shift ends at the first gap, so that retries after a failed rename delete no further archives.
+        let shifted = (1..kept).find(|number| !self.numbered(*number).exists()).unwrap_or(kept);
+        // The crate panics on any other path.
+        let path = self.path.to_str().ok_or_else(|| io::Error::other("the path is not UTF-8"))?;
+        RollingFileAppender::new(path, RollingConditionBase::new(), shifted as usize)?.rollover()
     }
 
     fn numbered(&self, number: u32) -> PathBuf {
@@ -134,14 +146,6 @@ fn remove(path: &Path) -> io::Result<bool> {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         Err(error) => Err(error),
-    }
-}
-
-fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::rename(from, to) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        // There need not be as many yet as there may be.
-        _ => Ok(()),
     }
 }
 
@@ -218,5 +222,31 @@ mod tests {
         log.append(b"after\n", bounds).unwrap();
         assert_eq!(fs::read_to_string(directory.path().join("moved")).unwrap(), "before\nbetween\n");
         assert_eq!(fs::read_to_string(&path).unwrap(), "after\n");
+    }
+
+    #[test]
+    fn a_retry_after_a_failed_rotation_deletes_no_archive() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut log = LogFile::open(&directory.path().join("log")).unwrap();
+        // The archives were shifted, and the file itself could not be renamed.
+        fs::write(log.numbered(2), "older\n").unwrap();
+        fs::write(log.numbered(3), "oldest\n").unwrap();
+        for line in [b"123456\n", b"abcdef\n"] {
+            log.append(line, Bounds { max_bytes: 10, max_files: 4 }).unwrap();
+        }
+        let archives = [1, 2, 3].map(|number| fs::read_to_string(log.numbered(number)).unwrap());
+        assert_eq!(archives, ["123456\n", "older\n", "oldest\n"]);
+    }
+
+    #[test]
+    fn a_full_file_that_was_moved_is_not_rotated_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let bounds = Bounds { max_bytes: 10, max_files: 2 };
+        let mut log = LogFile::open(&directory.path().join("log")).unwrap();
+        log.append(b"123456\n", bounds).unwrap();
+        fs::rename(&log.path, log.numbered(1)).unwrap();
+        log.append(b"abcdef\n", bounds).unwrap();
+        assert_eq!(fs::read_to_string(log.numbered(1)).unwrap(), "123456\n");
+        assert_eq!(fs::read_to_string(&log.path).unwrap(), "abcdef\n");
     }
 }
