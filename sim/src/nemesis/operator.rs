@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::{Ending, others};
 use crate::network::address;
 use crate::node;
-use crate::world::{Task, World};
+use crate::world::{MACHINES, Task, World};
 
 const ATTEMPT: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
@@ -89,7 +89,8 @@ pub(super) fn outrun(world: &mut World, slot: usize) -> Ending {
     world.crash(slot);
     Ending::last(move |world| {
         world.until("the log to be purged", |world| {
-            let mut keeping = others(world, slot);
+            // A node that is joining meanwhile may become the leader.
+            let mut keeping: Vec<usize> = (0..MACHINES).filter(|other| *other != slot).collect();
             keeping.retain(|other| {
                 world
                     .status(*other)

@@ -20,7 +20,7 @@ use std::time::Duration;
 use adapter::Reply;
 use checker::collections::{CollectionOperation, Held};
 use checker::expiry::ExpiryOperation;
-use checker::failure::{Failure, Result};
+use checker::failure::Result;
 use checker::history::History;
 use checker::levels::LevelOperation;
 use checker::register::RegisterOperation;
@@ -35,7 +35,7 @@ const BUDGET: usize = 1_000_000;
 /// What clocks and elections may add to a time to live, or take from it. A node that first hears the log's time over a
 /// slow link also lags by that link's delay.
 const SLACK: Duration = Duration::from_millis(250);
-/// A kind of client with fewer replies has shown nothing.
+/// A client with fewer replies has shown too little, and goes on after the faults have ended.
 const LEAST_REPLIES: usize = 10;
 /// The number of the client that reads at the end.
 const LAST_READER: u32 = 900;
@@ -59,7 +59,7 @@ impl Load {
                 let (mut client, stop) = (Client::new(&world.cluster, seed, $number), Arc::clone(&stop));
                 world.spawn(async move {
                     let mut history = Vec::new();
-                    while !stop.load(Ordering::Relaxed) {
+                    while goes_on(&stop, &history) {
                         let ($client, $step) = (&mut client, history.len() as u32);
                         history.push($call.await);
                         client.pause().await;
@@ -86,7 +86,7 @@ impl Load {
         let (levels, expiry) = (join(world, self.levels)?, join(world, self.expiry)?);
         let reader = Client::new(&world.cluster, 0, LAST_READER);
         let (registers, held) = world.join("the final reads", world.spawn(read_all(reader, registers)))?;
-        let (drawn, drawn_replies) = (self.drawn)(world)?;
+        let (drawn, drawn_count) = (self.drawn)(world)?;
 
         let mut verdicts = [
             drawn,
@@ -97,13 +97,14 @@ impl Load {
         ];
         verdicts.sort_by_key(|verdict| !matches!(verdict, Verdict::Broken(_)));
         verdicts.into_iter().try_for_each(Verdict::into_result)?;
-        let replies =
-            [registers.count(), collections.count(), levels.count(), expiry.count()].map(|count| count[0]);
-        if replies.iter().any(|replies| *replies < LEAST_REPLIES) {
-            return Err(Failure::Undecided(format!("too few calls were answered: {replies:?}")));
-        }
-        Ok(replies.iter().sum::<usize>() + drawn_replies)
+        let counts = [registers.count(), collections.count(), levels.count(), expiry.count(), drawn_count];
+        Ok(counts.iter().map(|count| count[0]).sum())
     }
+}
+
+/// Whether a client makes another call. One that is never answered never stops, which fails the seed.
+fn goes_on(stop: &AtomicBool, history: &impl History) -> bool {
+    !stop.load(Ordering::Relaxed) || history.count()[0] < LEAST_REPLIES
 }
 
 fn join<T>(world: &mut World, clients: Vec<Task<Vec<T>>>) -> Result<Vec<T>> {

@@ -32,6 +32,22 @@ pub enum Step {
     Slot,
 }
 
+impl Step {
+    /// The command for this step in a group, as words separated by spaces.
+    pub fn command(self, group: &str) -> String {
+        match self {
+            Self::Incr => format!("INCR {group}:counter"),
+            Self::Push(element) => format!("RPUSH {group}:queue {element}"),
+            Self::Pop => format!("LPOP {group}:queue"),
+            Self::Swap(element) => format!("GETSET {group}:slot {element}"),
+            Self::Take => format!("GETDEL {group}:slot"),
+            Self::Counter => format!("GET {group}:counter"),
+            Self::Queue => format!("LRANGE {group}:queue 0 -1"),
+            Self::Slot => format!("GET {group}:slot"),
+        }
+    }
+}
+
 /// How several things are done as one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {

@@ -10,7 +10,7 @@ mod transfers;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use checker::Verdict;
 use checker::failure::Result;
@@ -19,7 +19,7 @@ use raft::{Handle, version};
 use rand::Rng;
 
 use super::client::{Client, RETRY};
-use super::{LAST_READER, join};
+use super::{LAST_READER, goes_on, join};
 use crate::world::{MACHINES, PATIENCE, World};
 
 /// The numbers of the clients.
@@ -42,8 +42,8 @@ trait Workload: Default + Send + 'static {
     fn check(history: &[OperationOf<Self>]) -> Verdict;
 }
 
-/// Waits for the clients to stop. Returns the verdict on their history, and the number of replies.
-pub(super) type Running = Box<dyn FnOnce(&mut World) -> Result<(Verdict, usize)>>;
+/// Waits for the clients to stop. Returns the verdict on their history, and its [`History::count`].
+pub(super) type Running = Box<dyn FnOnce(&mut World) -> Result<(Verdict, [usize; 3])>>;
 
 /// Draws a workload and starts its clients.
 pub(super) fn start(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Running {
@@ -64,7 +64,7 @@ fn run<W: Workload>(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Run
         world.spawn(async move {
             wait_for_revisions(&client).await;
             let (mut workload, mut history) = (W::default(), Vec::new());
-            while !stop.load(Ordering::Relaxed) {
+            while goes_on(&stop, &history) {
                 history.push(workload.call(&mut client, history.len() as u32).await);
                 client.pause().await;
             }
@@ -81,7 +81,7 @@ fn run<W: Workload>(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Run
             history
         });
         let history = world.join("the final reads", reads)?;
-        Ok((W::check(&history), history.count()[0]))
+        Ok((W::check(&history), history.count()))
     })
 }
 

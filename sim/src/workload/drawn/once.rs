@@ -29,7 +29,7 @@ impl Workload for Once {
             self.session = client.insist((String::new(), ()), open, text).await.reply().cloned();
         }
         let (key, call) = (client.current_key("once"), draw(client, step));
-        let commands = call.steps.iter().map(|step| command(&key, *step));
+        let commands = call.steps.iter().map(|step| step.command(&key));
         let inner: String = match call.form {
             Form::Alone => commands.collect(),
             _ => {
@@ -57,7 +57,7 @@ impl Workload for Once {
 
     async fn look(client: &mut Client, key: String) -> OnceOperation {
         let steps = [Step::Counter, Step::Queue, Step::Slot];
-        let read = Command::read(steps.map(|step| command(&key, step)).join("; "));
+        let read = Command::read(steps.map(|step| step.command(&key)).join("; "));
         client
             .insist((key, Call { form: Form::Transaction, steps: steps.into() }), read, numbers_of_each)
             .await
@@ -83,17 +83,4 @@ fn draw(client: &mut Client, step: u32) -> Call {
         _ => Step::Take,
     };
     Call { form, steps: (0..count).map(step).collect() }
-}
-
-fn command(key: &str, step: Step) -> String {
-    match step {
-        Step::Incr => format!("INCR {key}:counter"),
-        Step::Push(element) => format!("RPUSH {key}:queue {element}"),
-        Step::Pop => format!("LPOP {key}:queue"),
-        Step::Swap(element) => format!("GETSET {key}:slot {element}"),
-        Step::Take => format!("GETDEL {key}:slot"),
-        Step::Counter => format!("GET {key}:counter"),
-        Step::Queue => format!("LRANGE {key}:queue 0 -1"),
-        Step::Slot => format!("GET {key}:slot"),
-    }
 }

@@ -170,7 +170,7 @@ fn operation(number: u32, key: String, call: Call, told: Told) -> Result<OnceOpe
 /// What asks for a command, once or plainly.
 fn requests(key: &str, call: &Call, once: Option<(&str, u64)>) -> Vec<Request> {
     let database = key.bytes().last().map_or(0, usize::from) % DATABASES;
-    let commands: Vec<Request> = call.steps.iter().map(|step| command(key, *step)).collect();
+    let commands: Vec<Request> = call.steps.iter().map(|step| request(&step.command(key))).collect();
     let (mut requests, last) = match call.form {
         Form::Alone => (Vec::new(), commands.concat()),
         Form::Script => (Vec::new(), script(&commands)),
@@ -180,19 +180,6 @@ fn requests(key: &str, call: &Call, once: Option<(&str, u64)>) -> Vec<Request> {
     let once = once.map(|(id, sequence)| request(&format!("RAFT.ONCE {id} {sequence}")));
     requests.push([once.unwrap_or_default(), last].concat());
     requests
-}
-
-fn command(key: &str, step: Step) -> Request {
-    request(&match step {
-        Step::Incr => format!("INCR {key}:counter"),
-        Step::Push(element) => format!("RPUSH {key}:queue {element}"),
-        Step::Pop => format!("LPOP {key}:queue"),
-        Step::Swap(element) => format!("GETSET {key}:slot {element}"),
-        Step::Take => format!("GETDEL {key}:slot"),
-        Step::Counter => format!("GET {key}:counter"),
-        Step::Queue => format!("LRANGE {key}:queue 0 -1"),
-        Step::Slot => format!("GET {key}:slot"),
-    })
 }
 
 fn script(commands: &[Request]) -> Request {
