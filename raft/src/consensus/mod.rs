@@ -148,7 +148,7 @@ impl Consensus for RaftConsensus {
     fn route(&self) -> Route {
         match self.leadership.route() {
             Route::Here if !majority::is_heard(&self.leadership, &self.means.lease) => Route::Nowhere,
-            Route::Here if !self.means.clock.is_known() => Route::Nowhere,
+            Route::Here if !self.means.clock.may_propose() => Route::Nowhere,
             route => route,
         }
     }

@@ -25,6 +25,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use hyper::StatusCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -217,8 +218,9 @@ impl HealthMonitor {
         state.judge(self.me, self.interval);
     }
 
-    /// Asks other members for their clocks without waiting for the next round. Returns once `wanted` have answered.
-    pub(crate) async fn fetch_clocks(&self, wanted: usize, is_asked: impl Fn(NodeId) -> bool) {
+    /// Asks for the others' clocks without waiting for the next round. Returns once `wanted` members and the leader have
+    /// answered, or cannot.
+    pub(crate) async fn fetch_clocks(&self, wanted: usize, leader: Option<NodeId>) {
         let roster = self.roster();
         let body = {
             let mut state = self.state();
@@ -226,16 +228,19 @@ impl HealthMonitor {
             state.renew(self.me, self.interval, self.clock.report());
             self.message(&state)
         };
-        let mut asking = JoinSet::new();
-        for (id, pool) in self.pools().into_iter().filter(|(id, _)| is_asked(*id)) {
+        // The remaining calls run to their end: an aborted call closes its connection, perhaps amid the handshake.
+        let mut asking = FuturesUnordered::new();
+        for (id, pool) in self.pools() {
             let body = body.clone();
-            asking.spawn(async move { (id, ask(&pool, body, LONGEST_WAIT).await) });
+            asking.push(tokio::spawn(async move { (id, ask(&pool, body, LONGEST_WAIT).await) }));
         }
-        let mut answers = 0;
-        while answers < wanted
-            && let Some(asked) = asking.join_next().await
+        let (mut answers, mut awaited) = (0, leader.filter(|leader| *leader != self.me));
+        while (answers < wanted || awaited.is_some())
+            && let Some(asked) = asking.next().await
         {
-            if let Ok((id, Ok((_, message)))) = asked {
+            let Ok((id, answer)) = asked else { continue };
+            awaited.take_if(|leader| *leader == id);
+            if let Ok((_, message)) = answer {
                 answers += usize::from(!message.reports.is_empty());
                 self.state().take(message, id, self.me);
             }

@@ -82,9 +82,12 @@ impl Reports {
         newer && self.put(report, now)
     }
 
-    /// Takes a report that its node has handed over itself, in an exchange that cannot be old.
+    /// Takes a report that its node has handed over itself, of any incarnation, unless a later one has overtaken it.
     pub(super) fn put(&mut self, report: Report, now: Moment) -> bool {
-        if report.links.len() > MAX_LINKS {
+        let is_overtaken = self.known.get(&report.node).is_some_and(|known| {
+            known.report.incarnation == report.incarnation && known.report.round > report.round
+        });
+        if is_overtaken || report.links.len() > MAX_LINKS {
             return false;
         }
         self.known.insert(report.node, Known { report, since: now });
@@ -152,6 +155,13 @@ mod tests {
         assert!(reports.take(report(5, 9), now));
         assert!(reports.put(report(3, 1), now));
         assert_eq!(reports.fresh(Duration::ZERO, now)[&2].incarnation, 3);
+    }
+
+    #[test]
+    fn a_report_that_was_delayed_replaces_no_later_one() {
+        let (mut reports, now) = (Reports::default(), Moment::ZERO);
+        assert!(reports.put(report(5, 9), now));
+        assert!(!reports.put(report(5, 8), now));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What a member does by itself: keep the log's time, remove expired keys, notice that it has failed.
+//! What a member does by itself: keep the clock offset, remove expired keys, notice that it has failed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,22 +10,18 @@ use metrics::Histogram;
 use tokio::time::{Instant, sleep};
 
 use crate::apply::active_expiry;
-use crate::election::leadership::Leadership;
 use crate::error::ProposeError;
 use crate::failure;
-use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
 use crate::proposer::{Consensus, Proposer, Route};
 use crate::time::beat::beat;
-use crate::time::log_clock::{LogClock, Millis};
-use crate::types::{NodeId, Raft};
+use crate::time::log_clock::LogClock;
+use crate::types::Raft;
 
 /// How often expired keys are looked for.
 const EXPIRE_INTERVAL: Duration = Duration::from_millis(100);
-/// How often the others' clocks are looked at.
-const TIME_INTERVAL: Duration = Duration::from_millis(100);
-/// A wall clock that is this far from the median raises an alarm.
-const ALARMING_SKEW: Millis = 10_000;
+/// How often the clock offset is checked.
+const OFFSET_INTERVAL: Duration = Duration::from_millis(100);
 /// The most keys that one command removes.
 const EXPIRE_KEYS: usize = 512;
 /// Lets the last log lines out before the process ends.
@@ -86,47 +82,6 @@ fn removed(replies: &[Reply]) -> u64 {
     replies.iter().map(count).sum()
 }
 
-/// Has this node's clock of the log follow the leader's, and know what the others' wall clocks say. For ever.
-pub(super) async fn keep_time(
-    me: NodeId,
-    clock: Arc<LogClock>,
-    adapter: Arc<dyn Adapter>,
-    (health, alarms): (Arc<HealthMonitor>, Arc<Alarms>),
-    mut leadership: Leadership,
-    on_known: impl Fn() + Send,
-) {
-    loop {
-        let was_known = clock.is_known();
-        // A node that has no membership yet may be one of many.
-        let needed = leadership.voters().iter().map(|voters| voters.len() / 2).max().unwrap_or(1);
-        clock.require(needed);
-        let applied_ms = adapter.applied().now_ms;
-        if !clock.is_known() {
-            health.fetch_clocks(needed, |_| true).await;
-        } else if clock.is_outdated_by(applied_ms, &health.clocks()) {
-            let leader = leadership.leader().filter(|leader| *leader != me);
-            health.fetch_clocks(1, |member| leader.is_none_or(|leader| member == leader)).await;
-        }
-        clock.applied(applied_ms);
-        let leader = leadership.leader();
-        let transit = leader.map(|leader| health.transit(leader)).unwrap_or_default();
-        clock.heard(me, leader, transit, &health.clocks());
-        let skews = clock.skews(me).members;
-        let skew = skews.get(&me).filter(|skew| skew.abs() >= ALARMING_SKEW);
-        let skew = skew.map(|skew| format!("the wall clock differs from the others' by {} s", skew / 1000));
-        alarms.set(Kind::ClockSkew, skew);
-        match (was_known, clock.is_known()) {
-            (false, true) => on_known(),
-            (true, true) => beat(TIME_INTERVAL).await,
-            // The first membership ends the wait.
-            (_, false) => tokio::select! {
-                () = beat(TIME_INTERVAL) => {}
-                true = leadership.changed() => {}
-            },
-        }
-    }
-}
-
 /// Has the clock follow the stored offset, and corrects that while `may_propose`. For ever.
 pub(crate) async fn keep_offset<C: Consensus>(
     adapter: Arc<dyn Adapter>,
@@ -146,7 +101,7 @@ pub(crate) async fn keep_offset<C: Consensus>(
                 );
             }
         }
-        beat(TIME_INTERVAL).await;
+        beat(OFFSET_INTERVAL).await;
     }
 }
 

@@ -24,6 +24,7 @@
 //! | [`comparison`] | task: detects diverged data |
 //! | [`majority`] | task: detects loss of contact with the majority |
 //! | [`scrub`] | task: detects corrupt files |
+//! | [`timekeeper`] | task: keeps the log time |
 //! | [`watchdog`] | task: detects a slow disk or storage |
 
 mod acknowledgements;
@@ -44,6 +45,7 @@ mod saving;
 mod scrub;
 mod service;
 mod start;
+mod timekeeper;
 mod watchdog;
 mod wiring;
 

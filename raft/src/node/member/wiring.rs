@@ -23,6 +23,7 @@ use super::replica::Replica;
 use super::report::{self, Reporter};
 use super::resignation::Resignation;
 use super::scrub::Scrubber;
+use super::timekeeper::Timekeeper;
 use super::watchdog::Watchdog;
 use super::{Member, spawn};
 use crate::apply::applying::Applying;
@@ -285,15 +286,13 @@ impl Member {
         let (storage, writes) = (Arc::clone(&self.replica.adapter), Arc::clone(&self.proposer));
         let expire =
             upkeep::expire_keys(storage, writes, Arc::clone(&self.clock), move || leadership.route());
-        let proposer = Arc::clone(&self.proposer);
-        let time = upkeep::keep_time(
-            self.replica.id,
-            Arc::clone(&self.clock),
-            Arc::clone(&self.replica.adapter),
-            (Arc::clone(&self.health), Arc::clone(&self.alarms)),
-            self.replica.leadership.clone(),
-            move || proposer.route_changed(),
-        );
+        let time = Timekeeper {
+            replica: Arc::clone(&self.replica),
+            clock: Arc::clone(&self.clock),
+            health: Arc::clone(&self.health),
+            alarms: Arc::clone(&self.alarms),
+            proposer: Arc::clone(&self.proposer),
+        };
         let replica = Arc::clone(&self.replica);
         let may_propose = move || {
             replica.cluster_version() >= crate::version::WITH_SHARED_STATE
@@ -319,7 +318,7 @@ impl Member {
             spawn(bound),
             spawn(log),
             spawn(expire),
-            spawn(time),
+            spawn(time.run()),
             spawn(offset),
             spawn(upkeep::watch_sources(Arc::clone(&self.replica.adapter), Arc::clone(&self.alarms))),
             spawn(follow),

@@ -9,14 +9,13 @@
 //! What the wall clocks say is the *lower median* of those that have been heard lately, this node's own among them. So
 //! one of three that is wrong counts for nothing, and of two the one that expires less is believed.
 //!
-//! A node that has just started does not know how far the log's time has come meanwhile. It learns it from the leader's
-//! health report, or, if none is heard, from any other member's. Where nobody knows, because all have just started, the
-//! first batch takes what the wall clocks say, but never less than what is in the log already. That is the only moment
-//! at which the log's time jumps, so it needs the clocks of a majority: until a member has those, it proposes nothing
-//! and reads at the time of its last entry.
+//! A node that has just started does not know how far the log's time has come meanwhile. It asks the other members, and
+//! prefers the leader's answer. It does not wait for their reports: the wall clocks may step meanwhile, and a report may
+//! have waited in a socket while the process was paused.
 //!
-//! The other members ask for the chosen time as soon as they learn that there is one. They cannot wait for a report:
-//! the wall clocks may step meanwhile, and a report may have waited in a socket while the process was paused.
+//! Where nobody knows, because all have just started, the leader takes what the wall clocks say, but never less than
+//! what is in the log already. That is the only moment at which the log's time jumps, so it needs the clocks of a
+//! majority: until a member has those, it reads at the time of its last entry. It proposes nothing until it has the time.
 //!
 //! A difference too large to steer away, as after a start with wrong clocks, becomes the *offset*
 //! ([`adapter::command::wall_clock`]): commands add it to Unix times, and the log's time is steered towards the wall
@@ -161,17 +160,15 @@ impl LogClock {
         self.lock().needed = others;
     }
 
-    /// Whether this node knows the log's time, or enough wall clocks to choose it.
-    pub(crate) fn is_known(&self) -> bool {
-        self.lock().is_known()
+    /// Whether this node has heard or chosen the log's time.
+    pub(crate) fn is_set(&self) -> bool {
+        self.lock().anchor.is_some()
     }
 
-    /// Whether this node still goes by the wall clocks, although an applied batch or a report shows that the log's
-    /// time has been chosen.
-    pub(crate) fn is_outdated_by(&self, applied_ms: u64, clocks: &BTreeMap<NodeId, ClockReport>) -> bool {
+    /// Whether this node may give a batch its time. A lone voter has nobody to ask.
+    pub(crate) fn may_propose(&self) -> bool {
         let state = self.lock();
-        let has_moved = Duration::from_millis(applied_ms) > state.floor;
-        state.anchor.is_none() && (has_moved || clocks.values().any(|said| said.log.is_some()))
+        state.anchor.is_some() || state.needed == 0
     }
 
     /// The time of the next batch. Only for who leads.
@@ -238,6 +235,7 @@ impl State {
         walls[(walls.len() - 1) / 2]
     }
 
+    /// Whether the log's time is known, or enough wall clocks to choose it.
     fn is_known(&self) -> bool {
         self.anchor.is_some() || self.others.len() >= self.needed
     }
@@ -310,6 +308,8 @@ impl State {
         };
         if let Some(log) = known {
             self.follow(Anchor { log: log.max(self.floor), at: now.monotonic }, now);
+        } else if leader == Some(me) && self.is_known() {
+            self.next(now);
         }
     }
 

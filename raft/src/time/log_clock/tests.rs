@@ -184,13 +184,10 @@ fn time_never_goes_back_behind_what_is_in_the_log() {
 }
 
 #[test]
-fn a_later_batch_or_a_report_of_the_log_time_outdates_the_wall_clocks() {
-    let clock = LogClock::of_member(ms(secs(0)));
-    let walls = BTreeMap::from([(2, wall(secs(0), Duration::ZERO))]);
-    let chosen = BTreeMap::from([(2, ClockReport { wall: START, log: Some(START) })]);
-    assert!(!clock.is_outdated_by(ms(secs(0)), &walls));
-    assert!(clock.is_outdated_by(ms(secs(1)), &walls));
-    assert!(clock.is_outdated_by(ms(secs(0)), &chosen));
-    clock.heard(1, Some(2), Duration::ZERO, &chosen);
-    assert!(!clock.is_outdated_by(ms(secs(1)), &chosen));
+fn only_a_leader_with_the_clocks_of_a_majority_chooses_the_time() {
+    let (clock, walls) = (LogClock::of_member(0), BTreeMap::from([(2, wall(secs(0), Duration::ZERO))]));
+    for (leader, clocks, is_chosen) in [(1, &BTreeMap::new(), false), (2, &walls, false), (1, &walls, true)] {
+        clock.heard(1, Some(leader), Duration::ZERO, clocks);
+        assert_eq!((clock.may_propose(), clock.report().log.is_some()), (is_chosen, is_chosen));
+    }
 }

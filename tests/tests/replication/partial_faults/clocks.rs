@@ -36,7 +36,7 @@ fn a_follower_keeps_the_log_time_through_a_step_of_all_clocks_before_the_first_h
     let clocks = ClockShim::give_all(&mut cluster);
     cluster.launch_all();
     cluster.wait_for_newest_version();
-    // After a restart of all nodes, none knows the log time until the first write.
+    // After a restart of all nodes, none knows the log time until a leader has chosen it.
     (0..3).for_each(|index| cluster.kill(index));
     cluster.launch_all();
     let leader = cluster.leader();
