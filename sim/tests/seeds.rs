@@ -38,7 +38,7 @@ fn a_majority_makes_progress_beside_a_node_with_slow_links() {
 
 #[test]
 fn a_planted_bug_fails_and_the_printed_command_replays_it() {
-    let (passed, printed) = simulate("--seeds=2 --jobs=1 --bug=read-before-apply");
+    let (passed, printed) = simulate("--seeds=10 --jobs=1 --bug=read-before-apply");
     assert!(!passed && printed.contains("PROMISE BROKEN"), "{printed}");
     let arguments =
         printed.split_once("Replay: make simulate SIMULATE='").unwrap().1.split_once('\'').unwrap().0;

@@ -195,7 +195,7 @@ pub(crate) fn note_saved(activity: &Activity, changes: u64) {
     told_time(unix_time());
 }
 
-/// Takes a snapshot of the storage, lets writes go on, and writes the snapshot; answers the newest snapshot.
+/// Takes a snapshot of the storage, lets writes go on, and writes the snapshot.
 fn write(
     shared: &Machine,
     turn: OwnedMutexGuard<()>,
@@ -221,7 +221,10 @@ fn write(
     publish(shared, &mark, file, changes, began)
 }
 
-/// Publishes a durable snapshot that holds so many changes, and returns the newest snapshot.
+/// Publishes a durable snapshot that holds so many changes. Returns its position, and the newest snapshot's file.
+///
+/// That file may be a later snapshot which was received and is not installed yet. openraft uses only the position, and
+/// would skip the installation if it were given the later one.
 fn publish(
     shared: &Machine,
     mark: &Mark,
@@ -232,8 +235,9 @@ fn publish(
     let bytes = files::usage(&file.path).bytes;
     metrics::gauge!("raft_proxy_snapshot_bytes").set(bytes as f64);
     adapter::failpoint::reached("snapshot-written");
-    shared.files.publish(&files::meta(mark), file)?;
+    let meta = files::meta(mark);
+    shared.files.publish(&meta, file)?;
     note_saved(shared.adapter.listeners().activity(), changes);
     shared.logger.snapshot_made(mark.applied, bytes, began.elapsed());
-    shared.files.newest().ok_or(BuildError::Gone)
+    shared.files.newest().map(|(_, newest)| (meta, newest)).ok_or(BuildError::Gone)
 }

@@ -307,6 +307,23 @@ async fn a_received_snapshot_replaces_everything_and_becomes_the_current_one() {
 }
 
 #[tokio::test]
+async fn a_build_does_not_report_a_received_snapshot_that_is_not_installed_yet() {
+    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut leader = open(&Arc::default(), here.path()).await;
+    leader.apply([members(1, [1, 2]), write(2, 10)]).await.unwrap();
+    let sent = leader.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    let mut follower = open(&Arc::default(), there.path()).await;
+    follower.apply([members(1, [1, 2])]).await.unwrap();
+    let incoming = follower.begin_receiving_snapshot().await.unwrap();
+    std::fs::copy(&sent.snapshot.path, &incoming.path).unwrap();
+    let kept = follower.keeper().keep(incoming).await.unwrap();
+    let built = follower.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    assert_eq!(built.meta.last_log_id, Some(id(1)));
+    follower.install_snapshot(&sent.meta, kept).await.unwrap();
+    assert_eq!(*follower.progress().borrow(), Progress { applied: Some(id(2)), snapshot: Some(id(2)) });
+}
+
+#[tokio::test]
 async fn a_damaged_snapshot_changes_nothing_and_is_not_kept() {
     let directory = tempfile::tempdir().unwrap();
     let book = Arc::default();
