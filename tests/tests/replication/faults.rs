@@ -218,11 +218,10 @@ fn elect_beside_one_that_lacks_entries(engine: Engine) {
 
 #[test]
 fn a_snapshot_whose_transfer_breaks_off_goes_on_where_it_was() {
-    // No election while the link is cut, and no newer snapshot.
+    // No election while the link is cut.
     let settings = [
         ("raft.election_timeout_min", "4s"),
         ("raft.election_timeout_max", "5s"),
-        ("raft.snapshot_log_bytes", "4MiB"),
         ("raft.keep_entries", "2"),
     ];
     let mut cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
@@ -231,6 +230,8 @@ fn a_snapshot_whose_transfer_breaks_off_goes_on_where_it_was() {
     cluster.kill(away);
     let before = cluster.status(leader).unwrap().last_log;
     fill_with_noise(&mut cluster.connect(leader), 24);
+    // The leader's only snapshot: a newer one would be sent from its start.
+    redis::cmd("SAVE").exec(&mut cluster.connect(leader)).unwrap();
     let deadline = std::time::Instant::now() + Duration::from_secs(30);
     while cluster.status(leader).unwrap().purged <= before {
         assert!(std::time::Instant::now() < deadline, "the log is not purged: {:?}", cluster.status(leader));
