@@ -18,6 +18,7 @@ use crate::health::HealthMonitor;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Join, Joined, View};
 use crate::network::frames::MAX_BODY_BYTES;
+use crate::network::frames::caller::SILENCE;
 use crate::network::handshake::{self, HELLO_BYTES};
 use crate::network::message::{
     Announced, Forwarded, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer, Replicated, StatusReport,
@@ -333,7 +334,7 @@ async fn a_connection_on_which_nothing_is_heard_is_given_up_with_the_question_th
     let (address, _) = serve(Vote::default()).await;
     let pool = pool(of(2, "c"), 1, address);
     until_framed(&pool).await;
-    let deadline = tokio::time::Instant::now() + Duration::from_millis(100);
+    let deadline = tokio::time::Instant::now() + SILENCE + Duration::from_millis(50);
     let late = pool.call(path::READ_INDEX, Vec::new(), deadline).await;
     assert!(matches!(late, Err(CallError::Lost { .. })), "{late:?}");
     assert!(!pool.has_frames());

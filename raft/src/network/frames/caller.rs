@@ -24,8 +24,9 @@ use crate::network::{MAX_IDLE_AGE, path};
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Who has refused frames, or could not be asked, is asked again after this time: it may be another program by then.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
-/// A connection on which nothing was heard for so long, while somebody waited, may lead nowhere.
-const SILENCE: Duration = Duration::from_millis(50);
+/// A connection that has carried no answer this long after an abandoned question may lead nowhere, and is replaced.
+/// openraft abandons a heartbeat much sooner, and reconnecting over a slow link takes several round trips.
+pub(crate) const SILENCE: Duration = Duration::from_millis(350);
 
 /// The connection with frames to one member, if there is one.
 #[derive(Default)]
@@ -145,6 +146,8 @@ struct Waiting {
     asked: Instant,
     /// When something was heard last.
     heard: Instant,
+    /// When the first abandoned question since then was asked.
+    abandoned: Option<Instant>,
     /// Nothing new is asked here.
     is_closed: bool,
 }
@@ -153,21 +156,37 @@ impl Answers {
     fn new() -> Self {
         let now = Instant::now();
         let askers = HashMap::new();
-        Self(Mutex::new(Waiting { askers, last: 0, asked: now, heard: now, is_closed: false }))
+        Self(Mutex::new(Waiting {
+            askers,
+            last: 0,
+            asked: now,
+            heard: now,
+            abandoned: None,
+            is_closed: false,
+        }))
     }
 
     /// The other end closes a connection that is idle for long.
     fn is_usable(&self) -> bool {
         let waiting = self.lock();
-        !waiting.is_closed && waiting.asked.elapsed() < MAX_IDLE_AGE
+        let is_silent = waiting.abandoned.is_some_and(|asked| asked.elapsed() >= SILENCE);
+        !waiting.is_closed && !is_silent && waiting.asked.elapsed() < MAX_IDLE_AGE
     }
 
     fn arrived(&self, frame: Frame) {
         let mut waiting = self.lock();
-        waiting.heard = Instant::now();
+        (waiting.heard, waiting.abandoned) = (Instant::now(), None);
         if let Some(asker) = waiting.askers.remove(&frame.number) {
             // Who no longer waits needs no answer.
             let _ = asker.send(frame);
+        }
+    }
+
+    /// Nobody waits any longer for the question that was asked at `began`.
+    fn release(&self, number: u32, began: Instant) {
+        let mut waiting = self.lock();
+        if waiting.askers.remove(&number).is_some() && waiting.heard < began {
+            waiting.abandoned.get_or_insert(began);
         }
     }
 
@@ -194,8 +213,7 @@ pub(crate) enum Unanswered {
     Lost,
 }
 
-/// One question. Whoever drops it before it is answered, after a while in which nothing at all was heard, gives the
-/// connection up: the next question opens another one.
+/// One question. Dropping it unanswered abandons it: see [`SILENCE`].
 pub(crate) struct Asking {
     frames: Arc<Frames>,
     number: u32,
@@ -254,9 +272,44 @@ impl Asking {
 
 impl Drop for Asking {
     fn drop(&mut self) {
-        let mut waiting = self.frames.answers.lock();
-        let is_unanswered = waiting.askers.remove(&self.number).is_some();
-        let is_silent = waiting.heard < self.began && self.began.elapsed() >= SILENCE;
-        waiting.is_closed |= is_unanswered && is_silent;
+        self.frames.answers.release(self.number, self.began);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const HEARTBEAT: Duration = Duration::from_millis(150);
+
+    /// Asks a question and abandons it after a heartbeat interval.
+    async fn abandon(answers: &Answers, number: u32) {
+        advance(Duration::from_millis(1)).await;
+        let began = Instant::now();
+        answers.lock().askers.insert(number, oneshot::channel().0);
+        advance(HEARTBEAT).await;
+        answers.release(number, began);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_answers_keep_a_connection() {
+        let answers = Answers::new();
+        for number in 1..10 {
+            abandon(&answers, number).await;
+            advance(HEARTBEAT).await;
+            assert!(answers.is_usable());
+            answers.arrived(Frame { number, what: 200, body: Bytes::new() });
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silence_counts_from_the_first_abandoned_question() {
+        let answers = Answers::new();
+        for (number, is_usable) in [(1, true), (2, true), (3, false)] {
+            abandon(&answers, number).await;
+            assert_eq!(answers.is_usable(), is_usable, "question {number}");
+        }
     }
 }
