@@ -60,6 +60,8 @@ pub(crate) struct Leadership {
     silence: Duration,
     /// This node is giving up leading: it takes nothing new on.
     paused: Arc<AtomicBool>,
+    /// It also sends no appends, so that the others elect a successor.
+    withdrawn: Arc<AtomicBool>,
     /// See [`crate::election::majority`].
     fails_fast: Arc<AtomicBool>,
     clocks: Arc<RemoteClocks>,
@@ -76,6 +78,7 @@ impl Leadership {
             present: elections.presence(),
             silence: elections.longest_timeout(),
             paused: Arc::default(),
+            withdrawn: Arc::default(),
             fails_fast: Arc::default(),
             clocks: Arc::default(),
             voters: Arc::default(),
@@ -92,6 +95,7 @@ impl Leadership {
             present: watch::channel(true).1,
             silence: Duration::from_secs(1),
             paused: Arc::default(),
+            withdrawn: Arc::default(),
             fails_fast: Arc::default(),
             clocks: Arc::default(),
             voters: Arc::default(),
@@ -109,9 +113,23 @@ impl Leadership {
         self.silence
     }
 
-    /// Has this node take nothing on as a leader, or ends that.
-    pub(crate) fn pause(&self, paused: bool) {
-        self.paused.store(paused, Ordering::Release);
+    /// Has this node take nothing on as a leader, until [`Self::resume`].
+    pub(crate) fn pause(&self) {
+        self.paused.store(true, Ordering::Release);
+    }
+
+    /// Stops this node's appends, until [`Self::resume`].
+    pub(crate) fn withdraw(&self) {
+        self.withdrawn.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.withdrawn.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn resume(&self) {
+        self.withdrawn.store(false, Ordering::Release);
+        self.paused.store(false, Ordering::Release);
     }
 
     /// Whether requests end before their deadline, because this node has no majority.

@@ -16,13 +16,16 @@
 //! rest on is revoked before step 2, because the followers are released from their promises in it.
 //!
 //! Requests of clients wait meanwhile: proposals stay in the queue, forwarded ones are sent again by their sender.
+//!
+//! Each of those steps crosses the leader's links. If the links are the problem, the leader *withdraws* instead: it
+//! stops its appends, and the others hold an ordinary election over their own links.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -53,6 +56,8 @@ const LOOK: Duration = Duration::from_millis(2);
 /// The two parts of [`QUIET_TIMEOUT`] in a forced transfer: a stalled storage answers nothing, and a slow disk delays
 /// the target's acknowledgements.
 const FORCED_TIMEOUTS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(3));
+/// A withdrawal lasts at most this many times `raft.election_timeout_max`. The first election takes up to two.
+const WITHDRAWAL_TIMEOUTS: u32 = 5;
 /// How long the voters have to say how far they have applied.
 const RANKING_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -101,10 +106,7 @@ impl<C: Consensus> Transfer<C> {
         patience: Duration,
         manner: Manner,
     ) -> Result<NodeId, TransferError> {
-        let _turn = self.turn.try_lock().map_err(|_| TransferError::InProgress)?;
-        if self.leadership.route() != Route::Here {
-            return Err(TransferError::NotLeader);
-        }
+        let _turn = self.take_turn()?;
         let target = match target {
             Some(target) => target,
             None => self.heirs().await.first().copied().ok_or(TransferError::NobodyElse)?,
@@ -117,6 +119,20 @@ impl<C: Consensus> Transfer<C> {
         timeout_at(deadline, self.near(target)).await.map_err(|_| TransferError::TimedOut)??;
         self.hand_over(target, manner).await?;
         Ok(target)
+    }
+
+    /// Stops all appends, and returns the successor that the others elect. Leads on if they elect none.
+    pub(crate) async fn withdraw(&self) -> Result<NodeId, TransferError> {
+        let _turn = self.take_turn()?;
+        let _paused = self.begin();
+        self.leadership.withdraw();
+        let patience = self.leadership.silence() * WITHDRAWAL_TIMEOUTS;
+        timeout(patience, self.next_leader()).await.map_err(|_| TransferError::TimedOut)
+    }
+
+    fn take_turn(&self) -> Result<MutexGuard<'_, ()>, TransferError> {
+        let turn = self.turn.try_lock().map_err(|_| TransferError::InProgress)?;
+        (self.leadership.route() == Route::Here).then_some(turn).ok_or(TransferError::NotLeader)
     }
 
     /// The other voters, the best successor first.
@@ -222,7 +238,7 @@ impl<C: Consensus> Transfer<C> {
 
     /// From here until the answer is dropped, this node takes on no proposals and orders no reads.
     fn begin(&self) -> Paused<'_> {
-        self.leadership.pause(true);
+        self.leadership.pause();
         Paused(&self.leadership)
     }
 
@@ -283,6 +299,6 @@ struct Paused<'a>(&'a Leadership);
 
 impl Drop for Paused<'_> {
     fn drop(&mut self) {
-        self.0.pause(false);
+        self.0.resume();
     }
 }

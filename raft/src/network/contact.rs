@@ -4,6 +4,8 @@
 //! would keep those followers from electing another leader with the rest. So while no majority answers, it first asks
 //! a follower whether it still has this leader's vote, which promises nothing. Appends resume when a majority says
 //! yes. A follower with another vote gets the append at once, so that its answer can depose the leader.
+//!
+//! A leader that [withdraws](crate::membership::transfer) sends no appends at all.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -42,6 +44,14 @@ impl Contact {
         else {
             return Ok(());
         };
+        let not_sent = |reason: &str| CallError::NotSent {
+            address: pool.address().to_owned(),
+            reason: format!("{reason}; pausing heartbeats to allow an election"),
+            kind: None,
+        };
+        if leadership.is_withdrawn() {
+            return Err(not_sent("this leader is withdrawing"));
+        }
         if majority::has_answered(leadership, &self.lease, vote) || self.is_confirmed(leadership, vote) {
             return Ok(());
         }
@@ -54,9 +64,7 @@ impl Contact {
         if self.is_confirmed(leadership, vote) {
             return Ok(());
         }
-        let reason =
-            "this leader cannot reach a majority; pausing heartbeats to allow an election".to_owned();
-        Err(CallError::NotSent { address: pool.address().to_owned(), reason, kind: None })
+        Err(not_sent("this leader cannot reach a majority"))
     }
 
     fn is_confirmed(&self, leadership: &Leadership, vote: Vote) -> bool {

@@ -68,20 +68,22 @@ pub(super) fn quorum_round_trip(
     (0..nodes.len()).find(|last| is_quorum(configs, &nodes[..=*last])).map(|last| round_trips[last].1)
 }
 
-/// The members without alarms that reach a quorum in a small part of `limit`.
+/// The other voters without alarms that reach a quorum without this node, within `limit` and in a small part of `own`.
 pub(super) fn better_connected(
     configs: &[BTreeSet<NodeId>],
+    own: Duration,
     limit: Duration,
     view: &HealthView,
 ) -> Vec<NodeId> {
     let is_faster = |peer: &NodeId| {
-        let links = view.links.iter().filter(|link| link.from == *peer);
+        let links = view.links.iter().filter(|link| link.from == *peer && link.to != view.node);
         let round_trips =
             links.filter_map(|link| Some((link.to, Duration::from_micros(link.round_trip_us?))));
         quorum_round_trip(configs, *peer, round_trips.collect())
-            .is_some_and(|theirs| theirs * FACTOR <= limit)
+            .is_some_and(|theirs| theirs < limit && theirs * FACTOR <= own)
     };
-    let peers = view.members.iter().filter(|member| member.id != view.node && member.alarms.is_empty());
+    let peers = view.members.iter().filter(|member| member.id != view.node);
+    let peers = peers.filter(|member| member.voter && member.alarms.is_empty());
     peers.map(|member| member.id).filter(is_faster).collect()
 }
 
@@ -129,9 +131,10 @@ mod tests {
 
     #[test]
     fn links_are_slow_only_beside_much_faster_ones() {
-        let better = |between_peers_ms: Option<u64>| {
+        let better = |own_ms: u64, between_peers_ms: Option<u64>| {
             let link = |(from, to)| {
-                let millis = if to == 1 { Some(300) } else { between_peers_ms };
+                // The followers' reports on the leader may predate the fault.
+                let millis = if to == 1 { Some(1) } else { between_peers_ms };
                 let round_trip_us = millis.map(|millis| millis * 1000);
                 LinkHealth { from, to, state: LinkState::Up, round_trip_us, fault: None }
             };
@@ -147,9 +150,13 @@ mod tests {
             let (members, links) = ([1, 2, 3].map(member), [(2, 1), (2, 3), (3, 1), (3, 2)].map(link));
             let view =
                 HealthView { node: 1, members: members.into(), links: links.into(), ..Default::default() };
-            better_connected(&[BTreeSet::from([1, 2, 3])], Duration::from_millis(300), &view)
+            let (own, limit) = (Duration::from_millis(own_ms), Duration::from_millis(150));
+            better_connected(&[BTreeSet::from([1, 2, 3])], own, limit, &view) == [2, 3]
         };
-        assert_eq!([Some(2), Some(200), None].map(better), [vec![2, 3], vec![], vec![]]);
+        assert!(better(300, Some(2)) && better(600, Some(100)));
+        assert!(!better(300, Some(100)), "not much faster");
+        assert!(!better(2000, Some(200)), "too slow to lead");
+        assert!(!better(300, None), "no quorum without this node");
     }
 
     #[test]

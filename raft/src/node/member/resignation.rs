@@ -86,12 +86,28 @@ impl Resignation {
 
     /// Transfers leadership to one of `heirs`. This node may stand for election again afterwards.
     pub(super) async fn yield_to(&self, heirs: Vec<NodeId>, reason: &str) {
-        if heirs.is_empty() || self.replica.leadership.route() != Route::Here || self.is_stopping() {
+        if !heirs.is_empty() {
+            self.step_down(reason, self.hand_over(heirs, Manner::Forced)).await;
+        }
+    }
+
+    /// Lets the others elect a successor without this node, which may stand for election again afterwards.
+    pub(super) async fn withdraw(&self, reason: &str) {
+        let withdrawal = async {
+            if let Err(error) = self.transfer.withdraw().await {
+                tracing::info!(%error, "this node has heard of no successor");
+            }
+        };
+        self.step_down(reason, withdrawal).await;
+    }
+
+    async fn step_down(&self, reason: &str, procedure: impl Future<Output = ()>) {
+        if self.replica.leadership.route() != Route::Here || self.is_stopping() {
             return;
         }
-        tracing::warn!(reason, "this node is transferring leadership because it holds up writes");
+        tracing::warn!(reason, "this node is giving up leadership because it holds up writes");
         let was_yielding = self.yielding.swap(true, Ordering::AcqRel);
-        self.hand_over(heirs, Manner::Forced).await;
+        procedure.await;
         if !was_yielding && !self.is_stopping() {
             self.yielding.store(false, Ordering::Release);
         }

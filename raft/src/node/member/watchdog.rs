@@ -33,6 +33,8 @@ const UNUSABLE_CHECKS: u32 = 2;
 const DOWN_CHECKS: u32 = 6;
 /// A leader's links are slow if a majority takes longer than a heartbeat interval to answer this many probes in a row.
 const LINK_PROBES: u32 = 4;
+/// A leader probes unless a majority has promptly answered an append from the last this many heartbeat intervals.
+const RECENT_HEARTBEATS: u32 = 2;
 
 type Reports = BTreeMap<NodeId, StatusReport>;
 
@@ -48,7 +50,7 @@ pub(super) struct Watchdog {
 
 impl Watchdog {
     pub(super) async fn run(self) {
-        let (mut wait, mut unusable) = (None, 0);
+        let (mut wait, mut unusable, mut are_links_suspect) = (None, 0, false);
         loop {
             sleep(INTERVAL).await;
             let applied = applied_index(&self.replica.progress.borrow());
@@ -59,31 +61,37 @@ impl Watchdog {
             self.alarms.set(Kind::StorageDown, (unusable >= DOWN_CHECKS).then_some(storage.detail));
             let leads = self.replica.leadership.route() == Route::Here;
             self.check_fitness(wait, applied, leads && unusable >= UNUSABLE_CHECKS).await;
-            if leads {
-                self.check_links().await;
-            }
+            are_links_suspect = leads && self.check_links(are_links_suspect).await;
         }
     }
 
-    /// Hands over if a majority answers appends, but late, and other members are much better connected.
-    async fn check_links(&self) {
+    /// Withdraws if a majority answers appends, but late, and other members are much better connected.
+    ///
+    /// Returns whether the links are suspect, in which case one more late probe confirms it at the next check.
+    async fn check_links(&self, were_suspect: bool) -> bool {
         let Replica { id, leadership, config, .. } = &*self.replica;
         let (voters, limit) = (leadership.voters(), config.load().raft.heartbeat_interval);
-        let Some(now) = Lease::now() else { return };
-        let appends =
-            self.lease.round_trips(self.replica.vote(), now, majority::patience(leadership) + limit);
-        let Some(own) = quorum_round_trip(&voters, *id, appends).filter(|own| *own >= limit) else { return };
+        let round_trip = |within| {
+            let appends = self.lease.round_trips(self.replica.vote(), Lease::now()?, within);
+            quorum_round_trip(&voters, *id, appends)
+        };
+        let last_round_trip = || round_trip(majority::patience(leadership) + limit);
+        let is_prompt = round_trip(limit * RECENT_HEARTBEATS).is_some_and(|own| own < limit);
+        if is_prompt || last_round_trip().is_none() {
+            return false;
+        }
         // Large entries and the followers' disks also delay appends.
-        for _ in 0..LINK_PROBES {
+        for _ in 0..if were_suspect { 1 } else { LINK_PROBES } {
             if is_quorum(&voters, &leadership.responsive(limit).await) {
-                return;
+                return false;
             }
         }
-        let better = better_connected(&voters, limit, &self.health.view());
-        let mut heirs = self.transfer.rank(&Reports::new());
-        heirs.retain(|heir| better.contains(heir));
-        let reason = format!("a majority takes {} ms to answer", own.as_millis());
-        self.resignation.yield_to(heirs, &reason).await;
+        let Some(own) = last_round_trip().filter(|own| *own >= limit) else { return true };
+        if better_connected(&voters, own, limit, &self.health.view()).is_empty() {
+            return true;
+        }
+        self.resignation.withdraw(&format!("a majority takes {} ms to answer", own.as_millis())).await;
+        false
     }
 
     async fn check_fitness(&self, wait: Option<Wait>, applied: u64, is_unusable: bool) {

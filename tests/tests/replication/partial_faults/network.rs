@@ -50,6 +50,31 @@ fn a_leader_with_slow_links_hands_over() {
 }
 
 #[test]
+fn a_leader_withdraws_although_its_followers_still_hear_it() {
+    const DELAY: Duration = Duration::from_millis(250);
+    // The followers do not time out unless the leader stops its appends.
+    let settings = [("raft.election_timeout_min", "2s"), ("raft.election_timeout_max", "2500ms")];
+    let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &settings);
+    cluster.wait_for_newest_version();
+    let slow = cluster.leader();
+    let (id, others) = (cluster.nodes[slow].id, [(slow + 1) % 3, (slow + 2) % 3]);
+    others.iter().for_each(|other| cluster.link(*other).delay_from(id, DELAY));
+    let (mut sent, mut acknowledged) = (0, 0);
+    wait_for("another leader", || {
+        sent += 1;
+        acknowledged += u32::from(ask::<u32>(&mut cluster.connect(others[0]), "INCR count").is_ok());
+        cluster.status(others[0]).and_then(|status| status.leader).is_some_and(|leader| leader != id)
+    });
+    let log = cluster.log(slow);
+    assert!(log.contains("giving up leadership") && !log.contains("leadership was transferred"), "{log}");
+    others.iter().for_each(|other| cluster.link(*other).delay(Duration::ZERO));
+    cluster.leader();
+    let count: u32 = get(&cluster, slow, "count").unwrap().parse().unwrap();
+    assert!((acknowledged..=sent).contains(&count), "{count} of {sent}, {acknowledged} acknowledged");
+    cluster.assert_equal_digests();
+}
+
+#[test]
 fn a_new_leader_does_not_resend_entries_that_its_followers_have() {
     const SENT: &str = "raft_proxy_network_peer_sent_bytes_total";
     let cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
