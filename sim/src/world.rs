@@ -98,7 +98,9 @@ impl World {
     }
 
     fn exited(&mut self, slot: usize, reason: String) -> Result<()> {
-        let what = format!("machine {} exits: {reason}", slot + 1);
+        // The journal must not depend on the name of the temporary directory.
+        let directory = self.slots[slot].machine.disk.directory.to_string_lossy();
+        let what = format!("machine {} exits: {}", slot + 1, reason.replace(&*directory, "DATA"));
         if !self.slots[slot].may_exit {
             return Err(Failure::Broken(what));
         }
