@@ -218,8 +218,8 @@ impl HealthMonitor {
         state.judge(self.me, self.interval);
     }
 
-    /// Asks for the others' clocks without waiting for the next round. Returns once `wanted` members and the leader have
-    /// answered, or cannot.
+    /// Asks for the others' clocks without waiting for the next round. Returns once the leader has told the log time, or
+    /// `wanted` members and the leader have answered or cannot.
     pub(crate) async fn fetch_clocks(&self, wanted: usize, leader: Option<NodeId>) {
         let roster = self.roster();
         let body = {
@@ -239,10 +239,14 @@ impl HealthMonitor {
             && let Some(asked) = asking.next().await
         {
             let Ok((id, answer)) = asked else { continue };
-            awaited.take_if(|leader| *leader == id);
-            if let Ok((_, message)) = answer {
-                answers += usize::from(!message.reports.is_empty());
-                self.state().take(message, id, self.me);
+            let is_leader = awaited.take_if(|leader| *leader == id).is_some();
+            let Ok((_, message)) = answer else { continue };
+            answers += usize::from(!message.reports.is_empty());
+            let has_time =
+                message.reports.iter().any(|report| report.node == id && report.clock.log.is_some());
+            self.state().take(message, id, self.me);
+            if is_leader && has_time {
+                return;
             }
         }
     }

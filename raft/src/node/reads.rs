@@ -7,6 +7,8 @@
 //! | session | the apply of what the session has seen |
 //! | bounded | nothing, if [`Freshness`] is within the bound; else a round |
 //! | eventual | nothing |
+//!
+//! On a node that has just started, a read that waits for a round first waits for the [`LogClock`].
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -34,6 +36,7 @@ use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
 use crate::state_machine::Progress;
 use crate::time::boot_clock;
+use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Vote};
 
 /// A peer that has not answered by then is not waited for alone any more.
@@ -66,6 +69,7 @@ pub(crate) struct Reads {
     index: ReadIndex,
     survey: Mutex<Survey>,
     lease: Arc<Lease>,
+    clock: Arc<LogClock>,
     freshness: Freshness,
     /// The content is to be shown to be fresh before somebody needs it.
     refresh: Notify,
@@ -80,7 +84,7 @@ impl Reads {
         log: LogStore,
         (progress, watermark): (watch::Receiver<Progress>, Arc<Watermark>),
         (adapter, applying): (Arc<dyn Adapter>, Arc<Applying>),
-        lease: Arc<Lease>,
+        (lease, clock): (Arc<Lease>, Arc<LogClock>),
         config: Live,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -94,6 +98,7 @@ impl Reads {
             index: ReadIndex::default(),
             survey: Mutex::new(Survey::new(PATIENCE)),
             lease,
+            clock,
             freshness: Freshness::default(),
             refresh: Notify::new(),
             measures: RoundMeasures::new(),
@@ -256,6 +261,10 @@ impl Reads {
 
     /// Waits for a read index, notes it in `read_index`, and waits until it is applied.
     async fn ordered(self: &Arc<Self>, proof: Proof, read_index: &OnceLock<u64>) -> Result<(), Refused> {
+        // At the time of its last entry, this node would show keys that have expired since.
+        while !self.clock.is_known() {
+            sleep(RETRY_PAUSE).await;
+        }
         let began = boot_clock::now();
         loop {
             let index = match (self.leadership.route(), proof) {

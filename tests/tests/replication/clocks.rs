@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use nix::sys::signal::Signal;
 use redis::Connection;
 use tests::ask::{self, ask, wait_for};
 use tests::clock_shim::{ClockShim, WallClock};
@@ -115,6 +116,33 @@ fn a_new_leader_whose_clock_is_an_hour_wrong_goes_on_where_the_old_one_was() {
         let lasted = taken.elapsed();
         assert!(lasted < Duration::from_millis(2500) + LATE, "ahead by {ahead} ms: {lasted:?}");
     }
+}
+
+#[test]
+fn a_restarted_node_that_reaches_only_the_leader_returns_no_expired_key() {
+    const TTL: Duration = Duration::from_secs(2);
+    let settings = [("raft.election_timeout_min", "4s"), ("raft.election_timeout_max", "5s")];
+    let mut cluster = Cluster::start_linked(&[Engine::Embedded; 5], &settings);
+    cluster.wait_for_newest_version();
+    let leader = cluster.leader();
+    let [restarted, hung, first, second] = [1, 2, 3, 4].map(|step| (leader + step) % 5);
+    let mut connection = cluster.connect(leader);
+    // No later entry tells the node the time.
+    do_ok(&mut connection, "DEBUG SET-ACTIVE-EXPIRE 0");
+    do_ok(&mut connection, &format!("SET lock owner PX {}", TTL.as_millis()));
+    cluster.kill(restarted);
+    sleep(TTL + LATE);
+    cluster.signal(hung, Signal::SIGSTOP);
+    for other in [first, second] {
+        cluster.link(other).cut_from(cluster.nodes[restarted].id);
+        cluster.link(restarted).cut_from(cluster.nodes[other].id);
+    }
+    cluster.launch(restarted);
+    let mut connection = cluster.connect(restarted);
+    wait_for("a read", || {
+        ask(&mut connection, "EXISTS lock").inspect(|count: &i64| assert_eq!(*count, 0)).is_ok()
+    });
+    cluster.signal(hung, Signal::SIGCONT);
 }
 
 #[test]

@@ -212,8 +212,8 @@ impl Components {
     fn reads(&self, leadership: &Leadership) -> Arc<Reads> {
         let seen = (self.progress.clone(), Arc::clone(&self.watermark));
         let storage = (Arc::clone(&self.adapter), Arc::clone(&self.busy));
-        let lease = Arc::clone(&self.lease);
-        Reads::new(self.id, leadership.clone(), self.log.clone(), seen, storage, lease, self.live.clone())
+        let time = (Arc::clone(&self.lease), Arc::clone(&self.clock));
+        Reads::new(self.id, leadership.clone(), self.log.clone(), seen, storage, time, self.live.clone())
     }
 
     fn transfer(

@@ -15,7 +15,8 @@
 //!
 //! Where nobody knows, because all have just started, the leader takes what the wall clocks say, but never less than
 //! what is in the log already. That is the only moment at which the log's time jumps, so it needs the clocks of a
-//! majority: until a member has those, it reads at the time of its last entry. It proposes nothing until it has the time.
+//! majority: until a member has those, its strong reads wait, and its weak reads use the time of its last entry. It
+//! proposes nothing until it has the time.
 //!
 //! A difference too large to steer away, as after a start with wrong clocks, becomes the *offset*
 //! ([`adapter::command::wall_clock`]): commands add it to Unix times, and the log's time is steered towards the wall
@@ -163,6 +164,11 @@ impl LogClock {
     /// Whether this node has heard or chosen the log's time.
     pub(crate) fn is_set(&self) -> bool {
         self.lock().anchor.is_some()
+    }
+
+    /// Whether this node has the log's time, or enough wall clocks to estimate it.
+    pub(crate) fn is_known(&self) -> bool {
+        self.lock().is_known()
     }
 
     /// Whether this node may give a batch its time. A lone voter has nobody to ask.
