@@ -228,6 +228,12 @@ fn a_snapshot_stays_as_it_is_while_writes_and_an_install_go_on() {
     taken.write(Origin::anywhere(), &mut out).unwrap();
     wait(adapter.install(Box::new(io::Cursor::new(out)))).unwrap();
     assert_eq!(wait(adapter.digest()).unwrap(), at_10);
+    // The snapshots' threads close the first generation. RocksDB aborts if the process exits meanwhile.
+    let began = std::time::Instant::now();
+    while dir.path().join("1").exists() {
+        assert!(began.elapsed().as_secs() < 30, "the replaced generation is not removed");
+        std::thread::sleep(std::time::Duration::from_millis(5));
+    }
 }
 
 #[test]
