@@ -151,12 +151,12 @@ mod tests {
             let view =
                 HealthView { node: 1, members: members.into(), links: links.into(), ..Default::default() };
             let (own, limit) = (Duration::from_millis(own_ms), Duration::from_millis(150));
-            better_connected(&[BTreeSet::from([1, 2, 3])], own, limit, &view) == [2, 3]
+            better_connected(&[BTreeSet::from([1, 2, 3])], own, limit, &view)
         };
-        assert!(better(300, Some(2)) && better(600, Some(100)));
-        assert!(!better(300, Some(100)), "not much faster");
-        assert!(!better(2000, Some(200)), "too slow to lead");
-        assert!(!better(300, None), "no quorum without this node");
+        assert_eq!([better(300, Some(2)), better(600, Some(100))], [[2, 3], [2, 3]]);
+        assert!(better(300, Some(100)).is_empty(), "not much faster");
+        assert!(better(2000, Some(200)).is_empty(), "too slow to lead");
+        assert!(better(300, None).is_empty(), "no quorum without this node");
     }
 
     #[test]
