@@ -1,12 +1,10 @@
 //! The `raft-proxy` binary: everything it does is in the library's `cli`.
 
-use std::process::ExitCode;
-
 /// Replies, batches and keys are many small allocations of all threads.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn main() -> ExitCode {
+fn main() {
     // Test builds unwind, so that they share compiled crates with the test binaries. A panic must still end the node.
     if cfg!(panic = "unwind") {
         let report = std::panic::take_hook();
@@ -15,5 +13,5 @@ fn main() -> ExitCode {
             std::process::abort();
         }));
     }
-    raft_proxy::cli::main()
+    raft_proxy::cli::run_and_exit()
 }

@@ -3,7 +3,6 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::process::ExitCode;
 use std::thread;
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ static ALLOCATOR: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
 
 const INTERVAL: Duration = Duration::from_millis(20);
 
-fn main() -> ExitCode {
+fn main() {
     let path = std::env::var_os("ALLOCATIONS").expect("ALLOCATIONS names a file");
     let file = File::create(path).unwrap();
     thread::spawn(move || {
@@ -27,5 +26,5 @@ fn main() -> ExitCode {
             thread::sleep(INTERVAL);
         }
     });
-    raft_proxy::cli::main()
+    raft_proxy::cli::run_and_exit()
 }

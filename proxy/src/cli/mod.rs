@@ -34,6 +34,7 @@ mod stop;
 mod stream;
 mod supervisor;
 
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
@@ -43,27 +44,39 @@ use flags::{json, login, passphrase};
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
+    ExitCode::from(exit_code())
+}
+
+/// Runs the command line and ends the process. Unlike a return from `main`, that is safe while threads use RocksDB.
+pub fn run_and_exit() -> ! {
+    let code = exit_code();
+    // Only an unfinished line can be left, and its reader may be gone.
+    let _ = std::io::stdout().flush();
+    stop::exit(code)
+}
+
+fn exit_code() -> u8 {
     exit_quietly_on_closed_pipe();
     let matches = match command().try_get_matches() {
         Ok(matches) => matches,
         Err(error) if error.use_stderr() && wants_json() => {
             print_error(&error.render().to_string(), USAGE);
-            return ExitCode::from(USAGE);
+            return USAGE;
         }
         Err(error) => {
             let code = if error.use_stderr() { USAGE } else { 0 };
             // Nobody is left to tell if standard error is gone.
             let _ = error.print();
-            return ExitCode::from(code);
+            return code;
         }
     };
     let ended = run(&matches);
     crate::telemetry::flush();
     match ended {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => 0,
         Err(failure) => {
             print_error(&failure.to_string(), failure.exit_code());
-            ExitCode::from(failure.exit_code())
+            failure.exit_code()
         }
     }
 }
@@ -72,7 +85,7 @@ pub fn main() -> ExitCode {
 fn exit_quietly_on_closed_pipe() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match panic.payload_as_str() {
-        Some(text) if text.starts_with("failed printing to stdout: Broken pipe") => std::process::exit(141),
+        Some(text) if text.starts_with("failed printing to stdout: Broken pipe") => stop::exit(141),
         _ => report(panic),
     }));
 }

@@ -1,7 +1,6 @@
-//! Being asked to stop: by SIGTERM or SIGINT (Ctrl-C).
+//! Ending the process, and being asked to: by SIGTERM or SIGINT (Ctrl-C).
 
 use std::io;
-use std::process::exit;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,7 +9,13 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::failure::Failure;
 
 /// The exit code of a command that was interrupted, as shells give it (128 + SIGINT).
-const INTERRUPTED: i32 = 130;
+const INTERRUPTED: u8 = 130;
+
+/// Ends the process without running exit handlers. Those destroy RocksDB's static objects, which aborts the process if
+/// another thread is still using a database.
+pub(super) fn exit(code: u8) -> ! {
+    signal_hook::low_level::exit(code.into())
+}
 
 /// The signals that ask the process to stop; from the making of this on, they do nothing else.
 pub(super) struct Signals {
