@@ -6,9 +6,9 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
-use std::thread;
 
 use crate::adapter::Snapshot;
+use crate::embedded::background::Background;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::store::Store;
@@ -115,20 +115,23 @@ pub(crate) struct StoreSnapshot {
     /// Starts the stream, with what it says of where it comes from.
     start: Sender<Origin>,
     messages: Receiver<Message>,
+    /// Dropped last: closing the channels ends the thread, and this waits until it has released the database.
+    _thread: Background,
 }
 
 impl StoreSnapshot {
     /// Takes a snapshot of the current content.
     pub(crate) fn new(store: Arc<Store>, remote: Option<MakeRemoteValues>) -> Result<Self, StorageError> {
+        // Declared before the channels, so that an error drops it after them.
+        let thread = Background::default();
         let (start, started) = mpsc::channel();
         let (sender, messages) = mpsc::sync_channel(BLOCKS);
         let (ready, taken) = mpsc::sync_channel(1);
-        thread::Builder::new()
-            .name("snapshot".to_owned())
-            .spawn(move || serve(&store, remote, &ready, &started, sender))
+        thread
+            .run("snapshot", move |_| serve(&store, remote, &ready, &started, sender))
             .map_err(StorageError::engine("start a thread for a snapshot"))?;
         let applied = taken.recv().map_err(StorageError::engine("take a snapshot"))??;
-        Ok(Self { applied, start, messages })
+        Ok(Self { applied, start, messages, _thread: thread })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::io::{self, Read};
 use std::path::Path;
+use std::sync::Arc;
 
 use super::{copy_of, new_store, position, setup, wait};
 use crate::Reply;
@@ -15,6 +16,7 @@ use crate::embedded::db::store::{Log, Store};
 use crate::embedded::error::OpenError;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
+use crate::embedded::snapshot::StoreSnapshot;
 use crate::keyspace::{DatabaseKey, End, Keyspace, KeyspaceMut};
 use crate::memory::MemoryAdapter;
 use crate::snapshot::{Digest, Origin, digest_keyspace};
@@ -132,7 +134,7 @@ fn stream() -> (Vec<u8>, Digest) {
     let (_dir, store) = new_store();
     (1..=30).for_each(|index| change(&store, index));
     let digest = digest(&store);
-    let taken = crate::embedded::snapshot::StoreSnapshot::new(store.into(), None).unwrap();
+    let taken = StoreSnapshot::new(store.into(), None).unwrap();
     let mut out = Vec::new();
     Box::new(taken).write(Origin::anywhere(), &mut out).unwrap();
     (out, digest)
@@ -228,12 +230,21 @@ fn a_snapshot_stays_as_it_is_while_writes_and_an_install_go_on() {
     taken.write(Origin::anywhere(), &mut out).unwrap();
     wait(adapter.install(Box::new(io::Cursor::new(out)))).unwrap();
     assert_eq!(wait(adapter.digest()).unwrap(), at_10);
-    // The snapshots' threads close the first generation. RocksDB aborts if the process exits meanwhile.
-    let began = std::time::Instant::now();
-    while dir.path().join("1").exists() {
-        assert!(began.elapsed().as_secs() < 30, "the replaced generation is not removed");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
+}
+
+/// RocksDB aborts if the process exits while another thread closes a database.
+#[test]
+fn a_snapshot_releases_its_store_before_it_is_gone() {
+    let (_dir, store) = new_store();
+    (1..=30).for_each(|index| change(&store, index));
+    let store = Arc::new(store);
+    let take = || Box::new(StoreSnapshot::new(Arc::clone(&store), None).unwrap());
+    drop(take());
+    assert_eq!(Arc::strong_count(&store), 1, "dropped");
+    take().write(Origin::anywhere(), &mut Vec::new()).unwrap();
+    assert_eq!(Arc::strong_count(&store), 1, "written");
+    take().write(Origin::anywhere(), &mut [0; 8].as_mut_slice()).unwrap_err();
+    assert_eq!(Arc::strong_count(&store), 1, "failed");
 }
 
 #[test]
