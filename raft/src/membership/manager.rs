@@ -59,9 +59,7 @@ impl ConfigChangeManager {
     /// id of the node that it is about. To be called on the leader.
     pub(crate) async fn accept(&self, change: &Change) -> Result<NodeId, ChangeError> {
         let deadline = Instant::now() + self.timeout();
-        let _turn = tokio::time::timeout_at(deadline, self.turn.lock())
-            .await
-            .map_err(|_| ChangeError::Busy("one of its steps is being committed".to_owned()))?;
+        let _turn = tokio::time::timeout_at(deadline, self.turn.lock()).await.map_err(|_| busy())?;
         let used = self.used(deadline).await?;
         let members = self.newest_members().await?;
         let accepted = plan::accept(change, &members, &used, |id| self.has_data(id))?;
@@ -227,11 +225,15 @@ impl ConfigChangeManager {
 
     /// The members as openraft's core knows them behind everything that it was asked for before: what is written back
     /// of an older view would undo what was changed since. A change that is not answered in time may still be waiting
-    /// there.
+    /// there. Fails until that change is committed: a repeated request would find it done, though it may yet be lost.
     async fn newest_members(&self) -> Result<Membership<NodeId, Peer>, ChangeError> {
-        let ask = self.raft.with_raft_state(|state| state.membership_state.effective().membership().clone());
+        let ask = self.raft.with_raft_state(|state| {
+            let (newest, committed) =
+                (state.membership_state.effective(), state.membership_state.committed());
+            (newest.log_id() == committed.log_id()).then(|| newest.membership().clone())
+        });
         match timeout(self.timeout(), ask).await {
-            Ok(Ok(members)) => Ok(members),
+            Ok(Ok(members)) => members.ok_or_else(busy),
             // Nothing has been asked for yet.
             Ok(Err(_)) | Err(_) => Err(ChangeError::NoLeader),
         }
@@ -248,9 +250,7 @@ impl ConfigChangeManager {
     pub(crate) async fn finalize(&self) -> Result<u16, ChangeError> {
         let deadline = Instant::now() + self.timeout();
         // Nobody comes in meanwhile who has not been asked.
-        let _turn = tokio::time::timeout_at(deadline, self.turn.lock())
-            .await
-            .map_err(|_| ChangeError::Busy("one of its steps is being committed".to_owned()))?;
+        let _turn = tokio::time::timeout_at(deadline, self.turn.lock()).await.map_err(|_| busy())?;
         let (version, newest) = (self.mark(deadline).await?.version, version::newest());
         if version >= newest {
             return Ok(version);
@@ -352,13 +352,17 @@ impl ConfigChangeManager {
     }
 }
 
+fn busy() -> ChangeError {
+    ChangeError::Busy("one of its steps is being committed".to_owned())
+}
+
 fn failed(error: Error) -> ChangeError {
     match error {
         // Not appended, or truncated.
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ChangeError::NoLeader,
         RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(
             _,
-        ))) => ChangeError::Busy("one of its steps is being committed".to_owned()),
+        ))) => busy(),
         other => ChangeError::Refused(other.to_string()),
     }
 }

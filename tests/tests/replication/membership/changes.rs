@@ -144,6 +144,22 @@ fn ids_are_never_used_again_not_even_after_a_restart_of_all_nodes() {
 }
 
 #[test]
+fn a_repeated_change_is_not_acknowledged_until_it_is_committed() {
+    let mut cluster = Cluster::start_with(&[EMBEDDED; 3], &[("raft.request_timeout", "1s")]);
+    cluster.wait_for_newest_version();
+    cluster.settle();
+    let leader = cluster.leader();
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    followers.into_iter().for_each(|index| cluster.kill(index));
+    let add = "RAFT.NODE ADD 4 127.0.0.1:1 FORCE";
+    for _ in 0..2 {
+        ask(&cluster, leader, add).unwrap_err();
+    }
+    followers.into_iter().for_each(|index| cluster.launch(index));
+    until(&cluster, "the change to be acknowledged", || ask(&cluster, leader, add).is_ok());
+}
+
+#[test]
 fn a_removal_that_would_lose_the_quorum_is_refused_unless_it_is_forced() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
     let leader = cluster.leader();
