@@ -218,9 +218,9 @@ impl HealthMonitor {
         state.judge(self.me, self.interval);
     }
 
-    /// Asks for the others' clocks without waiting for the next round. Returns once the leader has told the log time, or
-    /// `wanted` members and the leader have answered or cannot.
-    pub(crate) async fn fetch_clocks(&self, wanted: usize, leader: Option<NodeId>) {
+    /// Asks for the others' clocks without waiting for the next round. Returns true once the leader has told the log
+    /// time, or false once `wanted` members and the leader have answered or cannot.
+    pub(crate) async fn fetch_clocks(&self, wanted: usize, leader: Option<NodeId>) -> bool {
         let roster = self.roster();
         let body = {
             let mut state = self.state();
@@ -246,9 +246,10 @@ impl HealthMonitor {
                 message.reports.iter().any(|report| report.node == id && report.clock.log.is_some());
             self.state().take(message, id, self.me);
             if is_leader && has_time {
-                return;
+                return true;
             }
         }
+        false
     }
 
     fn message(&self, state: &State) -> Vec<u8> {

@@ -30,13 +30,12 @@ pub(super) struct Timekeeper {
 impl Timekeeper {
     pub(super) async fn run(self) {
         let mut leadership = self.replica.leadership.clone();
-        while !self.clock.is_set() {
+        while self.clock.is_learning() {
             tokio::select! {
-                () = self.try_to_set() => {}
+                () = self.ask() => {}
                 true = leadership.changed() => {}
             }
         }
-        self.proposer.route_changed();
         loop {
             beat(INTERVAL).await;
             self.count_voters();
@@ -44,8 +43,8 @@ impl Timekeeper {
         }
     }
 
-    /// Asks the other members once. If that does not set the clock, waits until another attempt is due.
-    async fn try_to_set(&self) {
+    /// Asks the other members once. If that does not settle the time, waits until another attempt is due.
+    async fn ask(&self) {
         let Replica { id, raft, adapter, leadership, progress, .. } = &*self.replica;
         let (leader, last) = (leadership.leader(), raft.metrics().borrow().last_log_index);
         // A leader chooses the time only after it has applied its log, which may hold a later time or another offset.
@@ -53,9 +52,11 @@ impl Timekeeper {
         if let Some(offset) = wall_clock::read_offset(&**adapter).await {
             self.clock.set_offset(offset);
         }
-        self.health.fetch_clocks(self.count_voters(), leader).await;
-        self.follow(leader.filter(|_| !has_backlog));
-        if !self.clock.is_set() {
+        let has_answered = self.health.fetch_clocks(self.count_voters(), leader).await;
+        // A leader that does not answer may be dead, and what others relay of it may be old.
+        self.follow(leader.filter(|leader| has_answered || (leader == id && !has_backlog)));
+        self.proposer.route_changed();
+        if self.clock.is_learning() {
             let mut progress = progress.clone();
             let applied = progress.wait_for(|progress| progress.applied.map(|entry| entry.index) >= last);
             tokio::select! {

@@ -11,7 +11,8 @@
 //!
 //! A node that has just started does not know how far the log's time has come meanwhile. It asks the other members, and
 //! prefers the leader's answer. It does not wait for their reports: the wall clocks may step meanwhile, and a report may
-//! have waited in a socket while the process was paused.
+//! have waited in a socket while the process was paused. Without the leader's answer it takes the latest time that any
+//! member knows, and keeps asking for [`LEARNING`], because the first that it hears may come from such a report.
 //!
 //! Where nobody knows, because all have just started, the leader takes what the wall clocks say, but never less than
 //! what is in the log already. That is the only moment at which the log's time jumps, so it needs the clocks of a
@@ -42,6 +43,8 @@ use crate::types::NodeId;
 const STEERING: u32 = 200;
 /// For so long all reports must say less than a node reckons before it believes the best of them.
 const PERSISTENCE: Duration = Duration::from_secs(3);
+/// How long a node that has the log time only from other followers keeps asking for a later one.
+const LEARNING: Duration = Duration::from_secs(3);
 /// A difference of clocks from here on is warned of.
 const SKEW: Millis = 1000;
 /// A difference between the log's time and the wall clocks from here on changes the offset.
@@ -102,6 +105,8 @@ struct State {
     floor: Duration,
     /// None until it is known.
     anchor: Option<Anchor>,
+    /// Until this monotonic time, any member's report may move the anchor forward.
+    learning_until: Duration,
     /// Since when the leader's reports say less than the anchor, and the most that they said; none if the last one
     /// did not.
     behind: Option<Behind>,
@@ -161,9 +166,9 @@ impl LogClock {
         self.lock().needed = others;
     }
 
-    /// Whether this node has heard or chosen the log's time.
-    pub(crate) fn is_set(&self) -> bool {
-        self.lock().anchor.is_some()
+    /// Whether this node should still ask the other members for the log's time.
+    pub(crate) fn is_learning(&self) -> bool {
+        self.lock().is_learning(Now::read())
     }
 
     /// Whether this node has the log's time, or enough wall clocks to estimate it.
@@ -246,6 +251,10 @@ impl State {
         self.anchor.is_some() || self.others.len() >= self.needed
     }
 
+    fn is_learning(&self, now: Now) -> bool {
+        self.anchor.is_none() || now.monotonic < self.learning_until
+    }
+
     fn reading(&self, now: Now) -> Duration {
         let wall = self.wall(now);
         let reading = match self.anchor {
@@ -274,6 +283,7 @@ impl State {
         let log = self.reading(now);
         self.floor = log;
         self.anchor = Some(Anchor { log, at: now.monotonic });
+        self.learning_until = Duration::ZERO;
         millis(log)
     }
 
@@ -303,23 +313,31 @@ impl State {
         if self.anchor.is_some() || others.len() >= self.needed.min(self.others.len()) {
             self.others = others;
         }
-        if leader == Some(me) && self.anchor.is_some() {
-            return;
-        }
-        let by_leader = leader.filter(|id| *id != me).and_then(|id| clocks.get(&id)?.log);
-        let by_anybody = || clocks.iter().filter(|(id, _)| **id != me).filter_map(|(_, said)| said.log).max();
-        let known = match self.anchor {
-            None => by_leader.or_else(by_anybody),
-            Some(_) => by_leader,
-        };
-        if let Some(log) = known {
+        if let Some(log) = leader.filter(|id| *id != me).and_then(|id| clocks.get(&id)?.log) {
             self.follow(Anchor { log: log.max(self.floor), at: now.monotonic }, now);
-        } else if leader == Some(me) && self.is_known() {
-            self.next(now);
+            self.learning_until = Duration::ZERO;
+        } else if self.is_learning(now) {
+            let known = clocks.iter().filter(|(id, _)| **id != me).filter_map(|(_, said)| said.log);
+            if let Some(latest) = known.max() {
+                self.learn(latest.max(self.floor), now);
+            }
+            if leader == Some(me) && self.is_known() {
+                self.next(now);
+            }
         }
     }
 
-    /// Goes by what another says that the log's time is now.
+    /// Takes a time that another follower knows, unless this node knows a later one.
+    fn learn(&mut self, log: Duration, now: Now) {
+        if self.anchor.is_none() {
+            self.learning_until = now.monotonic + LEARNING;
+        }
+        if self.anchor.is_none_or(|anchor| log >= anchor.aged(now)) {
+            self.anchor = Some(Anchor { log, at: now.monotonic });
+        }
+    }
+
+    /// Goes by what the leader says that the log's time is now.
     fn follow(&mut self, said: Anchor, now: Now) {
         if self.anchor.is_none_or(|anchor| said.log >= anchor.aged(now)) {
             (self.anchor, self.behind) = (Some(said), None);

@@ -170,6 +170,30 @@ fn a_restarted_node_learns_the_time_from_whoever_knows_it_and_else_takes_the_wal
 }
 
 #[test]
+fn a_time_from_followers_is_raised_until_the_leader_answers_or_this_node_leads_or_time_is_up() {
+    let late = |by: u64, now: Duration| {
+        let log = Some(START + now - Duration::from_millis(by));
+        BTreeMap::from([(2, ClockReport { wall: START + now, log })])
+    };
+    let learning = || {
+        let mut state = State::default();
+        for (said, lag) in [(700, 700), (400, 400), (600, 400)] {
+            state.heard(1, None, &late(said, secs(1)), right(secs(1)));
+            assert_eq!(millis(state.reading(right(secs(1)))), ms(secs(1)) - lag);
+        }
+        state
+    };
+    for (leader, then) in [(Some(2), secs(1)), (Some(1), secs(1)), (None, secs(1) + LEARNING)] {
+        let mut state = learning();
+        state.heard(1, leader, &late(400, then), right(then));
+        assert!(!state.is_learning(right(then)));
+        let settled = state.reading(right(then));
+        state.heard(1, None, &late(0, then), right(then));
+        assert_eq!(state.reading(right(then)), settled, "{leader:?}");
+    }
+}
+
+#[test]
 fn time_never_goes_back_behind_what_is_in_the_log() {
     let mut state = State::default();
     let first = state.next(right(secs(0)));
