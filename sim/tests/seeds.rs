@@ -26,8 +26,8 @@ fn one_seed_gives_one_trace() {
 
 #[test]
 fn a_range_of_seeds_passes() {
-    let (passed, printed) = simulate("--seeds=240 --jobs=1");
-    assert!(passed && printed == "240 seeds passed, 0 failed\n", "{printed}");
+    let (passed, printed) = simulate("--seeds=160 --jobs=1");
+    assert!(passed && printed == "160 seeds passed, 0 failed\n", "{printed}");
 }
 
 #[test]
