@@ -1,5 +1,5 @@
 # Three nodes, each a Kiwi and its sidecar, on one machine. Set the two images, the secret and the password, in the
-# environment or in a file named .env beside this one; `head -c 24 /dev/urandom | base64` makes good ones:
+# environment or in a file named .env beside this one; `head -c 24 /dev/urandom | base64` generates the last two:
 #   KIWI_IMAGE=...        an image with /usr/local/bin/kiwi, bash and sleep
 #   RAFT_PROXY_IMAGE=...  the image that `make dist` builds, or another with raft-proxy on its PATH
 #   CLUSTER_SECRET=...    16 characters or more
