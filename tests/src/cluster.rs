@@ -66,7 +66,7 @@ impl Cluster {
     /// Starts a node on each engine, with the given settings (`raft.keep_entries`, `10`), and waits for a leader.
     pub fn start_with(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
         let mut cluster = Self::prepare(engines, settings);
-        cluster.launch_all();
+        cluster.form();
         cluster
     }
 
@@ -76,8 +76,17 @@ impl Cluster {
         for node in &mut cluster.nodes {
             node.link = Some(Link::to(node.raft_port));
         }
-        cluster.launch_all();
+        cluster.form();
         cluster
+    }
+
+    /// Starts a new cluster and waits until every node knows every client address. Until then the leader is committing
+    /// membership changes of its own, and replies that name members are incomplete.
+    fn form(&mut self) {
+        self.launch_all();
+        let is_complete = |members: Vec<MemberStatus>| members.iter().all(|member| !member.resp.is_empty());
+        let knows_all = |index| self.members(index).is_some_and(is_complete);
+        wait_for("the members' addresses", || (0..self.nodes.len()).all(knows_all));
     }
 
     /// The link to a node of [`Self::start_linked`].
@@ -126,7 +135,7 @@ impl Cluster {
     /// Starts nodes with the shipped configuration and no password, and waits for the newest cluster version.
     pub fn start_shipped(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
         let mut cluster = Self::prepare(engines, settings).with_shipped_config("");
-        cluster.launch_all();
+        cluster.form();
         cluster.wait_for_newest_version();
         cluster
     }
