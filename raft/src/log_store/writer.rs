@@ -9,7 +9,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use conf::Durability;
-use futures_util::FutureExt;
 use openraft::storage::LogFlushed;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -82,7 +81,7 @@ impl Writer {
             tokio::spawn(state.run());
             None
         } else {
-            let run = move || state.run().now_or_never().unwrap_or_default();
+            let run = move || futures_executor::block_on(state.run());
             Some(std::thread::Builder::new().name("raft-log".to_owned()).spawn(run)?)
         };
         Ok(Self { jobs: Mutex::new(Some(jobs)), thread })
