@@ -73,8 +73,7 @@ impl Decoder {
                 true => down(format!("the snapshot is incomplete: {error}")),
                 false => Link::Stopped(format!("the snapshot cannot be loaded: {error}")),
             })?;
-            let (database, args) = (self.check_database(database.into())?, self.admit(args)?);
-            self.batch.push(database, args, Some(count));
+            self.batch.push(database, self.admit(database, args)?, Some(count));
             if self.is_full() || flushed.elapsed() >= BATCH_AGE {
                 self.flush()?;
                 flushed = Instant::now();
@@ -82,7 +81,7 @@ impl Decoder {
         }
         // A source that is itself a replica does not repeat its primary's SELECT.
         let selected = commands.aux("repl-stream-db").and_then(arg::parse_i64).unwrap_or(0).max(0);
-        self.database = self.check_database(selected)?;
+        self.select(selected);
         for ignored in commands.ignored() {
             tracing::warn!(ignored, "a part of the source's snapshot is not loaded");
         }
@@ -123,12 +122,12 @@ impl Decoder {
                 Vec::new()
             } else if is("select") {
                 let number = args.get(1).and_then(|number| arg::parse_i64(number));
-                self.database = self.check_database(number.unwrap_or(-1))?;
+                self.select(number.unwrap_or(-1));
                 Vec::new()
             } else if is_exec || is("ping") || is("replconf") {
                 Vec::new()
             } else {
-                self.admit(replicated::translate(args).unwrap_or_default())?
+                self.admit(self.database, replicated::translate(args).unwrap_or_default())?
             };
             if let Some(steps) = transaction.as_mut().filter(|_| !is_exec) {
                 steps.push(self.database, args, None);
@@ -142,20 +141,31 @@ impl Decoder {
         }
     }
 
-    fn check_database(&self, number: i64) -> Result<u8, Link> {
+    /// Accepts any number: a source keeps a database selected after it has stopped using it.
+    fn select(&mut self, number: i64) {
+        self.database = u8::try_from(number).unwrap_or(u8::MAX);
+    }
+
+    fn check_database(&self, number: u8) -> Result<(), Link> {
         let limit = self.databases;
-        let reason = || format!("the source uses database {number}, and limits.databases is {limit}");
-        u8::try_from(number).ok().filter(|number| *number < limit).ok_or_else(|| Link::Stopped(reason()))
+        if number < limit {
+            return Ok(());
+        }
+        let more = if number == u8::MAX { " or higher" } else { "" };
+        Err(Link::Stopped(format!(
+            "the source uses database {number}{more}, and limits.databases is {limit}"
+        )))
     }
 
     /// Checks a command against this node's options and the cluster version. Returns an empty one to skip it.
-    fn admit(&self, args: Vec<Bytes>) -> Result<Vec<Bytes>, Link> {
+    fn admit(&self, database: u8, args: Vec<Bytes>) -> Result<Vec<Bytes>, Link> {
         // Every primary of a Redis Cluster has the same libraries.
         let is_repeated =
             |name: &Bytes| self.shard.is_some_and(|index| index > 0) && arg::is(name, "function");
         if args.first().is_none_or(is_repeated) {
             return Ok(Vec::new());
         }
+        self.check_database(database)?;
         let call: smallvec::SmallVec<[&[u8]; 8]> = args.iter().map(|arg| &arg[..]).collect();
         check_size(call.len(), call.iter().map(|arg| arg.len()).sum())?;
         let spec = follow::check(&call).map_err(Link::Stopped)?;

@@ -105,7 +105,7 @@ fn parse<'a, 'b>(mut rest: &'a [&'b [u8]]) -> Outcome<Vec<Step<'a, 'b>>> {
     while let [head, tail @ ..] = rest {
         let head: Head = decode(head)?;
         let (args, tail) = tail.split_at_checked(head.args).ok_or(MALFORMED)?;
-        if head.database >= MOST_DATABASES || tail.is_empty() && head.end.is_none() {
+        if head.database >= MOST_DATABASES && !args.is_empty() || tail.is_empty() && head.end.is_none() {
             return Err(MALFORMED);
         }
         steps.push((head, args));

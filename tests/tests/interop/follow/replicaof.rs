@@ -176,6 +176,26 @@ fn what_cannot_be_applied_stops_at_its_offset_with_an_alarm() {
 }
 
 #[test]
+fn a_database_beyond_the_limit_stops_following_only_while_it_is_used() {
+    let stock = Stock::start(Flavor::Redis7, &["--repl-ping-replica-period", "3600", "--databases", "400"]);
+    let solo = Solo::start(&[]);
+    let (mut node, mut source) = (solo.client(), stock.client());
+    follow(&mut node, stock.port);
+    await_drained(&mut source, &mut node);
+    for (select, reason) in [("SELECT 40", "database 40,"), ("SELECT 300", "database 255 or higher,")] {
+        source.check(&[(select, "+OK"), ("SET far 1", "+OK"), ("DEL far", ":1")]);
+        await_state(&mut node, "stopped");
+        assert_has(&info(&mut node, "source0_error"), &[reason]);
+        assert_eq!(settled(&mut node, "REPLICAOF NO ONE"), "+OK");
+        follow(&mut node, stock.port);
+        await_drained(&mut source, &mut node);
+        data::run(&mut source, &["DEBUG REPLICATE PING", "SELECT 0", "INCR near"].map(str::to_owned));
+        await_drained(&mut source, &mut node);
+    }
+    assert_eq!(settled(&mut node, "GET near"), "\"2\"");
+}
+
+#[test]
 fn following_needs_cluster_version_5_and_survives_a_restart() {
     let stock = Stock::start(Flavor::Redis7, &[]);
     let mut source = stock.client();
