@@ -541,7 +541,7 @@ const fn server(
 }
 
 /// The command that runs another at a level of consistency of its own.
-pub(super) const READ: &str = "raft.read";
+pub const READ: &str = "raft.read";
 
 /// The call in `RAFT.READ level [MAXLAG ms] command …`, and where it begins.
 pub(super) fn call_of_read<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(usize, InnerCall<'a, 'b>)> {

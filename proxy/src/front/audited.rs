@@ -65,7 +65,7 @@ pub(crate) async fn denied(context: &Context<'_>, args: &[&[u8]], stop: &Stop) {
         kind: Kind::Denied,
         user: &context.session.user_name(&context.shared.config.load(), &context.shared.users),
         address: Some(context.client.address),
-        what: &redacted::line(args),
+        what: &redacted::line(&redacted::without_values(args)),
         outcome: Outcome::Failed(reason),
     };
     context.shared.audit.note(event).await;

@@ -1,8 +1,9 @@
 //! Commands as others may see them, in `MONITOR`, in `SLOWLOG` and in the audit log: secrets are not shown.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 
-use adapter::command::arg;
+use adapter::command::{self, Group, Handler, arg, server};
 
 const REDACTED: &[u8] = b"(redacted)";
 
@@ -67,6 +68,18 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
         }
     }
     Cow::Borrowed(args)
+}
+
+/// The arguments of a call without the client's data: a data command keeps only its name, keys and channel.
+pub(crate) fn without_values<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
+    let Ok(spec) = command::resolve(args) else { return hide(args, 1..args.len()) };
+    if matches!(spec.handler, Handler::Front) && spec.name != server::READ {
+        return Cow::Borrowed(args);
+    }
+    let is_subcommand = args.first().is_some_and(|name| !arg::is(name, spec.name));
+    let first = if is_subcommand || spec.group == Group::PubSub { 2 } else { 1 };
+    let keys: HashSet<usize> = spec.key_indices(args).into_iter().collect();
+    hide(args, (first..args.len()).filter(|index| !keys.contains(index)))
 }
 
 /// A call as one line, without secrets and with what cannot be printed written out.

@@ -58,6 +58,30 @@ fn say(port: u16, lines: &[&str]) -> String {
 }
 
 #[test]
+fn a_denied_command_is_recorded_without_its_values() {
+    let mut cluster = Cluster::prepare(&[Embedded], &[]);
+    let audit = file(&cluster, 0);
+    cluster.nodes[0].set("audit.file", audit.to_str().unwrap());
+    cluster.launch_all();
+    let cases = [
+        ("MSET a private b private", "MSET a (redacted) b (redacted)"),
+        ("PUBLISH news private", "PUBLISH news (redacted)"),
+        ("EVAL private 1 k private", "EVAL (redacted) (redacted) k (redacted)"),
+        ("SCRIPT LOAD private", "SCRIPT LOAD (redacted)"),
+        ("RAFT.READ eventual SISMEMBER k private", "RAFT.READ (redacted) (redacted)"),
+        ("CONFIG SET timeout 5", "CONFIG SET timeout 5"),
+    ];
+    // Repeated denials of one user are only counted.
+    for (user, (command, recorded)) in cases.into_iter().enumerate() {
+        let (add, login) = (format!("ACL SETUSER u{user} on >pw"), format!("AUTH u{user} pw"));
+        let replies = say(cluster.nodes[0].port, &[&add, &login, command]);
+        assert!(replies.contains("-NOPERM"), "{replies}");
+        wait_for(recorded, || fs::read_to_string(&audit).unwrap().contains(recorded));
+    }
+    assert!(!fs::read_to_string(&audit).unwrap().contains("private"));
+}
+
+#[test]
 fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
     let mut cluster = prepare(2, &[("audit.fsync", "true")]);
     cluster.launch_all();
