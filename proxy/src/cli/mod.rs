@@ -160,7 +160,7 @@ fn command() -> Command {
         )
         .subcommand(
             Command::new("status")
-                .about("Show the nodes of a cluster; exits with 2 if there is no leader")
+                .about("Show the nodes of a cluster; exits with 2 without a leader or a majority")
                 .arg(
                     Arg::new("addr")
                         .long("addr")

@@ -45,8 +45,12 @@ pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> 
 /// Why nobody can be served, if no node leads.
 fn why_leaderless(members: &[MemberStatus]) -> Option<String> {
     let nodes = || members.iter().filter_map(|member| member.node.as_ref());
-    if nodes().any(|node| matches!(node.role, Role::Leader | Role::Standalone)) {
+    if nodes().any(|node| node.role == Role::Standalone) {
         return None;
+    }
+    if nodes().any(|node| node.role == Role::Leader) {
+        // A leader keeps its role until it hears of a successor.
+        return missing_majority(members);
     }
     if nodes().all(|node| node.cluster_id.is_empty()) {
         return Some("the node belongs to no cluster".to_owned());
@@ -56,6 +60,14 @@ fn why_leaderless(members: &[MemberStatus]) -> Option<String> {
         || "there is no leader".to_owned(),
         |node| format!("there is no leader: node {} is starting and waits for the other members", node.id),
     ))
+}
+
+/// An error if too few voters have answered.
+pub(super) fn missing_majority(members: &[MemberStatus]) -> Option<String> {
+    let voters = members.iter().filter(|member| member.voter).count();
+    let reachable = members.iter().filter(|member| member.voter && member.node.is_some()).count();
+    (reachable * 2 <= voters)
+        .then(|| format!("{reachable} of {voters} voters are reachable: there is no majority"))
 }
 
 /// The status of all members, as seen from one of them.

@@ -5,6 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tests::ask::wait_for;
 use tests::cluster::{Cluster, PATIENCE, binary};
 use tests::engine::Engine::Embedded;
 use tests::history::Writers;
@@ -81,9 +82,31 @@ fn it_says_when_a_node_or_the_cluster_is_not_well() {
     assert_eq!(ill.len(), 1);
     assert_eq!(ill[0]["error"], "unreachable");
     cluster.kill((leader + 2) % 3);
+    fails(port, &["status"], 2, "1 of 3 voters are reachable: there is no majority");
     fails(port, &["health"], 2, "1 of 3 voters are reachable: there is no majority");
     cluster.kill(leader);
     fails(port, &["health"], 1, "cannot connect");
+}
+
+#[test]
+fn finalizing_fails_until_the_leader_is_upgraded() {
+    let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
+    cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(4));
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    let leader = cluster.leader();
+    for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
+        cluster.stop(index);
+        cluster.nodes[index].speaks = None;
+        cluster.launch(index);
+        let port = cluster.nodes[cluster.leader()].port;
+        wait_for("a healthy cluster", || ctl(port, &["health"]).status.success());
+        if index == leader {
+            assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 5");
+        } else {
+            fails(port, &["version", "--finalize"], 1, "versions up to 4, not 5: upgrade it first");
+        }
+    }
 }
 
 #[test]

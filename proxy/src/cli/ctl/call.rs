@@ -30,8 +30,16 @@ impl Call<'_> {
 
     /// Sends one command that changes something, and says what was done.
     pub(super) fn change(&self, command: &[&str], done: impl std::fmt::Display) -> Result<(), Failure> {
-        let reply = self.ask(command)?;
-        self.show(&done.to_string(), json!({ "done": done.to_string(), "reply": plain(&reply) }))
+        self.show_change(&self.ask(command)?, done)
+    }
+
+    /// Prints the outcome of a change.
+    pub(super) fn show_change(
+        &self,
+        reply: &BytesFrame,
+        done: impl std::fmt::Display,
+    ) -> Result<(), Failure> {
+        self.show(&done.to_string(), json!({ "done": done.to_string(), "reply": plain(reply) }))
     }
 
     /// As [`Self::change`], with FORCE where that is asked for.

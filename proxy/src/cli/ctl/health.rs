@@ -74,10 +74,8 @@ fn cluster_error(members: &[MemberStatus]) -> Option<String> {
     if nodes().any(|node| node.role == Role::Standalone) {
         return None;
     }
-    let voters = members.iter().filter(|member| member.voter).count();
-    let there = members.iter().filter(|member| member.voter && member.node.is_some()).count();
-    if there * 2 <= voters {
-        return Some(format!("{there} of {voters} voters are reachable: there is no majority"));
+    if let Some(error) = status::missing_majority(members) {
+        return Some(error);
     }
     if !nodes().any(|node| node.role == Role::Leader) {
         return Some("there is no leader".to_owned());

@@ -29,7 +29,13 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// The subcommands.
 pub(super) fn command() -> Command {
-    let id = || Arg::new("id").value_name("ID").required(true).value_parser(value_parser!(u64).range(1..));
+    let id = || {
+        Arg::new("id")
+            .value_name("ID")
+            .required(true)
+            .value_parser(value_parser!(u64).range(1..))
+            .help("The node's id")
+    };
     let force = || {
         Arg::new("force")
             .long("force")
@@ -61,7 +67,8 @@ pub(super) fn command() -> Command {
                 .help("The timeout"),
         )
         .subcommand(
-            Command::new("status").about("Show the status of all nodes; exits with 2 if there is no leader"),
+            Command::new("status")
+                .about("Show the status of all nodes; exits with 2 without a leader or a majority"),
         )
         .subcommand(users::command())
         .subcommand(Command::new("members").about("List the members of the cluster"))

@@ -6,7 +6,7 @@ use tabled::settings::Style;
 
 use super::super::failure::Failure;
 use super::super::status;
-use super::call::{Call, print_json};
+use super::call::{Call, plain, print_json};
 
 #[derive(Tabled)]
 struct Row {
@@ -21,10 +21,7 @@ struct Row {
 /// Shows the versions, or has the cluster's raised.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     if call.args.get_flag("finalize") {
-        return call.change(
-            &["RAFT.CLUSTER", "VERSION", "FINALIZE"],
-            "the cluster uses the newest version that all nodes support",
-        );
+        return finalize(call);
     }
     let members = status::ask(call.address, &call.login, call.patience)?;
     if call.args.get_flag("json") {
@@ -55,4 +52,19 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     });
     println!("{}", tabled::Table::new(rows).with(Style::sharp()));
     Ok(())
+}
+
+/// A leader that has not been upgraded knows no newer version, and replies `OK` with the current one.
+fn finalize(call: &Call<'_>) -> Result<(), Failure> {
+    let reply = call.ask(&["RAFT.CLUSTER", "VERSION", "FINALIZE"])?;
+    let version = plain(&reply).as_str().and_then(|text| text.strip_prefix("OK ")?.parse::<u16>().ok());
+    // Finalizing does not require the permission for RAFT.STATUS.
+    let members = status::ask(call.address, &call.login, call.patience).unwrap_or_default();
+    let newest = members.iter().filter_map(|member| Some(member.node.as_ref()?.newest_version)).max();
+    match version.zip(newest) {
+        Some((version, newest)) if version < newest => Err(Failure::Failed(format!(
+            "the leader supports cluster versions up to {version}, not {newest}: upgrade it first"
+        ))),
+        _ => call.show_change(&reply, "the cluster uses the newest version that all nodes support"),
+    }
 }
