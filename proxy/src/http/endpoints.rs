@@ -210,7 +210,7 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer
     match (endpoint.method, endpoint.path) {
         (_, "/") => index(),
         (_, "/livez") => probes::live(call),
-        (_, "/readyz") => probes::ready(state.node.get(), call).await,
+        (_, "/readyz") => probes::ready(&state.node, call).await,
         (_, "/metrics") => Ok(scrape(state)),
         (_, "/metrics/history") => history::query(state, call).await,
         (_, "/config") => settings::config(state),

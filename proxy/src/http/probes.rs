@@ -10,7 +10,7 @@
 //! | `applied_lag` | at most 1000 entries of the log are not applied yet |
 //! | `loading` | no data is being adopted |
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use conf::Consistency;
@@ -49,7 +49,7 @@ pub(super) fn live(call: &Call) -> Result<Answer, Failure> {
 }
 
 /// `/readyz`: with `timeout`, waits up to this long until all checks pass.
-pub(super) async fn ready(node: Option<&Arc<Shared>>, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn ready(node: &OnceLock<Arc<Shared>>, call: &Call) -> Result<Answer, Failure> {
     let verbose = call.switch("verbose")?;
     let patience = call.duration("timeout", LONGEST)?.unwrap_or_default();
     let excluded: Vec<&str> = call.all("exclude").collect();
@@ -59,13 +59,19 @@ pub(super) async fn ready(node: Option<&Arc<Shared>>, call: &Call) -> Result<Ans
     }
     let deadline = Instant::now() + patience;
     loop {
-        let mut checks = match node {
+        let mut checks = match node.get() {
             Some(shared) => checks(shared, &excluded).await,
-            None => vec![Check::new("started", Some("it waits for the other members".to_owned()))],
+            None => {
+                // No check can pass yet. The first one stands for all.
+                let first = CHECKS.into_iter().filter(|name| !excluded.contains(name)).take(1);
+                first
+                    .map(|name| Check::new(name, Some("it waits for the other members".to_owned())))
+                    .collect()
+            }
         };
         checks.retain(|check| !excluded.contains(&check.name));
         let is_ready = checks.iter().all(|check| check.failure.is_none());
-        if is_ready || Instant::now() + PAUSE > deadline || node.is_none() {
+        if is_ready || Instant::now() + PAUSE > deadline {
             return Ok(report("readyz", &checks, verbose));
         }
         sleep(PAUSE).await;

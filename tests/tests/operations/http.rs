@@ -469,3 +469,18 @@ fn a_line_in_the_log_says_how_fast_the_node_is() {
     assert!(busy["write_p50_ms"].as_f64() <= busy["write_p99_ms"].as_f64());
     assert!(busy["lag"].is_u64() && busy["node"] == json!(leader + 1));
 }
+
+#[test]
+fn readiness_with_a_timeout_waits_for_a_node_that_is_starting() {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 2], &[]).with_http();
+    cluster.launch(0);
+    let address = cluster.http(0).to_owned();
+    tests::ask::wait_for("the HTTP port", || TcpStream::connect(&address).is_ok());
+    assert_eq!(http::get(&address, "/readyz?exclude=started").status, 503);
+    let began = Instant::now();
+    assert_eq!(http::get(&address, "/readyz?timeout=500ms").status, 503);
+    assert!(began.elapsed() >= Duration::from_millis(400));
+    let probe = std::thread::spawn(move || http::get(&address, "/readyz?timeout=60s").status);
+    cluster.launch(1);
+    assert_eq!(probe.join().unwrap(), 200);
+}
