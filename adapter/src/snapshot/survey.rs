@@ -5,9 +5,9 @@ use std::io::Read;
 
 use super::{Header, Item, SnapshotReader, Trailer};
 use crate::error::StorageError;
-use crate::keyspace::Kind;
+use crate::keyspace::{Kind, MOST_DATABASES};
 
-/// What a whole and undamaged stream holds.
+/// What a whole and undamaged stream holds. Only the trailer counts internal keys, such as users and scripts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survey {
     /// What it says of itself.
@@ -24,6 +24,13 @@ pub struct Survey {
     pub trailer: Trailer,
 }
 
+impl Survey {
+    /// The number of keys in the clients' databases.
+    pub fn key_count(&self) -> u64 {
+        self.keys.values().sum()
+    }
+}
+
 /// Reads a stream to its end and checks all of it, in the memory that a [`SnapshotReader`] needs.
 pub fn survey(input: impl Read) -> Result<Survey, StorageError> {
     let mut reader = SnapshotReader::new(input)?;
@@ -31,7 +38,7 @@ pub fn survey(input: impl Read) -> Result<Survey, StorageError> {
     let mut database = 0;
     let trailer = loop {
         match reader.next_item()? {
-            Item::Key { head, .. } => {
+            Item::Key { head, .. } if database < MOST_DATABASES => {
                 *keys.entry(head.kind).or_insert(0) += 1;
                 *databases.entry(database).or_insert(0) += 1;
                 deadlines += u64::from(head.deadline.is_some());

@@ -33,6 +33,8 @@ pub(super) struct Report {
     /// The time of the last write, Unix milliseconds.
     time_ms: u64,
     keys: u64,
+    /// Those that hold users, scripts, sessions and settings.
+    internal_keys: u64,
     /// By the names that `TYPE` answers.
     keys_by_type: BTreeMap<&'static str, u64>,
     /// By the number of the database.
@@ -46,7 +48,7 @@ pub(super) struct Report {
 
 #[derive(Tabled)]
 struct Row {
-    what: String,
+    property: String,
     value: String,
 }
 
@@ -74,7 +76,8 @@ impl Report {
             cluster_id: String::from_utf8_lossy(&header.cluster_id).into_owned(),
             origin,
             time_ms: header.applied.now_ms,
-            keys: trailer.keys,
+            keys: survey.key_count(),
+            internal_keys: trailer.keys - survey.key_count(),
             keys_by_type: KINDS
                 .iter()
                 .map(|kind| (kind.name(), keys.get(kind).copied().unwrap_or(0)))
@@ -117,14 +120,16 @@ impl Report {
             ("keys", self.keys.to_string()),
             ("by type", by_type.join(", ")),
             ("by database", by_database.join(", ")),
-            ("with a deadline", self.deadlines.to_string()),
+            ("with an expiry time", self.deadlines.to_string()),
+            ("internal keys", self.internal_keys.to_string()),
             ("elements, members, fields", self.items.to_string()),
-            ("bytes unpacked", self.raw_bytes.to_string()),
-            ("bytes of the file", self.file_bytes.to_string()),
+            ("uncompressed bytes", self.raw_bytes.to_string()),
+            ("file bytes", self.file_bytes.to_string()),
             ("digest", self.digest.clone()),
         ];
         let warning = self.origin.without_quorum.then(|| ("warning", WITHOUT_QUORUM.to_owned()));
-        let rows = facts.into_iter().chain(warning).map(|(what, value)| Row { what: what.to_owned(), value });
+        let rows =
+            facts.into_iter().chain(warning).map(|(name, value)| Row { property: name.to_owned(), value });
         tabled::Table::new(rows).with(Style::sharp()).to_string()
     }
 }

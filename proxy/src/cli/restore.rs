@@ -31,7 +31,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     }
     if !config.cluster.enabled && config.storage.kind == StorageKind::Memory {
         let why =
-            "a stand-alone node with storage.kind = \"memory\" keeps nothing, so there is nothing to restore";
+            "a standalone node with storage.kind = \"memory\" keeps nothing, so there is nothing to restore";
         return Err(Failure::Usage(why.to_owned()));
     }
     let passphrase = read_passphrase(args)?;
@@ -63,12 +63,14 @@ fn restore(
     let cluster_id = restore.finish().map_err(failed)?;
     private::close_directory(&config.node.data_dir);
     let (node, dir) = (config.own_id().max(1), config.node.data_dir.display());
-    let (keys, index) = (survey.trailer.keys, survey.header.applied.position.index);
+    let (keys, index) = (survey.key_count(), survey.header.applied.position.index);
     if cluster_id.is_empty() {
-        println!("{dir}: a stand-alone node with {keys} keys as of index {index}.");
+        println!("{dir}: a standalone node with {keys} keys as of index {index}.");
     } else {
         println!("{dir}: node {node} of the new cluster {cluster_id}, with {keys} keys as of index {index}.");
-        println!("Restore every other member from the same file before you start it.");
+        if config.cluster.members.len() > 1 {
+            println!("Restore every other member from the same file before you start it.");
+        }
     }
     Ok(())
 }

@@ -196,6 +196,7 @@ fn a_backup_to_standard_output_is_the_whole_of_it_and_nothing_else() {
     for number in 0..100 {
         let () = redis::cmd("SET").arg(number).arg("x".repeat(10_000)).query(&mut connection).unwrap();
     }
+    ask::<String>(&mut connection, "RAFT.SESSION OPEN").unwrap();
     let address = format!("127.0.0.1:{}", cluster.nodes[0].port);
     let output = run(&["backup", "--from", &address, "-"]);
     assert!(output.status.success(), "{}", said(&output));
@@ -205,7 +206,8 @@ fn a_backup_to_standard_output_is_the_whole_of_it_and_nothing_else() {
     std::fs::write(&file, &output.stdout).unwrap();
     let inspected = run(&["snapshot", "inspect", file.to_str().unwrap(), "--json"]);
     let inspected: Value = serde_json::from_slice(&inspected.stdout).unwrap();
-    assert_eq!(inspected["keys"], 100);
+    assert_eq!([&inspected["keys"], &inspected["internal_keys"], &inspected["deadlines"]], [100, 1, 0]);
+    assert_eq!(inspected["keys_by_database"], serde_json::json!({ "0": 100 }));
     // Nothing was made that is named so.
     assert!(!Path::new("-").exists());
     // Who reads no further is told of.
