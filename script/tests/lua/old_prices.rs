@@ -72,3 +72,16 @@ fn old_entries_stop_at_the_same_instruction() {
         interpreter.call_function(&library, b"f", &[b"k"], &[], room, &mut Nowhere::default()).map(drop)
     });
 }
+
+/// The limit depends on how many Lua values the sandbox itself holds.
+#[test]
+fn a_call_takes_as_many_strings_as_in_that_release() {
+    let call = |count: usize| {
+        let source =
+            format!("local t = {{}} for i = 1, {count} do t[i] = 'v' .. i end redis.call('x', unpack(t))");
+        let script = Script::parse(source.into()).unwrap();
+        Interpreter::new(Limits::LOAD).unwrap().eval(&script, &[], &[], Room::Fresh, &mut Nowhere::default())
+    };
+    assert!(call(7976).is_ok());
+    assert!(matches!(call(7977), Err(Failed::OverLimit(Limit::Memory))));
+}
