@@ -360,7 +360,7 @@ pub static OPTIONS: &[ConfigOption] = &[
     ConfigOption {
         secret: true,
         ..live!("cluster" "other_secret", "text", "as cluster.secret; empty for none", Text,
-        "A second secret that is accepted from other nodes, for rotating cluster.secret one node at a time; see docs/security.md.",
+        "A second secret that is accepted from other nodes, for rotating cluster.secret one node at a time; see docs/secrets.md.",
         |c| c.cluster.other_secret.clone(),
         |c, t| put(&mut c.cluster.other_secret, secret(t)))
     },

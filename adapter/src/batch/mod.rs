@@ -221,7 +221,7 @@ impl Batch {
                 if is_raise { Ok(batch) } else { Err(malformed("not a cluster version")) }
             }
             (Some(&(COMMANDS | PIECE | LAST | RAISE)), _) => {
-                Err(malformed("of another length than its header"))
+                Err(malformed("its length differs from its header"))
             }
             (Some(other), _) => Err(malformed(&format!("unknown version {other}"))),
             (None, _) => Err(malformed("empty")),
@@ -380,7 +380,7 @@ fn read_command<'a>(rest: &mut &'a [u8], args: &mut Vec<&'a [u8]>) -> Result<Opt
     for _ in 0..head.argc {
         let length = read_u32(rest)? as usize;
         let (arg, tail) =
-            rest.split_at_checked(length).ok_or_else(|| malformed("an argument is cut short"))?;
+            rest.split_at_checked(length).ok_or_else(|| malformed("an argument is truncated"))?;
         args.push(arg);
         *rest = tail;
     }
@@ -391,7 +391,7 @@ fn read_command<'a>(rest: &mut &'a [u8], args: &mut Vec<&'a [u8]>) -> Result<Opt
 }
 
 fn read_u32(rest: &mut &[u8]) -> Result<u32, StorageError> {
-    rest.try_get_u32_le().map_err(|_| malformed("a length is cut short"))
+    rest.try_get_u32_le().map_err(|_| malformed("a length is truncated"))
 }
 
 fn malformed(reason: &str) -> StorageError {

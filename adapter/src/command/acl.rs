@@ -15,6 +15,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::by::BY;
+use super::reworded::{PERMISSIONS_CHANGED, USER_DELETED};
 use super::scripting::SCRIPT;
 use super::{Call, Flags, Group, Keys, ReadRoom, Spec, in_database, resolve, run_in_entry};
 use crate::Reply;
@@ -39,10 +40,6 @@ const USER: &[u8] = b"u";
 const DIGITS: usize = 16;
 
 const MALFORMED: Stop = Stop::text("ERR malformed raft.acl");
-const GONE: Stop = Stop::text("NOPERM the user was removed while this was on its way: it was not done");
-const CHANGED: Stop = Stop::text(
-    "NOPERM the rights of the user were changed while this script was on its way: it was not done, and can be sent again",
-);
 
 const G: Group = Group::Server;
 const LOOK: Flags = Flags::NOSCRIPT.or(Flags::LOADING).or(Flags::STALE);
@@ -295,10 +292,10 @@ fn keys_of_as(args: &[&[u8]]) -> Vec<usize> {
 
 fn run_as(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
     let (name, rights, inner) = (call.arg(1), call.arg(2), call.from(3));
-    let key = [USER, name].concat();
-    let record = in_database(keyspace, USERS, || keyspace.string(&key))?.ok_or(GONE)?;
+    let (key, version) = ([USER, name].concat(), keyspace.cluster_version());
+    let record = in_database(keyspace, USERS, || keyspace.string(&key))?.ok_or(USER_DELETED.at(version))?;
     if !record.starts_with(rights) {
-        check_again(&read(name, &record)?, inner)?;
+        check_again(&read(name, &record)?, inner, version)?;
     }
     let database = keyspace.selected();
     // Where there are users there are databases.
@@ -306,12 +303,12 @@ fn run_as(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) 
 }
 
 /// Looks at what a client has called by the rights that its user has now.
-fn check_again(user: &User, mut args: &[&[u8]]) -> Outcome<()> {
+fn check_again(user: &User, mut args: &[&[u8]], version: u16) -> Outcome<()> {
     if args.first().is_some_and(|name| *name == BY) {
         args = args.get(3..).unwrap_or_default();
     }
     if args.first().is_some_and(|name| *name == SCRIPT.as_bytes()) {
-        return Err(CHANGED);
+        return Err(PERMISSIONS_CHANGED.at(version));
     }
     let spec = resolve(args)?;
     let parent =

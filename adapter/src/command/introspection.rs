@@ -154,7 +154,7 @@ pub static COMMANDS: &[Spec] = &[
         "Makes the cluster follow one server, or all primaries of a Redis Cluster.",
     )
     .syntax("[AUTH(username password)] [TLS] SOURCES source(host port)..."),
-    server("raft.timeout_now", 1, MANAGE, "7.2.0", "O(1)", "Has this node lead."),
+    server("raft.timeout_now", 1, MANAGE, "7.2.0", "O(1)", "Makes this node the leader."),
 ];
 
 /// `LATENCY`.

@@ -33,6 +33,7 @@ pub mod random;
 pub mod recent;
 pub mod replicated;
 pub mod revision;
+mod reworded;
 pub mod scan;
 pub mod scripting;
 mod sentinel;
@@ -197,7 +198,7 @@ pub type InnerCall<'a, 'b> = (&'static Spec, &'a [&'b [u8]]);
 /// would not be run.
 pub fn nested_call<'a, 'b>(spec: &Spec, args: &'a [&'b [u8]]) -> Outcome<Option<InnerCall<'a, 'b>>> {
     match spec.name {
-        revision::IF => revision::call_of_if(args).map(Some),
+        revision::IF => revision::call_of_if(args, reworded::OUTSIDE_LOG).map(Some),
         once::ONCE => once::call_of_once(args).map(Some),
         server::READ => Ok(server::call_of_read(args).map(|(_, call)| call)),
         _ => Ok(None),
@@ -255,9 +256,7 @@ pub(crate) fn read_resolved(
             admit(keyspace, spec)?;
             Ok(reply)
         }
-        Handler::Write(_) | Handler::Nested(_) => {
-            Err(Stop::text("ERR a writing command was sent to be read"))
-        }
+        Handler::Write(_) | Handler::Nested(_) => Err(Stop::text("ERR a write command cannot run as a read")),
         Handler::Front => {
             Err(Stop::text("ERR this command is answered by the server and not by the storage"))
         }
@@ -322,10 +321,7 @@ fn run_resolved(
     }
     keyspace.select(database.unwrap_or(0));
     if spec.flags.has(Flags::VIEW_ONLY) {
-        return Err(Stop::say(format!(
-            "ERR {} has no place among writes: a later one could change what it says",
-            spec.name
-        )));
+        return Err(reworded::among_writes(spec.name, keyspace.cluster_version()));
     }
     let reply = run(keyspace, spec, args, seed, room)?;
     if matches!(spec.handler, Handler::Read(_)) { room.take(reply) } else { Ok(reply) }

@@ -14,6 +14,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::arg::{is, parse_i64};
+use super::reworded::{INVALID_SEQUENCE, INVALID_SESSION_TTL, OUTSIDE_LOG, TOO_MANY_SESSIONS};
 use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadRoom, Spec, resolve, run_in_entry, text};
 use crate::Reply;
 use crate::command::random::Chance;
@@ -34,14 +35,11 @@ const MOST: u64 = 10_000;
 /// Larger replies are not kept.
 const MOST_REPLY_BYTES: usize = 64 * 1024;
 
-const BAD_TTL: Stop = Stop::text("ERR a session lives for 1 to 2592000 seconds");
-const TOO_MANY: Stop = Stop::text("ERR there are 10000 sessions: RAFT.SESSION CLOSE ends one");
 const NO_SESSION: Stop =
     Stop::text("NOSESSION there is no such session: it has expired, was closed, or was never opened");
-const NOT_A_SEQUENCE: Stop = Stop::text("ERR sequence numbers are integers from 1 on");
 const BEHIND: Stop =
     Stop::text("ERR sequence number is behind the last one of its session, whose reply alone is kept");
-const NOT_DATA: Stop = Stop::text("ERR RAFT.ONCE runs commands on data, scripts, and EXEC");
+const NOT_DATA: Stop = Stop::text("ERR RAFT.ONCE runs only data commands, scripts and EXEC");
 
 /// The commands of this group.
 pub(super) static COMMANDS: &[Spec] = &[
@@ -146,14 +144,17 @@ fn among_sessions<T>(
 
 /// `RAFT.SESSION OPEN [ttl]`
 fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
+    let version = keyspace.cluster_version();
     let ttl = match call.from(2) {
         [] => TTL,
-        [ttl] => number(ttl).filter(|ttl| (1..=LONGEST_TTL).contains(ttl)).ok_or(BAD_TTL)?,
+        [ttl] => number(ttl)
+            .filter(|ttl| (1..=LONGEST_TTL).contains(ttl))
+            .ok_or(INVALID_SESSION_TTL.at(version))?,
         _ => return Err(text::SYNTAX),
     };
     among_sessions(keyspace, |keyspace| {
         if keyspace.key_count()? >= MOST {
-            return Err(TOO_MANY);
+            return Err(TOO_MANY_SESSIONS.at(version));
         }
         // 64 random bits: no two are alike, and nobody guesses another's.
         let id = format!("{:016x}", Chance::call_seed(call.seed, 0));
@@ -172,7 +173,7 @@ fn close(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
 /// The call that a `RAFT.ONCE` makes, if it has a number, and is one that it may make. `EXEC` is one: the connection
 /// puts in its place what was queued.
 pub(super) fn call_of_once<'a, 'b>(args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a, 'b>> {
-    sequence(args.get(2).ok_or_else(|| super::text::wrong_arity(ONCE))?)?;
+    sequence(args.get(2).ok_or_else(|| super::text::wrong_arity(ONCE))?, OUTSIDE_LOG)?;
     let inner = &args[INNER..];
     let spec = resolve(inner)?;
     let is_data = match spec.handler {
@@ -192,8 +193,8 @@ fn number(text: &[u8]) -> Option<u64> {
     parse_i64(text).and_then(|number| u64::try_from(number).ok())
 }
 
-fn sequence(text: &[u8]) -> Outcome<u64> {
-    number(text).filter(|sequence| *sequence > 0).ok_or(NOT_A_SEQUENCE)
+fn sequence(text: &[u8], version: u16) -> Outcome<u64> {
+    number(text).filter(|sequence| *sequence > 0).ok_or(INVALID_SEQUENCE.at(version))
 }
 
 fn keys_of_once(args: &[&[u8]]) -> Vec<usize> {
@@ -203,7 +204,8 @@ fn keys_of_once(args: &[&[u8]]) -> Vec<usize> {
 }
 
 fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
-    let (id, sequence, inner) = (call.arg(1), sequence(call.arg(2))?, call.from(INNER));
+    let (id, sequence, inner) =
+        (call.arg(1), sequence(call.arg(2), keyspace.cluster_version())?, call.from(INNER));
     let mut session = among_sessions(keyspace, |keyspace| Session::read(keyspace, id))?;
     if sequence < session.sequence {
         return Err(BEHIND);
@@ -320,7 +322,7 @@ mod tests {
             error(call_of_once(&args).map(|_| Reply::Null))
         };
         for sequence in ["0", "-1", "x", "1.5", "99999999999999999999"] {
-            assert!(refused(&format!("RAFT.ONCE s {sequence} INCR n")).contains("integers from 1"));
+            assert!(refused(&format!("RAFT.ONCE s {sequence} INCR n")).contains("a positive integer"));
         }
         for command in
             ["PING", "MULTI", "RAFT.ONCE s 2 INCR n", "RAFT.SESSION OPEN", "raft.exec 0", "RAFT.REVISION k"]

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::reworded::{INVALID_REVISION, NOT_A_DATA_COMMAND};
 use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadRoom, Spec, resolve, run_in_entry, text};
 use crate::Reply;
 use crate::batch::CommandBuffer;
@@ -33,10 +34,8 @@ const THEN: &[u8] = b"then";
 
 /// A cluster whose version is before that of revisions.
 pub const NONE_KEPT: Stop = Stop::text(
-    "ERR the cluster keeps no revisions of keys yet: once all nodes run this version, RAFT.CLUSTER VERSION FINALIZE",
+    "ERR the cluster keeps no revisions of keys yet: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
 );
-const NOT_DATA: Stop = Stop::text("ERR RAFT.IF runs commands on data alone");
-const NOT_A_REVISION: Stop = Stop::text("ERR a revision is an integer, and not negative");
 const MALFORMED: Stop = Stop::text("ERR malformed raft.exec");
 
 /// The commands of this group.
@@ -119,21 +118,21 @@ fn keys_of_if(args: &[&[u8]]) -> Vec<usize> {
 }
 
 /// The call that a `RAFT.IF` makes, if it is given conditions, and a command on data.
-pub(super) fn call_of_if<'a, 'b>(args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a, 'b>> {
+pub(super) fn call_of_if<'a, 'b>(args: &'a [&'b [u8]], version: u16) -> Outcome<InnerCall<'a, 'b>> {
     let (conditions, at) = split_if(args, 0);
     if conditions.is_empty() {
-        return Err(NOT_A_REVISION);
+        return Err(INVALID_REVISION.at(version));
     }
     let inner = args.get(at..).filter(|inner| !inner.is_empty()).ok_or_else(|| text::wrong_arity(IF))?;
     let spec = resolve(inner)?;
     let is_data = matches!(spec.handler, Handler::Read(_) | Handler::Write(_));
     let is_allowed = is_data && !spec.flags.has(Flags::INTERNAL) && !spec.flags.has(Flags::VIEW_ONLY);
-    if is_allowed { Ok((spec, inner)) } else { Err(NOT_DATA) }
+    if is_allowed { Ok((spec, inner)) } else { Err(NOT_A_DATA_COMMAND.at(version)) }
 }
 
 fn run_if(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
     let database = keyspace.selected();
-    let (_, inner) = call_of_if(call.args)?;
+    let (_, inner) = call_of_if(call.args, keyspace.cluster_version())?;
     if !keyspace.keeps_revisions() {
         return Err(NONE_KEPT);
     }

@@ -136,7 +136,7 @@ pub(super) async fn read(client: &Client, state: &WorkerState) -> Result<Ownersh
         };
         if owner != format!("{:032x}", state.owner) {
             return Ok(Ownership::Foreign(format!(
-                "{} holds the data of another node; give this node a Kiwi of its own, or an empty one",
+                "{} holds the data of another node, or of a deleted index; give this node a Kiwi of its own, or an empty one",
                 client.address()
             )));
         }

@@ -176,7 +176,7 @@ impl<R: Read> SnapshotReader<R> {
                     let deadline = u64::from_le_bytes(self.blocks.array()?);
                     // The clock stands at 0 while content is loaded: it would be gone at once.
                     if deadline == 0 {
-                        return Err(malformed("a field that has never been there"));
+                        return Err(malformed("a field with an expiry time of 0"));
                     }
                     self.digest.timed_field(&self.first, &self.second, deadline)?;
                     return Ok(Item::TimedField(&self.first, &self.second, deadline));

@@ -267,7 +267,7 @@ fn check_clock(keyspace: &(impl Keyspace + ?Sized)) -> Result<(), StorageError> 
         0 => Ok(()),
         now_ms => Err(StorageError::Engine {
             what: "transfer content",
-            reason: format!("the clock stands at {now_ms} and not at 0, so due keys would be lost"),
+            reason: format!("the clock is at {now_ms} instead of 0, so expired keys would be lost"),
         }),
     }
 }
@@ -276,8 +276,9 @@ fn storage(stop: Stop) -> StorageError {
     match stop {
         Stop::Storage(error) => error,
         Stop::Error(reason) => StorageError::Engine { what: "transfer content", reason: reason.into_owned() },
-        Stop::Pending => {
-            StorageError::Engine { what: "transfer content", reason: "the content is not at hand".to_owned() }
-        }
+        Stop::Pending => StorageError::Engine {
+            what: "transfer content",
+            reason: "a value has not been fetched".to_owned(),
+        },
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn command() -> Command {
                 .long("client")
                 .value_name("NAME")
                 .action(ArgAction::Append)
-                .help("A client's name; `client` if no other certificate is requested"),
+                .help("A client's name; may be repeated. By default, `client` is created if it is missing"),
         )
 }
 
@@ -67,7 +67,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     for name in &clients {
         issue(name, &[], None)?;
     }
-    let dir = dir.display();
+    let (dir, client) = (dir.display(), clients.first().map_or(CLIENT, String::as_str));
     println!("Certificates are in {dir}. For node N, in its cluster.conf:\n");
     println!("[tls]\nmode = \"require\"");
     println!(
@@ -75,7 +75,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     );
     println!("[tls_raft]\nmode = \"require\"\n");
     println!(
-        "redis-cli --tls --cacert {dir}/{AUTHORITY}.pem --cert {dir}/{CLIENT}.pem --key {dir}/{CLIENT}-key.pem"
+        "redis-cli --tls --cacert {dir}/{AUTHORITY}.pem --cert {dir}/{client}.pem --key {dir}/{client}-key.pem"
     );
     println!("Keep {AUTHORITY}-key.pem away from the nodes: anyone who has it can issue certificates.");
     Ok(())

@@ -10,14 +10,13 @@ use super::settings;
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let loaded = settings::load(args)?;
     let Preflight { is_new, mut dangers, warnings, certificates, .. } = Preflight::run(&loaded)?;
-    // The systemd unit runs this before every start, so it must not fail a node that has data.
+    // A supervisor may run this before every start, so it must not fail a node that has data.
     if let Some(defect) = certificates.first().filter(|_| is_new) {
         return Err(defect.clone().into());
     }
     dangers.extend(certificates.iter().map(ToString::to_string));
     let config = loaded.config;
     let mode = match config.cluster.members.len() {
-        _ if !config.cluster.enabled => "stand-alone".to_owned(),
         0 if config.cluster.size > 0 => format!("a cluster of {}", config.cluster.size),
         0 if config.cluster.join.is_empty() => "no cluster yet".to_owned(),
         0 => "a cluster that it joins".to_owned(),
@@ -30,10 +29,11 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         _ => "can be used, but is not safe",
     };
     let node = match config.cluster.size {
-        0 => format!("node {}", config.own_id().max(1)),
-        _ => "a node".to_owned(),
+        _ if !config.cluster.enabled => "a standalone node".to_owned(),
+        0 => format!("node {} of {mode}", config.own_id().max(1)),
+        _ => format!("a node of {mode}"),
     };
-    println!("The configuration {verdict}: {node} of {mode}, clients on {}.", config.listen.resp);
+    println!("The configuration {verdict}: {node}, clients on {}.", config.listen.resp);
     for warning in dangers.iter().chain(&warnings) {
         println!("Warning: {warning}.");
     }

@@ -154,7 +154,7 @@ impl ClientMemory {
             self.evictions.increment(1);
             if let Some(untold) = self.quiet.line() {
                 let (client, address, all) = (client.id, client.address, self.total());
-                tracing::warn!(client, %address, bytes, all, bound, untold, "a client was closed: all clients together hold more than limits.max_client_memory");
+                tracing::warn!(client, %address, bytes, all, bound, untold, "a client was disconnected: total client memory exceeds limits.max_client_memory");
             }
         }
     }

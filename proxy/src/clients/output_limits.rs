@@ -51,7 +51,7 @@ impl OutputLimits {
                 client = id,
                 unread,
                 untold,
-                "a client was closed: it left more unread than limits.client_output"
+                "a client was disconnected: its output buffer exceeds limits.client_output"
             );
         }
     }

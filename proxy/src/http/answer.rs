@@ -86,7 +86,8 @@ impl Failure {
     /// 401: a password is asked for.
     pub(super) fn unauthorized() -> Self {
         let header = (WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"raft-proxy\""));
-        let reason = "a change needs listen.password, as Basic or Bearer credentials".to_owned();
+        let reason =
+            "a change needs listen.password or an ACL user, as Basic or Bearer credentials".to_owned();
         Self { status: StatusCode::UNAUTHORIZED, reason, header: Some(header) }
     }
 

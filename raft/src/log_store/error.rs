@@ -32,8 +32,8 @@ pub enum OpenError {
     /// What is there is not what was written.
     #[error(
         "the Raft log in {} is damaged: {reason}; a node with a lost or corrupt log must not vote again \
-         under the same id: remove it from the cluster and add it back with an empty data directory and a \
-         new id",
+         under the same id. If a restart does not rebuild it (cluster.rejoin), remove it from the cluster and \
+         add it back with an empty data directory and a new id",
         path.display()
     )]
     Damaged {

@@ -245,5 +245,5 @@ fn revisions_are_the_same_on_every_node_and_outlive_restarts_and_snapshots() {
     }
     cluster.assert_equal_digests();
     let refused = ask::<Value>(&mut connection, "RAFT.IF a 1 PING").unwrap_err();
-    assert_eq!(text_of(&refused), "ERR RAFT.IF runs commands on data alone");
+    assert_eq!(text_of(&refused), "ERR RAFT.IF runs only data commands");
 }

@@ -82,7 +82,7 @@ fn half_of_a_large_value_from_each_of_many_clients_stays_within_the_bound() {
     assert!(stayed.len() >= 2 && gone.len() >= 6, "{} stayed, {} are gone", stayed.len(), gone.len());
     assert!(gone.iter().all(|(_, client)| is_closed(client, Duration::from_secs(5))));
     assert_eq!(node.info("evicted_clients").parse::<usize>().unwrap(), gone.len());
-    assert!(node.log().contains("hold more than limits.max_client_memory"), "{}", node.log());
+    assert!(node.log().contains("client memory exceeds limits.max_client_memory"), "{}", node.log());
     drop(gone);
     // One of those that stayed goes on as if nothing had been.
     let (_, client) = &mut stayed[0];

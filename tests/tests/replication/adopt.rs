@@ -374,7 +374,7 @@ fn adopt_where_it_is_refused(engine: Engine) {
     let mut client = nodes.cluster.connect(1);
     assert!(ask(&mut client, &["SET", "k", "v"]).is_ok());
     let refused = nodes.adopt().join().unwrap().unwrap_err();
-    assert!(refused.contains("the cluster has data already"), "{refused}");
+    assert!(refused.contains("the cluster is not empty"), "{refused}");
     let refused = ask(&mut client, &["RAFT.CLUSTER", "INIT", "ADOPT"]).unwrap_err();
     assert!(refused.contains("nothing to adopt"), "{refused}");
     assert_eq!(ask(&mut nodes.cluster.kiwi(0).connect(), &["EXISTS", "key:000001"]), Ok(Value::Int(1)));

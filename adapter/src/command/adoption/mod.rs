@@ -35,12 +35,11 @@ pub const KEY: &[u8] = crate::reserved::ADOPTION;
 pub const LOADING: Stop = Stop::text("LOADING Raft module is loading data");
 
 const NAME: &str = "raft.adopt";
-const NOT_EMPTY: Stop = Stop::text(
-    "ERR the cluster has data already, and data can only be adopted into an empty one; FLUSHALL removes what it has",
-);
-const ANOTHER: Stop = Stop::text("ERR another attempt to adopt data has taken the place of this one");
-const OUT_OF_TURN: Stop = Stop::text("ERR a part of the data that is adopted has not arrived");
-const COMPLETE: Stop = Stop::text("ERR the data is complete already");
+const NOT_EMPTY: Stop =
+    Stop::text("ERR the cluster is not empty, so it cannot adopt data; FLUSHALL deletes its data");
+const ANOTHER: Stop = Stop::text("ERR another adoption has replaced this one");
+const OUT_OF_TURN: Stop = Stop::text("ERR a batch of the adopted data is missing");
+const COMPLETE: Stop = Stop::text("ERR the adoption is already complete");
 
 /// The commands of this group.
 pub(super) static COMMANDS: &[Spec] = &[
@@ -176,7 +175,7 @@ fn begins(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, node
     match state {
         Some(state) if state.token == token => return Ok(()),
         Some(state) if state.node != node => {
-            return Err(Stop::say(format!("ERR the data of node {} is being adopted already", state.node)));
+            return Err(Stop::say(format!("ERR the data of node {} is already being adopted", state.node)));
         }
         Some(state) if state.complete => return Err(COMPLETE),
         // An earlier attempt of the same node.
@@ -236,7 +235,7 @@ fn aborts(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> O
 }
 
 fn malformed() -> Stop {
-    Stop::text("ERR malformed data to be adopted")
+    Stop::text("ERR the adopted data is malformed")
 }
 
 #[cfg(test)]

@@ -99,7 +99,7 @@ fn a_command_that_comes_twice_or_late_does_nothing() {
 fn it_begins_only_where_there_is_nothing_and_again_only_for_the_same_node() {
     let mut keyspace = MemoryKeyspace::new(10);
     client(&mut keyspace, &["SET", "k", "v"]).unwrap();
-    assert!(run(&mut keyspace, &begin(7, 1)).unwrap_err().contains("has data already"));
+    assert!(run(&mut keyspace, &begin(7, 1)).unwrap_err().contains("is not empty"));
     client(&mut keyspace, &["DEL", "k"]).unwrap();
     run(&mut keyspace, &begin(7, 1)).unwrap();
     run(&mut keyspace, &load(7, 0, &some_of_everything())).unwrap();

@@ -22,7 +22,7 @@ const BAD_FLUSH: Stop = Stop::text("ERR FUNCTION FLUSH only supports SYNC|ASYNC 
 const BAD_POLICY: Stop =
     Stop::text("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
 const TOO_MANY: Stop = Stop::text("ERR too many libraries: FUNCTION DELETE removes one");
-const DAMAGED: Stop = Stop::text("ERR a library is not there whole");
+const DAMAGED: Stop = Stop::text("ERR a stored library is incomplete");
 
 /// Libraries and functions together at most.
 const MOST: u64 = 16 * 1024;

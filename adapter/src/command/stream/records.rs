@@ -252,7 +252,7 @@ pub(super) fn unpack<const N: usize>(stored: &[u8]) -> Outcome<[u64; N]> {
 }
 
 pub(in crate::command) fn damaged() -> Stop {
-    Stop::Storage(StorageError::Corrupt("a record of a stream has an unknown form".to_owned()))
+    Stop::Storage(StorageError::Corrupt("a stream record has an unknown format".to_owned()))
 }
 
 /// The name of an entry.

@@ -21,7 +21,7 @@ use super::files::{self, Part};
 const BUFFER: usize = 256 << 10;
 /// The size of the random mark that `redis-cli --rdb -` leaves after the RDB data.
 const TRANSFER_MARK: u64 = 40;
-const REPAIR: &str = "`redis-check-aof --fix` cuts off the rest of a copy";
+const REPAIR: &str = "run `redis-check-aof --fix` on a copy to truncate it there";
 
 /// Where a command comes from.
 #[derive(Clone, Copy, Debug)]

@@ -202,7 +202,7 @@ fn extras(report: &mut Report, migration: &mut Migration) -> Result<(), Failure>
     let foreign: Vec<String> = names.filter(|name| !HARMLESS_MODULES.contains(&name.as_str())).collect();
     match (&listed, foreign.join(", ")) {
         (Value::Error(_), _) => report.warn("modules", "the source does not list them"),
-        (_, names) if names.is_empty() => report.ok("modules", "none that is missing here"),
+        (_, names) if names.is_empty() => report.ok("modules", "no unsupported module is loaded"),
         (_, names) => {
             report.warn("modules", format!("missing here: {names}; a key of their types stops the move"))
         }

@@ -90,8 +90,8 @@ pub(super) fn command() -> Command {
             option("source-password", "PASSWORD", "The password at the source")
                 .env(SOURCE_PASSWORD)
                 .hide_env_values(true),
-            file("source-cacert", "Use TLS for the source, and check its certificate with these authorities"),
-            file("source-cert", "The certificate that is shown to the source")
+            file("source-cacert", "Use TLS for the source, and verify its certificate with these CAs"),
+            file("source-cert", "The client certificate for the source")
                 .requires("source-key")
                 .requires("source-cacert"),
             file("source-key", "Its private key").requires("source-cert"),
@@ -157,7 +157,7 @@ fn confirm(args: &ArgMatches, question: &str) -> Result<(), Failure> {
     read.map_err(Failure::because("cannot read the answer"))?;
     match &*answer.trim().to_ascii_lowercase() {
         "y" | "yes" => Ok(()),
-        _ => Err(Failure::Failed("not confirmed; --yes answers for a script".to_owned())),
+        _ => Err(Failure::Failed("not confirmed; pass --yes to skip the prompt".to_owned())),
     }
 }
 

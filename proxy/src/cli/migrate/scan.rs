@@ -11,7 +11,7 @@ use super::{Migration, compare, confirm, sources};
 use crate::cli::Failure;
 use crate::follow::connection::Value;
 
-pub(super) const CAVEAT: &str = "This is no snapshot: writes and deletions during the copy may be lost, keys are read \
+pub(super) const CAVEAT: &str = "This is not a snapshot: writes and deletions during the copy may be lost, keys are read \
                                  at different times, and a transaction may be copied in part. The copy is exact only if \
                                  nothing writes to the source from its start.";
 /// Keys whose payloads are in memory at once.

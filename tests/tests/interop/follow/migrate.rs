@@ -124,7 +124,7 @@ fn a_source_that_forbids_psync_is_scanned() {
     let flags = ["--source-user", "hosted", "--source-password", "pw", "--replace", "--yes"];
     let run = |more: &[&str], code| migrate(&stock, &solo, &[&flags, more].concat(), code);
     assert_has(&run(&["--method", "psync"], 1), &["FAILED   method", "NOPERM"]);
-    assert_has(&run(&[], 1), &["This is no snapshot", "--writers-stopped"]);
+    assert_has(&run(&[], 1), &["This is not a snapshot", "--writers-stopped"]);
     assert_has(&run(&["--writers-stopped"], 0), &["none differs", "CLIENT UNPAUSE"]);
     contents::assert_equal(stock.port, solo.port);
     assert_eq!(info(&mut source, "sync_full"), "0");
