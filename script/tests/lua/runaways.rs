@@ -126,7 +126,8 @@ fn library_functions_count_their_work() {
         "local t = {} for i = 1, 20000 do t[i] = i end while true do table.maxn(t) end",
         "Instructions",
     );
-    ends(
+    ends_under(
+        Prices::Current,
         "equal long strings",
         "local a, b = ('x'):rep(4000000), ('y'):rep(4000000) while true do local c = a .. b end",
         "OverLimit",
@@ -136,7 +137,7 @@ fn library_functions_count_their_work() {
 
 #[test]
 fn instructions_cost_more_beside_a_long_string() {
-    for length in ["1e4", "1e5", "4e5", "1e6", "4e6", "15e6"] {
+    for length in ["1e4", "1e5", "4e5"] {
         let concat = format!("local s = ('x'):rep({length}) while true do local t = s .. 'a' end");
         ends(&format!("concat {length}"), &concat, "Instructions");
     }
@@ -148,6 +149,25 @@ fn instructions_cost_more_beside_a_long_string() {
         "local s = (' '):rep(1e6) .. 'x' while true do tonumber(s, 16) end",
         "OverLimit",
     );
+}
+
+/// Counted instead of timed: the time of such copies depends on the machine's memory bandwidth.
+#[test]
+fn a_loop_over_a_very_long_string_copies_a_bounded_number_of_bytes() {
+    for (prices, most) in [(Prices::Legacy, 2_000_000_000), (Prices::Current, 200_000_000)] {
+        let limits = Limits { instructions: 5_000_000, prices, ..Limits::default() };
+        let mut ours = Interpreter::new(limits).unwrap();
+        for length in [1_000_000, 4_000_000, 8_000_000, 15_000_000] {
+            let script =
+                format!("local s = ('x'):rep({length}) while true do local t = s .. 'a' redis.call('x') end");
+            for room in [Room::Warm, Room::Fresh] {
+                let mut host = Nowhere::default();
+                let reply = format!("{:?}", eval(&mut ours, &script, room, &mut host));
+                let case = format!("{prices:?} {room:?}: {} copies of {length} bytes, {reply}", host.calls);
+                assert!(reply.contains("Instructions") && host.calls * length <= most, "{case}");
+            }
+        }
+    }
 }
 
 #[test]
