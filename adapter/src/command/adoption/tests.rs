@@ -105,7 +105,7 @@ fn it_begins_only_where_there_is_nothing_and_again_only_for_the_same_node() {
     run(&mut keyspace, &load(7, 0, &some_of_everything())).unwrap();
     assert!(run(&mut keyspace, &begin(8, 2)).unwrap_err().contains("node 1"));
     run(&mut keyspace, &begin(9, 1)).unwrap();
-    assert!(run(&mut keyspace, &load(7, 1, &[])).unwrap_err().contains("another attempt"));
+    assert!(run(&mut keyspace, &load(7, 1, &[])).unwrap_err().contains("another adoption"));
     run(&mut keyspace, &end(9, 0)).unwrap();
     assert!(run(&mut keyspace, &begin(10, 1)).is_err(), "it is complete");
     run(&mut keyspace, &open(9)).unwrap();
