@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use mlua::chunk::ChunkMode;
-use mlua::{Function, Lua, Table, Value};
+use mlua::{Function, Lua, RegistryKey, Table, Value};
 
 use crate::bytecode::{COMPARE, CONCAT, Chunk, VARARG};
 use crate::run::{PRELUDE, Run};
@@ -17,14 +17,16 @@ const PER_CONCAT: u64 = 100;
 const PER_COMPARE: u64 = 10;
 
 /// What a run needs of the meters.
+///
+/// Unlike a registry key, a handle takes one of the 8,000 stack slots that also hold the arguments of `redis.call`.
 pub(crate) struct Meters {
     /// The environment of scripts and that of libraries.
     pub(crate) environments: [Table; 2],
     compare: Function,
     /// The default order of `table.sort`.
-    pub(crate) less: Function,
+    pub(crate) less: RegistryKey,
     /// Makes the iterator of `string.gmatch` from a subject and a pattern.
-    pub(crate) matches: Function,
+    pub(crate) matches: RegistryKey,
 }
 
 impl Meters {
@@ -41,7 +43,7 @@ impl Meters {
         let compare = lua.create_function(move |_, operands| compare(&for_compare, &operands))?;
         let charge = lua.create_function(move |_, count: u64| for_charge.charge(count))?;
         let given = (stock.get::<Function>("select")?, charge, next_match);
-        let (vararg, matches): (Function, Function) =
+        let (vararg, matches): (Function, RegistryKey) =
             lua.load(include_str!("meters.lua")).set_name(PRELUDE).call(given)?;
         let environment = |proxy: &Table| {
             let environment = lua.create_table_from([(CONCAT, &concat), (VARARG, &vararg)])?;

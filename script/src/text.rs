@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use mlua::{LuaString, MultiValue, Value};
+use mlua::{Function, LuaString, MultiValue, Value};
 
 use crate::args::{Args, one};
 use crate::pattern::{Captured, Matcher, Problem};
@@ -144,7 +144,7 @@ fn gmatch(args: &Args<'_>) -> Results {
     let Some(meters) = args.run.meters.get() else { return legacy_gmatch(args) };
     // For the errors about their types.
     args.text(1).and_then(|_| args.text(2))?;
-    meters.matches.call((args.get(1), args.get(2)))
+    args.lua.registry_value::<Function>(&meters.matches)?.call((args.get(1), args.get(2)))
 }
 
 /// For the iterator of `gmatch`: the offset at which to continue, then the captures of the next match.
@@ -352,7 +352,7 @@ pub(crate) fn check_sort(args: &Args<'_>) -> Results {
         return Ok(MultiValue::new());
     }
     let less = match (args.get(2), args.run.meters.get()) {
-        (Value::Nil, Some(meters)) => Value::Function(meters.less.clone()),
+        (Value::Nil, Some(meters)) => args.lua.registry_value(&meters.less)?,
         (given, _) => given.clone(),
     };
     Ok(MultiValue::from_iter([CALL_BACK, args.get(1).clone(), less]))

@@ -76,12 +76,22 @@ fn old_entries_stop_at_the_same_instruction() {
 /// The limit depends on how many Lua values the sandbox itself holds.
 #[test]
 fn a_call_takes_as_many_strings_as_in_that_release() {
-    let call = |count: usize| {
-        let source =
-            format!("local t = {{}} for i = 1, {count} do t[i] = 'v' .. i end redis.call('x', unpack(t))");
-        let script = Script::parse(source.into()).unwrap();
-        Interpreter::new(Limits::LOAD).unwrap().eval(&script, &[], &[], Room::Fresh, &mut Nowhere::default())
+    let body = |count: usize| {
+        format!("local t = {{}} for i = 1, {count} do t[i] = 'v' .. i end redis.call('x', unpack(t))")
     };
-    assert!(call(7976).is_ok());
-    assert!(matches!(call(7977), Err(Failed::OverLimit(Limit::Memory))));
+    let interpreter = |prices| Interpreter::new(Limits { prices, ..Limits::LOAD }).unwrap();
+    let script = |prices, count| {
+        let script = Script::parse(body(count).into()).unwrap();
+        interpreter(prices).eval(&script, &[], &[], Room::Fresh, &mut Nowhere::default())
+    };
+    let function = |prices, count| {
+        let code = format!("#!lua name=l\nredis.register_function('f', function() {} end)", body(count));
+        let mut interpreter = interpreter(prices);
+        let library = interpreter.load(code.into()).unwrap();
+        interpreter.call_function(&library, b"f", &[], &[], Room::Fresh, &mut Nowhere::default())
+    };
+    assert!(script(Prices::Legacy, 7976).is_ok());
+    assert!(matches!(script(Prices::Legacy, 7977), Err(Failed::OverLimit(Limit::Memory))));
+    let most = (7960..8000).rfind(|count| function(Prices::Legacy, *count).is_ok()).unwrap();
+    assert_eq!([script(Prices::Current, 7976).is_ok(), function(Prices::Current, most).is_ok()], [true; 2]);
 }
