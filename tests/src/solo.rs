@@ -22,6 +22,7 @@ pub struct Solo {
     settings: Vec<(String, String)>,
     /// `ulimit -n`, if it is not the tests' own.
     open_files: Option<u64>,
+    environment: Vec<(String, String)>,
     dir: TempDir,
     child: Option<Child>,
 }
@@ -36,6 +37,7 @@ impl Solo {
             http: format!("127.0.0.1:{}", ports::free()),
             settings,
             open_files: None,
+            environment: Vec::new(),
             dir: TempDir::with_prefix("raft-proxy-solo-").unwrap(),
             child: None,
         }
@@ -52,6 +54,12 @@ impl Solo {
     /// The limit of open files that it is started with, soft and hard.
     pub fn open_files(mut self, most: u64) -> Self {
         self.open_files = Some(most);
+        self
+    }
+
+    /// Sets an environment variable for the process.
+    pub fn env(mut self, name: &str, value: &str) -> Self {
+        self.environment.push((name.to_owned(), value.to_owned()));
         self
     }
 
@@ -72,6 +80,7 @@ impl Solo {
             .arg(self.data_dir())
             .args(["--listen-resp", &format!("127.0.0.1:{}", self.port)])
             .args(["--listen-http", &self.http])
+            .envs(self.environment.iter().cloned())
             .stdin(Stdio::piped());
         if !self.settings.iter().any(|(name, _)| name == "cluster.enabled") {
             command.args(["--cluster-enabled", "false"]);

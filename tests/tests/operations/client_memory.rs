@@ -13,6 +13,7 @@ use tests::raw::{Client, encode};
 use tests::solo::{Solo, is_closed};
 
 const MIB: usize = 1 << 20;
+const BOUND: usize = 64 * MIB;
 
 /// The fields of a connection in CLIENT LIST, in their order.
 fn fields(list: &str, id: &str) -> Vec<(String, String)> {
@@ -43,9 +44,25 @@ fn announce(key: &str, bytes: usize) -> Vec<u8> {
 
 #[test]
 fn half_of_a_large_value_from_each_of_many_clients_stays_within_the_bound() {
-    const BOUND: usize = 64 * MIB;
-    const CLIENTS: usize = 24;
-    let node = Solo::start(&[("limits.max_client_memory", "64MiB")]);
+    // Freed pages go back to the kernel at once, so the resident size is what is in use.
+    let grown = growth_from_partial_values(|node| node.env("MIMALLOC_PURGE_DELAY", "0"));
+    // A growing buffer is copied, and evicted clients take a moment to close.
+    assert!(grown < 2 * BOUND, "it has grown by {} MiB", grown / MIB);
+}
+
+/// The allocator keeps freed pages for a second. How many it keeps depends on the sizes and timing of the reads.
+#[test]
+fn the_buffers_of_evicted_clients_do_not_accumulate() {
+    let grown = growth_from_partial_values(|node| node);
+    assert!(grown < 4 * BOUND, "it has grown by {} MiB", grown / MIB);
+}
+
+/// Sends 18 times the limit in unfinished values, checks the evictions, and returns the peak growth in resident size.
+fn growth_from_partial_values(configure: fn(Solo) -> Solo) -> usize {
+    const CLIENTS: usize = 96;
+    let mut node = configure(Solo::prepare(&[("limits.max_client_memory", &BOUND.to_string())]));
+    node.launch();
+    node.wait();
     let mut observer = node.client();
     observer.check(&[("CLIENT NO-EVICT ON", "+OK"), ("SET kept 1", "+OK")]);
     let before = node.memory("VmRSS") as usize;
@@ -73,8 +90,6 @@ fn half_of_a_large_value_from_each_of_many_clients_stays_within_the_bound() {
         clients.push((id, client));
     }
     let grown = (node.memory("VmHWM") as usize).saturating_sub(before);
-    // All of them would hold 288 MiB. A buffer is there twice for a moment while it grows.
-    assert!(grown < 2 * BOUND + 16 * MIB, "it has grown by {} MiB", grown / MIB);
     assert!(node.info("mem_clients_normal").parse::<usize>().unwrap() <= BOUND + CLIENTS * 64 * 1024);
     let list = observer.ask("CLIENT LIST");
     let (mut stayed, gone): (Vec<_>, Vec<_>) =
@@ -90,6 +105,7 @@ fn half_of_a_large_value_from_each_of_many_clients_stays_within_the_bound() {
     client.stream.write_all(b"\r\n").unwrap();
     assert_eq!(format!("{:?}", client.receive()), "+OK");
     observer.check(&[("GET kept", "\"1\"")]);
+    grown
 }
 
 #[test]
