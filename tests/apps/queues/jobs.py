@@ -17,6 +17,7 @@ NODES = [(host, int(port)) for host, port in (node.split(":") for node in os.env
 TIMEOUTS = {"socket_timeout": 5, "socket_connect_timeout": 1}
 # By default, redis-py retries a dead sentinel for seconds before it asks the next one.
 SENTINEL = {"password": PASSWORD, "socket_timeout": 1, "retry": Retry(NoBackoff(), 0)}
+RQ_BACKLOG = 25
 
 
 def report(event, text):
@@ -71,7 +72,13 @@ def with_rq():
         # RQ derives its socket timeout from worker_ttl.
         SimpleWorker([queue], connection=queue.connection, worker_ttl=16).work(logging_level="WARNING")
 
-    return lambda job: queue.enqueue("jobs.perform", job), work
+    def enqueue(job):
+        # A job costs the worker many round trips. On a busy machine, it would fall ever further behind.
+        while queue.count >= RQ_BACKLOG:
+            time.sleep(0.2)
+        queue.enqueue("jobs.perform", job)
+
+    return enqueue, work
 
 
 def with_celery():
