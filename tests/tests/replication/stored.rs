@@ -1,12 +1,16 @@
 //! What earlier versions have stored is opened by this one. `tests/stored/README.md` says how it is made.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 
 use tests::ask::{ask, wait_for};
+use tests::clock_shim::ClockShim;
 use tests::cluster::{Cluster, beside_tests, binary};
 use tests::engine::Engine;
+use tests::http;
 
 type Settings = &'static [(&'static str, &'static str)];
 
@@ -44,6 +48,7 @@ const CONTENT: &[&str] = &[
     "HEXPIRE hash 900000000 FIELDS 1 field",
     "COPY hash hash DB 3",
     "SCRIPT LOAD return(1)",
+    r#"JSON.SET document $ {"text":"a","list":[1,2.5,null],"nested":{"flag":true}}"#,
 ];
 
 /// Stores results that differ between cluster versions: its log entries must replay as they were first applied.
@@ -64,6 +69,42 @@ fn digest(cluster: &Cluster) -> String {
     digest
 }
 
+/// Collections that are too large to be packed, a document change, and a value that is uploaded in chunks.
+fn write_large_content(connection: &mut redis::Connection, round: u32) {
+    let pairs: Vec<(u32, String)> = (0..300).map(|index| (index % 70, format!("{round}:{index}"))).collect();
+    for command in ["ZADD", "SADD", "RPUSH"] {
+        redis::cmd(command).arg(format!("large:{command}")).arg(&pairs).exec(connection).unwrap();
+    }
+    let fields: Vec<_> = pairs.iter().map(|(value, field)| (field, value)).collect();
+    redis::cmd("HSET").arg("large:HSET").arg(fields).exec(connection).unwrap();
+    ask::<redis::Value>(connection, &format!("JSON.ARRAPPEND document $.list {round}")).unwrap();
+    if round == 1 {
+        redis::cmd("SET").arg("uploaded").arg(vec![b'x'; 2_200_000]).exec(connection).unwrap();
+    }
+}
+
+/// Whether the metric history has a sample of the `GEOADD` in [`CONTENT`].
+fn has_metric_history(cluster: &Cluster) -> bool {
+    let path = "/metrics/history?name=raft_proxy_commands_total&from=-1h";
+    http::get(cluster.http(0), path).body.contains("geoadd")
+}
+
+fn backup_info(cluster: &Cluster, name: &str) -> u64 {
+    let info: redis::InfoDict = ask(&mut cluster.connect(0), "INFO backup").unwrap();
+    info.get(name).unwrap()
+}
+
+/// A member that archives its log to `archive` in its directory, and keeps a metric history.
+fn with_archive_and_history(mut cluster: Cluster) -> Cluster {
+    let node = &mut cluster.nodes[0];
+    let archive = node.dir.join("archive");
+    fs::create_dir_all(&archive).unwrap();
+    node.set("backup.destination", archive.to_str().unwrap());
+    node.set("backup.log_interval", "500ms");
+    node.set("metrics.history_interval", "1s");
+    cluster.with_http()
+}
+
 fn write_content(cluster: &Cluster) {
     let mut connection = cluster.connect(0);
     for line in CONTENT {
@@ -73,6 +114,7 @@ fn write_content(cluster: &Cluster) {
     redis::cmd("FUNCTION").arg("LOAD").arg(library).exec(&mut connection).unwrap();
     // A log behind a snapshot, and a key that came and went in each.
     for round in 0..2 {
+        write_large_content(&mut connection, round);
         for index in 0..200 {
             ask::<redis::Value>(&mut connection, &format!("SET key:{index} {round}")).unwrap();
         }
@@ -94,14 +136,23 @@ fn what_is_kept_is_written() {
     fs::create_dir_all(&version).unwrap();
     for (kept, engine, settings) in KEPT {
         let mut cluster = Cluster::prepare(&[engine], settings);
+        if kept == "member" {
+            cluster = with_archive_and_history(cluster);
+        }
         cluster.launch_each();
         wait_for("it serves", || ask::<String>(&mut cluster.connect(0), "SET serves yes").is_ok());
+        if kept == "member" {
+            wait_for("a backup", || backup_info(&cluster, "backup_last_success_time") > 0);
+        }
         write_content(&cluster);
         if engine.is_kiwi() {
             cluster.settle();
         }
         let of = digest(&cluster);
         if kept == "member" {
+            let applied = cluster.status(0).unwrap().applied;
+            wait_for("the archive", || backup_info(&cluster, "backup_archived_index") >= applied);
+            wait_for("a sample", || has_metric_history(&cluster));
             let (from, file) = (format!("127.0.0.1:{}", cluster.nodes[0].port), version.join("backup.snap"));
             let taken =
                 Command::new(binary()).args(["backup", "--force", "--from", &from]).arg(&file).output();
@@ -182,6 +233,30 @@ fn directories_of_earlier_versions_are_opened_with_all_that_they_hold() {
                 survives_finalization_and_conversion(&mut cluster, &expected);
             }
         }
+    }
+}
+
+#[test]
+fn archived_logs_and_metric_histories_of_earlier_versions_are_read() {
+    let has_them = |version: &PathBuf| !version.ends_with("0.1.0") && !version.ends_with("962ff66");
+    for version in versions().into_iter().filter(has_them) {
+        let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]).with_http();
+        let (clocks, dir) = (ClockShim::give_all(&mut cluster), cluster.nodes[0].dir.clone());
+        tar(&["xzf", version.join("member.tar.gz").to_str().unwrap()], &dir);
+        let mut export = Command::new(binary());
+        export
+            .args(["archive", "export", "exported", "--json", "--backup-destination"])
+            .arg(dir.join("archive"));
+        let exported = export.current_dir(&dir).output().unwrap();
+        assert!(exported.status.success(), "{exported:?}");
+        let report: serde_json::Value = serde_json::from_slice(&exported.stdout).unwrap();
+        assert_eq!(report["digest"], fs::read_to_string(dir.join("digest")).unwrap());
+
+        // Samples expire, so the node runs a minute after they were written.
+        let written = fs::metadata(dir.join("digest")).unwrap().mtime();
+        clocks[0].set_ahead((written + 60 - UNIX_EPOCH.elapsed().unwrap().as_secs() as i64) * 1000);
+        cluster.launch_all();
+        assert!(has_metric_history(&cluster));
     }
 }
 
