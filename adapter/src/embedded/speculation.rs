@@ -17,6 +17,7 @@ use crate::command::effects::recorded;
 use crate::command::long;
 use crate::effects::Effects;
 use crate::embedded::db::store::Store;
+use crate::embedded::db::write_set::WriteSet;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::txn::speculative::{Speculated, Speculation};
 use crate::embedded::keyspace::view::{Pace, View};
@@ -90,15 +91,17 @@ impl Speculator {
         }
         let (is_cancelled, version) = (Arc::new(AtomicBool::new(false)), upload.version);
         let (cancelled, (running, ended)) = (Arc::clone(&is_cancelled), oneshot::channel::<()>());
+        let written = store.track_writes();
         let work = move || {
             let _running = running;
-            let results = jobs.iter().filter_map(|job| match execute(&store, job, version, &cancelled) {
-                Ok(result) => Some((job.place, result)),
-                Err(reason) => {
-                    tracing::debug!(?reason, "a long command will be executed in log order");
-                    None
-                }
-            });
+            let results =
+                jobs.iter().filter_map(|job| match execute(&store, job, version, &written, &cancelled) {
+                    Ok(result) => Some((job.place, result)),
+                    Err(reason) => {
+                        tracing::debug!(?reason, "a long command will be executed in log order");
+                        None
+                    }
+                });
             results.collect()
         };
         let thread = thread::Builder::new().name("speculation".to_owned()).spawn(work);
@@ -122,14 +125,20 @@ impl Drop for Speculator {
     }
 }
 
-fn execute(store: &Store, job: &Job, version: u16, is_cancelled: &AtomicBool) -> Outcome<Speculated> {
+fn execute(
+    store: &Store,
+    job: &Job,
+    version: u16,
+    written: &Arc<WriteSet>,
+    is_cancelled: &AtomicBool,
+) -> Outcome<Speculated> {
     let (mut commands, mut args) = (job.command.commands(), Vec::new());
     if is_cancelled.load(Ordering::Relaxed) || !commands.next_into(&mut args)? {
         return Err(Stop::Pending);
     }
     let (snapshot, state) = store.snapshot()?;
-    let mut txn =
-        Txn::speculate(store, &state, Speculation::new(&snapshot, job.versions.clone(), is_cancelled));
+    let speculation = Speculation::new(&snapshot, Arc::clone(written), job.versions.clone(), is_cancelled);
+    let mut txn = Txn::speculate(store, &state, speculation);
     txn.set_order(Order::at_version(version));
     txn.set_cluster_version(version);
     txn.select(commands.database().unwrap_or(0));

@@ -135,6 +135,7 @@ impl Store {
             self.drain_buffer(&commits)?;
             self.announce(&state);
             self.note_deadlines(&commits, &effects)?;
+            self.write_sets.add(is_cleared, &ranges, &effects);
             self.update_cache(&effects, false);
             self.replace_records(is_cleared, records, || self.write_tracked(batch, dirty))?;
             self.set_state(state);
@@ -156,6 +157,7 @@ impl Store {
         let commits = self.lock_commits();
         self.announce(&state);
         self.note_deadlines(&commits, &effects)?;
+        self.write_sets.add(is_cleared, &ranges, &effects);
         let record_fill = {
             let mut buffer = self.records_mut();
             for (place, effect) in &records {

@@ -18,6 +18,7 @@
 //! | [`chores`] | compactions and conversions that commands request |
 //! | [`merging`] | how much the content takes, and merging files on demand |
 //! | [`tombstones`] | what removals leave, kept from making everything after it dearer |
+//! | [`write_set`] | the content that was written since a snapshot |
 
 pub(crate) mod chores;
 pub(crate) mod commit;
@@ -41,3 +42,4 @@ pub(crate) mod schema;
 pub(crate) mod state;
 pub(crate) mod store;
 pub(crate) mod tombstones;
+pub(crate) mod write_set;

@@ -23,6 +23,7 @@ use crate::embedded::db::rows::Layers;
 use crate::embedded::db::schema::{Family, KeyBuf, meta_key, take_u64, version_start};
 use crate::embedded::db::state::{FORMAT, FORMAT_EXTENDED, FORMAT_OF_DATABASES, STATE_KEY, State};
 use crate::embedded::db::tombstones::Tombstones;
+use crate::embedded::db::write_set::WriteSets;
 use crate::embedded::error::OpenError;
 use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 use crate::error::{Outcome, StorageError};
@@ -64,6 +65,7 @@ pub(crate) struct Store {
     /// The size at which the active generation should be sealed, bytes.
     pub(super) seal_rows_at: usize,
     pub(super) row_cache: RowCache,
+    pub(super) write_sets: WriteSets,
     pub(super) chores: Chores,
     pub(super) is_compacting: AtomicBool,
     /// Held while the buffer is sealed, and while what is sealed is written.
@@ -191,6 +193,7 @@ impl Store {
             layers: Mutex::default(),
             seal_rows_at: (memory / 8).min(MOST_BUFFERED_ROWS),
             row_cache: RowCache::new(memory / 4),
+            write_sets: WriteSets::default(),
             chores: Chores::default(),
             is_compacting: AtomicBool::new(false),
             writing: Mutex::default(),

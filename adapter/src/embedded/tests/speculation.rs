@@ -19,9 +19,14 @@ const MANY: usize = 1 << 16;
 const UPLOAD: u64 = 7;
 
 /// Commands separated by `;`. A last word with `#` is repeated for many numbers, and `,` separates words within it.
+/// A command with `%` is repeated as a whole.
 fn commands(text: &str) -> CommandBuffer {
     let mut commands = CommandBuffer::default();
-    for line in text.split(';') {
+    let repeat = |line: &str| match line.contains('%') {
+        true => (1..=MANY).map(|n| line.replace('%', &n.to_string())).collect(),
+        false => vec![line.to_owned()],
+    };
+    for line in text.split(';').flat_map(repeat) {
         let expand = |word: &str| match word.contains('#') {
             true => (0..MANY).map(|n| word.replace('#', &n.to_string())).collect::<Vec<_>>().join(","),
             false => word.to_owned(),
@@ -172,6 +177,22 @@ fn a_result_is_discarded_when_anything_that_it_depends_on_has_changed() {
         ("DEL k", "FLUSHALL; RPUSH k e#", UNRELATED),
     ] {
         assert_eq!(adopted(content, long, meanwhile), 0, "{long} after {meanwhile}");
+    }
+}
+
+#[test]
+fn a_result_is_discarded_when_rows_have_changed_under_an_equal_record() {
+    let stream = "XADD k %-1 f v; XGROUP CREATE k g 0; XREADGROUP GROUP g c COUNT 2 STREAMS k >";
+    let read = "XREADGROUP GROUP g c COUNT 1 NOACK STREAMS k >";
+    assert_eq!(adopted(stream, "COPY k to", "XADD other 1-1 f v"), 1);
+    for (long, meanwhile) in [
+        ("COPY k to", read),
+        ("COPY k to", "XCLAIM k g c 0 1-1 RETRYCOUNT 9"),
+        // A run of this size is committed past the buffer.
+        ("COPY k to", &format!("{read}; RPUSH a e#; RPUSH b e#; RPUSH c e#")),
+        (&format!("{read}; COPY k to"), UNRELATED),
+    ] {
+        assert_eq!(adopted(stream, long, meanwhile), 0, "{long} after {meanwhile}");
     }
 }
 

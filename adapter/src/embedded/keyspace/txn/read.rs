@@ -43,9 +43,7 @@ impl Overlay<'_> {
             return self.store.scan(scan, pending, Below::Nothing, visit);
         }
         let snapshot = match &self.speculation {
-            // It could not tell later whether the keys are still the same.
-            Some(_) if scan.family == Family::Meta => return Err(Stop::Pending),
-            Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower),
+            Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower)?,
             None => None,
         };
         self.store.scan(scan, pending.chain(self.layers.of(scan.family)), Below::Stored(snapshot), visit)
@@ -105,7 +103,8 @@ impl Reader for Overlay<'_> {
     }
 
     fn state(&self) -> Outcome<State> {
-        Ok(self.state.clone())
+        // The counts of keys are not validated when a speculative result is adopted.
+        if self.speculation.is_some() { Err(Stop::Pending) } else { Ok(self.state.clone()) }
     }
 
     fn database_id(&self, database: u8) -> Outcome<u32> {

@@ -1,11 +1,13 @@
 //! A run that executes one command on a snapshot and is never committed, and the adoption of its result by a real run.
 //!
 //! The speculative run writes new content to the store under reserved versions, and keeps its other effects in memory.
-//! It notes every record that it reads. Content is reached only through its record, and every change of the content
-//! changes the record. So if those records are still the same when the command's turn comes, so is its result.
+//! It may read only records, which it notes, and the rows of their versions. Its result is valid in the command's turn
+//! if those records have the same bytes, and no row of those versions was written: neither by a commit ([`WriteSet`])
+//! nor by the adopting run. An equal record alone proves nothing about its rows.
 
 use std::cell::RefCell;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rocksdb::Snapshot;
@@ -17,6 +19,7 @@ use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, pairs};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, split_meta_key};
 use crate::embedded::db::state::{STAGED_KEY, State};
 use crate::embedded::db::store::Store;
+use crate::embedded::db::write_set::{WriteSet, writes_to};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::value_ref::NO_VALUE;
 use crate::error::{Outcome, Stop};
@@ -35,6 +38,8 @@ type Read = (KeyBuf, Option<Vec<u8>>);
 /// What a speculative run works on. It ends with [`Stop::Pending`] where it cannot go on.
 pub(crate) struct Speculation<'s> {
     snapshot: &'s Snapshot<'s>,
+    /// Started before the snapshot was taken.
+    written: Arc<WriteSet>,
     versions: Range<u64>,
     is_cancelled: &'s AtomicBool,
     reads: RefCell<Vec<Read>>,
@@ -43,10 +48,11 @@ pub(crate) struct Speculation<'s> {
 impl<'s> Speculation<'s> {
     pub(crate) fn new(
         snapshot: &'s Snapshot<'s>,
+        written: Arc<WriteSet>,
         versions: Range<u64>,
         is_cancelled: &'s AtomicBool,
     ) -> Self {
-        Self { snapshot, versions, is_cancelled, reads: RefCell::default() }
+        Self { snapshot, written, versions, is_cancelled, reads: RefCell::default() }
     }
 
     /// Fails if the run has been cancelled or has used up its versions.
@@ -55,9 +61,11 @@ impl<'s> Speculation<'s> {
         if is_over { Err(Stop::Pending) } else { Ok(()) }
     }
 
-    /// The snapshot that has a row; none for content that the run has written itself.
-    pub(super) fn snapshot_of(&self, family: Family, key: &[u8]) -> Option<&'s Snapshot<'s>> {
-        family.version_of(key).is_none_or(|version| version < self.versions.start).then_some(self.snapshot)
+    /// The snapshot that has a row; none for content that the run has written itself. Fails for anything without
+    /// a version, because that read could not be validated.
+    pub(super) fn snapshot_of(&self, family: Family, key: &[u8]) -> Outcome<Option<&'s Snapshot<'s>>> {
+        let version = family.version_of(key).ok_or(Stop::Pending)?;
+        Ok((version < self.versions.start).then_some(self.snapshot))
     }
 
     pub(super) fn get<T>(
@@ -68,7 +76,7 @@ impl<'s> Speculation<'s> {
         decode: impl FnOnce(&[u8]) -> T,
     ) -> Outcome<Option<T>> {
         if family != Family::Meta {
-            return store.get(self.snapshot_of(family, key), family, key, decode);
+            return store.get(self.snapshot_of(family, key)?, family, key, decode);
         }
         let stored = store.get(Some(self.snapshot), family, key, <[u8]>::to_vec)?;
         let record = stored.as_deref().map(Record::decode).transpose()?;
@@ -90,6 +98,7 @@ pub(crate) struct Speculated {
     databases: Databases,
     cluster_version: u16,
     reads: Vec<Read>,
+    written: Arc<WriteSet>,
     /// The versions under which it has written to the store.
     versions: Range<u64>,
     effects: AllEffects,
@@ -117,12 +126,14 @@ impl<'s> Txn<'s> {
         let Overlay {
             speculation, state, cluster_version, pending, ranges, holes, gathered, new_from, ..
         } = self.source;
+        let Speculation { reads, written, .. } = speculation.ok_or(Stop::Pending)?;
         Ok(Speculated {
             reply,
             database,
             databases: state.databases,
             cluster_version,
-            reads: speculation.ok_or(Stop::Pending)?.reads.into_inner(),
+            reads: reads.into_inner(),
+            written,
             versions: new_from..state.next_version,
             effects: pending,
             ranges,
@@ -161,7 +172,7 @@ impl<'s> Txn<'s> {
         overlay.gathered = own;
         saved?;
         overlay.gathered.append(gathered);
-        // The run has no effects of its own on this content, or its record would have changed.
+        // The run has no effects of its own on this content, or the result would be invalid.
         for family in Family::VERSIONED {
             let (own, adopted) = (&mut overlay.pending[family as usize], &mut effects[family as usize]);
             if adopted.len() > own.len() {
@@ -180,7 +191,7 @@ impl<'s> Txn<'s> {
 
     /// Whether executing the command now would give the same result.
     fn is_valid(&self, result: &Speculated) -> Outcome<bool> {
-        let Overlay { state, cluster_version, mark, cleared, .. } = &self.source;
+        let Overlay { state, cluster_version, mark, cleared, ranges, pending, .. } = &self.source;
         let has_same_ids =
             (0..=u8::MAX).all(|number| state.databases.id(number) == result.databases.id(number));
         let is_same_place = has_same_ids && self.selected() == result.database;
@@ -191,11 +202,13 @@ impl<'s> Txn<'s> {
         if self.source.gathered.effects.is_some() && result.gathered.effects.is_none() {
             return Ok(false);
         }
+        let is_written = |version| result.written.contains(version) || writes_to(ranges, pending, version);
         for (place, before) in &result.reads {
             let is_same = self.source.get(Family::Meta, place, |now| Some(now) == before.as_deref())?;
             let record = before.as_deref().map(Record::decode).transpose()?;
             let is_due = record.and_then(|(record, _)| record.due_at()).is_some_and(|at| at <= self.now_ms);
-            if is_due || !is_same.unwrap_or(before.is_none()) {
+            let has_new_rows = record.and_then(|(record, _)| record.version).is_some_and(is_written);
+            if is_due || has_new_rows || !is_same.unwrap_or(before.is_none()) {
                 return Ok(false);
             }
         }
