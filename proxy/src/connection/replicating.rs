@@ -165,7 +165,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
         // A replica that is loading the file sends empty lines.
         self.heard = Instant::now();
         self.caller.mark_active();
-        self.socket.parse(&self.caller.limits().0, usize::MAX, requests)?;
+        while !self.socket.needs_input() {
+            self.socket.parse(&self.caller.limits().0, usize::MAX, requests)?;
+            self.acknowledge(requests);
+        }
+        requests.clear();
+        Ok(())
+    }
+
+    fn acknowledge(&self, requests: &Requests) {
         for index in 0..requests.len() {
             if let [name, option, offset, ..] = requests.args(index).collect::<Vec<_>>()[..]
                 && arg::is(name, "replconf")
@@ -176,8 +184,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
                 replica.acknowledge(offset);
             }
         }
-        requests.clear();
-        Ok(())
     }
 
     fn keep_alive(&mut self) -> Result<(), Closed> {

@@ -45,7 +45,7 @@ impl Connection<Stream> {
             self.caller.check_certificate(&self.socket.stream).await?;
             let (limits, most) = self.caller.limits();
             let parsed = self.socket.parse(&limits, most, &mut requests);
-            let (has_requests, is_full) = (!requests.is_empty(), requests.len() == most);
+            let has_requests = !requests.is_empty();
             self.receive(&requests)?;
             self.caller.refresh_user().await?;
             if has_requests {
@@ -67,8 +67,7 @@ impl Connection<Stream> {
                 self.socket.release_input();
                 self.socket.count_output(&self.caller).await?;
             }
-            let has_more = self.socket.take_has_more() || is_full;
-            if !(has_requests && has_more) {
+            if self.socket.needs_input() {
                 self.socket.wait(&self.caller).await?;
             }
         }

@@ -153,6 +153,8 @@ pub struct RequestParser {
     at: usize,
     /// How many bytes behind `at` are known not to end the line.
     scanned: usize,
+    /// How many bytes at the front of the buffer are known to hold no complete command.
+    incomplete: usize,
     /// Arguments of the unfinished command that are still to come; 0 before its header.
     left: usize,
     /// The length of the argument that comes next, once it is announced.
@@ -225,7 +227,12 @@ impl RequestParser {
         self.buffer.len() - self.at
     }
 
-    /// Room for more of them.
+    /// Whether [`Self::parse`] can make no progress without more input. Only then may a caller wait for input.
+    pub fn needs_input(&self) -> bool {
+        self.buffer.len() == self.incomplete
+    }
+
+    /// Room for more input.
     pub fn free(&self) -> usize {
         self.buffer.capacity() - self.buffer.len()
     }
@@ -241,7 +248,7 @@ impl RequestParser {
     }
 
     /// Moves the complete commands at the front of the buffer, at most `most`, into `out`. On an error `out` holds
-    /// the commands before it.
+    /// the commands before it. It may stop before `most`: see [`Self::needs_input`].
     pub fn parse(
         &mut self,
         limits: &RequestLimits,
@@ -249,13 +256,17 @@ impl RequestParser {
         out: &mut Requests,
     ) -> Result<(), ProtocolError> {
         out.clear();
+        self.incomplete = 0;
         let mut start = 0;
         let mut result = Ok(());
         while out.len() < most && out.args.len() < ARGS_PER_ROUND {
             match self.step(start, limits) {
                 Ok(Parsed::Command) => out.push(start, &self.args, self.arg_bytes),
                 Ok(Parsed::Nothing) => {}
-                Ok(Parsed::Partial) => break,
+                Ok(Parsed::Partial) => {
+                    self.incomplete = self.buffer.len() - start;
+                    break;
+                }
                 Err(error) => {
                     result = Err(error);
                     break;

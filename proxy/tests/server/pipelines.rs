@@ -165,3 +165,15 @@ async fn a_key_that_is_due_is_gone_for_reads_in_the_entry_and_behind_it() {
     client.ask("SET a 1\r\nGET l\r\n", "+OK\r\n$-1\r\n").await;
     assert_eq!(costs(&server).0, 2);
 }
+
+#[tokio::test]
+async fn every_command_is_answered_when_a_round_ends_at_its_argument_limit() {
+    let server = TestServer::start().await;
+    let mut client = server.client().await;
+    let exists = |args: usize| format!("*{args}\r\n{}{}", bulk("EXISTS"), bulk("k").repeat(args - 1));
+    for args in [65_535, 65_536, 65_537] {
+        client.ask(exists(args) + "PING\r\n", ":0\r\n+PONG\r\n").await;
+        client.ask(exists(args).repeat(2) + "PING\r\nPI", ":0\r\n:0\r\n+PONG\r\n").await;
+        client.ask("NG\r\n", "+PONG\r\n").await;
+    }
+}

@@ -29,12 +29,11 @@ fn parse<'a>(
                 assert_eq!(command, shared);
                 commands.push(command);
             }
-            let full = requests.len() == most;
             requests.clear();
             if result.is_err() {
                 return (commands, result);
             }
-            if !full {
+            if parser.needs_input() {
                 break;
             }
         }

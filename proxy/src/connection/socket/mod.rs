@@ -39,8 +39,6 @@ pub(crate) struct Socket<S> {
     output: Output,
     sending: Sending,
     pub(super) seat: Seat,
-    /// Input has arrived while a command waited, and is not parsed yet.
-    has_more: bool,
     /// The memory of the requests that are running.
     running: Option<Running>,
     /// The size of the output at which memory is counted again.
@@ -63,7 +61,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             output: Output::default(),
             sending: Sending::default(),
             seat: Seat::new(slot),
-            has_more: false,
             running: None,
             count_at: 0,
             written: Written::default(),
@@ -85,9 +82,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         self.parser.rest();
     }
 
-    /// Whether input has arrived while a command waited, since the last call.
-    pub(super) fn take_has_more(&mut self) -> bool {
-        std::mem::take(&mut self.has_more)
+    /// Whether every complete request that has arrived is parsed.
+    pub(super) fn needs_input(&self) -> bool {
+        self.parser.needs_input()
     }
 
     /// Notes that these requests are about to run.

@@ -82,12 +82,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             Some(look) => timeout_at(look.into(), wait).await.unwrap_or(Ok(Event::Asked))?,
             None => wait.await?,
         };
-        match event {
-            Event::End => return Err(Closed::ByClient),
-            Event::Input => self.has_more = true,
-            Event::Sent | Event::Asked => {}
-        }
-        Ok(())
+        if event == Event::End { Err(Closed::ByClient) } else { Ok(()) }
     }
 
     /// Sends until at most `unsent` bytes are left.
