@@ -177,11 +177,6 @@ impl Offered {
         self.versions.retain(|left| !versions.contains(left));
     }
 
-    /// Takes the offer back: what is staged is about to be removed.
-    pub(crate) fn withdraw(&mut self) {
-        self.arguments.clear();
-    }
-
     /// The versions that are still staged.
     pub(crate) fn left(&self) -> &[u64] {
         &self.versions

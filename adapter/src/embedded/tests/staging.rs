@@ -179,3 +179,20 @@ fn nothing_is_left_of_an_upload_that_was_given_up_or_of_a_process_that_has_died(
     upload(&adapter, 2, &set);
     assert_eq!(get(&adapter, b"k").unwrap(), value(4 * MIB, 4));
 }
+
+#[test]
+fn a_staged_value_survives_a_flush_by_an_earlier_entry_of_its_run() {
+    for flush in ["FLUSHALL", "FLUSHDB"] {
+        let dir = tempfile::tempdir().unwrap();
+        let adapter = open(dir.path());
+        let value = value(3 * MIB, 5);
+        let set = commands(&[&[b"SET", b"k", &value]]);
+        let assembly = arrive(&adapter, UPLOAD, &set, set.bytes().len());
+        let last = Batch::last(1, 2, 1, UPLOAD, set.bytes().len() as u64);
+        let batches =
+            vec![Batch::new(1, 1, [&commands(&[&[flush.as_bytes()]])]), assembly.finish(&last).unwrap()];
+        wait(adapter.apply(Run { batches, position: position(2) })).unwrap();
+        assert!(get(&adapter, b"k").unwrap() == value, "{flush}");
+        assert_eq!(chunks(&adapter), value.len() / 8192, "{flush}");
+    }
+}

@@ -286,6 +286,10 @@ impl<'s> Overlay<'s> {
 
     /// The version of an argument that is staged. From the commit on it is content like any other.
     pub(crate) fn take_offered(&mut self, argument: &[u8]) -> Option<u64> {
+        // The commit of a run that has removed everything also removes what is staged.
+        if self.cleared {
+            return None;
+        }
         let version = self.offered.take(argument)?;
         self.set(Family::State, STAGED_KEY, Some(self.offered.encode_left()), false);
         Some(version)

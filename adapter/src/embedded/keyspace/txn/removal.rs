@@ -113,7 +113,6 @@ impl Overlay<'_> {
 
     /// Removes everything; what was spilled goes with the rest, in the commit.
     pub(crate) fn clear(&mut self) {
-        self.offered.withdraw();
         let removed = Removed {
             pending: std::mem::take(&mut self.pending),
             ranges: std::mem::take(&mut self.ranges),
