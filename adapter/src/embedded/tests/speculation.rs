@@ -216,3 +216,11 @@ fn commands_on_little_data_are_not_long() {
         assert!(!node.adapter.is_long(&commands(short)), "{short}");
     }
 }
+
+#[test]
+fn a_copy_of_a_list_has_no_rows_of_elements_that_were_just_trimmed() {
+    let mut node = Node::new("RPUSH k e#");
+    assert_eq!(node.rows(), MANY);
+    node.run("LTRIM k 1000 3999; COPY k to; DEL k");
+    assert_eq!(node.rows(), 3000);
+}

@@ -3,10 +3,11 @@
 use rocksdb::WriteBatch;
 
 use super::Overlay;
-use crate::embedded::db::schema::{Record, record_key, split_record_key, version_range};
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::schema::{Record, place_key, record_key, split_record_key, version_range};
 use crate::embedded::keyspace::reader::Reader;
 use crate::error::Outcome;
-use crate::keyspace::{Direction, Flow};
+use crate::keyspace::{Direction, Flow, Kind};
 
 /// The size of one write, bytes.
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
@@ -18,8 +19,15 @@ impl Overlay<'_> {
         self.may_spill()?;
         (self.unspilled_from, self.has_spilled) = (self.state.next_version, true);
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_BYTES);
+        let rows = match record.kind {
+            // Trimmed elements stay visible to a scan until their range deletion reaches RocksDB.
+            Kind::List => {
+                KeyRange::new(place_key(from, record.head), place_key(from, record.head + record.len))
+            }
+            _ => version_range(from),
+        };
         for &family in record.families() {
-            let _ = self.scan(family, &version_range(from), Direction::Forward, &mut |key, value| {
+            let _ = self.scan(family, &rows, Direction::Forward, &mut |key, value| {
                 self.store.put(&mut batch, family, &record_key(to, split_record_key(key)?), value)?;
                 if batch.size_in_bytes() >= BATCH_BYTES {
                     self.may_spill()?;
