@@ -16,6 +16,8 @@ use crate::keyspace::{Keyspace, KeyspaceMut};
 
 /// The cluster version from which `FCALL` ignores the case of a function name.
 const WITH_CASELESS_FUNCTIONS: u16 = 4;
+/// The cluster version from which the reads of an abandoned attempt do not count against the [`ReadRoom`].
+const WITH_UNCOUNTED_ATTEMPTS: u16 = 6;
 
 const TOO_MANY_KEYS: Stop = Stop::text("ERR Number of keys can't be greater than number of args");
 const NEGATIVE_KEYS: Stop = Stop::text("ERR Number of keys can't be negative");
@@ -216,7 +218,12 @@ impl Runs {
         }
         let is_read_only = says_no_writes == Some(true);
         let database = data.view().selected();
+        let room_before = room.0;
         let mut attempt = |size| {
+            // How far the first attempt gets depends on what this node's interpreter has run before.
+            if terms.version >= WITH_UNCOUNTED_ATTEMPTS {
+                room.0 = room_before;
+            }
             data.view().select(database);
             mark(data);
             let mut commands = Commands::new(data, room, terms.clone(), is_read_only, seed);

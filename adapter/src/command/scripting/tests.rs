@@ -383,3 +383,16 @@ fn a_script_of_an_earlier_cluster_version_reads_what_it_has_read_then() {
         assert!(run(" 4 0 0", &source).is_ok(), "{line}");
     }
 }
+
+#[test]
+fn the_reads_of_an_abandoned_attempt_do_not_count_from_version_6() {
+    let source = "local read = redis.call('GET', 'k') return #string.rep(read, 4000)";
+    for (version, fits) in [(5, false), (6, true)] {
+        let mut keyspace = keyspace();
+        call(&mut keyspace, &["SET", "k", &"x".repeat(1000)]).unwrap();
+        let terms = Terms { version, ..Terms::default() }.encode();
+        let args: [&[u8]; 5] = [b"raft.script", &terms, b"EVAL", source.as_bytes(), b"0"];
+        let reply = run_in_entry(&mut keyspace, Some(0), &args, 5, &mut ReadRoom(1900));
+        assert_eq!(matches!(reply, Ok(Reply::Integer(4_000_000))), fits, "{version}: {reply:?}");
+    }
+}
