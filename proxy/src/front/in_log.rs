@@ -6,7 +6,7 @@ use adapter::command::scripting::calls::origin_of;
 use adapter::command::scripting::{self, SCRIPT, Terms};
 use adapter::command::{self, Flags, Group, InnerCall, Spec, acl, once};
 use adapter::error::Outcome;
-use adapter::{CommandBuffer, Stop};
+use adapter::{CommandBuffer, Stop, StorageError};
 use bytes::Bytes;
 
 use super::EXEC_WITHOUT_MULTI;
@@ -159,6 +159,23 @@ pub(crate) fn prefix(user: &Who, checks: bool, author: Option<Author>) -> Vec<By
     let of_one = |user| if checks { acl::prefix_to_check(user) } else { acl::prefix(user) };
     let of_user = user.iter().flat_map(|user| of_one(user));
     of_user.chain(author.into_iter().flat_map(Author::prefix)).collect()
+}
+
+/// Gives this node's limits to the read-only scripts of a transaction whose reply every node stores. Each node would
+/// otherwise run them under its own limits.
+pub(crate) fn with_script_limits(
+    shared: &Shared,
+    caller: &Client,
+    commands: &CommandBuffer,
+) -> Result<CommandBuffer, StorageError> {
+    let (mut limited, mut commands, mut args) = (CommandBuffer::default(), commands.commands(), Vec::new());
+    while commands.next_into(&mut args)? {
+        let is_script = command::resolve(&args).is_ok_and(|spec| scripting::is_reading_run(spec.name));
+        // The scripts of a restricted user have their limits already.
+        let script = is_script.then(|| (0, terms(shared, caller, &None).encode()));
+        InLog { database: commands.database(), script, ..InLog::default() }.push(&mut limited, &args);
+    }
+    Ok(limited)
 }
 
 /// What a script may use that begins now.

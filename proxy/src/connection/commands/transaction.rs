@@ -23,7 +23,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::connection::Connection;
 use crate::connection::closed::Closed;
 use crate::front::databases;
-use crate::front::in_log::{InLog, script_reads_by_log};
+use crate::front::in_log::{InLog, script_reads_by_log, with_script_limits};
 use crate::resp::errors::RespError;
 use crate::resp::lookup::{Found, named};
 use crate::session::transaction::{Queued, Transaction, says_what_is_tracked};
@@ -305,6 +305,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         watched: &BTreeMap<DatabaseKey, u64>,
         once: &[Bytes],
     ) -> Result<Option<Vec<Reply>>, Reply> {
+        if !once.is_empty() {
+            let limited = with_script_limits(&self.caller.shared, &self.caller.client, &transaction.data);
+            transaction.data = limited.map_err(unreadable)?;
+        }
         let data = transaction.take_signed(&self.caller.session.user).map_err(unreadable)?;
         if watched.is_empty() && once.is_empty() {
             return self.store.propose(&mut self.caller, data, None).await.map(Some);
