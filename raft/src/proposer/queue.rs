@@ -125,16 +125,19 @@ impl Queue {
     /// [`Queue::look_again`]; and `until` says when they do so by themselves.
     pub(super) async fn has(&self, bytes: impl Fn() -> usize, until: impl Fn() -> Option<Instant>) {
         loop {
-            {
+            let wanted = {
                 let mut waiting = self.lock();
                 waiting.wanted = bytes();
                 if waiting.is_enough() {
                     return;
                 }
-            }
+                waiting.wanted
+            };
             match until() {
                 // Whether it is time or something has changed: it is looked at again.
                 Some(until) => drop(timeout_at(until, self.changed.notified()).await),
+                // The time has passed since `bytes` was asked, and no notification follows.
+                None if bytes() < wanted => {}
                 None => self.changed.notified().await,
             }
         }
@@ -183,5 +186,22 @@ impl Queue {
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Waiting> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn a_minimum_size_that_expires_before_its_timer_is_set_holds_up_nothing() {
+        let (queue, minimum) = (Queue::default(), Cell::new(1000));
+        let waiting = pin!(queue.has(|| minimum.take(), || None));
+        assert!(waiting.poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert_eq!(queue.lock().wanted, 0);
     }
 }
