@@ -63,12 +63,14 @@ impl<S: Read + Write> Client<S> {
     }
 
     fn try_receive(&mut self) -> std::io::Result<Frame> {
-        let mut buffer = vec![0; 64 * 1024];
+        let mut buffer = Vec::new();
         loop {
             if let Some((frame, used)) = decode(&self.received) {
                 self.received.drain(..used);
                 return Ok(frame);
             }
+            // A partial reply is decoded again after each read, so reads grow with it.
+            buffer.resize(self.received.len().clamp(64 << 10, 4 << 20), 0);
             let count = self.stream.read(&mut buffer)?;
             if count == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());

@@ -9,13 +9,17 @@
 //! | [`storage`] | an adapter that is called like a server |
 //! | [`compare`] | which replies are equal |
 //! | [`content`] | all that a database holds |
+//! | [`template`] | a notation for large calls |
+//! | [`mirror`] | a client that sends the same pipelines to a node and to Redis |
 
 pub mod compare;
 pub mod content;
 pub mod grammar;
+pub mod mirror;
 pub mod resp;
 pub mod server;
 pub mod storage;
+pub mod template;
 pub mod words;
 
 /// A call: the command's name and its arguments.

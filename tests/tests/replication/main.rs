@@ -25,5 +25,7 @@ mod running_digest;
 mod slow_reads;
 mod stand_in;
 mod stored;
+mod thresholds;
+mod unequal;
 mod upgrading;
 mod work;
