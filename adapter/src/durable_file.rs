@@ -1,7 +1,7 @@
 //! Small files that are either the old or the new one after a crash, and survive it.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
@@ -32,6 +32,21 @@ pub fn unfinished(path: &Path) -> PathBuf {
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     std::fs::rename(from, to)?;
     to.parent().map_or(Ok(()), sync_directory)
+}
+
+/// Durably creates a directory and its missing ancestors.
+pub fn create_directory(path: &Path) -> io::Result<()> {
+    let Some(parent) = path.parent() else { return Ok(()) };
+    if !path.exists() {
+        create_directory(parent)?;
+    }
+    std::fs::create_dir_all(path)?;
+    // An existing directory is synced too: the process that created it may have crashed at this point.
+    sync_directory(parent).or_else(|error| match error.kind() {
+        // The parent of a data directory may be unreadable, or on a read-only image.
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::InvalidInput => Ok(()),
+        _ => Err(error),
+    })
 }
 
 /// Makes the names in a directory durable.

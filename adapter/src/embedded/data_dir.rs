@@ -28,9 +28,11 @@ impl DataDir {
     /// none.
     pub(crate) fn open(dir: &Path, setup: Setup) -> Result<(Self, Generation), OpenError> {
         let root = dir.to_owned();
-        fs::create_dir_all(&root).map_err(OpenError::io(&root))?;
+        durable_file::create_directory(&root).map_err(OpenError::io(&root))?;
         let data_dir = Self { _lock: lock(&root)?, root, setup };
         let current = data_dir.current()?;
+        // After a crash, `CURRENT` may not be durable yet, and the generation that it replaced is about to be removed.
+        data_dir.sync_root()?;
         data_dir.remove_leftovers(current)?;
         if current > 0 {
             let store = Store::open(&data_dir.path(current), &data_dir.setup);

@@ -57,7 +57,7 @@ impl Pending {
         if !is_founding || self.initial.is_empty() {
             return self.remove(INITIAL);
         }
-        fs::create_dir_all(&self.directory)?;
+        durable_file::create_directory(&self.directory)?;
         durable_file::write(&self.directory.join(INITIAL), b"")
     }
 

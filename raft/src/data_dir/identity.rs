@@ -247,14 +247,11 @@ pub(crate) fn replace(directory: &Path, identity: Identity) -> Result<Identity, 
         let path = path.to_owned();
         move |source| IdentityError::Io { what, path, source }
     };
-    std::fs::create_dir_all(directory).map_err(failed("created", directory))?;
+    durable_file::create_directory(directory).map_err(failed("created", directory))?;
     let identity = Identity { version: VERSION, ..identity };
     let path = directory.join(FILE);
     let text = render(&identity).map_err(io::Error::other).map_err(failed("written", &path))?;
     durable_file::write(&path, text.as_bytes()).map_err(failed("written", &path))?;
-    // The directory itself may be new.
-    let parent = directory.parent().unwrap_or(directory);
-    durable_file::sync_directory(parent).map_err(failed("written", parent))?;
     Ok(identity)
 }
 

@@ -141,7 +141,7 @@ impl Restore {
             let path = path.to_owned();
             move |source| RestoreError::Io { path, source }
         };
-        fs::create_dir_all(directory).map_err(failed(directory))?;
+        durable_file::create_directory(directory).map_err(failed(directory))?;
         let entries = fs::read_dir(directory).map_err(failed(directory))?;
         let entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(failed(directory))?;
         let marker = directory.join(RESTORING);
@@ -160,8 +160,7 @@ impl Restore {
             removed.map_err(failed(&path))?;
         }
         let text = b"A backup is being restored to this directory.\n";
-        durable_file::write(&marker, text).map_err(failed(&marker))?;
-        directory.parent().map_or(Ok(()), durable_file::sync_directory).map_err(failed(directory))
+        durable_file::write(&marker, text).map_err(failed(&marker))
     }
 }
 

@@ -175,7 +175,7 @@ pub(crate) fn write(directory: &Path, how: &How) -> Result<(), StartError> {
         How::Discovered(members) => format!("{DISCOVERED}\n{}", lines(members)),
         How::Configured(_) | How::Joining | How::Known => return Ok(()),
     };
-    std::fs::create_dir_all(directory).map_err(|error| failed(directory, &error))?;
+    durable_file::create_directory(directory).map_err(|error| failed(directory, &error))?;
     let path = directory.join(FILE);
     durable_file::write(&path, text.as_bytes()).map_err(|error| failed(&path, &error))
 }

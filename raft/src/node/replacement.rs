@@ -141,7 +141,7 @@ pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), St
     if !marker.exists() {
         durable_file::write(&marker, b"").map_err(io_error())?;
     }
-    fs::create_dir_all(to).map_err(io_error())?;
+    durable_file::create_directory(to).map_err(io_error())?;
     for name in MEMBER_FILES.iter().chain(more).filter(|name| data_dir.join(name).exists()) {
         durable_file::rename(&data_dir.join(name), &to.join(name)).map_err(io_error())?;
         durable_file::sync_directory(data_dir).map_err(io_error())?;
@@ -152,7 +152,7 @@ pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), St
 /// Makes a vacant data directory that of the new member.
 pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
     let (id, data_dir) = (joined.id, &config.node.data_dir);
-    fs::create_dir_all(data_dir).map_err(failed(data_dir))?;
+    durable_file::create_directory(data_dir).map_err(failed(data_dir))?;
     durable_file::write(&data_dir.join(FILE), format!("{}\n", config.own_id()).as_bytes())
         .map_err(failed(data_dir))?;
     let enrollment = enrollment::enroll(config, joined)?;
