@@ -79,8 +79,9 @@ pub(crate) fn meta(mark: &Mark) -> Meta {
 impl Files {
     /// Opens or creates the directory, finds the newest snapshot and removes everything else.
     pub(crate) fn open(directory: PathBuf) -> io::Result<Self> {
-        std::fs::create_dir_all(&directory)?;
-        directory.parent().map_or(Ok(()), durable_file::sync_directory)?;
+        durable_file::create_directory(&directory)?;
+        // After a crash, the newest snapshot's name may not be durable yet, and the log is purged on the strength of it.
+        durable_file::sync_directory(&directory)?;
         let mut current: Option<(Meta, PathBuf)> = None;
         for path in list(&directory)? {
             let Some(description) = description(&path) else { continue };
@@ -190,10 +191,10 @@ pub(super) fn scratch(directory: &Path) -> SnapshotFile {
     SnapshotFile { path: durable_file::unfinished(&path), temporary: true }
 }
 
-/// Renames a snapshot for removal, so that a half-removed checkpoint is never taken for a whole one.
+/// Durably renames a snapshot for removal, so that a half-removed checkpoint is never taken for a whole one.
 fn retire(path: &Path) -> io::Result<SnapshotFile> {
     let retired = scratch(path.parent().unwrap_or(path));
-    std::fs::rename(path, &retired.path)?;
+    durable_file::rename(path, &retired.path)?;
     Ok(retired)
 }
 
