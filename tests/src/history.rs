@@ -131,7 +131,7 @@ fn send(connection: &mut Connection, key: u64, value: &str) -> RedisResult<i64> 
 /// `CLUSTERDOWN` and `BUSY` promise that nothing was done; everything else that is not a reply is unknown.
 pub(crate) fn outcome_of(error: &RedisError) -> Outcome {
     match error.code() {
-        Some("CLUSTERDOWN" | "BUSY" | "NOCLUSTER") => Outcome::NotDone,
+        Some("CLUSTERDOWN" | "BUSY" | "NOCLUSTER" | "LOADING") => Outcome::NotDone,
         Some("TIMEOUT") => Outcome::Unknown,
         _ if error.is_io_error() || error.is_connection_dropped() => Outcome::Unknown,
         _ => panic!("a writer was told {error}"),

@@ -14,6 +14,7 @@
 //! | [`http`] | an HTTP client that does nothing by itself |
 //! | [`kiwi`] | a Kiwi process: the stand-in, or a real one |
 //! | [`link`] | a TCP link to a node that can be slow |
+//! | [`long_form`] | the duration of tests under `make prove` |
 //! | [`netns`] | a network in which packets are lost in one direction |
 //! | [`ports`] | free ports |
 //! | [`power`] | power cuts: nodes that lose what they had not put on disk |
@@ -41,6 +42,7 @@ pub mod http;
 pub mod kiwi;
 pub mod ledger;
 pub mod link;
+pub mod long_form;
 pub mod netns;
 pub mod node;
 pub mod ports;

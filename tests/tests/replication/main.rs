@@ -19,6 +19,7 @@ mod losses;
 mod lost_data;
 mod membership;
 mod migration;
+mod overload;
 mod partial_faults;
 mod power;
 mod running_digest;

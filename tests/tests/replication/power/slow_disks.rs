@@ -1,4 +1,4 @@
-//! Disks of three real nodes under load: what was not synced is gone after a power cut, and one hangs.
+//! Leaders whose disk is slow or hangs.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::history::Writers;
-use tests::power;
+use tests::power::{Loss, Power};
 
 /// The leader's disk is slow, and that of one follower; the other one has each entry first. If that and the leader were
 /// taken for a majority, the entry would be gone with the power: the slow ones elect one of them.
@@ -16,11 +16,11 @@ const LEADER: usize = 0;
 #[test]
 fn no_acknowledged_write_is_lost_or_doubled_when_the_power_is_cut() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
-    power::prepare(&mut cluster, &DELAYS);
+    let mut power = Power::prepare(&mut cluster, &DELAYS);
     cluster.launch_all();
     cluster.leader();
     let writers = Writers::start(24, cluster.ports());
-    for round in 0..4 {
+    for _ in 0..4 {
         wait_for("the leader with the slow disk", || {
             let leader = cluster.leader();
             if leader != LEADER {
@@ -31,8 +31,7 @@ fn no_acknowledged_write_is_lost_or_doubled_when_the_power_is_cut() {
             leader == LEADER
         });
         writers.wait_for(100);
-        let lost = power::cut(&mut cluster, 0..3);
-        println!("round {round}: the nodes have lost {lost} bytes");
+        power.cut(&mut cluster, &[0, 1, 2], Loss::Everything);
         // The quick one comes back when the others have elected a leader.
         (0..2).for_each(|index| cluster.launch(index));
         cluster.leader();
@@ -48,17 +47,17 @@ fn no_acknowledged_write_is_lost_or_doubled_when_the_power_is_cut() {
 #[test]
 fn a_leader_whose_disk_hangs_is_replaced_and_takes_part_again_when_it_goes_on() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
-    power::prepare(&mut cluster, &[Duration::ZERO; 3]);
+    let power = Power::prepare(&mut cluster, &[Duration::ZERO; 3]);
     cluster.launch_all();
     let leader = cluster.leader();
     let writers = Writers::start(12, cluster.ports());
     writers.wait_for(200);
-    power::hang(&cluster, leader, true);
+    power.hang(leader, true);
     // More than were under way.
     let gap = writers.wait_for(100);
     println!("writes again after {gap:?}");
     assert!(gap < Duration::from_secs(5), "the cluster took {gap:?} to answer writes again");
-    power::hang(&cluster, leader, false);
+    power.hang(leader, false);
     writers.wait_for(200);
     let history = writers.finish();
     history.check(&mut cluster.connect(leader));

@@ -1,0 +1,137 @@
+//! Ten times the sustainable write rate: memory stays within its limits, snapshots keep up, and there is no election.
+
+mod load;
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use tests::ask::{ask, wait_for};
+use tests::cluster::Cluster;
+use tests::disk_fault::{Disk, DiskFault};
+use tests::engine::Engine;
+use tests::{long_form, process};
+
+use self::load::{Load, Pace};
+
+const MIB: u64 = 1 << 20;
+const CACHE_MEMORY: u64 = 320 * MIB;
+const CLIENT_MEMORY: u64 = 64 * MIB;
+const INFLIGHT_BYTES: u64 = 32 * MIB;
+const SNAPSHOT_LOG_BYTES: u64 = 8 * MIB;
+const FOLLOWER_LOG_BYTES: u64 = 48 * MIB;
+/// The bound of docs/sizing.md.
+const MAX_RESIDENT: u64 = CACHE_MEMORY + 2 * CLIENT_MEMORY + INFLIGHT_BYTES;
+
+const OVERLOAD_FACTOR: f64 = 10.0;
+const CONNECTIONS: usize = 240;
+const TESTS: u32 = 4;
+const SHORT_FORM: Duration = Duration::from_secs(5);
+const SLOW_WRITE: Duration = Duration::from_millis(100);
+
+fn start() -> (Cluster, Vec<Disk>) {
+    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
+    for (name, bytes) in [
+        ("node.cache_memory", CACHE_MEMORY),
+        ("limits.max_client_memory", CLIENT_MEMORY),
+        ("limits.max_inflight_bytes", INFLIGHT_BYTES),
+        ("raft.snapshot_log_bytes", SNAPSHOT_LOG_BYTES),
+        ("raft.follower_log_bytes", FOLLOWER_LOG_BYTES),
+    ] {
+        cluster.nodes.iter_mut().for_each(|node| node.set(name, &bytes.to_string()));
+    }
+    let disks = Disk::give_all(&mut cluster);
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    (cluster, disks)
+}
+
+/// Writes per second of clients that wait for their replies.
+fn sustainable_rate(cluster: &Cluster, value_bytes: usize) -> f64 {
+    let load = Load::start(&cluster.ports(), 12, value_bytes, Pace::ClosedLoop);
+    let start = Instant::now();
+    sleep((long_form::share(TESTS) / 10).max(Duration::from_secs(2)));
+    wait_for("acknowledged writes", || load.counts.acknowledged.load(Relaxed) >= 20);
+    load.counts.acknowledged.load(Relaxed) as f64 / start.elapsed().as_secs_f64()
+}
+
+/// Checks the term and the peak memory of every node, and returns the peaks in MiB.
+fn assert_stable(cluster: &Cluster, term: u64) -> [u64; 3] {
+    [0, 1, 2].map(|node| {
+        let peak = process::memory(cluster.pid(node), "VmHWM").unwrap();
+        assert!(peak <= MAX_RESIDENT, "node {} has used {} MiB", node + 1, peak / MIB);
+        assert_eq!(metric(cluster, node, "term"), term, "node {} has seen an election", node + 1);
+        peak / MIB
+    })
+}
+
+/// Read over HTTP, because an overloaded node may evict any RESP client.
+fn metric(cluster: &Cluster, node: usize, name: &str) -> u64 {
+    let (metrics, prefix) =
+        (tests::http::get(cluster.http(node), "/metrics").body, format!("raft_proxy_{name} "));
+    metrics.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
+}
+
+/// Waits until these nodes have purged all entries that they hold now.
+fn wait_for_log_turnover(cluster: &Cluster, nodes: &[usize], term: u64) {
+    let ends: Vec<u64> = nodes.iter().map(|node| metric(cluster, *node, "log_last_index")).collect();
+    wait_for("snapshots to keep up with the log", || {
+        sleep(Duration::from_millis(250));
+        assert_stable(cluster, term);
+        nodes.iter().zip(&ends).all(|(node, end)| metric(cluster, *node, "log_purged_index") > *end)
+    });
+}
+
+/// One follower writes slowly to the files whose path contains `slow_files`.
+fn overload(value_bytes: usize, slow_files: Option<&str>) {
+    let (cluster, disks) = start();
+    let rate = sustainable_rate(&cluster, value_bytes);
+    let leader = cluster.leader();
+    let (term, follower) = (cluster.status(leader).unwrap().term, (leader + 1) % 3);
+    let mut healthy = vec![leader, (leader + 2) % 3];
+    match slow_files {
+        Some(pattern) => disks[follower].inject(DiskFault::Slow(SLOW_WRITE), pattern),
+        None => healthy.push(follower),
+    }
+
+    let load =
+        Load::start(&cluster.ports(), CONNECTIONS, value_bytes, Pace::OpenLoop(rate * OVERLOAD_FACTOR));
+    let start = Instant::now();
+    println!("node {} leads; {rate:.0} writes/s are sustainable", leader + 1);
+    long_form::repeat(long_form::share(TESTS).max(SHORT_FORM), || {
+        wait_for_log_turnover(&cluster, &healthy, term);
+        println!("{:.1?}: {:?} MiB, {:?}", start.elapsed(), assert_stable(&cluster, term), load.counts);
+    });
+    assert!(load.counts.acknowledged.load(Relaxed) > 0);
+    assert_eq!(load.counts.unexpected_replies.load(Relaxed), 0);
+    drop(load);
+
+    disks[follower].heal();
+    for node in 0..3 {
+        wait_for("a write", || ask::<()>(&mut cluster.connect(node), "SET recovered yes").is_ok());
+    }
+    cluster.settle();
+    cluster.assert_equal_digests();
+    println!("recovered at {:.1?}: {:?} MiB", start.elapsed(), assert_stable(&cluster, term));
+}
+
+#[test]
+fn a_cluster_is_stable_under_too_many_small_writes() {
+    overload(256, None);
+}
+
+#[test]
+fn a_cluster_is_stable_under_too_many_1_mb_writes() {
+    overload(1_000_000, None);
+}
+
+#[test]
+fn a_cluster_with_a_slow_follower_is_stable_under_too_many_1_mb_writes() {
+    overload(1_000_000, Some("/data/"));
+}
+
+/// This follower acknowledges entries much faster than it applies them.
+#[test]
+fn a_follower_with_a_slow_storage_is_stable_under_too_many_1_mb_writes() {
+    overload(1_000_000, Some("/data/data/"));
+}
