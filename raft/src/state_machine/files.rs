@@ -98,7 +98,9 @@ impl Files {
             }
         }
         let kept = current.as_ref().map(|(_, path)| path.as_path());
-        for path in list(&directory)?.iter().filter(|path| !kept.is_some_and(|kept| is_part(path, kept))) {
+        for path in
+            removal_order(&directory)?.iter().filter(|path| !kept.is_some_and(|kept| is_part(path, kept)))
+        {
             if path.is_file() {
                 std::fs::remove_file(path)?;
             } else if has_extension(path, &[CHECKPOINT, durable_file::UNFINISHED]) {
@@ -169,7 +171,7 @@ impl Files {
         let is_replaced =
             |other: &&PathBuf| has_extension(other, &[STREAM, META, CHECKPOINT]) && !is_part(other, &path);
         let replaced: io::Result<Vec<SnapshotFile>> =
-            list(&self.directory)?.iter().filter(is_replaced).map(|other| retire(other)).collect();
+            removal_order(&self.directory)?.iter().filter(is_replaced).map(|other| retire(other)).collect();
         // Removing gigabytes takes a while, so the lock is released first.
         drop(current);
         replaced.map(drop)
@@ -183,6 +185,13 @@ impl Files {
 /// The paths in a directory.
 pub(super) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
+}
+
+/// The paths in a directory with the descriptions last, so that a crash leaves no stream without its description.
+fn removal_order(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = list(directory)?;
+    paths.sort_by_key(|path| has_extension(path, &[META]));
+    Ok(paths)
 }
 
 /// An unused name in a directory. Whatever is put there is removed on drop, or at the next start.
