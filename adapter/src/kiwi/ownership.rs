@@ -130,6 +130,9 @@ pub(super) async fn read(client: &Client, state: &WorkerState) -> Result<Ownersh
     if is_adopted {
         return Ok(Ownership::HalfAdopted);
     }
+    // Another node's markers come first: a missing marker must not cause that node's Kiwi to be emptied.
+    let own = adopter_marker(state);
+    found.sort_by_key(|value| value.as_ref().is_none_or(|value| value.starts_with(&own)));
     for value in &found {
         let Some((owner, sequence)) = value.as_deref().and_then(|value| value.split_once(':')) else {
             return Ok(Ownership::Behind(format!("{} has lost some of this node's data", client.address())));

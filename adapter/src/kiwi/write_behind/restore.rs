@@ -17,6 +17,19 @@ pub(super) struct RestorePass {
     has_missed_values: bool,
 }
 
+/// Whether any value is only on Kiwi. Unlike a pass, this does not need a usable Kiwi.
+pub(super) fn has_evicted_values(store: &Store) -> Result<bool, StorageError> {
+    let mut next = Some(Vec::new());
+    while let Some(from) = next {
+        let page = store.remote_keys(&from)?;
+        if !page.strings.is_empty() || !page.contents.is_empty() {
+            return Ok(true);
+        }
+        next = page.next;
+    }
+    Ok(false)
+}
+
 impl Worker {
     /// Restores the values of some keys. Returns the rest of the work: passes repeat until one finds no pointer.
     pub(super) fn restore_some(

@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 use super::cooldown::Cooldowns;
 use super::error::FlushError;
 use super::flush::{Cooling, Session};
-use super::restore::RestorePass;
+use super::restore::{RestorePass, has_evicted_values};
 use super::{Control, InlineLimits};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::store::Store;
@@ -260,7 +260,7 @@ impl Worker {
     /// Records durably that Kiwi has lost data, until a snapshot is installed. A standalone node refills it instead.
     pub(super) fn record_loss(&self, store: &Store, reason: String) -> FlushError {
         let lost = store.worker_state().and_then(|state| {
-            let next = if self.is_standalone && state.extra.has_all_values {
+            let next = if self.is_standalone && (state.extra.has_all_values || !has_evicted_values(store)?) {
                 WorkerState { lost: false, refill: Some(Refill::default()), ..state.clone() }
             } else {
                 WorkerState { lost: true, ..state.clone() }
