@@ -1,6 +1,7 @@
 //! Power cuts drop or tear everything that was not synced. Nodes must restart without a repair, with every
 //! acknowledged write.
 
+mod kiwi_markers;
 mod phases;
 mod site;
 mod slow_disks;
@@ -27,8 +28,18 @@ fn rounds(round: impl Fn(Engine, u64)) {
     long_form::repeat(long_form::share(LONG_TESTS), || engine::on_each(|engine| round(engine, rng.random())));
 }
 
-fn cut_in_every_phase(engine: Engine, scope: Scope, seed: u64) {
-    let mut site = Site::prepare(&[engine; 3], scope, seed);
+/// The short form saves time by mixing the engines in one cluster.
+fn cluster_rounds(scope: Scope) {
+    if long_form::share(LONG_TESTS).is_zero() {
+        let engines: Vec<Engine> = engine::all().into_iter().cycle().take(3).collect();
+        cut_in_every_phase(&engines, scope, seed::seed().wrapping_add(scope as u64));
+    } else {
+        rounds(|engine, seed| cut_in_every_phase(&[engine; 3], scope, seed));
+    }
+}
+
+fn cut_in_every_phase(engines: &[Engine], scope: Scope, seed: u64) {
+    let mut site = Site::prepare(engines, scope, seed);
     let workload = Workload::start(&site.cluster);
     phases::start_with_old_formats(&mut site);
     for phase in [phases::conversion, phases::snapshot, phases::writes, phases::rotation, phases::install] {
@@ -41,12 +52,12 @@ fn cut_in_every_phase(engine: Engine, scope: Scope, seed: u64) {
 
 #[test]
 fn one_node_survives_a_cut_in_every_phase() {
-    rounds(|engine, seed| cut_in_every_phase(engine, Scope::OneNode, seed));
+    cluster_rounds(Scope::OneNode);
 }
 
 #[test]
 fn all_nodes_survive_a_simultaneous_cut_in_every_phase() {
-    rounds(|engine, seed| cut_in_every_phase(engine, Scope::AllNodes, seed));
+    cluster_rounds(Scope::AllNodes);
 }
 
 /// No peer can hide a loss here.
@@ -55,7 +66,7 @@ fn a_single_member_survives_cuts_from_its_first_start_on() {
     rounds(|engine, seed| {
         let mut site = Site::prepare(&[engine], Scope::AllNodes, seed);
         let workload = Workload::start(&site.cluster);
-        phases::startup(&mut site);
+        phases::formation(&mut site);
         for phase in [phases::writes, phases::rotation, phases::snapshot, phases::recovery] {
             workload.wait_for_progress();
             phase(&mut site);

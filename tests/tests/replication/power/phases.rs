@@ -23,6 +23,7 @@ const SNAPSHOT: Trigger = Trigger { first: "@(create|mkdir) data/snapshots/*", c
 const INSTALL: Trigger = Trigger { first: "create data/snapshots/incoming-*", counted: STORAGE, count: 200 };
 const CONVERSION: Trigger = Trigger { first: "create data/log/segment-*", counted: LOG, count: 20 };
 
+const FINALIZE: &str = "RAFT.CLUSTER VERSION FINALIZE";
 /// The last cluster version without segments, checkpoints and trees.
 const OLD_VERSION: u16 = 4;
 /// Enough for several steps of the conversion to a tree.
@@ -53,6 +54,13 @@ pub(super) fn startup(site: &mut Site) {
     site.cut_at_trigger(0);
 }
 
+/// A cut while the cluster forms. One before the founder has raised the cluster version leaves that to the operator.
+pub(super) fn formation(site: &mut Site) {
+    startup(site);
+    wait_for("finalization", || ask::<Value>(&mut site.cluster.connect(0), FINALIZE).is_ok());
+    site.cluster.wait_for_newest_version();
+}
+
 /// A cut while a node recovers from a cut, or from a crash, after which it reads data that is not durable yet.
 pub(super) fn recovery(site: &mut Site) {
     site.arm(0, WRITES);
@@ -80,8 +88,7 @@ pub(super) fn install(site: &mut Site) {
 
 pub(super) fn start_with_old_formats(site: &mut Site) {
     site.cluster.nodes.iter_mut().for_each(|node| node.speaks = Some(OLD_VERSION));
-    startup(site);
-    site.cluster.wait_for_newest_version();
+    formation(site);
     let members: Vec<(u32, u32)> = (0..MEMBERS).map(|member| (member, member)).collect();
     let add = || redis::cmd("ZADD").arg("converted").arg(&members).exec(&mut site.cluster.connect(0)).is_ok();
     wait_for("the sorted set", add);
@@ -107,7 +114,7 @@ fn finalize_until_trigger(site: &Site, node: usize) {
     let operator = thread::spawn(move || {
         loop {
             let mut client = Client::connect(port);
-            client.say("RAFT.CLUSTER VERSION FINALIZE");
+            client.say(FINALIZE);
             if stopped.recv_timeout(Duration::from_secs(2)) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
