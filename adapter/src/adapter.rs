@@ -13,7 +13,7 @@ use crate::events::Listeners;
 use crate::import_source::ImportSource;
 use crate::keyspace::{DatabaseKey, Lookups};
 use crate::position::{Applied, Digest, Position};
-use crate::snapshot::Origin;
+use crate::snapshot::{Origin, Slice, SliceStart};
 
 /// Committed entries, to be applied in order and as a whole.
 #[derive(Clone, Debug, Default)]
@@ -146,8 +146,9 @@ pub trait Adapter: Send + Sync + 'static {
 
     /// Applies a run and answers the replies, one list per batch. The position is stored atomically with the
     /// effects: after a crash, the data is that of some position, and [`Adapter::applied`] says which. The time
-    /// of a batch is the later of its own and that of the batch before. [`StorageError::Lost`] means that nothing of
-    /// the run was applied; any other error leaves the storage at an unknown place in it and is fatal to the caller.
+    /// of a batch is the later of its own and that of the batch before. [`StorageError::Lost`] and
+    /// [`StorageError::DiskFull`] mean that nothing of the run was applied. Any other error leaves the storage at an
+    /// unknown place in it, so that only [`Adapter::install`] may follow.
     async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError>;
 
     /// Those who wait to hear what the runs do.
@@ -248,6 +249,21 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
+    /// The corruption that the storage has met in its files since its content was last installed.
+    fn corruption(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether the storage has met a full disk, and cannot write to its files again yet.
+    fn is_out_of_space(&self) -> bool {
+        false
+    }
+
+    /// About how much disk space the changes will take that are only in memory so far.
+    fn unflushed_bytes(&self) -> u64 {
+        0
+    }
+
     /// Whether the storage can serve.
     fn health(&self) -> Health;
 
@@ -294,4 +310,9 @@ pub trait Snapshot: Send {
     /// Writes it as a snapshot stream; answers the digest of the content. Blocking: call it on a thread that may
     /// block.
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError>;
+
+    /// Reads the digests of the keys from `from` on, as [`Slice::of`] does. Blocking.
+    fn slice(self: Box<Self>, _from: SliceStart) -> Result<Slice, StorageError> {
+        Err(StorageError::Engine { what: "compare its content", reason: "it is not supported".to_owned() })
+    }
 }

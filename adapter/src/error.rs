@@ -1,10 +1,13 @@
 //! Why a command or a storage stopped.
 
 use std::borrow::Cow;
+use std::io;
 
 use script::Reply;
 
-/// A storage could not do what it was asked to. While applying, this stops the node: it must not guess.
+use crate::rocksdb_failure::{self, Cause};
+
+/// A storage could not do what it was asked to.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StorageError {
     /// The engine or the file system below it failed.
@@ -32,6 +35,9 @@ pub enum StorageError {
     /// A storage that is a process of its own has lost data that it had. It has to be given all of it again.
     #[error("the storage has lost data: {0}")]
     Lost(String),
+    /// The disk is full. What was asked for may work later.
+    #[error("the disk is full: {0}")]
+    DiskFull(String),
 }
 
 impl StorageError {
@@ -39,6 +45,29 @@ impl StorageError {
     pub fn engine<E: std::fmt::Display>(what: &'static str) -> impl FnOnce(E) -> Self {
         move |error| Self::Engine { what, reason: error.to_string() }
     }
+
+    /// The same for an I/O error. It keeps the kind of a storage error that has passed through a stream.
+    pub fn io(what: &'static str) -> impl FnOnce(io::Error) -> Self {
+        move |error| match error.downcast::<Self>() {
+            Ok(error) => error,
+            Err(error) if is_disk_full(&error) => Self::DiskFull(error.to_string()),
+            Err(error) => Self::engine(what)(error),
+        }
+    }
+
+    /// The same for an error of RocksDB.
+    pub(crate) fn rocksdb(what: &'static str) -> impl FnOnce(rocksdb::Error) -> Self {
+        move |error| match rocksdb_failure::cause(&error) {
+            Cause::Damaged => Self::Corrupt(error.into_string()),
+            Cause::DiskFull => Self::DiskFull(error.into_string()),
+            Cause::Locked | Cause::Other => Self::engine(what)(error),
+        }
+    }
+}
+
+/// Whether a write has failed because the disk, or a quota on it, is full.
+pub fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Why a command gave no ordinary reply.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 /// The storage layer, and what it is built on.
 const STORAGE: &[&str] = &[
     "batch",
+    "effect_hash",
     "effects.rs",
     "embedded/db",
     "embedded/keyspace",
@@ -16,7 +17,7 @@ const STORAGE: &[&str] = &[
     "embedded/sweep.rs",
     "embedded/upkeep.rs",
     "error.rs",
-    "events.rs",
+    "events",
     "keyspace",
     "memory/content.rs",
     "memory/keyspace.rs",

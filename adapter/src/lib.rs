@@ -15,6 +15,7 @@
 //! | [`batch`] | how commands travel: the body of a log entry |
 //! | [`events`] | what a storage tells while it applies the log |
 //! | [`effects`], [`export`] | changes as commands, and a snapshot as an RDB file, for stock Redis and Valkey |
+//! | [`effect_hash`] | a hash of what each batch has changed, to compare replicas by |
 //! | [`activity`] | how much it has done |
 //! | [`failpoint`] | where tests have a process stop |
 //! | [`import_source`] | data that a storage has which belongs to no cluster yet |
@@ -33,6 +34,7 @@ pub mod batch;
 pub mod clock;
 pub mod command;
 pub mod durable_file;
+pub mod effect_hash;
 pub mod effects;
 pub mod embedded;
 pub mod error;

@@ -24,6 +24,9 @@ fn sort(kind: rocksdb::ErrorKind, text: &str) -> Cause {
         Cause::DiskFull
     } else if says("lock file") || says("lock hold") {
         Cause::Locked
+    } else if says("IO error") && !says("No such file") {
+        // RocksDB also reports corruption if it cannot open a file, for example for lack of descriptors.
+        Cause::Other
     } else if kind == rocksdb::ErrorKind::Corruption
         || kind == rocksdb::ErrorKind::InvalidArgument && says("does not exist")
     {
@@ -48,6 +51,9 @@ mod tests {
         let lock = "IO error: While lock file: /d/LOCK: Resource temporarily unavailable";
         assert_eq!(sort(ErrorKind::IOError, lock), Cause::Locked);
         assert_eq!(sort(ErrorKind::Corruption, "Corruption: block checksum mismatch"), Cause::Damaged);
+        let unopened = "Corruption: IO error: While open a file: /d/000009.sst: Too many open files";
+        assert_eq!(sort(ErrorKind::Corruption, unopened), Cause::Other);
+        assert_eq!(sort(ErrorKind::IOError, "IO error: /Corruption: is damaged/1.sst"), Cause::Other);
         let missing = "Invalid argument: /d: does not exist (create_if_missing is false)";
         assert_eq!(sort(ErrorKind::InvalidArgument, missing), Cause::Damaged);
         assert_eq!(sort(ErrorKind::IOError, "IO error: /d: Permission denied"), Cause::Other);

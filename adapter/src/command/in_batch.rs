@@ -6,9 +6,10 @@
 
 use super::effects::recorded;
 use super::random::Chance;
-use super::{Handler, ReadRoom, Spec, resolve, run_resolved};
+use super::{Handler, ReadRoom, Spec, by, nested_call, resolve, run_resolved, scripting};
 use crate::Reply;
 use crate::batch::Batch;
+use crate::effect_hash::{BatchHash, Hashed};
 use crate::error::{Stop, StorageError};
 use crate::keyspace::{KeyspaceMut, Order};
 
@@ -39,6 +40,19 @@ pub fn run_batch(
     replies
 }
 
+/// As [`run_batch`], and hashes the effects if the run gathers hashes.
+pub(crate) fn apply_batch(
+    keyspace: &mut impl KeyspaceMut,
+    batch: &Batch,
+    keep_looking: impl Fn() -> bool,
+) -> Result<Vec<Reply>, StorageError> {
+    if keyspace.gathered().hashes.is_some() {
+        run_batch(&mut Hashed { inner: keyspace }, batch, keep_looking)
+    } else {
+        run_batch(keyspace, batch, keep_looking)
+    }
+}
+
 fn run_commands(
     keyspace: &mut dyn KeyspaceMut,
     batch: &Batch,
@@ -51,6 +65,7 @@ fn run_commands(
     keyspace.set_order(Order::at_version(batch.version()));
     keyspace.set_cluster_version(batch.version());
     let mut number = 0;
+    let mut hash = keyspace.gathered().hashes.is_some().then(BatchHash::default);
     while commands.next_into(&mut args)? {
         let seed = Chance::call_seed(batch.seed(), number);
         number += 1;
@@ -58,7 +73,11 @@ fn run_commands(
             Ok(spec) if batch.is_silent() && only_reads(spec) => continue,
             Ok(spec) => {
                 let room = if only_reads(spec) { &mut rooms.replies } else { &mut rooms.others };
-                run_resolved(keyspace, commands.database(), spec, &args, seed, room)
+                let reply = run_resolved(keyspace, commands.database(), spec, &args, seed, room);
+                if let Some(hash) = hash.as_mut().filter(|_| !only_reads(spec)) {
+                    hash.push(called_name(spec, &args), std::mem::take(&mut keyspace.gathered().hash));
+                }
+                reply
             }
             Err(stop) => Err(stop),
         };
@@ -69,7 +88,26 @@ fn run_commands(
             reply => replies.push(reply.unwrap_or_else(Reply::from)),
         }
     }
+    if let Some(hashes) = &mut keyspace.gathered().hashes {
+        hashes.extend(hash);
+    }
     Ok(replies)
+}
+
+/// The name of the command that the client has called, inside the internal ones that wrap it.
+fn called_name(spec: &Spec, args: &[&[u8]]) -> &'static str {
+    if !matches!(spec.handler, Handler::Nested(_)) {
+        return spec.name;
+    }
+    let inner = match by::called(args) {
+        inner if inner.len() < args.len() => inner,
+        [_, _terms, inner @ ..] if spec.name == scripting::SCRIPT => inner,
+        _ => match nested_call(spec, args) {
+            Ok(Some((_, inner))) => inner,
+            _ => return spec.name,
+        },
+    };
+    resolve(inner).map_or(spec.name, |spec| called_name(spec, inner))
 }
 
 /// Whether a command does nothing but answer.

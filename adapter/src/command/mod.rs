@@ -54,6 +54,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ptr;
 use std::sync::LazyLock;
 
+pub(crate) use in_batch::apply_batch;
 pub use in_batch::run_batch;
 pub use spec::{Flags, Group, Handler, Keys, Spec};
 

@@ -4,7 +4,6 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
@@ -20,7 +19,7 @@ use crate::command::{self, scripting};
 use crate::embedded::checkpoint;
 use crate::embedded::data_dir::{DataDir, Generation};
 use crate::embedded::db::store::{Log, Setup, Store};
-use crate::embedded::error::{OpenError, storage};
+use crate::embedded::error::{OpenError, storage, unless_disk_full};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::{Pace, View};
@@ -35,9 +34,9 @@ use crate::embedded::recount::Recounter;
 use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
 use crate::embedded::speculation::{self, Speculator};
-use crate::embedded::staging::Staging;
 use crate::embedded::sweep::{Sweeper, Turn, sweep_some};
 use crate::embedded::upkeep::{Host, Upkeep};
+use crate::embedded::writer::Writer;
 use crate::error::{Stop, StorageError};
 use crate::events::Listeners;
 use crate::failpoint;
@@ -66,19 +65,6 @@ pub struct EmbeddedAdapter {
     listeners: Listeners,
 }
 
-/// The state of the single writer.
-struct Writer {
-    data_dir: DataDir,
-    generation: u64,
-    /// Writes the sealed records while further runs are applied.
-    background_write: Option<JoinHandle<Result<(), StorageError>>>,
-    staging: Staging,
-    /// It writes under versions of `staging`, so it ends before they are dropped.
-    speculator: Option<Speculator>,
-    /// Time spent on runs since a flush was last requested.
-    applying: Duration,
-}
-
 /// The store and its writer, for the upkeep thread.
 struct Shared(Arc<ArcSwap<Store>>, Arc<Mutex<Writer>>);
 
@@ -90,49 +76,6 @@ impl Host for Shared {
     fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T {
         let _writer = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         work()
-    }
-}
-
-impl Writer {
-    /// Removes what was written ahead for an upload.
-    fn drop_staging(&mut self, store: &Store) -> Result<(), StorageError> {
-        self.speculator = None;
-        self.staging.drop_all(store)
-    }
-
-    /// The staging area of an upload.
-    fn staging_of(&mut self, upload: u64) -> &mut Staging {
-        if !self.staging.is_of(Some(upload)) {
-            self.speculator = None;
-        }
-        &mut self.staging
-    }
-
-    /// Waits until the sealed records are written.
-    fn finish_background_write(&mut self) -> Result<(), StorageError> {
-        let Some(thread) = self.background_write.take() else { return Ok(()) };
-        thread.join().unwrap_or_else(|_| {
-            Err(StorageError::Engine { what: "write records", reason: "its thread exited early".to_owned() })
-        })
-    }
-
-    /// Seals what is buffered and has another thread write it.
-    fn start_background_write(&mut self, store: &Arc<Store>) -> Result<(), StorageError> {
-        self.finish_background_write()?;
-        store.seal_records()?;
-        let store = Arc::clone(store);
-        let thread = thread::Builder::new().name("records".to_owned()).spawn(move || store.write_sealed());
-        self.background_write = Some(thread.map_err(StorageError::engine("start a thread"))?);
-        Ok(())
-    }
-}
-
-impl Drop for Writer {
-    fn drop(&mut self) {
-        // Before the directory is unlocked.
-        self.speculator = None;
-        // What could not be written is replayed from the log.
-        let _ = self.finish_background_write();
     }
 }
 
@@ -157,14 +100,7 @@ impl EmbeddedAdapter {
         let Generation { number, store } = generation;
         let following = storage(following::stored(&View::short(&store, 0, Pace::Unhurried)));
         store.set_following(following.map_err(OpenError::Storage)?);
-        let writer = Mutex::new(Writer {
-            data_dir,
-            generation: number,
-            background_write: None,
-            staging: Staging::default(),
-            speculator: None,
-            applying: Duration::ZERO,
-        });
+        let writer = Mutex::new(Writer::new(data_dir, number));
         let (store, writer) = (Arc::new(ArcSwap::from_pointee(store)), Arc::new(writer));
         let (sweeper, reclaimer) = (Sweeper::default(), Reclaimer::default());
         let upkeep =
@@ -194,6 +130,7 @@ impl EmbeddedAdapter {
     ) -> Result<Option<Vec<Vec<Reply>>>, StorageError> {
         let mut writer = self.lock_writer();
         let store = self.store.load_full();
+        writer.prepare_run(&store)?;
         let began = Instant::now();
         let mut txn = Txn::begin(&store, remote);
         txn.source.gathered = self.listeners.begin();
@@ -209,14 +146,16 @@ impl EmbeddedAdapter {
             }
             store.fetch_ahead(batch)?;
             let keep_looking = || remote.is_none_or(RemoteValues::keep_looking);
-            let answered = command::run_batch(&mut txn, batch, keep_looking)?;
+            let answered = command::apply_batch(&mut txn, batch, keep_looking);
+            let answered = answered.inspect_err(|_| writer.abandon(&store, txn.source.state.next_version))?;
             if remote.is_some_and(|remote| remote.has_missing() && !remote.keep_looking()) {
                 break;
             }
             replies.push(answered);
         }
+        let next_version = txn.source.state.next_version;
         if remote.is_some_and(RemoteValues::has_missing) {
-            txn.abandon()?;
+            txn.abandon().inspect_err(|_| writer.abandon(&store, next_version))?;
             return Ok(None);
         }
         failpoint::reached("apply-begun");
@@ -224,7 +163,7 @@ impl EmbeddedAdapter {
         let has_dropped = !txn.source.state.databases.dropped().is_empty();
         let (is_cleared, left) = (txn.source.is_cleared(), txn.source.offered.left().to_vec());
         let mut gathered = std::mem::take(&mut txn.source.gathered);
-        txn.commit(run.position.clone())?;
+        txn.commit(run.position.clone()).inspect_err(|_| writer.abandon(&store, next_version))?;
         self.listeners.tell_effects(&mut gathered, run.position.index);
         self.listeners.tell(&gathered);
         failpoint::reached("apply-committed");
@@ -242,7 +181,7 @@ impl EmbeddedAdapter {
             store.request_flush();
         }
         if store.should_seal() {
-            writer.start_background_write(&store)?;
+            unless_disk_full(writer.start_background_write(&store))?;
         }
         Ok(Some(replies))
     }
@@ -339,7 +278,10 @@ impl EmbeddedAdapter {
 
     pub(crate) fn install_stream(&self, stream: impl Read) -> Result<Applied, StorageError> {
         let mut writer = self.lock_writer();
-        let next = writer.data_dir.create_next(writer.generation).map_err(install_error)?;
+        let next = writer
+            .data_dir
+            .create_next(writer.generation)
+            .map_err(OpenError::during("install a snapshot"))?;
         let applied = match fill(&next.store, stream) {
             Ok(applied) => applied,
             Err(error) => {
@@ -353,10 +295,9 @@ impl EmbeddedAdapter {
             next.store.set_worker_state(&WorkerState { in_flight: true, lost: false, refill, ..before })?;
         }
         failpoint::reached("install-filled");
-        writer.data_dir.switch_to(next.number).map_err(install_error)?;
+        writer.data_dir.switch_to(next.number).map_err(OpenError::during("install a snapshot"))?;
         failpoint::reached("install-switched");
-        writer.generation = next.number;
-        (writer.speculator, writer.staging) = (None, Staging::default());
+        writer.switch_to(next.number);
         self.upkeep.serve(&next.store);
         let old = self.store.swap(Arc::new(next.store));
         old.remove_when_closed();
@@ -401,13 +342,6 @@ fn fill(store: &Store, stream: impl Read) -> Result<Applied, StorageError> {
     Ok(applied)
 }
 
-fn install_error(error: OpenError) -> StorageError {
-    match error {
-        OpenError::Storage(error) => error,
-        other => StorageError::Engine { what: "install a snapshot", reason: other.to_string() },
-    }
-}
-
 /// Runs `work` inline for a short run, which is cheaper than moving off the async worker thread.
 pub(crate) fn applying<T>(run: &Run, work: impl FnOnce() -> T) -> T {
     let commands = run.batches.iter().map(|batch| u64::from(batch.count())).sum::<u64>();
@@ -442,7 +376,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     async fn stage(&self, arrived: LongArgument<'_>) -> Result<(), StorageError> {
-        blocking(|| self.stage_argument(&arrived))
+        unless_disk_full(blocking(|| self.stage_argument(&arrived)))
     }
 
     fn is_long(&self, commands: &CommandBuffer) -> bool {
@@ -453,7 +387,8 @@ impl Adapter for EmbeddedAdapter {
         blocking(|| {
             let mut writer = self.lock_writer();
             let (staging, effects_limit) = (writer.staging_of(upload.upload), self.listeners.effects_limit());
-            let started = Speculator::start(self.store.load_full(), staging, &upload, effects_limit)?;
+            let started =
+                unless_disk_full(Speculator::start(self.store.load_full(), staging, &upload, effects_limit))?;
             let ended;
             (writer.speculator, ended) = started.unzip();
             Ok(ended)
@@ -536,12 +471,25 @@ impl Adapter for EmbeddedAdapter {
     fn health(&self) -> Health {
         let store = self.store.load();
         let bytes = store.content_bytes();
-        let errors = store.property("rocksdb.background-errors");
-        let detail = match errors {
-            0 => "embedded storage (RocksDB)".to_owned(),
-            _ => "embedded storage (RocksDB): a flush or a compaction failed; see its LOG and the free disk space"
-                .to_owned(),
+        // A full disk is no fault of the storage, which still serves reads.
+        let (ok, detail) = match unless_disk_full(store.check_background()) {
+            Ok(()) => (true, "embedded storage (RocksDB)".to_owned()),
+            Err(error) => {
+                (false, format!("embedded storage (RocksDB): a flush or a compaction failed: {error}"))
+            }
         };
-        Health { ok: errors == 0, detail, bytes }
+        Health { ok, detail, bytes }
+    }
+
+    fn is_out_of_space(&self) -> bool {
+        matches!(self.store.load().check_space(), Err(StorageError::DiskFull(_)))
+    }
+
+    fn unflushed_bytes(&self) -> u64 {
+        self.store.load().unflushed_bytes()
+    }
+
+    fn corruption(&self) -> Option<String> {
+        self.store.load().corruption()
     }
 }

@@ -13,6 +13,7 @@ use rocksdb::checkpoint::Checkpoint;
 
 use crate::adapter::Snapshot;
 use crate::embedded::db::store::{Access, Log, Setup, Store};
+use crate::embedded::error::OpenError;
 use crate::embedded::keyspace::view::View;
 use crate::embedded::snapshot::scan_content;
 use crate::error::StorageError;
@@ -37,7 +38,7 @@ pub(super) fn is_possible(store: &Store, directory: &Path) -> bool {
 pub(super) fn create(store: &Store, path: &Path) -> Result<Applied, StorageError> {
     Checkpoint::new(store.db())
         .and_then(|checkpoint| checkpoint.create_checkpoint_with_log_size(path, NEVER_FLUSH))
-        .map_err(StorageError::engine("create a checkpoint"))?;
+        .map_err(StorageError::rocksdb("create a checkpoint"))?;
     Ok(open_checkpoint(path)?.applied().clone())
 }
 
@@ -53,7 +54,7 @@ pub fn open_checkpoint(path: &Path) -> Result<Box<dyn Snapshot>, StorageError> {
     };
     let setup = Setup { storage, log: Log::Off, dirty_log: false };
     let store = Store::open_for(path, &setup, Access::Read);
-    let store = store.map_err(StorageError::engine("open a checkpoint"))?;
+    let store = store.map_err(OpenError::during("open a checkpoint"))?;
     Ok(Box::new(OpenCheckpoint { applied: store.state().applied, store }))
 }
 

@@ -1,9 +1,9 @@
 //! Errors of the embedded storage.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::error::{Outcome, Stop, StorageError};
+use crate::error::{Outcome, Stop, StorageError, is_disk_full};
 use crate::rocksdb_failure::{self, Cause};
 
 /// Why the storage cannot be opened. Nothing has been overwritten.
@@ -62,9 +62,9 @@ pub enum OpenError {
 
 impl OpenError {
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
-        move |source| match source.kind() {
-            ErrorKind::StorageFull => Self::DiskFull { dir: path.to_owned() },
-            _ => Self::Io { path: path.to_owned(), source },
+        move |source| match is_disk_full(&source) {
+            true => Self::DiskFull { dir: path.to_owned() },
+            false => Self::Io { path: path.to_owned(), source },
         }
     }
 
@@ -74,6 +74,16 @@ impl OpenError {
         match self {
             Self::Damaged { reason, .. } => Self::Damaged { dir: root.to_owned(), reason },
             other => other,
+        }
+    }
+
+    /// Returns a converter to a storage error of the same kind.
+    pub(crate) fn during(what: &'static str) -> impl Fn(Self) -> StorageError {
+        move |error| match error {
+            Self::Storage(error) => error,
+            Self::Damaged { reason, .. } => StorageError::Corrupt(reason),
+            Self::DiskFull { .. } => StorageError::DiskFull(error.to_string()),
+            other => StorageError::engine(what)(other),
         }
     }
 
@@ -106,7 +116,15 @@ pub(crate) fn storage_error(stop: Stop) -> StorageError {
     }
 }
 
-/// The same for results.
+/// Ignores a full disk, for work that can be left out or is repeated later.
+pub(crate) fn unless_disk_full<T: Default>(result: Result<T, StorageError>) -> Result<T, StorageError> {
+    match result {
+        Err(StorageError::DiskFull(_)) => Ok(T::default()),
+        other => other,
+    }
+}
+
+/// [`storage_error`] for results.
 pub(crate) fn storage<T>(outcome: Outcome<T>) -> Result<T, StorageError> {
     outcome.map_err(storage_error)
 }

@@ -45,6 +45,7 @@ mod speculation;
 pub(crate) mod staging;
 mod sweep;
 mod upkeep;
+mod writer;
 
 #[cfg(test)]
 mod tests;

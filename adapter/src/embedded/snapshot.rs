@@ -20,6 +20,7 @@ use crate::error::StorageError;
 use crate::keyspace::Order;
 use crate::position::Applied;
 use crate::snapshot::{ContentSink, Digest, Header, KeyHead, Origin, SnapshotWriter, walk};
+use crate::snapshot::{Slice, SliceStart};
 
 /// Blocks queued between the two threads.
 const BLOCKS: usize = 4;
@@ -101,6 +102,12 @@ impl ContentSink for ReportingSink<'_> {
     }
 }
 
+/// What the thread does with the snapshot.
+enum Request {
+    Stream(Origin),
+    Slice(SliceStart, Sender<Result<Slice, StorageError>>),
+}
+
 /// A message from the thread.
 enum Message {
     /// The next bytes of the stream.
@@ -112,8 +119,7 @@ enum Message {
 /// A snapshot of a store.
 pub(crate) struct StoreSnapshot {
     applied: Applied,
-    /// Starts the stream, with what it says of where it comes from.
-    start: Sender<Origin>,
+    start: Sender<Request>,
     messages: Receiver<Message>,
     /// Dropped last: closing the channels ends the thread, and this waits until it has released the database.
     _thread: Background,
@@ -140,8 +146,14 @@ impl Snapshot for StoreSnapshot {
         &self.applied
     }
 
+    fn slice(self: Box<Self>, from: SliceStart) -> Result<Slice, StorageError> {
+        let (answer, answered) = mpsc::channel();
+        self.start.send(Request::Slice(from, answer)).map_err(StorageError::engine("read a snapshot"))?;
+        answered.recv().map_err(StorageError::engine("read a snapshot"))?
+    }
+
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError> {
-        self.start.send(origin).map_err(StorageError::engine("write a snapshot"))?;
+        self.start.send(Request::Stream(origin)).map_err(StorageError::engine("write a snapshot"))?;
         loop {
             match self.messages.recv().map_err(StorageError::engine("write a snapshot"))? {
                 Message::Block(block) => {
@@ -162,7 +174,7 @@ fn serve(
     store: &Store,
     remote: Option<MakeRemoteValues>,
     ready: &SyncSender<Result<Applied, StorageError>>,
-    started: &Receiver<Origin>,
+    started: &Receiver<Request>,
     messages: SyncSender<Message>,
 ) {
     // The clock is 0, so that expired keys which the log has not removed yet are included.
@@ -173,7 +185,12 @@ fn serve(
     if ready.send(applied.clone()).is_err() {
         return;
     }
-    let Ok(origin) = started.recv() else { return };
+    let origin = match started.recv() {
+        Ok(Request::Stream(origin)) => origin,
+        // A slice is not in the order of the store, so it reports no progress to `remote`.
+        Ok(Request::Slice(from, answer)) => return drop(answer.send(Slice::of(&view, from))),
+        Err(_) => return,
+    };
     let result = applied
         .and_then(|applied| write_stream(&view, remote.as_deref(), &origin.header(applied), &messages));
     let _ = messages.send(Message::End(result));

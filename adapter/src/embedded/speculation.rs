@@ -15,6 +15,7 @@ use crate::adapter::Speculating;
 use crate::batch::{CommandBuffer, Commands, WholeUpload};
 use crate::command::effects::recorded;
 use crate::command::long;
+use crate::effect_hash::Hashed;
 use crate::effects::Effects;
 use crate::embedded::db::store::Store;
 use crate::embedded::db::write_set::WriteSet;
@@ -143,6 +144,6 @@ fn execute(
     txn.set_cluster_version(version);
     txn.select(commands.database().unwrap_or(0));
     txn.gathered().effects = job.effects_limit.map(|limit| Box::new(Effects::without_transactions(limit)));
-    let reply = recorded(&mut txn, |keyspace| long::run(keyspace, &args))?;
+    let reply = recorded(&mut Hashed { inner: &mut txn }, |keyspace| long::run(keyspace, &args))?;
     txn.into_speculated(reply)
 }

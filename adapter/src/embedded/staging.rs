@@ -16,6 +16,7 @@ use crate::batch::{Batch, LongArgument};
 use crate::embedded::db::schema::{CHUNK, Family, place_key, take_u64};
 use crate::embedded::db::state::{STAGED_KEY, State};
 use crate::embedded::db::store::Store;
+use crate::embedded::error::unless_disk_full;
 use crate::embedded::offload::value_ref::Value;
 use crate::error::StorageError;
 
@@ -67,7 +68,11 @@ impl Staging {
         let staged = &mut self.arguments[index];
         let mut batch = WriteBatch::default();
         staged.write(store, &mut batch, arrived.bytes)?;
-        if batch.is_empty() { Ok(()) } else { store.write(batch) }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        // An argument with a gap must not be offered.
+        store.write(batch).inspect_err(|_| drop(self.arguments.remove(index)))
     }
 
     /// Removes what is left of another upload.
@@ -97,10 +102,12 @@ impl Staging {
         let state = store.state();
         let versions = state.next_version..state.next_version + count;
         self.versions.extend(versions.clone());
+        // Also if the write fails: these versions are removed with the upload.
+        store.set_state(State { next_version: versions.end, ..state });
         let mut batch = WriteBatch::default();
         store.put(&mut batch, Family::State, STAGED_KEY, &encode(&self.versions))?;
         store.write(batch)?;
-        store.set_state(State { next_version: versions.end, ..state });
+
         Ok(versions)
     }
 
@@ -123,7 +130,7 @@ impl Staging {
     /// Removes everything.
     pub(crate) fn drop_all(&mut self, store: &Store) -> Result<(), StorageError> {
         let versions = std::mem::take(self).versions;
-        if versions.is_empty() { Ok(()) } else { store.drop_staged(&versions) }
+        if versions.is_empty() { Ok(()) } else { unless_disk_full(store.drop_staged(&versions)) }
     }
 
     /// Whether this upload is staged, or a part of it.

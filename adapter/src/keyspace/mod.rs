@@ -34,6 +34,7 @@
 //! nanosecond or two beside a look-up's hundreds.
 
 pub(crate) mod following;
+pub(crate) mod forward;
 pub(crate) mod order;
 pub(crate) mod ranks;
 

@@ -329,7 +329,7 @@ impl KiwiAdapter {
     }
 
     async fn backpressure(&self) {
-        while self.index.store().dirty_names() > MAX_PENDING_CHANGES {
+        while self.index.store().dirty_names() > MAX_PENDING_CHANGES && self.corruption().is_none() {
             self.pause().await;
         }
     }
@@ -380,6 +380,10 @@ impl Adapter for KiwiAdapter {
                 }
                 Err(error) if self.is_lost()? => return Err(StorageError::Lost(error.to_string())),
                 Err(error) => {
+                    // A corrupt index also stops the worker that would reconnect.
+                    if let Some(reason) = self.corruption() {
+                        return Err(StorageError::Corrupt(reason));
+                    }
                     tracing::debug!(%error, "a run waits for values");
                     self.pause().await;
                 }
@@ -524,6 +528,18 @@ impl Adapter for KiwiAdapter {
 
     fn live_bytes(&self) -> Option<u64> {
         self.index.live_bytes()
+    }
+
+    fn is_out_of_space(&self) -> bool {
+        self.index.is_out_of_space()
+    }
+
+    fn unflushed_bytes(&self) -> u64 {
+        self.index.unflushed_bytes()
+    }
+
+    fn corruption(&self) -> Option<String> {
+        self.index.corruption()
     }
 
     fn reclaim(&self) {

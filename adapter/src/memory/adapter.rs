@@ -17,6 +17,7 @@ use crate::events::Listeners;
 use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut, Kind};
 use crate::position::{Applied, Position};
 use crate::snapshot::{Digest, Origin, SnapshotReader, SnapshotWriter, digest_keyspace, load_into, walk};
+use crate::snapshot::{Slice, SliceStart};
 
 /// An [`Adapter`] on a [`MemoryKeyspace`]. What it holds is lost with the process.
 #[derive(Default)]
@@ -39,7 +40,7 @@ impl State {
     fn apply(&mut self, batch: &Batch) -> Result<Vec<Reply>, StorageError> {
         self.keyspace.set_now(self.keyspace.now_ms().max(batch.now_ms()));
         self.keyspace.set_revision(batch.revision());
-        command::run_batch(&mut self.keyspace, batch, || true)
+        command::apply_batch(&mut self.keyspace, batch, || true)
     }
 }
 
@@ -199,5 +200,9 @@ impl Snapshot for MemorySnapshot {
         let mut writer = SnapshotWriter::new(out, &header)?;
         walk(&self.keyspace, &mut writer)?;
         writer.finish().map(|(_, digest)| digest)
+    }
+
+    fn slice(self: Box<Self>, from: SliceStart) -> Result<Slice, StorageError> {
+        Slice::of(&self.keyspace, from)
     }
 }

@@ -195,7 +195,7 @@ impl<R: Read> BlockReader<R> {
 pub(super) fn read_exact(input: &mut impl Read, buffer: &mut [u8]) -> Result<(), StorageError> {
     input.read_exact(buffer).map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof => malformed("truncated"),
-        _ => StorageError::Engine { what: "read a snapshot", reason: error.to_string() },
+        _ => StorageError::io("read a snapshot")(error),
     })
 }
 
@@ -203,7 +203,7 @@ fn read_some(input: &mut impl Read, buffer: &mut [u8]) -> Result<usize, StorageE
     loop {
         match input.read(buffer) {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            result => return result.map_err(StorageError::engine("read a snapshot")),
+            result => return result.map_err(StorageError::io("read a snapshot")),
         }
     }
 }

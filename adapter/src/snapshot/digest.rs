@@ -11,6 +11,9 @@ use super::{ContentSink, DATABASE, Digest, KeyHead};
 use crate::error::StorageError;
 use crate::keyspace::Order;
 
+/// What an item weighs in addition to its bytes.
+const ITEM_WEIGHT: u64 = 64;
+
 /// Makes a [`Digest`] of what it is given. Its calls never fail.
 #[derive(Default)]
 pub struct DigestBuilder {
@@ -20,6 +23,7 @@ pub struct DigestBuilder {
     unordered: u128,
     is_ordered: bool,
     items: u64,
+    weight: u64,
 }
 
 impl DigestBuilder {
@@ -28,7 +32,13 @@ impl DigestBuilder {
         Digest(self.total)
     }
 
-    fn unordered_item(&mut self, hash: u128) {
+    /// A measure of the content so far that is the same on every storage: its bytes, and an overhead for each item.
+    pub(super) fn weight(&self) -> u64 {
+        self.weight
+    }
+
+    fn unordered_item(&mut self, hash: u128, bytes: usize) {
+        self.weight += ITEM_WEIGHT + bytes as u64;
         if self.is_ordered {
             self.key.update(&hash.to_le_bytes());
         } else {
@@ -70,34 +80,39 @@ impl ContentSink for DigestBuilder {
 
     fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError> {
         self.key.update(piece);
+        self.weight += piece.len() as u64;
         Ok(())
     }
 
     fn element(&mut self, element: &[u8]) -> Result<(), StorageError> {
         self.key.update(&(element.len() as u64).to_le_bytes());
         self.key.update(element);
+        self.weight += ITEM_WEIGHT + element.len() as u64;
         self.items += 1;
         Ok(())
     }
 
     fn member(&mut self, member: &[u8]) -> Result<(), StorageError> {
-        self.unordered_item(xxh3_128(member));
+        self.unordered_item(xxh3_128(member), member.len());
         Ok(())
     }
 
     fn scored(&mut self, member: &[u8], score: f64) -> Result<(), StorageError> {
         // Adding zero makes the two zeros one.
-        self.unordered_item(pair(xxh3_128(member), (score + 0.0).to_bits().into()));
+        self.unordered_item(pair(xxh3_128(member), (score + 0.0).to_bits().into()), member.len());
         Ok(())
     }
 
     fn field(&mut self, field: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        self.unordered_item(pair(xxh3_128(field), xxh3_128(value)));
+        self.unordered_item(pair(xxh3_128(field), xxh3_128(value)), field.len() + value.len());
         Ok(())
     }
 
     fn timed_field(&mut self, field: &[u8], value: &[u8], deadline: u64) -> Result<(), StorageError> {
-        self.unordered_item(pair(pair(xxh3_128(field), xxh3_128(value)), deadline.into()));
+        self.unordered_item(
+            pair(pair(xxh3_128(field), xxh3_128(value)), deadline.into()),
+            field.len() + value.len(),
+        );
         Ok(())
     }
 

@@ -25,6 +25,7 @@
 mod block;
 mod digest;
 mod reader;
+mod slice;
 mod survey;
 mod transfer;
 mod writer;
@@ -36,6 +37,7 @@ use bytes::Bytes;
 
 pub use digest::DigestBuilder;
 pub use reader::{Item, SnapshotReader, read_header};
+pub use slice::{KeyDigest, Slice, SliceStart};
 pub use survey::{Survey, survey};
 pub use transfer::{digest_keyspace, load_into, walk};
 pub use writer::{SnapshotWriter, with_header};

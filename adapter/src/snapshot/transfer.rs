@@ -40,7 +40,7 @@ pub fn digest_keyspace(keyspace: &dyn Keyspace) -> Result<Digest, StorageError> 
     Ok(builder.digest())
 }
 
-fn walk_key(
+pub(super) fn walk_key(
     keyspace: &dyn Keyspace,
     key: &[u8],
     meta: &Meta,
@@ -135,7 +135,7 @@ fn walk_collection(
 }
 
 /// Ends a visit at the first failure, and keeps it.
-fn step(failed: &mut Result<(), StorageError>, result: Result<(), StorageError>) -> Flow {
+pub(super) fn step(failed: &mut Result<(), StorageError>, result: Result<(), StorageError>) -> Flow {
     match result {
         Ok(()) => ControlFlow::Continue(()),
         Err(error) => {
@@ -262,7 +262,7 @@ impl Load<'_> {
     }
 }
 
-fn check_clock(keyspace: &(impl Keyspace + ?Sized)) -> Result<(), StorageError> {
+pub(super) fn check_clock(keyspace: &(impl Keyspace + ?Sized)) -> Result<(), StorageError> {
     match keyspace.now_ms() {
         0 => Ok(()),
         now_ms => Err(StorageError::Engine {
@@ -272,7 +272,7 @@ fn check_clock(keyspace: &(impl Keyspace + ?Sized)) -> Result<(), StorageError> 
     }
 }
 
-fn storage(stop: Stop) -> StorageError {
+pub(super) fn storage(stop: Stop) -> StorageError {
     match stop {
         Stop::Storage(error) => error,
         Stop::Error(reason) => StorageError::Engine { what: "transfer content", reason: reason.into_owned() },

@@ -29,6 +29,9 @@ pub trait Storage {
     fn read(&self, call: &Call, now_ms: u64) -> (Reply, Vec<Bytes>);
     /// The keys that are due.
     fn due_keys(&self, now_ms: u64, limit: usize) -> Vec<Bytes>;
+    /// The hash of the effects of the last call.
+    fn effects(&self) -> u64;
+
     /// The digest of the content.
     fn digest(&self) -> Digest;
     /// Waits until all content is where it is kept in the end.
@@ -91,6 +94,7 @@ fn called<A: Adapter>(
         let _inside = runtime.enter();
         open(dir.path())
     };
+    adapter.listeners().hash_effects(true);
     let index = adapter.applied().position.index;
     Called { is_settled: |_| true, name, adapter, runtime, index, _dir: dir, _kiwi: kiwi }
 }
@@ -120,6 +124,10 @@ impl<A: Adapter> Storage for Called<A> {
     fn due_keys(&self, now_ms: u64, limit: usize) -> Vec<Bytes> {
         let due = self.runtime.block_on(self.adapter.due_keys(now_ms, limit)).unwrap();
         due.into_iter().map(|due| due.key).collect()
+    }
+
+    fn effects(&self) -> u64 {
+        self.adapter.listeners().take_hashes().expect("effects are hashed")[0].hash
     }
 
     fn settle(&self) {

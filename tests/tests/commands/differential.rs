@@ -54,18 +54,20 @@ impl Bench {
         Self { redis3, redis2, storages: storage::all(), payloads, _server: server }
     }
 
-    /// Applies a call to every storage. They share all but the engine, so their replies must be the very same.
+    /// Applies a call to every storage. They share all but the engine, so their replies and effects must be the same.
     fn apply(&mut self, call: &Call, seed: u64) -> Result<Reply, String> {
         let now_ms = now_ms();
-        let mut replies =
-            self.storages.iter_mut().map(|storage| (storage.name(), storage.apply(call, now_ms, seed)));
+        let mut replies = self
+            .storages
+            .iter_mut()
+            .map(|storage| (storage.name(), (storage.apply(call, now_ms, seed), storage.effects())));
         let (first, reply) = replies.next().unwrap();
         for (name, other) in replies {
             if other != reply {
                 return Err(format!("  {first} {reply:?}\n  {name} {other:?}"));
             }
         }
-        Ok(reply)
+        Ok(reply.0)
     }
 
     /// Removes all keys, one by one: emptying everything at once is a rare command, and RocksDB pays for it later.

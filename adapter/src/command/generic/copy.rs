@@ -35,8 +35,10 @@ pub(super) fn copy(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     if exists && !replace {
         return Ok(Reply::Integer(0));
     }
+    let hash = keyspace.gathered().hash;
     let copied = Copying { source, from, target, to }.run(keyspace, &meta, exists);
     if copied.is_ok() {
+        keyspace.gathered().hash = hash.with_copy((source, from), (target, to), &meta);
         // The target is still selected.
         keyspace.notify(Class::Generic, "copy_to", to);
     }

@@ -11,11 +11,14 @@ use crate::embedded::db::rows::{AllEffects, Layers, RangeDeletion, pairs};
 use crate::embedded::db::schema::{Family, is_change, split_deadline, split_meta_key};
 use crate::embedded::db::state::{STATE_KEY, State};
 use crate::embedded::db::store::{Log, Store};
+use crate::embedded::error::unless_disk_full;
 use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 use crate::error::StorageError;
 
 /// With more buffered records than this, readers do not wait until they are written, bytes.
 const MUCH: usize = 64 * 1024;
+/// The buffer holds at most this many times the size at which it should be sealed.
+const MAX_FILL: usize = 4;
 
 /// Everything that a run changes.
 pub(crate) struct Commit {
@@ -141,7 +144,7 @@ impl Store {
             self.set_state(state);
         }
         // Not while readers are kept waiting.
-        if self.tombstones.is_due() { self.flush_buffers(false) } else { Ok(()) }
+        if self.tombstones.is_due() { unless_disk_full(self.flush_buffers(false)) } else { Ok(()) }
     }
 
     /// Whether a run of this size may be buffered: not if it must be durable at once.
@@ -175,7 +178,20 @@ impl Store {
         };
         self.set_state(state);
         // Far over the limit: nobody has sealed them.
-        if record_fill.max(row_fill) > 4 { self.drain_buffer(&commits) } else { Ok(()) }
+        if record_fill.max(row_fill) > MAX_FILL {
+            unless_disk_full(self.drain_buffer(&commits))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Fails if the disk is full and the buffer has no room for another run either.
+    pub(crate) fn check_room(&self) -> Result<(), StorageError> {
+        self.check_space().or_else(|error| {
+            let record_fill = self.records().fill();
+            let row_fill = self.lock_layers().active.bytes / self.seal_rows_at;
+            if record_fill.max(row_fill) > MAX_FILL { Err(error) } else { Ok(()) }
+        })
     }
 
     /// The buffered rows as of the last commit.
@@ -238,6 +254,7 @@ impl Store {
     pub(crate) fn write_sealed(&self) -> Result<(), StorageError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(sealed) = self.records().sealed() else { return Ok(()) };
+        self.check_space()?;
         let rows = self.lock_layers().sealed.clone().unwrap_or_default();
         let (batch, dirty) = {
             let mut batch = WriteBatch::with_capacity_bytes(sealed.bytes() + rows.bytes);

@@ -2,6 +2,7 @@
 
 use rocksdb::{DBRawIterator, ErrorKind};
 
+use super::faults::Faults;
 use crate::error::StorageError;
 use crate::keyspace::Direction;
 
@@ -9,6 +10,7 @@ use crate::keyspace::Direction;
 pub(crate) struct Cursor<'a> {
     pub(super) inner: DBRawIterator<'a>,
     pub(super) direction: Direction,
+    pub(super) faults: &'a Faults,
 }
 
 impl Cursor<'_> {
@@ -36,6 +38,6 @@ impl Cursor<'_> {
         if self.inner.valid() || self.has_given_up() {
             return Ok(());
         }
-        self.inner.status().map_err(StorageError::engine("iterate"))
+        self.inner.status().map_err(self.faults.record("iterate"))
     }
 }

@@ -16,9 +16,12 @@ const PARTS: u64 = 32;
 impl Store {
     /// About how many bytes the content takes: files, and what is in memory and in no file yet.
     pub(crate) fn content_bytes(&self) -> u64 {
-        self.buffered_bytes() as u64
-            + self.property("rocksdb.live-sst-files-size")
-            + self.property("rocksdb.cur-size-all-mem-tables")
+        self.property("rocksdb.live-sst-files-size") + self.unflushed_bytes()
+    }
+
+    /// About how many bytes are in memory and in no SST file yet.
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        self.buffered_bytes() as u64 + self.property("rocksdb.cur-size-all-mem-tables")
     }
 
     /// About how many bytes the live data takes. Overwritten and removed data does not count once the store is extended.

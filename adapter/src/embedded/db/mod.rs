@@ -26,6 +26,7 @@ pub(crate) mod commit_lock;
 pub(crate) mod cursor;
 pub(crate) mod databases;
 pub(crate) mod entries;
+mod faults;
 pub(crate) mod key_range;
 mod merging;
 pub(crate) mod names;

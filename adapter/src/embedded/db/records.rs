@@ -24,7 +24,7 @@ impl Store {
             records.changes()
         };
         let found = self.db.get_pinned_cf_opt(self.cf(Family::Meta)?, place, &self.reads);
-        let Some(record) = found.map_err(StorageError::engine("read"))? else { return Ok(None) };
+        let Some(record) = found.map_err(self.faults.record("read"))? else { return Ok(None) };
         if changes.is_some()
             && let Ok(mut records) = self.records.try_write()
             && records.changes() == changes

@@ -11,6 +11,7 @@ use rocksdb::{
     WriteOptions,
 };
 
+use super::faults::Faults;
 use crate::embedded::db::chores::Chores;
 use crate::embedded::db::commit_lock::CommitLock;
 use crate::embedded::db::cursor::Cursor;
@@ -71,6 +72,7 @@ pub(crate) struct Store {
     /// Held while the buffer is sealed, and while what is sealed is written.
     pub(super) writing: Mutex<()>,
     pub(super) tombstones: Tombstones,
+    pub(super) faults: Faults,
     /// Declared after `db`, so that the directory is removed once the database is closed.
     removal: Removal,
 }
@@ -198,6 +200,7 @@ impl Store {
             is_compacting: AtomicBool::new(false),
             writing: Mutex::default(),
             tombstones: Tombstones::default(),
+            faults: Faults::default(),
             removal: Removal::of(dir),
         })
     }
@@ -317,7 +320,7 @@ impl Store {
 
     /// Writes effects that no reader can find before a later commit.
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), StorageError> {
-        let written = self.db.write_opt(batch, &self.writes).map_err(StorageError::engine("write a batch"));
+        let written = self.db.write_opt(batch, &self.writes).map_err(self.faults.record("write a batch"));
         if written.is_err() {
             self.tombstones.forget();
         }
@@ -354,12 +357,12 @@ impl Store {
         let families: Vec<&&ColumnFamily> = families.iter().collect();
         let mut options = FlushOptions::default();
         options.set_wait(wait);
-        self.db.flush_cfs_opt(&families, &options).map_err(StorageError::engine("flush"))
+        self.db.flush_cfs_opt(&families, &options).map_err(self.faults.record("flush"))
     }
 
     /// Syncs RocksDB's own log.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
-        self.db.flush_wal(true).map_err(StorageError::engine("sync its log"))
+        self.db.flush_wal(true).map_err(self.faults.record("sync its log"))
     }
 
     /// A snapshot of the current content, and the state that belongs to it.
@@ -418,7 +421,7 @@ impl Store {
             Some(snapshot) => snapshot.get_pinned_cf(cf, key),
             None => self.db.get_pinned_cf_opt(cf, key, &self.reads),
         };
-        let found = found.map_err(StorageError::engine("read"))?;
+        let found = found.map_err(self.faults.record("read"))?;
         Ok(found.map(|value| decode(&value)))
     }
 
@@ -462,7 +465,7 @@ impl Store {
             Direction::Forward => inner.seek_to_first(),
             Direction::Backward => inner.seek_to_last(),
         }
-        let cursor = Cursor { inner, direction };
+        let cursor = Cursor { inner, direction, faults: &self.faults };
         cursor.check()?;
         Ok(cursor)
     }

@@ -12,6 +12,7 @@ use super::error::FlushError;
 use super::flush::{Cooling, Session};
 use super::restore::{RestorePass, has_evicted_values};
 use super::{Control, InlineLimits};
+use crate::Adapter;
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
@@ -66,6 +67,16 @@ impl Worker {
         while !self.is_stopping() {
             let Err(error) = self.connect_and_flush() else { return };
             match &error {
+                // Kiwi can still be read. Requests of the interrupted flush have all been answered.
+                FlushError::Store(StorageError::DiskFull(_))
+                    if self.connection.borrow().trouble().is_none() =>
+                {
+                    self.fail_detach(&error.to_string());
+                    while self.index.is_out_of_space() && !self.is_stopping() {
+                        std::thread::sleep(IDLE);
+                    }
+                    continue;
+                }
                 // Kiwi's process is gone, and its requests with it.
                 FlushError::Request(RequestError::NotListening { .. })
                 | FlushError::Check(RequestError::NotListening { .. }) => self.control.pause(None),

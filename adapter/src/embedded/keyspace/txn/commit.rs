@@ -23,6 +23,7 @@ impl Overlay<'_> {
         let (is_buffered, dirty) = (self.may_be_buffered(), self.take_dirty_parts());
         let Self { store, layers, loading, following, spill, cleared, ranges, pending, state, .. } = self;
         drop(layers);
+        let before = (store.is_loading(), store.following());
         // Set before the commit, so that no client reads data that is still loading.
         if loading {
             store.set_loading(true);
@@ -30,15 +31,16 @@ impl Overlay<'_> {
         store.set_following(following.max(store.following()));
         store.chores().note_deletes(&pending);
         let commit = Commit { is_cleared: cleared, ranges, effects: pending, dirty, state };
-        if is_buffered {
-            store.buffer(commit)?;
+        let committed = if is_buffered {
+            store.buffer(commit)
         } else {
             // After a load everything is flushed again anyway.
-            store.commit(commit, spill != Spill::Everything)?;
-        }
+            store.commit(commit, spill != Spill::Everything)
+        };
+        let (loading, following) = if committed.is_ok() { (loading, following) } else { before };
         store.set_loading(loading);
         store.set_following(following);
-        Ok(())
+        committed
     }
 
     /// Abandons the run; nothing has changed.

@@ -4,13 +4,16 @@
 //! a run are told once its effects can be read, and before its commands are answered. A run that is undone tells
 //! nothing.
 
+mod listeners;
+
 use std::collections::BTreeSet;
-use std::sync::atomic::{Ordering, fence};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::activity::{Activity, Sum};
+pub use self::listeners::Listeners;
+use crate::activity::Sum;
+use crate::effect_hash::{BatchHash, CommandHash};
 use crate::effects::{Effects, Encoded, Gap};
 use crate::keyspace::{DatabaseKey, MOST_DATABASES};
 use crate::reserved::RESERVED;
@@ -116,73 +119,6 @@ pub trait Listener: Send + Sync {
     fn hear_effects(&self, _index: u64, _effects: &Result<Encoded, Gap>) {}
 }
 
-/// Those who listen to a storage.
-#[derive(Default)]
-pub struct Listeners {
-    all: RwLock<Vec<Arc<dyn Listener>>>,
-    activity: Activity,
-}
-
-impl Listeners {
-    /// Adds one, who hears of every run that begins from now on.
-    pub fn add(&self, listener: Arc<dyn Listener>) {
-        self.all.write().unwrap_or_else(PoisonError::into_inner).push(listener);
-    }
-
-    /// How much the runs have done.
-    pub fn activity(&self) -> &Activity {
-        &self.activity
-    }
-
-    /// What is gathered of a run that begins.
-    pub(crate) fn begin(&self) -> Gathered {
-        let wants = self.each(|listener| listener.wants());
-        Gathered {
-            changes: wants.iter().any(|wants| wants.changes),
-            notifications: wants.iter().any(|wants| wants.notifications),
-            effects: self.effects_limit().map(|limit| Box::new(Effects::new(limit))),
-            ..Gathered::default()
-        }
-    }
-
-    /// How many bytes of effects a run gathers, or none if no listener wants them.
-    pub(crate) fn effects_limit(&self) -> Option<usize> {
-        let all = self.all.read().unwrap_or_else(PoisonError::into_inner);
-        all.iter().filter_map(|listener| listener.effects_limit()).max()
-    }
-
-    /// Hands over the effects of a committed run, if there are any.
-    pub(crate) fn tell_effects(&self, gathered: &mut Gathered, index: u64) {
-        let Some(effects) = gathered.effects.take().map(|effects| effects.finish()) else { return };
-        if !effects.as_ref().is_ok_and(|commands| commands.bytes().is_empty()) {
-            self.each(|listener| listener.hear_effects(index, &effects));
-        }
-    }
-
-    /// Tells what was gathered. The effects can be read already. Who has come to wait for changes since the run began may
-    /// have read what was there before it, and is told that anything may have changed.
-    pub(crate) fn tell(&self, gathered: &Gathered) {
-        self.activity.add(gathered.sum);
-        gathered.calls.iter().for_each(|calls| calls.deliver());
-        if gathered.has_missed {
-            // Either it is seen here, or it reads what is there now.
-            fence(Ordering::SeqCst);
-            self.each(|listener| {
-                if listener.wants().changes {
-                    listener.hear(&[Event::ChangedAll(None)]);
-                }
-            });
-        }
-        if !gathered.events.is_empty() {
-            self.each(|listener| listener.hear(&gathered.events));
-        }
-    }
-
-    fn each<T>(&self, ask: impl FnMut(&Arc<dyn Listener>) -> T) -> Vec<T> {
-        self.all.read().unwrap_or_else(PoisonError::into_inner).iter().map(ask).collect()
-    }
-}
-
 /// What a storage had under a key before a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Before {
@@ -227,6 +163,11 @@ pub struct Gathered {
     calls: Vec<Arc<dyn Report>>,
     /// The changes as commands, while a replica is attached.
     pub(crate) effects: Option<Box<Effects>>,
+    /// The hash of the running command's effects, and its value at the mark.
+    pub(crate) hash: CommandHash,
+    marked_hash: CommandHash,
+    /// The hashes of the finished batches, if effects are hashed.
+    pub(crate) hashes: Option<Vec<BatchHash>>,
 }
 
 /// What a command has to report once its run is committed.
@@ -255,6 +196,7 @@ impl Gathered {
     pub(crate) fn begin_command(&mut self) {
         self.done = Done::Nothing;
         self.replaces = false;
+        self.hash.begin_write();
     }
 
     /// A script of this node's clients has called these, and stays done.
@@ -435,6 +377,7 @@ impl Gathered {
     pub(crate) fn mark(&mut self) {
         self.marked = self.events.len();
         self.marked_sum = self.sum;
+        self.marked_hash = self.hash;
         self.effects.iter_mut().for_each(|effects| effects.mark());
     }
 
@@ -442,6 +385,7 @@ impl Gathered {
     pub(crate) fn undo(&mut self) {
         self.events.truncate(self.marked);
         self.sum = self.marked_sum;
+        self.hash = self.marked_hash;
         self.effects.iter_mut().for_each(|effects| effects.undo());
         if let Some(reader) = &mut self.reader {
             reader.told.clear();
@@ -457,6 +401,7 @@ impl Gathered {
         self.sum.expired += other.sum.expired;
         self.sum.freed_later += other.sum.freed_later;
         self.done = other.done;
+        self.hash.append(other.hash);
         if let (Some(effects), Some(more)) = (&mut self.effects, other.effects) {
             effects.append(*more);
         }
