@@ -65,6 +65,8 @@ pub struct Node {
     pub threads: usize,
     /// The memory budget for all caches and buffers, with their overhead; unbounded where each is as large as its own option says.
     pub cache_memory: MemoryBound,
+    /// The disk space that is set aside for deletions on a full disk; zero for none.
+    pub disk_reserve: u64,
 }
 
 impl Node {
@@ -259,6 +261,10 @@ pub struct Raft {
     pub health_interval: Duration,
     /// How often a member reads all its files to find corruption; zero for never.
     pub scrub_interval: Duration,
+    /// How often the members compare all their content; zero for never.
+    pub compare_interval: Duration,
+    /// Whether a member hashes the effects of each log entry, and compares them with those on the voters.
+    pub compare_effects: bool,
     /// A voter that is silent for so long is removed; zero for never.
     pub remove_dead_after: Duration,
     /// With so many voters, or fewer, none is removed by itself.

@@ -25,6 +25,7 @@ impl Default for Node {
             watch_config: false,
             threads: 0,
             cache_memory: MemoryBound::Auto,
+            disk_reserve: 128 << 20,
         }
     }
 }
@@ -88,6 +89,8 @@ impl Default for Raft {
             max_clock_drift: 10,
             health_interval: Duration::from_secs(1),
             scrub_interval: Duration::from_secs(24 * 3600),
+            compare_interval: Duration::from_secs(24 * 3600),
+            compare_effects: true,
             remove_dead_after: Duration::ZERO,
             remove_dead_min_voters: 3,
         }

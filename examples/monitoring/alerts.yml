@@ -49,6 +49,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has applied different entries or data than other voters."
 
+      - alert: KiwiRaftStorageRebuilt
+        expr: increase(raft_proxy_storage_repairs_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has rebuilt a corrupt or diverged storage."
+
       - alert: KiwiRaftFrequentElections
         expr: increase(raft_proxy_leader_changes_seen_total[15m]) > 3
         labels:

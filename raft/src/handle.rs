@@ -11,6 +11,7 @@ use conf::Consistency;
 use crate::apply::checkpoint::DigestError;
 use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, Begun, TakeError};
+use crate::disk_space::Room;
 pub use crate::error::{ProposeError, ReadError};
 use crate::health::HealthView;
 pub use crate::membership::change::{Change, ChangeError};
@@ -62,6 +63,16 @@ pub trait Service: Send + Sync + 'static {
     fn step_down(&self) -> Boxed<'_, ()> {
         Box::pin(std::future::ready(()))
     }
+    /// Which writes of clients there is disk space for.
+    fn room(&self) -> Room {
+        Room::Enough
+    }
+
+    /// Starts to replace this node's content with that of the member `source`.
+    fn rebuild_from(&self, _source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
+
     /// When this answers, a read of the local storage keeps what the level promises. `seen` is the position that the
     /// session has seen.
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>>;

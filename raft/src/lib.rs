@@ -15,6 +15,8 @@
 //! | [`log_store`] | the Raft log: group fsync and a cache of recent entries |
 //! | [`state_machine`] | applies committed entries to an [`adapter::Adapter`]; snapshots |
 //! | [`apply`] | state shared with the task that applies batches |
+//! | [`integrity`] | compares replicas, and replaces a corrupt or diverged storage |
+//! | [`disk_space`] | the reserve for a full disk |
 //! | [`data_dir`] | a data directory's identity, restore and recovery |
 //! | [`backup`] | snapshots as backups |
 //! | [`network`] | requests to peers |
@@ -31,7 +33,7 @@
 //! | [`error`] | errors of writes and reads |
 //! | [`failure`] | fatal errors, which stop the node |
 //!
-//! Nothing here knows a Redis command by name, except the internal one that removes expired keys.
+//! Nothing here knows a Redis command by name, except internal ones and the read that pads the log for a comparison.
 
 mod apply;
 pub mod backup;
@@ -40,12 +42,14 @@ mod consensus;
 mod data_dir;
 mod dedup;
 mod discovery;
+mod disk_space;
 mod election;
 mod error;
 pub mod failure;
 pub mod handle;
 pub mod health;
 pub mod host;
+mod integrity;
 pub mod listener;
 pub mod log_store;
 mod membership;
@@ -68,7 +72,9 @@ pub use apply::committed::{Committed, LateReplies};
 pub use apply::{active_expiry, checkpoint};
 pub use conf::Consistency;
 pub use data_dir::{data_id, identity, recover, restore};
+pub use disk_space::Room;
 pub use handle::{Handle, ProposeError, ReadError};
+pub use integrity::guarded::STORAGE_UNAVAILABLE;
 pub use network::proxies;
 pub use node::{Node, StartError};
 pub use report::{logger, observer, status};

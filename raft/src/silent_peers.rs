@@ -133,6 +133,7 @@ impl SilentPeersLeader {
             lease: Arc::clone(&self.lease),
             clock: LogClock::new(0),
             snapshots: self.keeper.taken(),
+            quarantine: Arc::default(),
             config: self.config.clone(),
         };
         RaftConsensus::new(self.leadership.clone(), means)

@@ -19,8 +19,10 @@ use crate::apply::checkpoint::{Checkpointer, DigestError};
 use crate::apply::committed::Committed;
 use crate::backup::{Backups, Begun, TakeError};
 use crate::dedup::Ticket;
+use crate::disk_space::{self, DiskSpace, Room};
 use crate::failure;
 use crate::handle::{Change, ChangeError, Handle, Lead, ProposeError, ReadError, Service};
+use crate::health::alarms::{Alarms, Kind};
 use crate::health::{HealthView, MemberHealth, MemberState};
 use crate::network::proxies::{Proxies, Unanswered};
 use crate::node::enrollment::standalone_id;
@@ -30,6 +32,7 @@ use crate::proposer::{Consensus, Outcome, Proposer, Route};
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::state_machine::note_saved;
 use crate::task::boxed::Boxed;
+use crate::time::beat::beat;
 use crate::time::log_clock::LogClock;
 use crate::types::NodeId;
 use crate::version;
@@ -51,7 +54,10 @@ impl Standalone {
         let clock = LogClock::new(adapter.applied().now_ms);
         let checkpointer = Arc::new(Checkpointer::new(Arc::clone(&adapter), Arc::default()));
         let busy = Arc::<Applying>::default();
+        let (space, alarms) = (Arc::<DiskSpace>::default(), Arc::<Alarms>::default());
+        let disk = watch_disk(config.clone(), Arc::clone(&space), Arc::clone(&alarms), Arc::clone(&adapter));
         let direct = Direct {
+            space: Arc::clone(&space),
             adapter: Arc::clone(&adapter),
             checkpointer: Arc::clone(&checkpointer),
             clock: Arc::clone(&clock),
@@ -64,6 +70,7 @@ impl Standalone {
             upkeep::keep_offset(Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock), || true);
         let id = standalone_id(&config.load());
         let tasks = vec![
+            AbortOnDropHandle::new(tokio::spawn(disk)),
             AbortOnDropHandle::new(tokio::spawn(offset)),
             AbortOnDropHandle::new(tokio::spawn(Arc::clone(&proposer).run())),
             AbortOnDropHandle::new(tokio::spawn(expire)),
@@ -82,6 +89,8 @@ impl Standalone {
             checkpointer,
             backups,
             proxies: Proxies::alone(),
+            space,
+            alarms,
             tasks,
         }))
     }
@@ -95,8 +104,18 @@ async fn watch_clock(id: NodeId, clock: Arc<LogClock>) {
     }
 }
 
+/// Keeps the disk reserve, and reclaims the space of deleted data while the disk is full.
+async fn watch_disk(config: Live, space: Arc<DiskSpace>, alarms: Arc<Alarms>, adapter: Arc<dyn Adapter>) {
+    while config.load().storage.kind != StorageKind::Memory {
+        space.measure(&config, &*adapter).await;
+        alarms.set(Kind::DiskFull, space.alarm());
+        beat(disk_space::INTERVAL).await;
+    }
+}
+
 /// Applies what is proposed.
 struct Direct {
+    space: Arc<DiskSpace>,
     adapter: Arc<dyn Adapter>,
     checkpointer: Arc<Checkpointer>,
     clock: Arc<LogClock>,
@@ -123,7 +142,7 @@ impl Consensus for Direct {
         let batch = batch.at_revision(index).at_version(crate::version::newest());
         let position = Position { index, ..Position::default() };
         let _running = self.busy.begin();
-        match self.adapter.apply(Run { batches: vec![batch], position }).await {
+        match self.space.apply(&*self.adapter, &Run { batches: vec![batch], position }).await {
             Ok(mut replies) => {
                 self.checkpointer.reached(index);
                 let committed = |replies| Outcome::Done(Committed { index, replies });
@@ -161,6 +180,8 @@ struct Alone {
     checkpointer: Arc<Checkpointer>,
     backups: Backups,
     proxies: Proxies,
+    space: Arc<DiskSpace>,
+    alarms: Arc<Alarms>,
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
@@ -177,6 +198,10 @@ impl Service for Alone {
             }
             Ok(())
         })
+    }
+
+    fn room(&self) -> Room {
+        self.space.room()
     }
 
     fn seen_upto(&self) -> u64 {
@@ -238,7 +263,15 @@ impl Service for Alone {
         let config = self.config.load();
         let of_process = NodeStatus::of_process(&config, self.adapter.health(), self.started);
         let busy = self.busy.busy(&of_process.storage);
-        NodeStatus { id: self.id, raft: String::new(), last_log: applied, applied, busy, ..of_process }
+        NodeStatus {
+            id: self.id,
+            raft: String::new(),
+            last_log: applied,
+            applied,
+            busy,
+            alarms: self.alarms.active(),
+            ..of_process
+        }
     }
 
     fn members(&self) -> Boxed<'_, Vec<MemberStatus>> {

@@ -15,6 +15,7 @@
 //! | 3 | revisions of keys, in records and in snapshots; databases: commands that say theirs, keys of others than 0 |
 //! | 4 | streams, HyperLogLog, geo, deadlines of hash fields, a limit of the memory for data; which process has proposed a script |
 //! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files; the order of small collections; the running hash of the log; the clock offset; replacement at the same address; the commands and options of Redis 8 and Valkey 9 |
+//! | 6 | `RAFT.NODE REBUILD`, which the rules of a stored user may name |
 //!
 //! A cluster that is formed anew, with no data to go back to, begins at the newest version of its members.
 
@@ -71,7 +72,7 @@ pub fn newest() -> u16 {
 }
 
 /// What this source code knows.
-const CURRENT: u16 = 5;
+const CURRENT: u16 = 6;
 
 /// Data, or a log, of a cluster whose version this program does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -52,6 +52,8 @@ static MACHINE: Mutex<()> = Mutex::new(());
 pub struct Cluster {
     /// The nodes; node `i` has the id `i + 1`.
     pub nodes: Vec<Node>,
+    /// Whether the test makes replicas differ. Otherwise it fails if a node reports that, although it is repaired.
+    pub may_diverge: bool,
     settings: Vec<(String, String)>,
     dir: TempDir,
     machine: Option<MutexGuard<'static, ()>>,
@@ -182,7 +184,7 @@ impl Cluster {
             engines.iter().zip(1..).map(|(engine, id)| Node::prepare(*engine, id, dir.path())).collect();
         let settings =
             settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        Self { nodes, settings, dir, machine: None }
+        Self { nodes, may_diverge: false, settings, dir, machine: None }
     }
 
     /// Lays out one more node, which waits to join, without starting it; its index.
@@ -459,6 +461,12 @@ impl Cluster {
     }
 }
 
+/// The first line of a node's log that reports different data on another node.
+pub fn divergence_in(log: &str) -> Option<String> {
+    let signs = ["had different effects", "have different content", "scripts wrote different data"];
+    log.lines().find(|line| signs.iter().any(|sign| line.contains(sign))).map(str::to_owned)
+}
+
 fn try_connect(node: &Node) -> redis::RedisResult<redis::Connection> {
     let password = node.settings.iter().find(|(name, _)| name == "listen.password");
     let password = password.map_or_else(String::new, |(_, password)| format!(":{password}@"));
@@ -475,12 +483,14 @@ impl Drop for Cluster {
             let status = process::kill_running(node.child.take()?).err()?;
             Some(format!("node {} exited unexpectedly: {status}", node.id))
         };
-        let exits: Vec<String> = self.nodes.iter_mut().filter_map(exit).collect();
-        if std::thread::panicking() || !exits.is_empty() {
+        let mut surprises: Vec<String> = self.nodes.iter_mut().filter_map(exit).collect();
+        let logs = (0..self.nodes.len()).filter(|_| !self.may_diverge).map(|index| self.log(index));
+        surprises.extend(logs.filter_map(|log| divergence_in(&log)));
+        if std::thread::panicking() || !surprises.is_empty() {
             for index in 0..self.nodes.len() {
                 eprintln!("--- log of node {}\n{}", index + 1, self.log(index));
             }
         }
-        assert!(std::thread::panicking() || exits.is_empty(), "{exits:?}");
+        assert!(std::thread::panicking() || surprises.is_empty(), "{surprises:?}");
     }
 }

@@ -36,6 +36,7 @@ pub mod contents;
 pub mod differential;
 pub mod disk_fault;
 pub mod engine;
+pub mod filler;
 pub mod harness;
 pub mod history;
 pub mod http;

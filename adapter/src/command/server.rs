@@ -298,6 +298,14 @@ static RAFT_NODE: &[Spec] = &[
     ),
     cluster("promote", 3, "O(1)", "Promotes a learner to a voter when it has caught up.")
         .syntax("node-id:integer"),
+    cluster(
+        "rebuild",
+        3,
+        "O(N) where N is the size of the data",
+        "Replaces this node's data with that of another member.",
+    )
+    .syntax("source-id:integer")
+    .brought_by(6),
     cluster("remove", -3, "O(1)", "Removes a node from the cluster permanently.")
         .syntax("node-id:integer [FORCE]"),
     cluster("replace", -5, "O(1)", "Replaces a node with a new one when that has caught up.")

@@ -105,7 +105,6 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let reloader = Arc::new(Reloader::within(descriptors, loaded, sources).beside(audit.clone()));
     let until_stdin_closes = args.get_flag("until-stdin-closes");
     watch_strangers(&audit);
-    let live = reloader.live().clone();
     let served = runtime.block_on(async {
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
@@ -113,7 +112,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             reason = raft::failure::failed() => Err(Failure::Failed(reason.to_owned())),
         };
         let failure = served.as_ref().err().map(ToString::to_string);
-        failure.iter().for_each(|error| raft::node::note_if_corrupt(&live.load(), error));
+
         audit
             .note(of_node("the node stops", failure.as_deref().map_or(Outcome::Done, Outcome::Failed)))
             .await;
@@ -221,7 +220,7 @@ async fn serve(
     tasks.spawn(reload::watch_certificates());
     let http = Http::new(reloader.live().clone(), Arc::clone(&registry), descriptors.http, ports.http);
     let _http = serve_http(&http, listeners.http)?;
-    let adapter = adapter::open(&config).map_err(Failure::because("cannot open the storage"))?;
+    let adapter = raft::node::open_storage(&config).map_err(Failure::because("cannot open the storage"))?;
     let backups = crate::backup::scheduler::Prepared::new(&config)?;
     let live = reloader.live();
     let (handle, arrival): (Handle, _) = match listeners.raft {

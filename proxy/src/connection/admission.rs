@@ -3,6 +3,7 @@
 use adapter::command::{self, Flags, Group, Handler, once, text};
 use adapter::error::Outcome;
 use adapter::{Spec, Stop};
+use raft::Room;
 use raft::version::{FIRST, WITH_DATABASES};
 
 use super::caller::Caller;
@@ -17,6 +18,9 @@ use crate::session::Session;
 /// The same on every storage.
 const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:' are reserved");
 
+const DISK_FULL: Stop = Stop::text("OOM command not allowed when the disk is full; delete keys or add space");
+const RESERVE_USED: Stop =
+    Stop::text("OOM command not allowed when the disk is full and its reserve is used up; add space");
 const NO_AUTH: Stop = Stop::text("NOAUTH Authentication required.");
 
 /// Looks the command up and checks it. `stale_users` is why this node could not catch up with the users, if so.
@@ -82,9 +86,7 @@ fn check_caller(caller: &Caller, found: &Found, args: &[&[u8]]) -> Outcome<()> {
     if let Some(stop) = caller.not_allowed(found, args) {
         return Err(stop);
     }
-    if adds_to_data(session, found, args) && caller.shared.eviction.is_full() {
-        return Err(text::OUT_OF_MEMORY);
-    }
+    check_room(caller, found, args)?;
     if is_barred(session, found) {
         let name = spec.name_under(found.parent);
         return Err(Stop::say(format!(
@@ -93,6 +95,21 @@ fn check_caller(caller: &Caller, found: &Found, args: &[&[u8]]) -> Outcome<()> {
         )));
     }
     Ok(())
+}
+
+/// Rejects a call for which the data limit or the disks leave no room.
+fn check_room(caller: &Caller, found: &Found, args: &[&[u8]]) -> Outcome<()> {
+    let adds = adds_to_data(&caller.session, found, args);
+    if adds && caller.shared.eviction.is_full() {
+        return Err(text::OUT_OF_MEMORY);
+    }
+    // Queueing takes no disk space, so a transaction may still read and delete.
+    let takes_space = || adds && (found.spec.name == "exec" || data_limit::adds(found.spec, args));
+    match caller.shared.handle.room() {
+        Room::ForDeletions if takes_space() => Err(DISK_FULL),
+        Room::Exhausted if takes_space() || found.spec.flags.has(Flags::WRITE) => Err(RESERVE_USED),
+        _ => Ok(()),
+    }
 }
 
 /// Whether a call may add to the data, or to the queue of a transaction.

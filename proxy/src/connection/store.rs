@@ -99,6 +99,10 @@ impl Store {
             track();
             outcomes = handle.adapter().read_together(calls, 0).await;
         }
+        let unavailable = Reply::error(raft::STORAGE_UNAVAILABLE);
+        if outcomes.first().is_some_and(|outcome| outcome.reply == unavailable) {
+            return Err(unavailable);
+        }
         caller.session.saw(handle.seen_upto());
         outcomes.iter().for_each(|outcome| counts.add_lookups(outcome.lookups));
         Ok(outcomes.into_iter().map(|outcome| outcome.reply).collect())

@@ -196,6 +196,8 @@ pub(super) const RAFT_NODE: &[&str] = &[
     "    Return the members and their status.",
     "PROMOTE <id>",
     "    Promote a learner to a voter when it has caught up.",
+    "REBUILD <source-id>",
+    "    Replace this node's data with that of another member. Its own is kept as a backup file.",
     "REMOVE <id> [FORCE]",
     "    Remove a node permanently. Refused if no reachable majority would remain, unless FORCE is given.",
     "REPLACE <id> <new-id> <addr:port> [FORCE]",

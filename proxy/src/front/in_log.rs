@@ -186,7 +186,7 @@ fn terms(shared: &Shared, caller: &Client, user: &Who) -> Terms {
         instructions: limits.script_instructions,
         memory: limits.script_memory as u64,
         version: shared.cluster_version(),
-        is_full: shared.eviction.is_full(),
+        is_full: shared.eviction.is_full() || shared.handle.room() != raft::Room::Enough,
         origin: origin_of(caller.id),
         user: user.clone(),
     }

@@ -8,6 +8,7 @@
 //! | `RAFT.NODE PROMOTE id` | `OK` when it votes |
 //! | `RAFT.NODE DEMOTE id [FORCE]` | `OK` when it does not vote any more |
 //! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's Kiwi and what was exported, when that Kiwi is usable on its own |
+//! | `RAFT.NODE REBUILD source-id` | `OK` when this node has begun to replace its data with the source's |
 //! | `RAFT.NODE LIST` | a map for each member: who and where it is, how it is, and the state of its link to each other one |
 //! | `RAFT.TRANSFER_LEADER [id]` | `OK` when it leads |
 
@@ -57,6 +58,10 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
     let change = match (name, &args[2..]) {
         ("help", _) => return Ok(help::reply(help::RAFT_NODE)),
         ("detach", rest) => return detach(context, rest).await,
+        ("rebuild", [source]) => {
+            context.shared.handle.rebuild_from(node_id(source)?).await.map_err(failed)?;
+            return Ok(Reply::OK);
+        }
         ("list", _) => {
             let handle = &context.shared.handle;
             let (members, health) = (handle.members().await, handle.health_view());

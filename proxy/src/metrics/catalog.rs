@@ -101,7 +101,10 @@ pub static CATALOG: &[Metric] = &[
     cluster("raft_proxy_replication_lag_entries", Gauge, "On the leader: entries that a member does not have yet. 0 elsewhere.").by(&["to"]),
     cluster("raft_proxy_clock_skew_seconds", Gauge, "How far a member's wall clock is ahead of the median of all members'.").by(&["member"]),
     cluster("raft_proxy_log_time_skew_seconds", Gauge, "How far the log time, which decides expiry, is ahead of the median wall clock."),
-    cluster("raft_proxy_diverged_voters", Gauge, "Voters whose applied entries, or whose scripts' writes, differ from this node's."),
+    cluster("raft_proxy_diverged_voters", Gauge, "Voters whose applied entries or data differ from this node's."),
+    cluster("raft_proxy_last_comparison_time_seconds", Gauge, "When this node last completed a comparison of all content, as Unix time; 0 if it has not since its start."),
+    cluster("raft_proxy_storage_repairs_total", Counter, "Completed rebuilds of this node's corrupt or diverged storage."),
+    cluster("raft_proxy_forwarded_reads_total", Counter, "Reads that a peer has answered, because this node's storage could not."),
     cluster("raft_proxy_alarm", Gauge, "1 while this alarm is raised on this node.").by(&["name"]),
     cluster("raft_proxy_scrubs_total", Counter, "Completed scrubs of this node's files."),
     // The log

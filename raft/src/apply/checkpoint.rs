@@ -13,6 +13,7 @@ use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::timeout;
 
 use crate::host;
+use crate::integrity::quarantine::Quarantine;
 
 /// The most indices that are awaited at once.
 pub const MOST_AWAITED: usize = 16;
@@ -42,12 +43,12 @@ pub enum DigestError {
     Storage(#[from] StorageError),
 }
 
-/// Makes the digest of a snapshot. Blocking.
-type Seal = Box<dyn FnOnce() -> Result<Digest, StorageError> + Send>;
+/// The content at an index that was waited for.
+type Pinned = Result<Box<dyn Snapshot>, DigestError>;
 
 struct Awaited {
     index: u64,
-    tell: oneshot::Sender<Result<Seal, DigestError>>,
+    tell: oneshot::Sender<Pinned>,
 }
 
 /// Takes snapshots of an adapter's content while nothing is being applied.
@@ -55,12 +56,18 @@ pub struct Checkpointer {
     adapter: Arc<dyn Adapter>,
     turn: Arc<tokio::sync::Mutex<()>>,
     awaited: Mutex<Vec<Awaited>>,
+    quarantine: Arc<Quarantine>,
 }
 
 impl Checkpointer {
     /// `turn` is held by whoever changes the adapter.
     pub fn new(adapter: Arc<dyn Adapter>, turn: Arc<tokio::sync::Mutex<()>>) -> Self {
-        Self { adapter, turn, awaited: Mutex::default() }
+        Self { adapter, turn, awaited: Mutex::default(), quarantine: Arc::default() }
+    }
+
+    /// Refuses snapshots while the storage is suspended.
+    pub(crate) fn guarded_by(self, quarantine: Arc<Quarantine>) -> Self {
+        Self { quarantine, ..self }
     }
 
     /// Nothing else changes the adapter while this is held.
@@ -71,44 +78,39 @@ impl Checkpointer {
     /// A snapshot of the present content.
     pub async fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
         let _turn = self.turn().await;
-        self.adapter.snapshot()
+        self.take()
     }
 
     /// The digest of the content at exactly this index, which is waited for.
     pub async fn digest_at(&self, index: u64, patience: Duration) -> Result<Digest, DigestError> {
-        let seal = match self.await_index(index).await? {
-            Ok(seal) => seal,
-            Err(told) => match timeout(patience, told).await {
-                Ok(Ok(seal)) => seal?,
-                // The other end is kept until it is told, or all ends.
-                Ok(Err(_)) | Err(_) => return Err(DigestError::Late { applied: self.applied(), index }),
-            },
+        let Ok(Ok(pinned)) = timeout(patience, self.pin(index).await?).await else {
+            return Err(DigestError::Late { applied: self.applied(), index });
         };
-        let digest = host::spawn_blocking(seal).await;
+        let snapshot = pinned?;
+        let digest = host::spawn_blocking(move || snapshot.write(Origin::anywhere(), &mut io::sink())).await;
         Ok(digest.map_err(StorageError::engine("compute a digest"))??)
     }
 
-    /// Takes the snapshot at once if the storage is there, else answers who will tell.
-    async fn await_index(
-        &self,
-        index: u64,
-    ) -> Result<Result<Seal, oneshot::Receiver<Result<Seal, DigestError>>>, DigestError> {
+    /// Has a snapshot taken when the storage is at this index, which may be now.
+    pub(crate) async fn pin(&self, index: u64) -> Result<oneshot::Receiver<Pinned>, DigestError> {
         let _turn = self.turn().await;
         let applied = self.applied();
         if applied > index {
             return Err(DigestError::Passed { applied });
         }
+        let (tell, told) = oneshot::channel();
         if applied == index {
-            return Ok(Ok(self.seal()?));
+            drop(tell.send(Ok(self.take()?)));
+            return Ok(told);
         }
         let mut awaited = self.awaited();
         awaited.retain(|awaited| !awaited.tell.is_closed());
         if awaited.len() >= MOST_AWAITED {
             return Err(DigestError::Busy);
         }
-        let (tell, told) = oneshot::channel();
+
         awaited.push(Awaited { index, tell });
-        Ok(Err(told))
+        Ok(told)
     }
 
     /// Whether somebody waits for this index.
@@ -121,7 +123,7 @@ impl Checkpointer {
         let mut awaited = self.awaited();
         for Awaited { index, tell } in awaited.extract_if(.., |awaited| awaited.index <= applied) {
             let answer = if index == applied {
-                self.seal().map_err(DigestError::from)
+                self.take().map_err(DigestError::from)
             } else {
                 Err(DigestError::Passed { applied })
             };
@@ -130,9 +132,11 @@ impl Checkpointer {
         }
     }
 
-    fn seal(&self) -> Result<Seal, StorageError> {
-        let snapshot = self.adapter.snapshot()?;
-        Ok(Box::new(move || snapshot.write(Origin::anywhere(), &mut io::sink())))
+    fn take(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        if self.quarantine.is_suspended() {
+            return Err(StorageError::Away("it is being rebuilt".to_owned()));
+        }
+        self.adapter.snapshot()
     }
 
     fn applied(&self) -> u64 {

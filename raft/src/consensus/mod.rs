@@ -22,10 +22,12 @@ use crate::apply::applying::{self, Applying};
 use crate::apply::awaited::Awaited;
 use crate::apply::committed::Committed;
 use crate::dedup::{Outstanding, Ticket, encode_label};
+use crate::disk_space::Room;
 use crate::election::leadership::{Leadership, Patience};
 use crate::election::majority;
 use crate::error::ProposeError;
 use crate::host;
+use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
 use crate::network::message::Proposed;
 use crate::network::path;
@@ -60,6 +62,7 @@ pub(crate) struct Means {
     pub(crate) clock: Arc<LogClock>,
     /// How many snapshots of other leaders have arrived. One can hold an entry that this node's log loses to it.
     pub(crate) snapshots: Arc<AtomicU64>,
+    pub(crate) quarantine: Arc<Quarantine>,
     pub(crate) config: Live,
 }
 
@@ -99,6 +102,9 @@ impl RaftConsensus {
         Box::pin(async move {
             let _awaiting = awaiting;
             match self.patiently(patience, answer).await {
+                Ok(Ok(Ok(response))) if self.means.quarantine.may_have_skipped(response.log_id.index) => {
+                    Outcome::Unknown
+                }
                 Ok(Ok(Ok(response))) => {
                     Outcome::Done(Committed { index: response.log_id.index, replies: response.data.0 })
                 }
@@ -149,6 +155,8 @@ impl Consensus for RaftConsensus {
         match self.leadership.route() {
             Route::Here if !majority::is_heard(&self.leadership, &self.means.lease) => Route::Nowhere,
             Route::Here if !self.means.clock.may_propose() => Route::Nowhere,
+            Route::Here if self.means.quarantine.is_suspended() => Route::Nowhere,
+            Route::Here if self.means.log.space().room() == Room::Exhausted => Route::Nowhere,
             route => route,
         }
     }

@@ -39,10 +39,11 @@ pub(crate) enum Kind {
     Diverged,
     Refused,
     ReplicaofStopped,
+    DiskFull,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::SnapshotFailed,
         Self::CatchUpFailed,
         Self::SlowDisk,
@@ -54,6 +55,7 @@ impl Kind {
         Self::Diverged,
         Self::Refused,
         Self::ReplicaofStopped,
+        Self::DiskFull,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -69,7 +71,12 @@ impl Kind {
             Self::Diverged => "diverged",
             Self::Refused => "refused",
             Self::ReplicaofStopped => "replicaof-stopped",
+            Self::DiskFull => "disk-full",
         }
+    }
+
+    pub(crate) fn is_among(self, alarms: &[Alarm]) -> bool {
+        alarms.iter().any(|alarm| alarm.name == self.name())
     }
 
     pub(crate) fn alarm(self, detail: &str) -> Alarm {
@@ -79,13 +86,18 @@ impl Kind {
 
 /// Whether a node with these alarms would hold up writes as the leader.
 pub(crate) fn impair_leading(alarms: &[Alarm]) -> bool {
-    let impairing = [Kind::CatchUpFailed, Kind::SlowDisk, Kind::StalledDisk, Kind::StalledStorage];
-    alarms.iter().any(|alarm| impairing.iter().any(|kind| kind.name() == alarm.name))
+    let impairing =
+        [Kind::CatchUpFailed, Kind::SlowDisk, Kind::StalledDisk, Kind::StalledStorage, Kind::DiskFull];
+    impairing.iter().any(|kind| kind.is_among(alarms))
 }
 
 /// The active alarms of one node.
 #[derive(Debug, Default)]
-pub(crate) struct Alarms(Mutex<BTreeMap<Kind, Alarm>>);
+pub(crate) struct Alarms {
+    raised: Mutex<BTreeMap<Kind, Alarm>>,
+    /// The alarm of a quarantine. It takes precedence over a raised one of its kind.
+    held: Mutex<Option<(Kind, Alarm)>>,
+}
 
 impl Alarms {
     pub(crate) fn raise(&self, kind: Kind, detail: impl fmt::Display) {
@@ -109,16 +121,39 @@ impl Alarms {
         }
     }
 
+    /// Raises an alarm that only [`Self::release`] clears.
+    pub(crate) fn hold(&self, kind: Kind, detail: &str) {
+        *self.held() = Some((kind, kind.alarm(detail)));
+        tracing::warn!(alarm = kind.name(), detail, "alarm raised");
+    }
+
+    pub(crate) fn release(&self) {
+        if let Some((kind, _)) = self.held().take() {
+            tracing::info!(alarm = kind.name(), "alarm cleared");
+        }
+    }
+
+    /// Whether this node would hold up writes as the leader.
+    pub(crate) fn impair_leading(&self) -> bool {
+        impair_leading(&self.active()) || self.held().is_some()
+    }
+
     pub(crate) fn is_raised(&self, kind: Kind) -> bool {
-        self.lock().contains_key(&kind)
+        self.lock().contains_key(&kind) || self.held().as_ref().is_some_and(|(held, _)| *held == kind)
     }
 
     pub(crate) fn active(&self) -> Vec<Alarm> {
-        self.lock().values().cloned().collect()
+        let mut all = self.lock().clone();
+        all.extend(self.held().clone());
+        all.into_values().collect()
+    }
+
+    fn held(&self) -> MutexGuard<'_, Option<(Kind, Alarm)>> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Kind, Alarm>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.raised.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -14,6 +14,7 @@ use std::path::Path;
 use nix::fcntl::OFlag;
 
 use super::blocks::{BLOCK, Blocks};
+use crate::disk_space;
 
 /// Records begin at multiples of this.
 pub(super) const ALIGNMENT: usize = 8;
@@ -47,10 +48,12 @@ impl AppendFile {
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(false).mode(0o600);
         let flags = if syncs { OFlag::O_DSYNC } else { OFlag::empty() };
-        let (file, length) = with_open(path, &options, flags, syncs, |file| {
-            let length = file.metadata()?.len();
-            file.write_all_at(header.whole(), 0)?;
-            Ok((file, length))
+        let (file, length) = disk_space::retry(|| {
+            with_open(path, &options, flags, syncs, |file| {
+                let length = file.metadata()?.len();
+                file.write_all_at(header.whole(), 0)?;
+                Ok((file, length))
+            })
         })?;
         // One huge record may have made it so. It is cut only now that the header has given up the old content.
         let is_too_long = length > 2 * size as u64;
@@ -93,7 +96,7 @@ impl AppendFile {
         self.tail.extend(&[0; ALIGNMENT][..end - self.tail.len()]);
         self.average = (7 * self.average + (end - before)) / 8;
         self.allocate(self.at + end.next_multiple_of(BLOCK) as u64)?;
-        self.file.write_all_at(self.tail.whole(), self.at)?;
+        disk_space::retry(|| self.file.write_all_at(self.tail.whole(), self.at))?;
         let full = end / BLOCK * BLOCK;
         self.tail.keep(full, end, KEEP_BYTES);
         self.at += full as u64;
@@ -111,7 +114,7 @@ impl AppendFile {
             return Ok(());
         }
         if self.average < LARGE_RECORD && end - self.allocated < STEP as u64 {
-            self.file.write_all_at(Blocks::zeros(STEP).whole(), self.allocated)?;
+            disk_space::retry(|| self.file.write_all_at(Blocks::zeros(STEP).whole(), self.allocated))?;
             self.allocated += STEP as u64;
         } else {
             self.allocated = end;

@@ -26,7 +26,7 @@ pub(super) fn identify(
     }
     let found = Extent::read(beside).map_err(|error| match error {
         ReadError::Io(error) => bad_extent(format!("cannot be read ({error})")),
-        ReadError::Damaged => bad_extent("is damaged".to_owned()),
+        ReadError::Damaged => bad_extent(super::error::CORRUPT_EXTENT.to_owned()),
         ReadError::Version(found) => {
             bad_extent(format!("has version {found}, which this binary does not support"))
         }

@@ -1,6 +1,6 @@
 //! What the log's parts share.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::device::Device;
@@ -11,6 +11,7 @@ use super::options::Options;
 use super::timing::Timing;
 use super::window::Window;
 use crate::data_dir::data_id::DataId;
+use crate::disk_space::DiskSpace;
 use crate::types::Vote;
 
 /// See the module.
@@ -25,6 +26,9 @@ pub(super) struct Core {
     pub(super) vote: Mutex<Option<Vote>>,
     pub(super) counters: Counters,
     pub(super) timing: Timing,
+    pub(super) space: Arc<DiskSpace>,
+    /// Whether a read has met corruption.
+    pub(super) is_corrupt: AtomicBool,
 }
 
 impl Core {

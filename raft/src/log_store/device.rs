@@ -1,5 +1,7 @@
 //! Where the log is stored: in [files](super::disk), or on a simulated disk.
 
+use adapter::rocksdb_failure::{self, Cause};
+
 use std::any::Any;
 use std::ops::Range;
 use std::path::Path;
@@ -39,6 +41,9 @@ pub trait Device: Any + Send + Sync {
     fn drop_files_before(&self, _end: u64) -> DiskResult<()> {
         Ok(())
     }
+
+    /// Sets whether [`Self::drop_files_before`] keeps files for reuse.
+    fn keep_spare_files(&self, _keeps: bool) {}
 
     /// Lets the log switch to segments, after which earlier releases cannot open it.
     fn allow_segments(&self) {}
@@ -132,6 +137,22 @@ pub enum DiskError {
     /// The file that says how far the log has been cannot be written.
     #[error("its extent file cannot be written: {0}")]
     Extent(String),
+    /// A file cannot be read now, which says nothing about its content.
+    #[error("{0}")]
+    Unreadable(String),
+}
+
+impl DiskError {
+    /// Whether the log holds something other than what was written.
+    pub(crate) fn is_corruption(&self) -> bool {
+        match self {
+            Self::RocksDb(error) => rocksdb_failure::cause(error) == Cause::Damaged,
+            Self::Meta { .. } | Self::Entry { .. } | Self::Key | Self::NoFamily(_) => true,
+            Self::Journal(_) | Self::Segments(_) | Self::Unusable | Self::Extent(_) | Self::Unreadable(_) => {
+                false
+            }
+        }
+    }
 }
 
 /// The result of an operation.

@@ -50,6 +50,7 @@ pub(super) struct Disk {
     /// Set from format 4 on.
     index: OnceLock<Arc<Index>>,
     may_switch: AtomicBool,
+    keeps_spare: AtomicBool,
     /// Removes files after a purge, which would hold up writes.
     cleaner: Mutex<Option<JoinHandle<()>>>,
 }
@@ -64,9 +65,13 @@ impl Disk {
             target: Mutex::new(Target::Database),
             index: OnceLock::new(),
             may_switch: AtomicBool::new(false),
+            keeps_spare: AtomicBool::new(true),
             cleaner: Mutex::default(),
         };
-        let damaged = |reason| OpenError::damaged(path, reason);
+        let damaged = |error: DiskError| match error.is_corruption() {
+            true => OpenError::damaged(path, error),
+            false => OpenError::Other { path: path.to_owned(), reason: error.to_string() },
+        };
         let found = disk.database.recover().map_err(damaged)?;
         let Some(data) = found.data.filter(|_| format >= Some(WITH_SEGMENTS)) else {
             return Ok((disk, found));
@@ -181,7 +186,9 @@ impl Device for Disk {
 
     fn drop_files_before(&self, end: u64) -> DiskResult<()> {
         let (files, is_whole) = match &mut *self.target() {
-            Target::Segments(segments) => (segments.release(), segments.index().is_whole()),
+            Target::Segments(segments) => {
+                (segments.release(self.keeps_spare.load(Ordering::Relaxed)), segments.index().is_whole())
+            }
             _ => return self.database.drop_files_before(end),
         };
         let database = Arc::clone(&self.database);
@@ -202,13 +209,16 @@ impl Device for Disk {
         Ok(())
     }
 
+    fn keep_spare_files(&self, keeps: bool) {
+        self.keeps_spare.store(keeps, Ordering::Relaxed);
+    }
+
     fn allow_segments(&self) {
         self.may_switch.store(true, Ordering::Relaxed);
     }
 
     fn free_bytes(&self) -> Option<u64> {
-        let found = nix::sys::statvfs::statvfs(self.path()).ok()?;
-        Some(found.blocks_available().saturating_mul(found.fragment_size()))
+        crate::disk_space::free_and_total(self.path()).map(|[free, _]| free)
     }
 }
 

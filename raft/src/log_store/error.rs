@@ -116,7 +116,18 @@ pub enum OpenError {
     },
 }
 
+/// The reason of [`OpenError::Extent`] for a file that fails its checksum.
+pub(super) const CORRUPT_EXTENT: &str = "is damaged";
+
 impl OpenError {
+    /// Whether a file holds something other than what was written.
+    pub(crate) fn is_corruption(&self) -> bool {
+        match self {
+            Self::Extent { reason, .. } => reason == CORRUPT_EXTENT,
+            other => matches!(other, Self::Damaged { .. }),
+        }
+    }
+
     /// An error of RocksDB.
     pub(super) fn from_rocksdb(path: &Path, error: &rocksdb::Error) -> Self {
         let (path, reason) = (path.to_owned(), error.to_string());

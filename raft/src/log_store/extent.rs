@@ -26,6 +26,7 @@ use bytes::{Buf, BufMut};
 use openraft::LeaderId;
 
 use crate::data_dir::data_id::DataId;
+use crate::disk_space;
 use crate::types::Vote;
 use adapter::durable_file;
 
@@ -123,7 +124,7 @@ impl Extent {
         let sequence = self.sequence + 1;
         let slot = encode(&Found { data: self.data, reach, sequence });
         let at = if sequence.is_multiple_of(2) { SLOT_BYTES as u64 } else { 0 };
-        self.file.write_all_at(&slot, at)?;
+        disk_space::retry(|| self.file.write_all_at(&slot, at))?;
         (self.sequence, self.reach) = (sequence, reach);
         Ok(())
     }

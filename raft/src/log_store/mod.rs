@@ -87,6 +87,7 @@ use self::window::Window;
 use self::writer::{Done, Job, Writer};
 use crate::TypeConfig;
 use crate::data_dir::data_id::DataId;
+use crate::disk_space::DiskSpace;
 use crate::host;
 use crate::types::{Entry, LogId, NodeId, StorageError, Vote};
 use adapter::durable_file;
@@ -120,13 +121,36 @@ impl LogStore {
         let counters = Counters { appended: AtomicU64::new(recovered.bytes), ..Counters::default() };
         let (window, vote, extent) = (Mutex::new(window), Mutex::new(vote), Mutex::new(extent));
         let timing = Timing::new();
-        let shared =
-            Arc::new(Core { options, disk, data, extent, window, durable, early, vote, counters, timing });
+        let (space, is_corrupt) = Default::default();
+        let shared = Arc::new(Core {
+            options,
+            disk,
+            data,
+            extent,
+            window,
+            durable,
+            early,
+            vote,
+            counters,
+            timing,
+            space,
+            is_corrupt,
+        });
         let writer = Writer::start(Arc::clone(&shared)).map_err(|error| OpenError::Other {
             path,
             reason: format!("cannot start its writer thread: {error}"),
         })?;
         Ok(Self { shared, writer: Arc::new(writer), postponed: None })
+    }
+
+    /// The state of the log's disk.
+    pub(crate) fn space(&self) -> &Arc<DiskSpace> {
+        &self.shared.space
+    }
+
+    /// Whether a read has met corruption. openraft passes the error on as text only.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.shared.is_corrupt.load(Ordering::Acquire)
     }
 
     /// Postpones purges for `hold`. Clones that exist already are not affected.

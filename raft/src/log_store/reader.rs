@@ -8,8 +8,10 @@ use std::sync::atomic::Ordering;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftLogReader, StorageIOError};
 
 use super::core::Core;
+use super::device::DiskError;
 use super::window;
 use crate::TypeConfig;
+use crate::disk_space::DiskSpace;
 use crate::host;
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
 
@@ -30,6 +32,11 @@ pub struct LogReader {
 impl LogReader {
     pub(super) fn new(shared: Arc<Core>) -> Self {
         Self { shared }
+    }
+
+    /// The state of the log's disk.
+    pub(crate) fn space(&self) -> &DiskSpace {
+        &self.shared.space
     }
 
     /// The node that the log is of.
@@ -67,7 +74,7 @@ impl LogReader {
 
     /// Reads every entry from disk, and returns the first that is corrupt. `pace` is told the bytes of each read.
     /// Blocking.
-    pub(crate) fn first_corrupt(&self, mut pace: impl FnMut(usize)) -> Option<(u64, String)> {
+    pub(crate) fn first_corrupt(&self, mut pace: impl FnMut(usize)) -> Option<(u64, DiskError)> {
         let end = self.shared.window().durable_upto() + 1;
         let (mut next, mut width) = (0, VERIFIED_ENTRIES);
         while next < end {
@@ -84,7 +91,7 @@ impl LogReader {
                 }
                 // The files may have changed under the read.
                 Err(_) if truncations != self.shared.counters.truncations.load(Ordering::Acquire) => first,
-                Err(error) if width == 1 => return Some((first, error.to_string())),
+                Err(error) if width == 1 => return Some((first, error)),
                 Err(_) => {
                     width /= 2;
                     first
@@ -139,7 +146,10 @@ impl LogReader {
         let shared = Arc::clone(&self.shared);
         let read = host::spawn_blocking(move || shared.disk.read(indexes, max_bytes)).await;
         let read = read.map_err(|error| failed(AnyError::new(&error)))?;
-        read.map_err(|error| failed(AnyError::error(error)))
+        read.map_err(|error| {
+            self.shared.is_corrupt.fetch_or(error.is_corruption(), Ordering::AcqRel);
+            failed(AnyError::error(error))
+        })
     }
 }
 

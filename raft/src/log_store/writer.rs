@@ -19,6 +19,7 @@ use super::extent::Reach;
 use super::queue::{self, Receiver, Sender};
 use super::window;
 use crate::TypeConfig;
+use crate::disk_space::{DiskSpace, Room};
 use crate::failure;
 use crate::host::{self, Bug, has_bug};
 use crate::types::{Entry, LogId, Vote};
@@ -67,6 +68,7 @@ pub(super) struct Writer {
     // openraft waits for each of its writes before it does the next, so the queue is as long as there are callers.
     jobs: Mutex<Option<Sender<Job>>>,
     thread: Option<JoinHandle<()>>,
+    space: Arc<DiskSpace>,
 }
 
 impl Writer {
@@ -75,16 +77,20 @@ impl Writer {
         let is_simulated = host::simulated().is_some();
         let (jobs, queue) = if is_simulated { queue::for_task() } else { queue::for_thread() };
         let (written, committed) = (shared.extent().reach(), shared.window().committed);
+        let space = Arc::clone(&shared.space);
         let state =
             Thread { shared, queue, written, committed, attends: false, unsynced: false, failure: None };
         let thread = if is_simulated {
             tokio::spawn(state.run());
             None
         } else {
-            let run = move || futures_executor::block_on(state.run());
+            let run = move || {
+                state.shared.space.serve_thread();
+                futures_executor::block_on(state.run());
+            };
             Some(std::thread::Builder::new().name("raft-log".to_owned()).spawn(run)?)
         };
-        Ok(Self { jobs: Mutex::new(Some(jobs)), thread })
+        Ok(Self { jobs: Mutex::new(Some(jobs)), thread, space })
     }
 
     /// Hands a write over. If the thread is gone, whoever waits for the write learns it by its sender being dropped.
@@ -98,6 +104,7 @@ impl Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.space.close();
         if let Some(thread) = self.thread.take() {
             // A panic of it was printed where it happened.
             let _ = thread.join();
@@ -227,6 +234,7 @@ impl Thread {
                 }
             }
             Job::Purge { upto, done, .. } => {
+                self.shared.disk.keep_spare_files(self.shared.space.room() == Room::Enough);
                 // The entries are gone for every reader; their room on disk can be had back later too.
                 if result.is_ok()
                     && let Err(error) = self.shared.disk.drop_files_before(upto.index + 1)

@@ -90,6 +90,8 @@ pub mod path {
     pub const DIGESTS: &str = "/digests";
     /// Which entry the node has committed at an index.
     pub const WITNESS: &str = "/witness";
+    /// Comparisons of replicas, and the requests of a node whose storage is out of service.
+    pub const INTEGRITY: &str = "/integrity";
     /// What a proxy asks another node's.
     pub const PROXY: &str = "/proxy";
     /// A node without a cluster asks to be let into this one: it has the secret, and does not know the cluster's id.

@@ -29,7 +29,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::election::leadership::Leadership;
 use crate::election::majority;
 use crate::election::state::Elections;
-use crate::health::alarms::{Alarms, impair_leading};
+use crate::health::alarms::Alarms;
 use crate::host;
 use crate::log_store::LogStore;
 use crate::network::message::{PreVote, PreVoteAnswer};
@@ -140,7 +140,7 @@ impl Campaign {
             };
             let quiet_since = elections.last_heard().map_or(since, |heard| heard.max(since));
             // A node with a slow disk or storage lets the others go first.
-            let is_impaired = impair_leading(&self.alarms.active());
+            let is_impaired = self.alarms.impair_leading();
             let delay = if is_impaired { elections.longest_timeout() } else { Duration::ZERO };
             let is_due = self.is_only_voter() || quiet_since.elapsed() >= lease + wait + delay;
             if !is_due || Instant::now() < not_before {

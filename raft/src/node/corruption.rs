@@ -1,4 +1,4 @@
-//! A node whose log or storage is corrupt is rebuilt from its peers.
+//! A node whose log is corrupt is rebuilt from its peers.
 //!
 //! It notes the corruption and exits. Its next start asks for a new id ([`super::replacement`]), before it opens
 //! anything. Only when the other members have committed that does it set its files aside. If they cannot, it may hold
@@ -16,28 +16,44 @@ use super::error::StartError;
 use super::replacement::{self, CONDEMNED};
 use crate::data_dir::identity::Identity;
 use crate::host::{self, PeerListener};
+use crate::log_store::LogStore;
 
 /// How long a start waits for the other members to replace this node.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// How RocksDB, the storage and the log describe corruption. openraft passes their errors on as text only.
-const SIGNS: [&str; 3] = ["Corruption:", " is damaged", "holds damaged data"];
-
-/// Whether an error is about corrupt files, and not about a failure to read them.
-pub(crate) fn is_reported_by(error: &str) -> bool {
-    // RocksDB also calls it corruption if it cannot open a file, for example for lack of descriptors.
-    SIGNS.iter().any(|sign| error.contains(sign)) && !error.contains("IO error")
-}
 
 /// Whether a node with this configuration can be rebuilt. A Kiwi's data cannot be set aside.
 pub(super) fn is_repairable(config: &ClusterConfig) -> bool {
     config.cluster.enabled && config.cluster.rejoin && config.storage.kind != StorageKind::Kiwi
 }
 
-/// Has the next start try a repair, if the error with which this process ends reports corruption.
+/// Has the next start try a repair, if the text of an error reports corruption. A node does this by itself, by the kind
+/// of the error; this is for a program that has only the text.
 pub fn note_if_corrupt(config: &ClusterConfig, error: &str) {
+    let signs = ["Corruption:", " is damaged", "holds damaged data"];
+    if signs.iter().any(|sign| error.contains(sign)) && !error.contains("IO error") {
+        note_corrupt(config);
+    }
+}
+
+/// Has the next start try a repair, if this one has failed on a corrupt file.
+pub(super) fn note_failed_start(config: &ClusterConfig, error: &StartError) {
+    if matches!(error, StartError::Corrupt(_)) || matches!(error, StartError::Log(log) if log.is_corruption())
+    {
+        note_corrupt(config);
+    }
+}
+
+/// The same after a failure, if a read of the log has met corruption.
+pub(super) fn note_if_log_corrupt(config: &ClusterConfig, log: &LogStore) {
+    if log.is_corrupt() {
+        note_corrupt(config);
+    }
+}
+
+fn note_corrupt(config: &ClusterConfig) {
     let data_dir = &config.node.data_dir;
     let is_own = || Identity::load(data_dir).is_ok_and(|found| found.is_some());
-    if is_repairable(config) && is_reported_by(error) && is_own() && !data_dir.join(CONDEMNED).exists() {
+    if is_repairable(config) && is_own() && !data_dir.join(CONDEMNED).exists() {
         note(config, &[]);
     }
 }

@@ -10,11 +10,12 @@ use std::path::Path;
 use adapter::durable_file;
 
 use super::error::StartError;
+use crate::integrity::quarantine::Fault;
 use crate::types::NodeId;
 
-/// Stands in the data directory of a node that has ended because its storage holds other data, and says how that was
-/// found.
-const NOTE: &str = "diverged";
+/// Marks a storage that has diverged and is not rebuilt yet. It says how that was found, and on a second line which
+/// members have the right content. Release 80ee39d writes only the first line, and refuses to start with the file.
+pub(super) const NOTE: &str = "diverged";
 
 /// What other voters say that their digests were behind the entries that were asked about, in their order; none where
 /// they do not know it.
@@ -22,7 +23,7 @@ pub(super) type Answers = BTreeMap<NodeId, Vec<Option<u64>>>;
 
 /// What the answers say together.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     /// Nobody is known to have other data than this node.
     Equal,
     /// These have, behind this entry, and are no majority with the same data.
@@ -56,18 +57,29 @@ pub(super) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, voters: usize
     verdict
 }
 
-/// Notes that what is in this data directory is wrong.
-pub(super) fn note(data_dir: &Path, how: &str) -> io::Result<()> {
-    durable_file::write(&data_dir.join(NOTE), how.as_bytes())
+/// Records that the storage in this data directory has diverged.
+pub(super) fn note(data_dir: &Path, fault: &Fault) -> io::Result<()> {
+    let sources: Vec<String> = fault.sources.iter().map(NodeId::to_string).collect();
+    durable_file::write(&data_dir.join(NOTE), format!("{}\n{}", fault.detail, sources.join(" ")).as_bytes())
 }
 
-/// Refuses a data directory in which that is noted.
-pub(super) fn refuse(data_dir: &Path, node: NodeId) -> Result<(), StartError> {
+/// The divergence that is recorded.
+pub(super) fn noted(data_dir: &Path) -> Result<Option<Fault>, StartError> {
     let note = data_dir.join(NOTE);
-    match std::fs::read(&note) {
-        Ok(how) => Err(StartError::OtherData { node, how: String::from_utf8_lossy(&how).into_owned() }),
+    let text = match std::fs::read(&note) {
+        Ok(text) => String::from_utf8_lossy(&text).into_owned(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(StartError::Config(format!("{}: {error}", note.display()))),
+    };
+    let (detail, sources) = text.split_once('\n').unwrap_or((&text, ""));
+    Ok(Some(Fault::diverged(detail.to_owned(), sources.split_whitespace().flat_map(str::parse).collect())))
+}
+
+/// Removes the record, once the storage is rebuilt.
+pub(super) fn forget(data_dir: &Path) -> io::Result<()> {
+    match std::fs::remove_file(data_dir.join(NOTE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(StartError::Config(format!("{}: {error}", note.display()))),
+        removed => removed.and_then(|()| durable_file::sync_directory(data_dir)),
     }
 }
 

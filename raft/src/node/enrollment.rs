@@ -18,7 +18,7 @@ use std::path::Path;
 use conf::ClusterConfig;
 
 use super::error::StartError;
-use super::{bootstrap, divergence, refusal, replacement};
+use super::{bootstrap, corruption, refusal, replacement};
 use crate::data_dir::identity::{self, Identity, IdentityError, STANDALONE};
 use crate::membership::change::Joined;
 use crate::types::{Members, NodeId, Peer};
@@ -131,8 +131,7 @@ pub(crate) fn members(config: &ClusterConfig) -> Result<Members, StartError> {
 /// cluster's are never taken for each other's.
 pub fn claim_data_dir(config: &ClusterConfig) -> Result<(), StartError> {
     if config.cluster.enabled {
-        let enrolled = find(config)?;
-        enrolled.map_or(Ok(()), |enrolled| divergence::refuse(&config.node.data_dir, enrolled.id))?;
+        find(config).inspect_err(|error| corruption::note_failed_start(config, error))?;
         refusal::check(&config.node.data_dir)?;
     } else {
         Identity::load_or_create(&config.node.data_dir, standalone_id(config), STANDALONE)?;
@@ -222,9 +221,9 @@ pub(super) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<How, Star
             let members: Option<Members> = lines.map(member).collect();
             members
                 .map(if kind == JOINED { How::Joined } else { How::Discovered })
-                .ok_or_else(|| StartError::Config(format!("{} is damaged", path.display())))
+                .ok_or_else(|| StartError::Corrupt(path.clone()))
         }
-        _ => Err(StartError::Config(format!("{} is damaged", path.display()))),
+        _ => Err(StartError::Corrupt(path.clone())),
     }
 }
 

@@ -59,9 +59,8 @@ pub enum StartError {
     },
     /// Its storage holds other data than those of the other members.
     #[error(
-        "node {node} has diverged from the other members: {how}. It runs a different build or libc, or its \
-         memory or disk is faulty. Find the cause, remove the node (RAFT.NODE REMOVE {node}) and add it \
-         back with an empty data directory and a new id"
+        "node {node} has diverged from the other members: {how}. No other member is left to rebuild it from. \
+         To accept its data as it is, delete the file `diverged` in its data directory"
     )]
     OtherData {
         /// This node.
@@ -140,4 +139,13 @@ pub enum StartError {
          the cluster (RAFT.NODE REMOVE) and add it back with an empty data directory and a new id"
     )]
     Lost,
+    /// A file holds something other than what was written.
+    #[error("{} is damaged", .0.display())]
+    Corrupt(std::path::PathBuf),
+}
+
+impl StartError {
+    pub(super) fn raft(error: impl std::fmt::Display) -> Self {
+        Self::Raft(error.to_string())
+    }
 }

@@ -7,12 +7,14 @@
 //! | [`assembly`] | how nodes with one identical configuration become one cluster |
 //! | [`opening`] | its data, opened and found to belong together |
 //! | [`bootstrap`] | how a node whose log is empty comes into its cluster |
+//! | [`founding`] | whether its new cluster has yet to reach the newest version |
 //! | [`rejoin`] | what the others know of a node that comes back with its log |
 //! | [`divergence`] | whether its storage holds other data than the others' |
 //! | [`conflict`] | whether it has committed other entries than its cluster |
 //! | [`refusal`] | how a refusal outlives the process |
 //! | [`replacement`] | how a node without usable data rejoins under a new id |
-//! | [`corruption`] | how a node with corrupt files is rebuilt from its peers |
+//! | [`corruption`] | how a node with a corrupt log rejoins under a new id |
+//! | [`refetch`] | how a node starts whose log is sound, but whose storage and snapshot are not |
 //! | [`member`] | what a running member consists of, and what it does when it is asked |
 //! | [`campaign`] | when it stands for election |
 //! | [`fitness`] | whether its disk or storage is much slower than the others' |
@@ -34,15 +36,17 @@ mod bootstrap;
 pub(crate) mod campaign;
 mod conflict;
 pub(crate) mod corruption;
-mod divergence;
+pub(crate) mod divergence;
 pub(crate) mod enrollment;
 pub(crate) mod error;
 mod events;
 mod fitness;
+mod founding;
 mod measures;
 mod member;
 mod opening;
 mod reads;
+mod refetch;
 pub(crate) mod refusal;
 mod rejoin;
 mod replacement;
@@ -61,6 +65,7 @@ pub use self::assembly::survey::finds_cluster;
 pub use self::corruption::{note_if_corrupt, repair, repair_on};
 pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
+pub use self::refetch::open_storage;
 use self::unclustered::Unclustered;
 use crate::backup::Backups;
 use crate::handle::Handle;

@@ -11,14 +11,14 @@ use super::bootstrap::{Admission, Candidacy, Newcomer};
 use super::enrollment::How;
 use super::error::StartError;
 use super::rejoin::Returning;
-use super::{conflict, refusal};
+use super::{conflict, corruption, divergence, refetch, refusal};
 use crate::data_dir::identity::{self, Identity};
 use crate::host;
 use crate::log_store::{LogStore, Options};
 use crate::network::message::{Asker, Beginning, Introduction, Stage};
 use crate::network::peers::Peers;
 use crate::state_machine::KiwiStateMachine;
-use crate::types::{LogId, Members, NodeId, Vote};
+use crate::types::{LogId, Members, NodeId, StoredMembership, Vote};
 
 /// What a member finds in its data directory.
 pub(super) struct Opened {
@@ -36,24 +36,33 @@ pub(super) struct Opened {
 impl Opened {
     pub(super) async fn open(
         config: &ClusterConfig,
-        id: NodeId,
-        cluster_id: &str,
+        (id, cluster_id, how): (NodeId, &str, &How),
         adapter: Arc<dyn Adapter>,
+        peers: &Peers,
     ) -> Result<Self, StartError> {
         let data_dir = &config.node.data_dir;
-        let (mut log, identity, is_new) = open_log(data_dir, Options::new(id, &config.raft)).await?;
-        let state_machine = KiwiStateMachine::open(adapter, data_dir, cluster_id, log.reader()).await?;
-        let state = log.get_log_state().await.map_err(|error| StartError::Raft(error.to_string()))?;
-        let applied = state_machine.progress().borrow().applied;
-        fits(&log, applied, state.last_purged_log_id, is_new).await?;
-        Ok(Self {
-            log,
-            state_machine,
-            last: state.last_log_id,
-            applied,
-            origin: identity.origin,
-            data_dir: data_dir.clone(),
-        })
+        let opened = open_log(data_dir, Options::new(id, &config.raft)).await;
+        let (mut log, identity, is_new) =
+            opened.inspect_err(|error| corruption::note_failed_start(config, error))?;
+        let state_machine = async {
+            match open_state_machine(&adapter, data_dir, cluster_id, &mut log, is_new).await {
+                Err(cause) if refetch::may_cure(&cause) => {
+                    refetch::snapshot(config, (id, cluster_id, how), &mut log, peers, cause).await?;
+                    open_state_machine(&adapter, data_dir, cluster_id, &mut log, is_new).await
+                }
+                opened => opened,
+            }
+        };
+        let state_machine =
+            state_machine.await.inspect_err(|_| corruption::note_if_log_corrupt(config, &log))?;
+        let (last, applied) = (log.last_log_id(), state_machine.mark().applied);
+        if let Some(fault) = divergence::noted(data_dir)? {
+            if known_members(&log, applied, &state_machine.mark().membership, how).await?.len() == 1 {
+                return Err(StartError::OtherData { node: id, how: fault.detail });
+            }
+            state_machine.quarantine().enter(fault);
+        }
+        Ok(Self { log, state_machine, last, applied, origin: identity.origin, data_dir: data_dir.clone() })
     }
 
     /// Whether the node has never been in a cluster. Nobody is ever elected in term 0: what was applied in it was
@@ -120,7 +129,8 @@ impl Opened {
             // The storage is ahead where a snapshot was installed and the log not yet given up.
             let last = [self.last, self.applied].into_iter().flatten().max_by_key(|id| id.index);
             let vote = self.log.current_vote().unwrap_or_default();
-            let members = self.known_members(how).await?;
+            let members =
+                known_members(&self.log, self.applied, &self.state_machine.mark().membership, how).await?;
             let returning = Returning { id, data: self.log.data(), last, vote };
             let checks = tokio::join!(
                 returning.check(peers, &members),
@@ -136,22 +146,41 @@ impl Opened {
         }
         Ok(None)
     }
-
-    /// The members, as the storage and the log know them, or else the configuration. A storage may have lost what it
-    /// has applied last: the log has it, and with it who came in lately, and may lead.
-    async fn known_members(&self, how: &How) -> Result<Members, StartError> {
-        let mark = self.state_machine.mark();
-        let (next, end) = (index_after(self.applied), index_after(self.last));
-        let newest = self.log.reader().last_membership(next..end).await;
-        let newest = newest.map_err(|error| StartError::Raft(error.to_string()))?;
-        let memberships = [Some(mark.membership.membership()), newest.as_ref()];
-        let nodes = memberships.into_iter().flatten().flat_map(|membership| membership.nodes());
-        let members: Members = nodes.map(|(id, peer)| (*id, peer.clone())).collect();
-        Ok(if members.is_empty() { how.members().cloned().unwrap_or_default() } else { members })
-    }
 }
 
-fn index_after(id: Option<LogId>) -> u64 {
+/// The members at `applied` and those that the log names after it, or else the configured ones.
+pub(super) async fn known_members(
+    log: &LogStore,
+    applied: Option<LogId>,
+    membership: &StoredMembership,
+    how: &How,
+) -> Result<Members, StartError> {
+    let newest = log.reader().last_membership(index_after(applied)..index_after(log.last_log_id())).await;
+    let newest = newest.map_err(StartError::raft)?;
+    let memberships = [Some(membership.membership()), newest.as_ref()];
+    let nodes = memberships.into_iter().flatten().flat_map(|membership| membership.nodes());
+    let members: Members = nodes.map(|(id, peer)| (*id, peer.clone())).collect();
+    Ok(if members.is_empty() { how.members().cloned().unwrap_or_default() } else { members })
+}
+
+/// Opens the state machine, and checks that the log continues from it.
+async fn open_state_machine(
+    adapter: &Arc<dyn Adapter>,
+    data_dir: &Path,
+    cluster_id: &str,
+    log: &mut LogStore,
+    is_new: bool,
+) -> Result<KiwiStateMachine, StartError> {
+    let state_machine =
+        KiwiStateMachine::open(Arc::clone(adapter), data_dir, cluster_id, log.reader()).await?;
+    let progress = *state_machine.progress().borrow();
+    refetch::drop_superseded(log, progress.snapshot).await?;
+    let state = log.get_log_state().await.map_err(StartError::raft)?;
+    fits(log, progress.applied, state.last_purged_log_id, is_new).await?;
+    Ok(state_machine)
+}
+
+pub(super) fn index_after(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
 }
 
@@ -174,7 +203,7 @@ async fn open_log(data_dir: &Path, options: Options) -> Result<(LogStore, Identi
         Ok((log, identity, is_new))
     })
     .await;
-    opened.map_err(|error| StartError::Raft(error.to_string()))?
+    opened.map_err(StartError::raft)?
 }
 
 /// Whether the storage, which has applied the log up to `applied`, and the log are of one node and lack nothing between
@@ -195,7 +224,7 @@ async fn fits(
     }
     let Some(applied) = applied else { return Ok(()) };
     let read = log.reader().log_id(applied.index).await;
-    let there = read.map_err(|error| StartError::Raft(error.to_string()))?;
+    let there = read.map_err(StartError::raft)?;
     if there.is_some_and(|there| there != applied) {
         return Err(StartError::OtherHistory { applied: applied.index });
     }
@@ -219,7 +248,9 @@ mod tests {
         config.node.data_dir = directory.path().to_owned();
         Identity::load_or_create(directory.path(), 1, "c").unwrap();
         let adapter: Arc<dyn Adapter> = Arc::new(MemoryAdapter::new());
-        let open = || Opened::open(&config, 1, "c", Arc::clone(&adapter));
+        let credentials = crate::network::credentials::Credentials::of(&(&config).into(), 1, "c").unwrap();
+        let (how, peers) = (How::Known, Peers::new(credentials, Default::default()));
+        let open = || Opened::open(&config, (1, "c", &how), Arc::clone(&adapter), &peers);
         let entry = |index, ids: [NodeId; 3]| {
             let nodes: Members = ids.into_iter().map(|id| (id, Peer::default())).collect();
             let membership = Membership::new(vec![ids.into_iter().collect()], nodes);
@@ -234,7 +265,10 @@ mod tests {
         drop(opened);
         let opened = open().await.unwrap();
         assert_eq!(opened.applied.map(|applied| applied.index), Some(0));
-        let members = opened.known_members(&How::Known).await.unwrap();
+        let members =
+            known_members(&opened.log, opened.applied, &opened.state_machine.mark().membership, &how)
+                .await
+                .unwrap();
         assert_eq!(members.into_keys().collect::<Vec<_>>(), [1, 2, 3, 4]);
     }
 }

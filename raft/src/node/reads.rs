@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::measures::RoundMeasures;
 use crate::apply::applying::Applying;
+use crate::disk_space::{self, Room};
 use crate::election::leadership::{Leadership, Patience};
 use crate::election::majority;
 use crate::error::ReadError;
@@ -121,6 +122,11 @@ impl Reads {
         match consistency {
             Consistency::Linearizable => self.ordered_in_time(Proof::Quorum).await,
             Consistency::Lease => self.ordered_in_time(Proof::Lease).await,
+            Consistency::Session if self.log.space().room() != Room::Enough && self.applied_upto() < seen => {
+                self.ordered_in_time(Proof::Quorum).await?;
+                (self.seen_upto() >= seen).then_some(()).ok_or(ReadError::NotApplied(seen))?;
+                timeout(self.timeout(), self.readable(seen)).await.map_err(|_| self.not_applied(seen))
+            }
             Consistency::Session if self.wait_applied(seen, self.timeout()).await => Ok(()),
             Consistency::Session => Err(self.not_applied(seen)),
             Consistency::Bounded(bound) => self.fresh(bound).await,
@@ -275,7 +281,7 @@ impl Reads {
             match index {
                 Ok(index) => {
                     if !has_bug(Bug::ReadBeforeApply) {
-                        self.applied(*read_index.get_or_init(|| index)).await;
+                        self.readable(*read_index.get_or_init(|| index)).await;
                     }
                     if proof == Proof::Quorum {
                         self.freshness.shown(began);
@@ -286,6 +292,21 @@ impl Reads {
                 Err(Refused::NotLeader) => sleep(RETRY_PAUSE).await,
             }
         }
+    }
+
+    /// Waits until reads see a committed index. If a full disk keeps this node from applying it, peers answer them.
+    async fn readable(&self, index: u64) {
+        let space = self.log.space();
+        while space.room() != Room::Enough && self.applied_upto() < index {
+            if space.is_left_behind() {
+                if self.watermark.require(index) {
+                    self.adapter.listeners().skipped_to(index);
+                }
+                return self.watermark.reached(self.applied_upto());
+            }
+            self.wait_applied(index, disk_space::INTERVAL).await;
+        }
+        self.applied(index).await;
     }
 
     async fn applied(&self, index: u64) {

@@ -30,7 +30,16 @@ const FILE: &str = "replaces";
 /// Marks a data directory whose content is to be given up. It holds addresses of members, one per line.
 pub(super) const CONDEMNED: &str = "corrupt";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
-pub(super) const MEMBER_FILES: [&str; 6] = ["identity", "log", EXTENT_FILE, "snapshots", "entry", FILE];
+pub(super) const MEMBER_FILES: [&str; 8] = [
+    "identity",
+    "log",
+    EXTENT_FILE,
+    "snapshots",
+    "entry",
+    FILE,
+    super::divergence::NOTE,
+    super::founding::FILE,
+];
 /// How long a seed has to prove itself, and to answer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);

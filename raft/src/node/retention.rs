@@ -21,6 +21,7 @@ use conf::Live;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::disk_space::Room;
 use crate::host::spawn_blocking;
 use crate::log_store::LogStore;
 use crate::network::matched::Matched;
@@ -139,7 +140,8 @@ async fn purge(
         (index(metrics.snapshot).min(index(horizon)), index(metrics.purged))
     };
     sizes.forget(purged);
-    let mut upto = unneeded(snapshot, sizes, config);
+    let mut upto =
+        if log.space().room() == Room::Enough { unneeded(snapshot, sizes, config) } else { snapshot };
     if let Some(taken) = followers.taken_from(purged).filter(|taken| *taken < upto) {
         let log = log.clone();
         let free = spawn_blocking(move || log.free_disk_bytes()).await.unwrap_or(0);

@@ -118,7 +118,7 @@ pub(super) async fn watch_sources(adapter: Arc<dyn Adapter>, alarms: Arc<Alarms>
 
 /// Ends the process when openraft's core has ended without being asked to: a node that guesses on is worse than one
 /// that its supervisor restarts. A core that has panicked shows only in its closed channel.
-pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>) {
+pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>, before_exit: impl FnOnce()) {
     // `metrics` change with every turn of the core, these only when something has happened. The core drops its side of
     // them at its end, when it has said why.
     let (mut changes, metrics) = (raft.server_metrics(), raft.metrics());
@@ -132,6 +132,7 @@ pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>) {
         return;
     }
     tracing::error!(reason, "Raft has failed and the process exits; fix the cause and restart it");
+    before_exit();
     sleep(LAST_WORDS).await;
     if !stopping.load(Ordering::Acquire) {
         failure::fail(format!("Raft has failed: {reason}"));

@@ -12,16 +12,37 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The highest index that may have been shown.
 #[derive(Debug, Default)]
-pub(crate) struct Watermark(AtomicU64);
+pub(crate) struct Watermark {
+    shown: AtomicU64,
+    /// The highest index that a read barrier has passed without waiting for it. 0 once it is applied.
+    required: AtomicU64,
+}
 
 impl Watermark {
     /// Everything up to this index is about to be shown, here or by a node that is about to be told of it.
     pub(crate) fn raise(&self, index: u64) {
-        self.0.fetch_max(index, Ordering::AcqRel);
+        self.shown.fetch_max(index, Ordering::AcqRel);
     }
 
     /// Nothing above this index has been shown by the time of this call.
     pub(crate) fn index(&self) -> u64 {
-        self.0.load(Ordering::Acquire)
+        self.shown.load(Ordering::Acquire)
+    }
+
+    /// Has reads forwarded until `index` is applied here. Returns whether that is later than before.
+    pub(crate) fn require(&self, index: u64) -> bool {
+        self.raise(index);
+        self.required.fetch_max(index, Ordering::SeqCst) < index
+    }
+
+    /// The state machine has reached this index.
+    pub(crate) fn reached(&self, index: u64) {
+        let is_met = |required| (1..=index).contains(&required).then_some(0);
+        let _ = self.required.fetch_update(Ordering::SeqCst, Ordering::SeqCst, is_met);
+    }
+
+    /// Whether the storage lacks entries that reads must see.
+    pub(crate) fn is_storage_behind(&self) -> bool {
+        self.required.load(Ordering::SeqCst) > 0
     }
 }

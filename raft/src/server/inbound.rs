@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use crate::health::HealthMonitor;
 use crate::health::alarms::Alarms;
+use crate::integrity;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
+use crate::network::body::Outgoing;
 use crate::network::message::{
     Announced, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer, Replicated,
     StatusReport, Witness,
@@ -62,6 +64,10 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     fn replicated(&self, question: Replicated) -> Boxed<'_, Option<u32>>;
     /// The running digests behind these entries, where they are known.
     fn digests(&self, behind: &[u64]) -> Vec<Option<u64>>;
+    /// Answers a request, or says why this node cannot.
+    fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>>;
+    /// Whether this node has no disk space for an append of this size, which the others can commit without it.
+    fn declines(&self, bytes: usize) -> bool;
     /// Who answers for this node's proxy.
     fn proxies(&self) -> &Proxies;
     fn report(&self, asker: NodeId) -> StatusReport;

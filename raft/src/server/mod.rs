@@ -25,6 +25,7 @@
 //! | `/raft/announce` | whether the membership says now where the sender is, which the body says, or who leads |
 //! | `/membership/join` | the cluster's id and members, for a node that it lets in; for a caller without a cluster |
 //! | `/membership/rejoin` | the same, for a node that replaces the member at its address |
+//! | `/integrity` | a [request](crate::integrity::Request) that compares or rebuilds a replica |
 //! | `/witness` | evidence of this node's committed history, for a node that starts |
 //! | `/membership/change`, `/membership/transfer` | the id of the node concerned, from the leader; not after the deadline in the body |
 //! | `/membership/finalize` | the cluster version, from the leader, which raises it if all members know a newer one |
@@ -233,6 +234,12 @@ impl Server {
                 Ok(wire::encode(&(node.digests(&behind), node.hashes(&after))).into())
             }
             path::WITNESS => Ok(wire::encode(&node.witness(wire::decode(&small(body).await?)?).await).into()),
+            path::INTEGRITY => {
+                let request = wire::decode(&read_body(body, self.max_body_bytes).await?)?;
+                node.integrity(request)
+                    .await
+                    .map_err(|reason| Failure(StatusCode::SERVICE_UNAVAILABLE, reason))
+            }
             path::PROXY => {
                 let question = read_body(body, self.max_body_bytes).await?;
                 let respondent = node.proxies().respondent().ok_or_else(starting)?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hyper::StatusCode;
 use openraft::raft::{AppendEntriesResponse, VoteRequest};
 
 use super::inbound::Inbound;
@@ -30,7 +31,14 @@ impl Server {
         let sender = caller.node;
         Ok(match question {
             Question::Append => {
+                let bytes = body.len();
                 let mut append = wire::decode_append(caller.version, body)?;
+                // A declined append still counts as a heartbeat.
+                let is_declined = !append.rpc.entries.is_empty() && node.declines(bytes);
+                if is_declined {
+                    append.rpc.entries.clear();
+                    append.rpc.leader_commit = append.rpc.leader_commit.min(append.rpc.prev_log_id);
+                }
                 let (leader, last) = (append.rpc.vote, Asked::by(&append.rpc).last());
                 let entries = append.rpc.entries.iter().map(|entry| entry.log_id);
                 node.check_history(leader, &mut entries.chain(append.rpc.prev_log_id)).map_err(stopping)?;
@@ -58,6 +66,9 @@ impl Server {
                     AppendEntriesResponse::HigherVote(_) => Duration::ZERO,
                     _ => self.elections.leader_heard(&taking),
                 };
+                if is_declined && matches!(answer, AppendEntriesResponse::Success) {
+                    return Err(Failure(StatusCode::INSUFFICIENT_STORAGE, "its disk is full".to_owned()));
+                }
                 wire::encode_appended(&answer, promise).into()
             }
             Question::Vote => {

@@ -83,6 +83,12 @@ impl Inbound for Behind {
     fn digests(&self, _: &[u64]) -> Vec<Option<u64>> {
         Vec::new()
     }
+    fn integrity(&self, _: crate::integrity::Request) -> Boxed<'_, Result<Outgoing, String>> {
+        Box::pin(async { Err("no storage".to_owned()) })
+    }
+    fn declines(&self, _: usize) -> bool {
+        false
+    }
     fn proxies(&self) -> &Proxies {
         unimplemented!()
     }

@@ -12,7 +12,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 const DUTY: u32 = 4;
 
 /// The pause after this many failures in a row, the last of which took `took`.
-pub(super) fn pause(failures: u32, took: Duration) -> Duration {
+pub(crate) fn pause(failures: u32, took: Duration) -> Duration {
     let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
     doubled.min(LONGEST_PAUSE).max(took * DUTY)
 }

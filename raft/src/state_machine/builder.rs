@@ -45,13 +45,15 @@ enum BuildError {
     NotDurable { durable: u64, applied: u64 },
     #[error("the snapshot is missing")]
     Gone,
+    #[error("the storage is being rebuilt")]
+    Suspended,
 }
 
 impl BuildError {
     /// Whether the storage is another process that is away or being rebuilt, which its own health reports.
     fn is_passing(&self) -> bool {
         use adapter::StorageError::{Away, Lost};
-        matches!(self, Self::Storage(Away(_) | Lost(_)))
+        matches!(self, Self::Storage(Away(_) | Lost(_)) | Self::Suspended)
     }
 }
 
@@ -59,6 +61,9 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
         let mut failures = 0;
         let (meta, snapshot) = loop {
+            if self.shared.quarantine.is_suspended() {
+                self.shared.quarantine.until_active(false).await;
+            }
             let began = Instant::now();
             let error = match self.build().await {
                 Ok(built) => {
@@ -98,10 +103,11 @@ impl SnapshotBuilder {
     }
 
     async fn build(&self) -> Result<(Meta, SnapshotFile), BuildError> {
-        if self.shared.uses_checkpoints() { self.checkpoint().await } else { self.dump().await }
+        let epoch = self.shared.quarantine.epoch();
+        if self.shared.uses_checkpoints() { self.checkpoint(epoch).await } else { self.dump(epoch).await }
     }
 
-    async fn checkpoint(&self) -> Result<(Meta, SnapshotFile), BuildError> {
+    async fn checkpoint(&self, epoch: u64) -> Result<(Meta, SnapshotFile), BuildError> {
         let began = Instant::now();
         let changes = self.shared.adapter.listeners().activity().changes();
         let wanted = self.shared.progress.borrow().applied;
@@ -123,7 +129,7 @@ impl SnapshotBuilder {
         let shared = Arc::clone(&self.shared);
         host::spawn_blocking(move || {
             checkpoints::set_cluster_id(&directory.path, &shared.cluster_id)?;
-            publish(&shared, &mark, directory, changes, began)
+            publish(&shared, &mark, directory, changes, began, epoch)
         })
         .await?
     }
@@ -139,7 +145,7 @@ impl SnapshotBuilder {
         .await?
     }
 
-    async fn dump(&self) -> Result<(Meta, SnapshotFile), BuildError> {
+    async fn dump(&self, epoch: u64) -> Result<(Meta, SnapshotFile), BuildError> {
         // Nothing is applied while it is this task's turn. So most is written before.
         self.shared.adapter.flush_ahead().await?;
         // The log up to the snapshot may be given up once it exists. So what the snapshot holds must be durable in
@@ -147,7 +153,7 @@ impl SnapshotBuilder {
         let turn = self.turn_between_uploads().await?;
         let durable = self.shared.adapter.flush().await?;
         let shared = Arc::clone(&self.shared);
-        host::spawn_blocking(move || write(&shared, turn, durable.index)).await?
+        host::spawn_blocking(move || write(&shared, turn, durable.index, epoch)).await?
     }
 }
 
@@ -200,6 +206,7 @@ fn write(
     shared: &Machine,
     turn: OwnedMutexGuard<()>,
     durable: u64,
+    epoch: u64,
 ) -> Result<(Meta, SnapshotFile), BuildError> {
     let content = shared.adapter.snapshot()?;
     let changes = shared.adapter.listeners().activity().changes();
@@ -218,7 +225,7 @@ fn write(
     content.write(mark.origin(shared.cluster_id.clone()), &mut out)?;
     out.flush()?;
     out.get_ref().0.finish()?;
-    publish(shared, &mark, file, changes, began)
+    publish(shared, &mark, file, changes, began, epoch)
 }
 
 /// Publishes a durable snapshot that holds so many changes. Returns its position, and the newest snapshot's file.
@@ -231,7 +238,11 @@ fn publish(
     file: SnapshotFile,
     changes: u64,
     began: Instant,
+    epoch: u64,
 ) -> Result<(Meta, SnapshotFile), BuildError> {
+    if shared.quarantine.is_suspended() || shared.quarantine.epoch() != epoch {
+        return Err(BuildError::Suspended);
+    }
     let bytes = files::usage(&file.path).bytes;
     metrics::gauge!("raft_proxy_snapshot_bytes").set(bytes as f64);
     adapter::failpoint::reached("snapshot-written");

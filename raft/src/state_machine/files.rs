@@ -122,7 +122,7 @@ impl Files {
     }
 
     /// A new, empty file to receive into.
-    pub(super) fn incoming(&self) -> io::Result<SnapshotFile> {
+    pub(crate) fn incoming(&self) -> io::Result<SnapshotFile> {
         let number = self.received.fetch_add(1, Ordering::Relaxed);
         let path = self.directory.join(format!("{INCOMING}{number}"));
         File::create(&path)?;

@@ -4,6 +4,8 @@
 //! two would leave a node with neither. So a snapshot is checked whole and made this node's newest first; a node that
 //! is behind its newest snapshot is restored from that when it starts.
 
+use std::io::Read;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -29,6 +31,13 @@ pub(crate) enum KeepError {
     File(#[from] std::io::Error),
     #[error("its verification was interrupted: {0}")]
     Ended(#[from] tokio::task::JoinError),
+}
+
+/// Reads a whole snapshot of this cluster, and returns its position. Blocking.
+pub(crate) fn verified_mark(path: &Path, cluster_id: &[u8]) -> Result<Mark, KeepError> {
+    let mark = Mark::of(&survey(stream::open(path, cluster_id)?)?.header.applied.position)?;
+    crate::version::check(mark.version)?;
+    Ok(mark)
 }
 
 /// What the newest snapshot takes on disk, and what the next one will be.
@@ -71,6 +80,19 @@ impl Keeper {
         self.shared.attempts.made.subscribe()
     }
 
+    /// The stream of the newest snapshot, if that includes `index`. Blocking.
+    pub(crate) fn open_from(
+        &self,
+        index: u64,
+    ) -> Result<Option<Box<dyn Read + Send>>, adapter::StorageError> {
+        let newest = self
+            .shared
+            .files
+            .newest()
+            .filter(|(meta, _)| meta.last_log_id.is_some_and(|last| last.index >= index));
+        newest.map(|(_, file)| stream::open(&file.path, &self.shared.cluster_id)).transpose()
+    }
+
     /// Measures the newest snapshot. Blocking.
     pub(crate) fn footprint(&self) -> Footprint {
         let applied = self.shared.progress.borrow().applied;
@@ -87,9 +109,7 @@ impl Keeper {
         let shared = Arc::clone(&self.shared);
         shared.taken.fetch_add(1, Ordering::AcqRel);
         host::spawn_blocking(move || {
-            let survey = survey(stream::open(&file.path, &shared.cluster_id)?)?;
-            let mark = Mark::of(&survey.header.applied.position)?;
-            crate::version::check(mark.version)?;
+            let mark = verified_mark(&file.path, &shared.cluster_id)?;
             let newest = shared.files.newest().and_then(|(meta, _)| meta.last_log_id);
             if newest >= mark.applied {
                 return Ok(file);

@@ -17,6 +17,8 @@ use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
 use crate::apply::checkpoint::Checkpointer;
 use crate::health::alarms::Alarms;
+use crate::integrity::effects::EffectLog;
+use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogReader;
 use crate::read::watermark::Watermark;
 use crate::report::logger::RaftLogger;
@@ -52,6 +54,8 @@ pub(super) struct Machine {
     pub(super) progress: watch::Sender<Progress>,
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
+    pub(super) effects: Arc<EffectLog>,
+    pub(super) quarantine: Arc<Quarantine>,
     pub(super) watermark: Arc<Watermark>,
     pub(super) applying: Histogram,
     pub(super) busy: Arc<Applying>,

@@ -5,6 +5,7 @@
 //! | [`mark`] | log id and membership, kept with the data |
 //! | [`machine`] | what the state machine, its snapshot builders and what rebuilds the storage share |
 //! | [`prepared`] | committed entries, made ready to be applied |
+//! | [`run`] | applies one run, or skips it while the storage is suspended |
 //! | [`admission`] | which groups of a batch are duplicates |
 //! | [`digests`] | the running digest behind the last entries |
 //! | [`history`] | the running hash of all entries |
@@ -16,15 +17,17 @@
 //! | [`checkpoints`] | a snapshot that shares the files of the engine, and its stream |
 //! | [`keeper`] | a snapshot that was received, kept before anything else is done with it |
 //! | [`rebuild`] | a storage that has lost data is given all of it again |
+//! | [`repair`] | a storage in quarantine is rebuilt from a peer's snapshot |
 //! | [`replay`] | archived entries, applied outside any cluster |
 //! | [`verify`] | whether the snapshot and the storage are intact on disk |
 //! | [`stream`] | a snapshot of this cluster, to be installed |
 //!
 //! The position is the adapter's: it is stored with the effects, so there is no second place that could disagree
-//! with it after a crash. A failure to apply is fatal to the node; it must not guess what took effect.
+//! with it after a crash. A run waits while the disk is full, and corruption starts a
+//! [quarantine](crate::integrity::quarantine). Any other failure to apply is fatal to the node.
 
 mod admission;
-mod attempts;
+pub(crate) mod attempts;
 mod builder;
 pub(crate) mod checkpoints;
 mod digests;
@@ -36,8 +39,10 @@ mod mark;
 mod pieces;
 mod prepared;
 mod rebuild;
+mod repair;
 pub(crate) mod replay;
 pub(crate) mod reserve;
+mod run;
 mod stream;
 mod verify;
 
@@ -46,16 +51,18 @@ mod tests;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::UNIX_EPOCH;
 
-use adapter::{Adapter, Applied, Batch, running_digest};
+use adapter::{Adapter, Applied, Batch};
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, Snapshot, SnapshotMeta, StorageIOError};
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+use crate::integrity::effects::EffectLog;
 
 use self::digests::LANDMARK;
 use self::files::Files;
@@ -65,7 +72,8 @@ pub use self::machine::Progress;
 pub(crate) use self::mark::Mark;
 pub use self::mark::MarkError;
 use self::pieces::Pieces;
-use self::prepared::Prepared;
+use crate::integrity::quarantine::Quarantine;
+
 use crate::TypeConfig;
 use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
@@ -82,8 +90,9 @@ use crate::version;
 pub use self::builder::SnapshotBuilder;
 pub(crate) use self::builder::note_saved;
 pub(crate) use self::digests::Digests;
-pub(crate) use self::keeper::{Footprint, KeepError, Keeper};
+pub(crate) use self::keeper::{Footprint, KeepError, Keeper, verified_mark};
 pub use self::rebuild::Rebuilder;
+pub(crate) use self::rebuild::is_corruption;
 
 /// A run is closed at this many bytes of batches: a reader waits for at most that much to be applied at once.
 const MAX_RUN_BYTES: usize = 8 * 1024 * 1024;
@@ -156,7 +165,10 @@ impl KiwiStateMachine {
         watermark.raise(applied.position.index);
         let (progress, _) = watch::channel(Progress { applied: mark.applied, snapshot });
         let (turn, cluster_id) = (Arc::default(), Bytes::copy_from_slice(cluster_id.as_bytes()));
-        let checkpointer = Arc::new(Checkpointer::new(Arc::clone(&adapter), Arc::clone(&turn)));
+        let alarms = Arc::<Alarms>::default();
+        let quarantine = Arc::new(Quarantine::new(Arc::clone(&alarms)));
+        let checkpointer = Checkpointer::new(Arc::clone(&adapter), Arc::clone(&turn));
+        let checkpointer = Arc::new(checkpointer.guarded_by(Arc::clone(&quarantine)));
         let history = Arc::<History>::default();
         history.note(applied.position.index, mark.history.as_slice());
         let awaited = Arc::<Awaited>::default();
@@ -187,7 +199,9 @@ impl KiwiStateMachine {
                 applying: metrics::histogram!("raft_proxy_apply_log_duration_seconds"),
                 busy: Arc::default(),
                 awaited,
-                alarms: Arc::default(),
+                alarms,
+                quarantine,
+                effects: Arc::default(),
                 attempts: attempts::Attempts::default(),
             }),
             mark,
@@ -252,6 +266,16 @@ impl KiwiStateMachine {
         Arc::clone(&self.shared.history)
     }
 
+    /// The hashes of the effects of what is applied.
+    pub(crate) fn effects(&self) -> Arc<EffectLog> {
+        Arc::clone(&self.shared.effects)
+    }
+
+    /// Whether the storage is trusted.
+    pub(crate) fn quarantine(&self) -> Arc<Quarantine> {
+        Arc::clone(&self.shared.quarantine)
+    }
+
     /// Fixes the content between two runs.
     pub(crate) fn checkpointer(&self) -> Arc<Checkpointer> {
         Arc::clone(&self.shared.checkpointer)
@@ -265,9 +289,17 @@ impl KiwiStateMachine {
     ) -> Result<Applied, adapter::StorageError> {
         let mut failures = 0;
         loop {
+            if self.shared.quarantine.is_suspended() {
+                // The repair installs the newest snapshot.
+                let applied = adapter::snapshot::read_header(&mut stream)?.applied;
+                self.shared.adapter.listeners().skipped_to(applied.position.index);
+                return Ok(applied);
+            }
             let began = Instant::now();
             match self.shared.adapter.install(stream).await {
-                Err(error) if is_disk_full(&error) => self.shared.alarms.raise(Kind::CatchUpFailed, error),
+                Err(error @ adapter::StorageError::DiskFull(_)) => {
+                    self.shared.alarms.raise(Kind::CatchUpFailed, error)
+                }
                 installed => {
                     self.shared.alarms.clear(Kind::CatchUpFailed);
                     return installed;
@@ -278,79 +310,6 @@ impl KiwiStateMachine {
             stream = stream::open(path, &self.shared.cluster_id)?;
         }
     }
-
-    /// Applies one run and answers its replies, one list per entry.
-    async fn apply_run(
-        &mut self,
-        entries: Vec<Entry>,
-        replies: &mut Vec<Replies>,
-    ) -> Result<(), StorageError> {
-        let prepared = Prepared::new(entries, &mut self.mark, &mut self.pieces);
-        let unprepared =
-            |error| StorageError::from(StorageIOError::write_state_machine(AnyError::error(error)));
-        let Some(Prepared { mut run, last, has_batch, admissions, hashes }) = prepared.map_err(unprepared)?
-        else {
-            return Ok(());
-        };
-        let awaited = &self.shared.awaited;
-        let batches = run.batches.into_iter().zip(&admissions);
-        run.batches = batches.map(|(batch, admission)| awaited.mark(batch, admission.tickets())).collect();
-        let failed = |error: AnyError| StorageError::from(StorageIOError::apply(last, error));
-        let (expected, began) = (run.batches.len(), Instant::now());
-        let _running = self.shared.busy.begin();
-        self.shared.watermark.raise(last.index);
-        let applied = loop {
-            if last.index < self.shared.restored.load(Ordering::Acquire) {
-                // Only a follower is given a snapshot: nobody waits for these replies.
-                replies.extend(has_batch.iter().map(|_| Replies::default()));
-                return Ok(());
-            }
-            match self.shared.adapter.apply(run.clone()).await {
-                Ok(applied) => break applied,
-                Err(adapter::StorageError::Lost(reason)) => {
-                    let rebuilt = rebuild::rebuild(&self.shared, &reason).await;
-                    rebuilt.map_err(|error| failed(AnyError::new(&error)))?;
-                }
-                Err(error) => return Err(failed(AnyError::new(&error))),
-            }
-        };
-        if applied.len() != expected {
-            let error =
-                format!("the storage returned {} lists of replies for {expected} batches", applied.len());
-            return Err(failed(AnyError::error(error)));
-        }
-        self.shared.history.note(last.index, &hashes);
-        if running_digest::may_change(&run) {
-            self.shared.digests.learn(&*self.shared.adapter).await;
-        } else {
-            self.shared.digests.unchanged(last.index);
-        }
-        let mut applied =
-            applied.into_iter().zip(admissions).zip(&run.batches).map(|((replies, admission), batch)| {
-                if batch.is_silent() { replies } else { admission.distribute(replies, &awaited.outstanding) }
-            });
-        replies.extend(has_batch.into_iter().map(|has_batch| {
-            let list = if has_batch { applied.next() } else { None };
-            Replies(list.unwrap_or_default())
-        }));
-        awaited.outstanding.reached(last.index, self.mark.version);
-        let staged = self.pieces.stage(&*self.shared.adapter, self.mark.version).await;
-        if let Some(speculating) = staged.map_err(|error| failed(AnyError::new(&error)))? {
-            self.shared.busy.speculate(speculating);
-        }
-        self.shared.applying.record(began.elapsed());
-        self.shared.checkpointer.reached(last.index);
-        self.shared.log.reached_version(self.mark.version);
-        self.shared.log.applied(last.index, &self.mark.membership);
-        self.shared.progress.send_modify(|progress| progress.applied = Some(last));
-        Ok(())
-    }
-}
-
-/// RocksDB reports the system's errors only as text.
-fn is_disk_full(error: &adapter::StorageError) -> bool {
-    let text = error.to_string().to_lowercase();
-    text.contains("no space left on") || text.contains("disk quota exceeded")
 }
 
 /// The bytes of an entry's batch.
@@ -426,6 +385,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         synced.map_err(|error| failed(AnyError::new(&error)))?;
         self.shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
         self.shared.digests.forget();
+        self.shared.effects.forget_upto(u64::MAX);
         let installed =
             self.install(stream, &snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
         let mark = Mark::of(&installed.position).map_err(|error| failed(AnyError::error(error)))?;
@@ -458,6 +418,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         self.shared.progress.send_modify(|progress| {
             *progress = Progress { applied, snapshot: progress.snapshot.max(applied) };
         });
+        self.shared.watermark.reached(index);
         Ok(())
     }
 

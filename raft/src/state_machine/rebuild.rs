@@ -18,22 +18,48 @@ use super::mark::{Mark, MarkError};
 use super::pieces::Pieces;
 use super::prepared::Prepared;
 use super::stream;
-use crate::types::StorageError;
+use crate::failure;
+use crate::integrity::quarantine::Fault;
+use crate::types::{LogId, StorageError};
 
 /// The pause after a failure.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Why a storage could not be given everything again.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum RebuildError {
+pub(crate) enum RebuildError {
     #[error(transparent)]
     Storage(#[from] adapter::StorageError),
     #[error(transparent)]
     Position(#[from] MarkError),
     #[error("the log cannot be read: {0}")]
-    Log(#[from] StorageError),
+    Log(#[from] Box<StorageError>),
     #[error("neither the newest snapshot nor the log has the entry at index {0}")]
     Gap(u64),
+    #[error("{0}")]
+    Fetch(String),
+}
+
+/// Whether the storage, or the snapshot that it is restored from, is corrupt.
+pub(crate) fn is_corruption(error: &adapter::StorageError) -> bool {
+    matches!(
+        error,
+        adapter::StorageError::Corrupt(_) | adapter::StorageError::Malformed { what: "snapshot", .. }
+    )
+}
+
+impl Machine {
+    /// Suspends the storage if the error reports corruption and there is a peer to rebuild it from. Otherwise returns the
+    /// error.
+    pub(super) fn suspend_if_corrupt(&self, error: RebuildError, mark: &Mark) -> Result<(), RebuildError> {
+        let has_peers = mark.membership.membership().nodes().count() > 1;
+        if !matches!(&error, RebuildError::Storage(error) if has_peers && is_corruption(error)) {
+            return Err(error);
+        }
+        self.quarantine.enter(Fault::corrupt(error));
+        self.quarantine.suspend();
+        Ok(())
+    }
 }
 
 /// Rebuilds the storage whenever it is found to have lost data.
@@ -46,15 +72,29 @@ impl Rebuilder {
     pub async fn run(self) {
         loop {
             let reason = self.shared.adapter.lost().await;
-            let rebuilt = {
-                let _turn = self.shared.turn.lock().await;
-                rebuild(&self.shared, &reason).await
-            };
-            if let Err(error) = rebuilt {
+            if self.shared.quarantine.is_suspended() {
+                self.shared.quarantine.until_active(false).await;
+            } else if let Err(error) = self.rebuild(&reason).await {
                 tracing::error!(%error, "the storage cannot be rebuilt");
                 tokio::time::sleep(RETRY).await;
             }
         }
+    }
+
+    async fn rebuild(&self, reason: &str) -> Result<(), RebuildError> {
+        let _turn = self.shared.turn.lock().await;
+        if self.shared.quarantine.is_suspended() {
+            return Ok(());
+        }
+        let before = self.shared.adapter.applied().position;
+        let Err(error) = rebuild(&self.shared, reason).await else { return Ok(()) };
+        self.shared.suspend_if_corrupt(error, &Mark::of(&before)?).inspect_err(|error| {
+            // The next run must not be applied to a storage that has stopped halfway.
+            if self.shared.adapter.applied().position != before {
+                self.shared.quarantine.suspend();
+                failure::fail(format!("the storage cannot be rebuilt: {error}"));
+            }
+        })
     }
 }
 
@@ -63,40 +103,82 @@ pub(super) async fn rebuild(shared: &Machine, reason: &str) -> Result<(), Rebuil
     let goal = shared.progress.borrow().applied;
     tracing::warn!(reason, ?goal, "the storage is rebuilt from the newest snapshot and the log");
     shared.adapter.set_rebuilding(true);
-    shared.digests.forget();
-    let mut log = shared.log.clone();
-    let (mut mark, mut pieces) = (install(shared).await?, Pieces::default());
-    while mark.applied < goal {
-        let next = mark.applied.map_or(0, |applied| applied.index + 1);
-        let end = goal.map_or(next, |goal| goal.index + 1);
-        let entries = log.limited_get_log_entries(next, end).await?;
-        let Some(Prepared { mut run, .. }) = Prepared::new(entries, &mut mark, &mut pieces)? else {
-            // A snapshot has arrived meanwhile, and the log below it is gone.
-            let before = mark.applied;
-            (mark, pieces) = (install(shared).await?, Pieces::default());
-            if mark.applied <= before {
-                return Err(RebuildError::Gap(next));
-            }
-            continue;
-        };
-        // Whoever waited for them has been answered.
-        run.batches = run.batches.into_iter().map(Batch::silent).collect();
-        match shared.adapter.apply(run).await {
-            Ok(_) => adapter::failpoint::reached("rebuild-applied"),
-            Err(adapter::StorageError::Lost(reason)) => {
-                tracing::warn!(reason, "the storage has lost data again");
-                (mark, pieces) = (install(shared).await?, Pieces::default());
-            }
-            Err(error) => return Err(error.into()),
-        }
-    }
-    if mark.applied > goal {
-        let restored = mark.applied.map_or(0, |applied| applied.index + 1);
+    let mut replay = Replay::begin(shared).await?;
+    replay.advance_to(goal).await?;
+    if replay.applied() > goal {
+        let restored = replay.applied().map_or(0, |applied| applied.index + 1);
         shared.restored.store(restored, Ordering::Release);
     }
-    shared.adapter.set_rebuilding(false);
-    tracing::info!(?goal, "the storage has been rebuilt");
+    replay.finish();
     Ok(())
+}
+
+/// A storage on its way from the newest snapshot through the log.
+pub(super) struct Replay<'m> {
+    shared: &'m Machine,
+    mark: Mark,
+    pieces: Pieces,
+}
+
+impl<'m> Replay<'m> {
+    pub(super) async fn begin(shared: &'m Machine) -> Result<Self, RebuildError> {
+        shared.digests.forget();
+        let mark = loop {
+            match install(shared).await {
+                Err(RebuildError::Storage(error @ adapter::StorageError::DiskFull(_))) => {
+                    tracing::warn!(%error, "the rebuild of the storage waits for space");
+                    tokio::time::sleep(RETRY).await;
+                }
+                installed => break installed?,
+            }
+        };
+        shared.adapter.listeners().set_replaying(true);
+        Ok(Self { shared, mark, pieces: Pieces::default() })
+    }
+
+    pub(super) fn applied(&self) -> Option<LogId> {
+        self.mark.applied
+    }
+
+    /// Applies the log up to `goal`. A snapshot that arrives meanwhile may take the storage further.
+    pub(super) async fn advance_to(&mut self, goal: Option<LogId>) -> Result<(), RebuildError> {
+        let (shared, mut log) = (self.shared, self.shared.log.clone());
+        while self.applied() < goal {
+            let next = self.applied().map_or(0, |applied| applied.index + 1);
+            let end = goal.map_or(next, |goal| goal.index + 1);
+            let entries = log.limited_get_log_entries(next, end).await.map_err(Box::new)?;
+            let Some(Prepared { mut run, .. }) = Prepared::new(entries, &mut self.mark, &mut self.pieces)?
+            else {
+                // A snapshot has arrived meanwhile, and the log below it is gone.
+                let before = self.applied();
+                *self = Self::begin(shared).await?;
+                if self.applied() <= before {
+                    return Err(RebuildError::Gap(next));
+                }
+                continue;
+            };
+            run.batches = run.batches.into_iter().map(Batch::silent).collect();
+            match log.space().apply(&*shared.adapter, &run).await {
+                Ok(_) => adapter::failpoint::reached("rebuild-applied"),
+                Err(adapter::StorageError::Lost(reason)) => {
+                    tracing::warn!(reason, "the storage has lost data again");
+                    *self = Self::begin(shared).await?;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Puts the storage back into service. The caller has the turn.
+    pub(super) fn finish(self) {
+        let (adapter, index) = (&self.shared.adapter, self.applied().map_or(0, |applied| applied.index));
+        self.shared.effects.forget_upto(u64::MAX);
+        adapter.set_rebuilding(false);
+        adapter.listeners().set_replaying(false);
+        adapter.listeners().skipped_to(index);
+        tracing::info!(index, "the storage has been rebuilt");
+    }
 }
 
 /// Takes the storage back to the newest snapshot, or to the beginning of the log.

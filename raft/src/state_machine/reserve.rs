@@ -1,4 +1,4 @@
-//! Disk space that a snapshot leaves free. A snapshot can be retried, but a node that cannot write its log must exit.
+//! Disk space that a snapshot leaves free. A snapshot can be retried, but the log must have room.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -27,9 +27,7 @@ impl Reserve {
             return Ok(());
         }
         self.unchecked = 0;
-        let Ok(disk) = nix::sys::statvfs::statvfs(&self.path) else { return Ok(()) };
-        let [free, total] = [disk.blocks_available(), disk.blocks()]
-            .map(|blocks| blocks.saturating_mul(disk.fragment_size()));
+        let Some([free, total]) = crate::disk_space::free_and_total(&self.path) else { return Ok(()) };
         if free.saturating_sub(bytes as u64) >= RESERVE_BYTES.min(total / PARTS) {
             return Ok(());
         }
@@ -39,7 +37,7 @@ impl Reserve {
 }
 
 /// A writer that respects a [`Reserve`].
-pub(super) struct Sparing<W>(pub(super) W, pub(super) Reserve);
+pub(crate) struct Sparing<W>(pub(crate) W, pub(crate) Reserve);
 
 impl<W: Write> Write for Sparing<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {

@@ -8,7 +8,6 @@ use adapter::snapshot::survey;
 
 use super::keeper::Keeper;
 use super::{checkpoints, files, stream};
-use crate::node::corruption;
 
 /// Tells its second part how many bytes were read.
 struct Paced<R, P>(R, P);
@@ -51,7 +50,8 @@ fn corrupt(error: StorageError, path: &Path) -> Option<String> {
     let text = error.to_string();
     // The stream of a checkpoint is generated, so only the engine can find it corrupt.
     let is_file = !files::is_checkpoint(path) && path.is_file();
-    if corruption::is_reported_by(&text) || is_file && matches!(error, StorageError::Malformed { .. }) {
+    if matches!(error, StorageError::Corrupt(_)) || is_file && matches!(error, StorageError::Malformed { .. })
+    {
         return Some(text);
     }
     tracing::warn!(%error, "the scrub could not read some files");

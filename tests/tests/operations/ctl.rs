@@ -102,9 +102,9 @@ fn finalizing_fails_until_the_leader_is_upgraded() {
         let port = cluster.nodes[cluster.leader()].port;
         wait_for("a healthy cluster", || ctl(port, &["health"]).status.success());
         if index == leader {
-            assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 5");
+            assert_eq!(json(port, &["version", "--finalize"])["reply"], "OK 6");
         } else {
-            fails(port, &["version", "--finalize"], 1, "versions up to 4, not 5: upgrade it first");
+            fails(port, &["version", "--finalize"], 1, "versions up to 4, not 6: upgrade it first");
         }
     }
 }

@@ -328,13 +328,15 @@ fn a_storage_that_is_lost_or_old_while_the_log_is_whole_is_filled_again() {
         cluster.settle();
         cluster.assert_equal_digests();
     }
-    // Neither snapshot nor storage: what the log no longer has is nowhere.
+    // Neither snapshot nor storage: a peer supplies what the log no longer has.
     cluster.kill(victim);
     for lost in ["data", "snapshots"] {
         fs::remove_dir_all(dir.join(lost)).unwrap();
     }
-    let said = refused(&cluster, victim);
-    assert!(said.contains("cannot start the node"), "{said}");
+    cluster.launch(victim);
+    cluster.leader();
+    cluster.settle();
+    cluster.assert_equal_digests();
 }
 
 #[test]

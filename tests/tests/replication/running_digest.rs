@@ -1,4 +1,4 @@
-//! A node on which scripts compute something else than on the others: it is found, and ends. `PLANT_FORMAT` has a node's
+//! A node on which scripts compute something else than on the others: it is found and rebuilt. `PLANT_FORMAT` has a node's
 //! `string.format` differ, as that of another libc might (`script/src/planted.rs`).
 
 use tests::ask::{ask, wait_for};
@@ -8,11 +8,12 @@ use tests::engine::{self, Engine};
 /// The index of the node that differs.
 const PLANTED: usize = 2;
 const PLANT: (&str, &str) = ("PLANT_FORMAT", "yes");
-const FOUND: &str = "node 3 has diverged from the other members: after log entry ";
+const FOUND: &str = "this node has diverged from the other members";
 
 /// A cluster in which one node's `string.format` differs.
 fn planted(engines: &[Engine]) -> Cluster {
     let mut cluster = Cluster::prepare(engines, &[]);
+    cluster.may_diverge = true;
     let differs = engines.len().min(PLANTED + 1) - 1;
     cluster.nodes[differs].environment.push((PLANT.0.to_owned(), PLANT.1.to_owned()));
     cluster.launch_all();
@@ -36,6 +37,14 @@ fn has_lead(cluster: &Cluster, leads: bool) {
     wait_for("the chosen leader", || cluster.leader() == target);
 }
 
+fn wait_until_rebuilt(cluster: &Cluster, reason: &str) {
+    wait_for("the rebuild", || cluster.log(PLANTED).contains("the storage has been rebuilt"));
+    let log = cluster.log(PLANTED);
+    assert!(log.lines().any(|line| line.contains(FOUND) && line.contains(reason)), "{log}");
+    cluster.leader();
+    assert_eq!(ask::<String>(&mut cluster.connect(PLANTED), "GET differs").unwrap(), "0.50");
+}
+
 fn wait_for_warnings(cluster: &Cluster, nodes: [usize; 2]) {
     for node in nodes {
         wait_for("a warning", || cluster.log(node).contains("no majority agrees on either result"));
@@ -43,10 +52,10 @@ fn wait_for_warnings(cluster: &Cluster, nodes: [usize; 2]) {
 }
 
 #[test]
-fn a_node_whose_string_format_differs_is_found_and_stops() {
+fn a_node_whose_string_format_differs_is_found_and_rebuilt() {
     engine::on_each(|engine| {
         for leads in [false, true] {
-            let mut cluster = planted(&[engine; 3]);
+            let cluster = planted(&[engine; 3]);
             has_lead(&cluster, leads);
             let mut connection = cluster.connect(0);
             let () = ask(&mut connection, "EVAL return(redis.call('SET','same',string.format('%d',1))) 0")
@@ -54,15 +63,7 @@ fn a_node_whose_string_format_differs_is_found_and_stops() {
             cluster.settle();
             cluster.assert_equal_digests();
             write_formatted(&cluster, 0, "differs");
-            assert_eq!(cluster.wait_for_end(PLANTED), Some(1));
-            let log = cluster.log(PLANTED);
-            assert!(log.contains(FOUND) && log.contains("(nodes 1, 2)"), "{log}");
-            assert!(log.contains("RAFT.NODE REMOVE 3"), "{log}");
-            // The others go on, and agree.
-            cluster.leader();
-            write_formatted(&cluster, 1, "later");
-            let value: String = ask(&mut cluster.connect(0), "GET later").unwrap();
-            assert_eq!(value, "0.50");
+            wait_until_rebuilt(&cluster, "(EVAL) had different effects on nodes [1, 2]");
             cluster.settle();
             cluster.assert_equal_digests();
         }
@@ -70,7 +71,7 @@ fn a_node_whose_string_format_differs_is_found_and_stops() {
 }
 
 #[test]
-fn a_node_that_has_stored_other_data_is_found_after_a_restart_and_refused_from_then_on() {
+fn a_node_that_has_stored_other_data_is_found_after_a_restart_and_rebuilt() {
     engine::on_each(|engine| {
         let mut cluster = planted(&[engine; 3]);
         cluster.stop(0);
@@ -82,24 +83,8 @@ fn a_node_that_has_stored_other_data_is_found_after_a_restart_and_refused_from_t
         cluster.nodes[PLANTED].environment.clear();
         cluster.launch(PLANTED);
         cluster.launch(0);
-        assert_eq!(cluster.wait_for_end(PLANTED), Some(1));
-        assert!(cluster.log(PLANTED).contains(FOUND), "{}", cluster.log(PLANTED));
-        cluster.leader();
-        let before = cluster.log(PLANTED).len();
-        cluster.launch(PLANTED);
-        assert_eq!(cluster.wait_for_end(PLANTED), Some(1));
-        let log = cluster.log(PLANTED)[before..].to_owned();
-        assert!(log.contains(FOUND) && !log.contains("ready for clients"), "{log}");
-        // What the sentence says helps.
-        let () = ask(&mut cluster.connect(0), "RAFT.NODE REMOVE 3").unwrap();
-        let new = cluster.add(engine);
-        if engine.is_kiwi() {
-            cluster.kiwi_mut(new).launch();
-        }
-        cluster.launch(new);
-        let join = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
-        let () = ask(&mut cluster.connect(new), &join).unwrap();
-        for node in [0, 1, new] {
+        wait_until_rebuilt(&cluster, "scripts wrote different data on nodes [1, 2]");
+        for node in 0..3 {
             write_formatted(&cluster, node, "last");
         }
         cluster.settle();

@@ -11,7 +11,7 @@ use tests::ledger::Ledgers;
 
 /// The version that the nodes come from, and the one that they go to.
 const BEFORE: u16 = 1;
-const NEWEST: u16 = 5;
+const NEWEST: u16 = 6;
 
 fn versions(cluster: &Cluster, index: usize) -> Option<(u16, u16)> {
     let status = cluster.status(index)?;
@@ -77,7 +77,7 @@ fn upgrade(engine: Engine) {
             } else {
                 let error = answer.unwrap_err();
                 assert!(
-                    error.contains("supports cluster versions up to 1, not 5: upgrade it first"),
+                    error.contains("supports cluster versions up to 1, not 6: upgrade it first"),
                     "{error}"
                 );
             }
@@ -111,13 +111,13 @@ fn upgrade(engine: Engine) {
         assert!(refused.contains("the cluster version is 4 or later"), "{refused}");
     }
 
-    assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 5".to_owned())));
+    assert_eq!(finalize(&cluster, 0), Ok(Value::SimpleString("OK 6".to_owned())));
     for index in 0..3 {
         wait_for("the new version on all nodes", || versions(&cluster, index) == Some((NEWEST, NEWEST)));
     }
     assert_eq!(
         finalize(&cluster, 2),
-        Ok(Value::SimpleString("OK 5".to_owned())),
+        Ok(Value::SimpleString("OK 6".to_owned())),
         "a second time changes nothing"
     );
     let added = ask::<String>(&mut cluster.connect(1), "XADD s 1-1 f v");
@@ -130,7 +130,7 @@ fn upgrade(engine: Engine) {
     cluster.launch(1);
     let code = cluster.wait_for_end(1);
     let log = cluster.log(1);
-    let refusal = "the cluster has been finalized at version 5, but this binary supports versions up to 1";
+    let refusal = "the cluster has been finalized at version 6, but this binary supports versions up to 1";
     assert!(code.is_some_and(|code| code != 0) && log.contains(refusal), "{code:?}\n{log}");
     cluster.nodes[1].speaks = None;
     cluster.launch(1);
@@ -170,7 +170,7 @@ fn a_new_cluster_begins_at_the_newest_version_and_lets_no_older_program_in() {
     cluster.wait_for_newest_version();
     assert_eq!(versions(&cluster, 2), Some((NEWEST, NEWEST)));
     let told: String = ask(&mut cluster.connect(1), "INFO raft").unwrap();
-    assert!(told.contains("raft_cluster_version:5\r\nraft_newest_version:5\r\n"), "{told}");
+    assert!(told.contains("raft_cluster_version:6\r\nraft_newest_version:6\r\n"), "{told}");
 
     let old = cluster.add(Engine::Embedded);
     cluster.nodes[old].speaks = Some(BEFORE);
@@ -178,7 +178,7 @@ fn a_new_cluster_begins_at_the_newest_version_and_lets_no_older_program_in() {
     let seed = format!("RAFT.CLUSTER JOIN 127.0.0.1:{}", cluster.nodes[0].raft_port);
     let refused = ask::<Value>(&mut cluster.connect(old), &seed).map_err(|error| text_of(&error));
     let refused = refused.unwrap_err();
-    assert!(refused.contains("this cluster's version is 5"), "{refused}");
+    assert!(refused.contains("this cluster's version is 6"), "{refused}");
     assert_eq!(cluster.members(0).unwrap().len(), 3);
 }
 
@@ -201,31 +201,40 @@ fn write_collections(cluster: &Cluster, index: usize) {
 #[test]
 fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization() {
     let previous = std::env::var_os("PREVIOUS_BIN").map(std::path::PathBuf::from);
-    let speaks = previous.is_none().then_some(NEWEST - 1);
+    let speaks = previous.is_none().then_some(4);
     let mut cluster = Cluster::prepare(&[Engine::Embedded, Engine::StandIn, Engine::Embedded], &[]);
     for node in &mut cluster.nodes {
         (node.program, node.speaks) = (previous.clone(), speaks);
     }
     cluster.launch_all();
     cluster.wait_for_newest_version();
+    let has_version_5 = versions(&cluster, 0) == Some((5, 5));
     let writers = Ledgers::start(6, &cluster.ports());
     // Returns the number of subscribers that a script sees. All nodes must store the same.
     let run_script = |cluster: &Cluster, index: usize| {
         let mut subscriber = tests::raw::Client::connect(cluster.nodes[index].port);
-        subscriber.ask("SUBSCRIBE c");
-        let script = "EVAL redis.call('RPUSH','l',redis.call('TIME')[2],redis.call('TIME')[2],redis.call('PUBLISH','c','m')) 0";
+        let channel = rand::random::<u64>();
+        subscriber.ask(&format!("SUBSCRIBE {channel}"));
+        let script = "EVAL redis.call('RPUSH','l',redis.call('TIME')[2],redis.call('TIME')[2],redis.call('PUBLISH',ARGV[1],'m')) 0";
         let mut connection = cluster.connect(index);
-        ask::<()>(&mut connection, script).unwrap();
+        ask::<()>(&mut connection, &format!("{script} {channel}")).unwrap();
         ask::<u64>(&mut connection, "LINDEX l -1").unwrap()
     };
     for (index, is_upgrade) in [(0, true), (1, true), (0, false), (1, false), (0, true), (1, true), (2, true)]
     {
         cluster.nodes[index].program = previous.clone().filter(|_| !is_upgrade);
         replace_program(&mut cluster, index, speaks.filter(|_| !is_upgrade));
+        if is_upgrade {
+            ask::<()>(&mut cluster.connect(index), "CONFIG SET raft.compare_interval 1s").unwrap();
+        }
         writers.wait_for(200);
-        assert_eq!([0, 1, 2].map(|index| run_script(&cluster, index)), [0; 3]);
+        assert_eq!([0, 1, 2].map(|index| run_script(&cluster, index)), [u64::from(has_version_5); 3]);
         write_collections(&cluster, index);
-        assert!(ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +sentinel|masters").is_err());
+        assert!(ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +raft.node|rebuild").is_err());
+        assert_eq!(
+            ask::<()>(&mut cluster.connect(index), "ACL SETUSER app +sentinel|masters").is_ok(),
+            has_version_5
+        );
         if cluster.leader() != index {
             ask::<()>(&mut cluster.connect(index), "RAFT.TIMEOUT_NOW").unwrap();
         }

@@ -45,7 +45,18 @@ async fn one_of(voters: u64, directory: &Path) -> RaftConsensus {
     let leadership = Leadership::new(1, &raft, peers, &elections);
     let (busy, snapshots, clock) = (Arc::default(), Arc::default(), LogClock::new(0));
     let config = Live::new(config);
-    let means = Means { raft, adapter, busy, awaited, log, lease, clock, snapshots, config };
+    let means = Means {
+        raft,
+        adapter,
+        busy,
+        awaited,
+        log,
+        lease,
+        clock,
+        snapshots,
+        quarantine: Arc::default(),
+        config,
+    };
     RaftConsensus::new(leadership, means)
 }
 

@@ -46,7 +46,7 @@ pub(super) async fn drop_corrupt(log: &mut LogStore, snapshot: Option<LogId>) ->
         let removed = match snapshot.filter(|snapshot| snapshot.index >= index) {
             Some(snapshot) => log.purge(snapshot).await,
             None => {
-                tracing::warn!(index, error, "the log is corrupt: discarding the entries from this index on");
+                tracing::warn!(index, %error, "the log is corrupt: discarding the entries from this index on");
                 log.truncate(LogId { index, ..LogId::default() }).await
             }
         };

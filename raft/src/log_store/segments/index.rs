@@ -126,7 +126,13 @@ impl Span {
     ) -> DiskResult<bool> {
         let wrong = |reason: String| DiskError::Entry { index: self.wanted.start, reason };
         let file = self.path.display();
-        let bytes = self.load(direct).map_err(|error| wrong(format!("{file} cannot be read: {error}")))?;
+        let bytes = self.load(direct).map_err(|error| {
+            let reason = format!("{file} cannot be read: {error}");
+            match error.kind() {
+                io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => wrong(reason),
+                _ => DiskError::Unreadable(reason),
+            }
+        })?;
         let mut at = 0;
         while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
             let offset = self.bytes.start + at as u64;

@@ -42,6 +42,7 @@ use super::device::Change;
 use super::options::Options;
 use crate::codec::encode_entry;
 use crate::data_dir::data_id::DataId;
+use crate::disk_space;
 use conf::Durability;
 
 const PREFIX: &str = "segment-";
@@ -114,7 +115,9 @@ impl Files {
         let active = self.start(index, old.data, old.sequence + 1, state)?;
         // Neither needs a sync: the mark only helps to notice a deleted file, and the rest is unused space.
         let file = File::options().write(true).open(path)?;
-        file.write_all_at(Header { has_successor: true, ..old.clone() }.encode()?.whole(), 0)?;
+        disk_space::retry(|| {
+            file.write_all_at(Header { has_successor: true, ..old.clone() }.encode()?.whole(), 0)
+        })?;
         let used = active.header.previous.bytes.max(1).next_multiple_of(BLOCK as u64);
         if used < self.size as u64 / 2 {
             file.set_len(used)?;
@@ -206,10 +209,10 @@ impl Segments {
     }
 
     /// Takes back the files without live entries, after a purge that is durable. Returns those that are to be removed.
-    pub(super) fn release(&mut self) -> Vec<PathBuf> {
+    pub(super) fn release(&mut self, keeps_spare: bool) -> Vec<PathBuf> {
         let Files { spare, most_spare, .. } = &mut self.files;
         spare.extend(self.index.release());
-        spare.drain(..spare.len().saturating_sub(*most_spare)).collect()
+        spare.drain(..spare.len().saturating_sub(if keeps_spare { *most_spare } else { 0 })).collect()
     }
 
     /// Writes what is pending up to the state `from`, then moves the end of the log by starting a segment.

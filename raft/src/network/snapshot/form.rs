@@ -11,7 +11,7 @@ use crate::types::{NodeId, Peer, Vote};
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(10);
 /// How often a receiver shows that it is still installing.
 pub(crate) const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_secs(1);
-pub(super) const CHUNK_BYTES: usize = 256 * 1024;
+pub(crate) const CHUNK_BYTES: usize = 256 * 1024;
 pub(crate) const MAX_HEAD_BYTES: usize = 1 << 20;
 /// [`Head::bytes`] of a request that carries a part of a stream whose end is not known yet.
 pub(crate) const UNKNOWN_LENGTH: u64 = u64::MAX;

@@ -1,23 +1,36 @@
 //! Detects that this member's data has diverged from that of the other voters.
 //!
-//! Scripts run on every node, so a node on which a script computes a different result holds different data from then on.
-//! Once per health interval, a member asks the voters for their running digests after some entries that it has applied.
-//! The same request compares the running hashes of the log. A version without digests answers that the path is unknown,
-//! which counts as no answer.
+//! At least once a second, a member weighs four kinds of evidence:
 //!
-//! A member that a majority contradicts is [refused](super::refusal).
+//! | Evidence | If a majority contradicts it |
+//! |---|---|
+//! | the running hash of the log | it is [refused](super::refusal) |
+//! | the [effects](crate::integrity::effects) of recent entries | its storage is [rebuilt](super::repair) |
+//! | the stored digest of what scripts have written, which earlier releases also compare | the same |
+//! | the result of a [pass](crate::integrity::content) over all content | the same |
+//!
+//! Without such a majority it raises an alarm, and keeps serving.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use adapter::Adapter;
+use adapter::effect_hash::SCHEME;
+use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::refusal::Refusal;
+use super::repair::Repair;
 use super::replica::Replica;
 use crate::apply::checkpoint::Checkpointer;
 use crate::health::alarms::{Alarms, Kind};
+use crate::host;
+use crate::integrity::content::Participant;
+use crate::integrity::effects::{self, EffectLog, Query};
+use crate::integrity::{Request, ask};
 use crate::network::{path, wire};
 use crate::node::divergence::{Answers, Verdict, judge};
 use crate::node::error::StartError;
@@ -27,6 +40,9 @@ use crate::types::NodeId;
 
 /// The longest that an answer is waited for.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The longest pause between two comparisons, whatever the health interval is.
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
+const LAST_PASS: &str = "raft_proxy_last_comparison_time_seconds";
 
 /// Compares this member's digests with those of the other voters.
 pub(super) struct Comparison {
@@ -36,57 +52,141 @@ pub(super) struct Comparison {
     pub(super) checkpointer: Arc<Checkpointer>,
     pub(super) alarms: Arc<Alarms>,
     pub(super) refusal: Arc<Refusal>,
+    /// The storage itself, whose reads are never forwarded.
+    pub(super) storage: Arc<dyn Adapter>,
+    pub(super) effects: Arc<EffectLog>,
+    pub(super) participant: Arc<Participant>,
+    pub(super) repair: Arc<Repair>,
+}
+
+/// A difference between this member and others.
+#[derive(Clone)]
+struct Finding {
+    detail: String,
+    others: Vec<NodeId>,
+    /// The others are a majority, and agree.
+    is_outvoted: bool,
+}
+
+impl Finding {
+    /// `describe` is given the log index and the other members.
+    fn of(verdict: Verdict, describe: impl FnOnce(u64, &[NodeId]) -> String) -> Option<Self> {
+        let is_outvoted = matches!(verdict, Verdict::Outvoted { .. });
+        let (Verdict::Disputed { index, with: others } | Verdict::Outvoted { index, by: others }) = verdict
+        else {
+            return None;
+        };
+        Some(Self { detail: describe(index, &others), others, is_outvoted })
+    }
 }
 
 impl Comparison {
-    /// Compares periodically, and exits the process if this member is outvoted.
+    /// Compares periodically. Returns when the member is refused.
     pub(super) async fn run(self) {
-        let differing = metrics::gauge!("raft_proxy_diverged_voters");
+        let (differing, quarantine) =
+            (metrics::gauge!("raft_proxy_diverged_voters"), &self.replica.quarantine);
         differing.set(0);
-        let mut told = Vec::new();
+        metrics::gauge!(LAST_PASS).set(0);
+        let (mut content, mut known_epoch) = (None, quarantine.epoch());
         loop {
             let interval = self.replica.config.load().raft.health_interval;
-            sleep(interval).await;
-            let (what, verdict) = match self.compare().await {
-                (_, Verdict::Outvoted { index, by }) => {
-                    let how = format!("up to index {index}, nodes {by:?} have applied different entries");
-                    return self.refusal.refuse(StartError::Conflict { node: self.replica.id, how });
+            sleep(interval.min(MAX_INTERVAL)).await;
+            self.storage.listeners().hash_effects(self.replica.config.load().raft.compare_effects);
+            let (scripts, entries) = self.compare_digests().await;
+            let entries = Finding::of(entries, |index, others| {
+                format!("up to index {index}, nodes {others:?} have applied different entries")
+            });
+            if let Some(Finding { detail: how, is_outvoted: true, .. }) = entries {
+                return self.refusal.refuse(StartError::Conflict { node: self.replica.id, how });
+            }
+            let scripts = Finding::of(scripts, |index, others| {
+                format!("up to index {index}, scripts wrote different data on nodes {others:?}")
+            });
+            self.take_pass(&mut content);
+            let effects = if quarantine.is_active() { None } else { self.compare_effects().await };
+            if quarantine.is_active() || quarantine.epoch() != known_epoch {
+                (content, known_epoch) = (None, quarantine.epoch());
+                self.alarms.clear(Kind::Diverged);
+                continue;
+            }
+            // A majority for the effects of one entry does not settle a dispute about the log or all content.
+            let recent = [effects, scripts].into_iter().flatten().min_by_key(|finding| !finding.is_outvoted);
+            let finding = entries.or_else(|| content.clone()).or(recent);
+            differing.set(finding.as_ref().map_or(0, |finding| finding.others.len()) as f64);
+            self.act_on(finding).await;
+        }
+    }
+
+    async fn act_on(&self, finding: Option<Finding>) {
+        match finding {
+            None => self.alarms.clear(Kind::Diverged),
+            Some(Finding { detail, others, is_outvoted: true }) => {
+                tracing::error!(detail, "this node has diverged from the other members, and is rebuilt");
+                self.repair.diverged(detail, others).await;
+            }
+            Some(Finding { detail, .. }) => {
+                if !self.alarms.is_raised(Kind::Diverged) {
+                    tracing::warn!(detail, "replicas differ, and no majority agrees on either result");
                 }
-                (_, histories @ Verdict::Disputed { .. }) => ("different entries were applied", histories),
-                (scripts, Verdict::Equal) => ("scripts wrote different data", scripts),
-            };
-            match verdict {
-                Verdict::Equal => {
-                    differing.set(0);
-                    self.alarms.clear(Kind::Diverged);
-                }
-                Verdict::Disputed { index, with } => {
-                    differing.set(with.len() as f64);
-                    self.alarms
-                        .raise(Kind::Diverged, format!("up to index {index}, {what} on nodes {with:?}"));
-                    if with != told {
-                        tracing::warn!(
-                            index,
-                            ?with,
-                            "{what} on other voters, and no majority agrees on either result"
-                        );
-                        told = with;
-                    }
-                }
-                Verdict::Outvoted { index, by } => {
-                    differing.set(by.len() as f64);
-                    self.refusal.refuse_diverged(index, &by);
-                    return;
-                }
+                self.alarms.raise(Kind::Diverged, detail);
+                self.participant.hurry();
             }
         }
     }
 
+    /// Replaces the finding about all content, if a pass has ended.
+    fn take_pass(&self, content: &mut Option<Finding>) {
+        let Some(tally) = self.participant.take_result() else { return };
+        metrics::gauge!(LAST_PASS).set(host::unix_time().as_secs_f64());
+        let verdict = tally.judge(self.replica.id, &self.replica.leadership.voters());
+        *content = Finding::of(verdict, |_, others| {
+            format!("nodes {others:?} have different content; {}", tally.describe())
+        });
+        if content.is_none() {
+            self.effects.forget_upto(tally.index);
+        }
+    }
+
+    async fn compare_effects(&self) -> Option<Finding> {
+        let (id, voters) = (self.replica.id, self.replica.leadership.voters());
+        let range = Some(self.effects.to_compare()).filter(|range| !range.is_empty())?;
+        let others: BTreeSet<NodeId> =
+            voters.iter().flatten().copied().filter(|other| *other != id).collect();
+        let sums: BTreeMap<NodeId, (Range<u64>, u64)> =
+            self.query(others.clone(), Query::Sum(range.clone())).await;
+        if sums.into_values().all(|(shared, sum)| self.effects.sum(shared).1 == sum) {
+            return None;
+        }
+        let mut all = self.query(others, Query::Hashes(range.clone())).await;
+        all.insert(id, self.effects.hashes(range));
+        let verdict = effects::judge(id, &all, &voters);
+        let (Verdict::Disputed { index, with: others } | Verdict::Outvoted { index, by: others }) = &verdict
+        else {
+            return None;
+        };
+        let commands: BTreeMap<NodeId, Vec<u16>> = self.query(others.clone(), Query::Commands(*index)).await;
+        let name = commands.values().find_map(|theirs| self.effects.differing_command(*index, theirs));
+        let name = name.map_or_else(|| "command unknown".to_owned(), str::to_uppercase);
+        Finding::of(verdict, |index, others| {
+            format!("log entry {index} ({name}) had different effects on nodes {others:?}")
+        })
+    }
+
+    async fn query<T: DeserializeOwned>(
+        &self,
+        members: impl IntoIterator<Item = NodeId>,
+        query: Query,
+    ) -> BTreeMap<NodeId, T> {
+        ask(&self.replica.leadership, members, &Request::Effects(SCHEME.to_owned(), query), PATIENCE).await
+    }
+
     /// The verdicts on what scripts have written, and on the applied entries.
-    async fn compare(&self) -> (Verdict, Verdict) {
+    async fn compare_digests(&self) -> (Verdict, Verdict) {
         if !self.digests.is_known() {
             let _turn = self.checkpointer.turn().await;
-            self.digests.learn(&*self.replica.adapter).await;
+            if !self.replica.quarantine.is_active() {
+                self.digests.learn(&*self.storage).await;
+            }
         }
         let (indices, entries) = (self.digests.to_compare(), self.history.to_compare());
         let voters: BTreeSet<NodeId> = self.replica.leadership.voters().iter().flatten().copied().collect();

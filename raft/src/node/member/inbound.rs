@@ -6,8 +6,10 @@ use super::Member;
 use crate::error::ProposeError;
 use crate::health::HealthMonitor;
 use crate::health::alarms::Alarms;
+use crate::integrity;
 use crate::log_store::durable::Durable;
 use crate::membership::change::{Change, ChangeError, Join, Joined, View};
+use crate::network::body::Outgoing;
 use crate::network::message::{
     Announced, Answers, Forwarded, Introduction, PreVote, PreVoteAnswer, Proposed, ReadIndexAnswer,
     Replicated, StatusReport, Witness,
@@ -148,7 +150,16 @@ impl Inbound for Member {
     }
 
     fn digests(&self, behind: &[u64]) -> Vec<Option<u64>> {
-        behind.iter().map(|index| self.digests.behind(*index)).collect()
+        let is_trusted = !self.replica.quarantine.is_active();
+        behind.iter().map(|index| self.digests.behind(*index).filter(|_| is_trusted)).collect()
+    }
+
+    fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>> {
+        Box::pin(self.responder.answer(request))
+    }
+
+    fn declines(&self, bytes: usize) -> bool {
+        self.replica.log.space().declines(bytes, || self.replica.log.free_disk_bytes())
     }
 
     fn pre_vote(&self, asker: NodeId, question: &PreVote) -> PreVoteAnswer {

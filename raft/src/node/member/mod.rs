@@ -21,7 +21,11 @@
 //! | [`saving`] | takes a snapshot on request |
 //! | [`resignation`] | gives up leadership |
 //! | [`refusal`] | stops a member that contradicts its cluster |
+//! | [`responder`] | answers peers that compare or rebuild their replica |
 //! | [`comparison`] | task: detects diverged data |
+//! | [`coordinator`] | task: runs comparisons of all content |
+//! | [`repair`] | task: rebuilds a corrupt or diverged storage |
+//! | [`disk_watch`] | task: decides which writes there is disk space for |
 //! | [`majority`] | task: detects loss of contact with the majority |
 //! | [`scrub`] | task: detects corrupt files |
 //! | [`timekeeper`] | task: keeps the log time |
@@ -32,15 +36,19 @@ mod announce;
 mod changes;
 mod cluster_map;
 mod comparison;
+mod coordinator;
+mod disk_watch;
 mod inbound;
 mod introduction;
 mod majority;
 mod metrics;
 mod refusal;
 mod rejoining;
+mod repair;
 mod replica;
 mod report;
 mod resignation;
+mod responder;
 mod saving;
 mod scrub;
 mod service;
@@ -64,9 +72,11 @@ use self::introduction::Introducer;
 use self::metrics::Metrics;
 use self::refusal::Refusal;
 use self::rejoining::Rejoins;
+use self::repair::Repair;
 use self::replica::Replica;
 use self::report::Reporter;
 use self::resignation::Resignation;
+use self::responder::Responder;
 use crate::apply::checkpoint::Checkpointer;
 use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::Backups;
@@ -124,6 +134,8 @@ pub(super) struct Member {
     digests: Arc<Digests>,
     history: Arc<History>,
     refusal: Arc<Refusal>,
+    responder: Responder,
+    repair: Arc<Repair>,
 
     // Monitoring.
     health: Arc<HealthMonitor>,

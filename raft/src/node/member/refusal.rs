@@ -1,4 +1,4 @@
-//! Stops a member whose log or data contradicts its cluster.
+//! Stops a member whose log contradicts its cluster.
 //!
 //! The fault is in the data, not in the process. So the member records it in its data directory before it exits, and
 //! does not serve again after a restart.
@@ -11,9 +11,9 @@ use crate::failure;
 use crate::health::alarms::{Alarms, Kind};
 use crate::node::error::StartError;
 use crate::node::rejoin::longer_log;
-use crate::node::{conflict, divergence, refusal};
+use crate::node::{conflict, refusal};
 use crate::server::inbound::{OtherHistory, ShorterLog};
-use crate::types::{LogId, NodeId, Vote};
+use crate::types::{LogId, Vote};
 
 /// Checks a leader's requests against the local log, and exits the process on a contradiction.
 pub(super) struct Refusal {
@@ -84,24 +84,5 @@ impl Refusal {
             refusal::announce(others, &error).await;
             failure::fail(error.to_string());
         });
-    }
-
-    /// Exits the process for good: the voters `by` have different data after entry `index`.
-    pub(super) fn refuse_diverged(&self, index: u64, by: &[NodeId]) {
-        // The next start finds it again.
-        if self.resignation.is_stopping() {
-            return;
-        }
-        let by: Vec<String> = by.iter().map(NodeId::to_string).collect();
-        let how = format!(
-            "after log entry {index}, scripts wrote different data here than on a majority of the voters \
-             (nodes {})",
-            by.join(", ")
-        );
-        let config = self.replica.config.load();
-        if let Err(error) = divergence::note(&config.node.data_dir, &how) {
-            tracing::error!(%error, "cannot record that this node has diverged; the next start detects it again");
-        }
-        self.exit_with(StartError::OtherData { node: self.replica.id, how });
     }
 }

@@ -8,6 +8,7 @@ use conf::Live;
 use tokio::sync::watch;
 
 use crate::election::leadership::Leadership;
+use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
 use crate::state_machine::{Mark, Progress};
 use crate::types::{LogId, NodeId, Raft, Vote};
@@ -20,6 +21,7 @@ pub(super) struct Replica {
     pub(super) raft: Raft,
     pub(super) log: LogStore,
     pub(super) adapter: Arc<dyn Adapter>,
+    pub(super) quarantine: Arc<Quarantine>,
     pub(super) progress: watch::Receiver<Progress>,
     pub(super) leadership: Leadership,
 }

@@ -1,7 +1,8 @@
 //! The scrub: a member reads all its files now and then, and repairs what is corrupt.
 //!
-//! A corrupt snapshot is made again from the storage. With a corrupt log or storage, the node exits to be
-//! [rebuilt](crate::node::corruption), but only while the other voters are a healthy majority.
+//! A corrupt snapshot is made again from the storage. A corrupt storage is [rebuilt](super::repair) in place. With a
+//! corrupt log, the node exits to [rejoin](crate::node::corruption), but only while the other voters are a healthy
+//! majority.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use crate::election::majority::is_quorum;
 use crate::failure;
 use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
+use crate::integrity::quarantine::Fault;
 use crate::log_store::LogReader;
 use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
@@ -37,7 +39,8 @@ const SUSPICION_INTERVAL: Duration = Duration::from_secs(60);
 /// What a scrub has found.
 enum Damage {
     Snapshot(String),
-    Data(String),
+    Storage(String),
+    Log(String),
 }
 
 /// Reads the snapshot, and the rest too if `all` or if the snapshot is corrupt. Blocking.
@@ -57,10 +60,10 @@ fn scrub(keeper: &Keeper, log: &LogReader, all: bool) -> Option<Damage> {
         return None;
     }
     if let Some(error) = keeper.verify_storage(&mut pace) {
-        return Some(Damage::Data(format!("the storage: {error}")));
+        return Some(Damage::Storage(error));
     }
-    let log = log.first_corrupt(&mut pace).filter(|(_, error)| corruption::is_reported_by(error));
-    log.map(|(_, error)| Damage::Data(format!("the log: {error}"))).or(snapshot)
+    let log = log.first_corrupt(&mut pace).filter(|(_, error)| error.is_corruption());
+    log.map(|(_, error)| Damage::Log(format!("the log: {error}"))).or(snapshot)
 }
 
 /// Runs scrubs and repairs what they find.
@@ -75,32 +78,36 @@ impl Scrubber {
     /// `unsent` is notified when a snapshot could not be sent.
     pub(super) async fn run(self, unsent: Arc<Notify>) {
         let (mut last, mut longest, mut suspected) = (Instant::now(), FIRST_AFTER, None::<Instant>);
-        let mut corrupt_data = None;
+        let mut corrupt_log = None;
         loop {
             let is_unsent = timeout(CHECK_INTERVAL, unsent.notified()).await.is_ok();
             let interval = self.replica.config.load().raft.scrub_interval;
             let is_due = !interval.is_zero() && last.elapsed() >= interval.min(longest);
             let is_suspect = is_unsent && suspected.is_none_or(|at| at.elapsed() >= SUSPICION_INTERVAL);
             if is_due || is_suspect {
+                let (quarantine, epoch) = (&self.replica.quarantine, self.replica.quarantine.epoch());
                 let (keeper, log) = (self.keeper.clone(), self.replica.log.reader());
                 // Only what a second reading finds too is acted on.
                 let confirmed =
                     move || scrub(&keeper, &log, is_due).and_then(|_| scrub(&keeper, &log, is_due));
                 let Ok(found) = spawn_blocking(confirmed).await else { return };
                 if is_due {
-                    (last, longest, corrupt_data) = (Instant::now(), Duration::MAX, None);
+                    (last, longest, corrupt_log) = (Instant::now(), Duration::MAX, None);
                     metrics::counter!("raft_proxy_scrubs_total").increment(1);
                 } else {
                     suspected = Some(Instant::now());
                 }
                 match found {
-                    Some(Damage::Data(detail)) => corrupt_data = Some(detail),
+                    Some(Damage::Log(detail)) => corrupt_log = Some(detail),
+                    // A repair replaces both the storage and the snapshot.
+                    _ if quarantine.is_active() || quarantine.epoch() != epoch => {}
+                    Some(Damage::Storage(reason)) => quarantine.enter(Fault::corrupt(reason)),
                     Some(Damage::Snapshot(detail)) => self.renew_snapshot(&detail).await,
                     None => {}
                 }
-                self.alarms.set(Kind::Corrupt, corrupt_data.as_ref());
+                self.alarms.set(Kind::Corrupt, corrupt_log.as_ref());
             }
-            if let Some(detail) = &corrupt_data
+            if let Some(detail) = &corrupt_log
                 && self.can_be_rebuilt().await
             {
                 return self.exit_for_repair(detail).await;
@@ -126,10 +133,8 @@ impl Scrubber {
         {
             return false;
         }
-        let is_sound = |report: &StatusReport| {
-            is_fit(&report.status)
-                && report.status.alarms.iter().all(|alarm| alarm.name != Kind::Corrupt.name())
-        };
+        let is_sound =
+            |report: &StatusReport| is_fit(&report.status) && !Kind::Corrupt.is_among(&report.status.alarms);
         let reports = self.replica.leadership.reports(STATUS_TIMEOUT).await;
         let sound: Vec<NodeId> =
             reports.iter().filter(|(_, report)| is_sound(report)).map(|(id, _)| *id).collect();

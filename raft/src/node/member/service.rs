@@ -13,6 +13,7 @@ use super::saving::snapshot_all;
 use crate::apply::checkpoint::DigestError;
 use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, Begun, TakeError};
+use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
 use crate::health::HealthView;
@@ -52,6 +53,14 @@ impl Service for Member {
             return Box::pin(std::future::ready(Err(ReadError::NoCluster)));
         }
         Box::pin(self.reads.barrier(consistency, seen))
+    }
+
+    fn room(&self) -> Room {
+        self.replica.log.space().for_clients()
+    }
+
+    fn rebuild_from(&self, source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(self.repair.request(source))
     }
 
     fn seen_upto(&self) -> u64 {
@@ -151,6 +160,9 @@ impl Service for Member {
     fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>> {
         Box::pin(async {
             self.reads.barrier(Consistency::Linearizable, 0).await?;
+            if self.responder.storage.watermark.is_storage_behind() {
+                return Err(TakeError::Behind);
+            }
             let applied = applied_index(&self.replica.progress.borrow());
             let snapshot = self.checkpointer.snapshot().await?;
             if snapshot.applied().position.index < applied {

@@ -23,6 +23,7 @@ use crate::node::bootstrap::Admission;
 use crate::node::enrollment::{self, Enrollment, How};
 use crate::node::error::StartError;
 use crate::node::opening::Opened;
+use crate::node::{corruption, founding};
 use crate::read::lease::Lease;
 use crate::server::Server;
 use crate::server::inbound::Inbound;
@@ -50,14 +51,20 @@ impl Member {
         let listening_at = listener.local_addr().ok();
         let serving = spawn(Arc::clone(&server).run(listener));
 
-        let mut opened = Opened::open(config, id, &cluster_id, Arc::clone(&adapter)).await?;
+        let mut opened = Opened::open(config, (id, &cluster_id, &how), Arc::clone(&adapter), &peers).await?;
+        adapter.listeners().hash_effects(config.raft.compare_effects);
         backups.attach(&mut opened.log, opened.state_machine.backup_source());
         let beginning = opened.beginning(&how);
         let candidacy = opened.candidacy(id, &how, &peers)?;
         if let (Some(_), Some(beginning)) = (&candidacy, &beginning) {
             server.introduce(opened.introduction(beginning.clone()));
         }
-        let admission = opened.come_in(candidacy.as_ref(), id, &how, &peers).await?;
+        let admission = opened.come_in(candidacy.as_ref(), id, &how, &peers).await;
+        let admission = admission.inspect_err(|_| corruption::note_if_log_corrupt(config, &opened.log))?;
+        if matches!(admission, Some(Admission::Form(_))) {
+            founding::note(&config.node.data_dir)?;
+        }
+        let is_founder = founding::is_unfinished(&config.node.data_dir, opened.state_machine.mark().version);
         let Opened { log, state_machine, applied, .. } = opened;
         let (progress, rebuilder) = (state_machine.progress(), state_machine.rebuilder());
         let (checkpointer, keeper, busy) =
@@ -65,7 +72,8 @@ impl Member {
         let (awaited, digests, alarms) =
             (state_machine.awaited(), state_machine.digests(), state_machine.alarms());
 
-        let history = state_machine.history();
+        let (history, effects, quarantine) =
+            (state_machine.history(), state_machine.effects(), state_machine.quarantine());
         let raft_config = Arc::new(openraft_config(config, &cluster_id)?);
         let interval = config.raft.heartbeat_interval;
         let lease = Arc::new(Lease::new(id, &config.raft));
@@ -82,7 +90,8 @@ impl Member {
         let failed_snapshots = network.failed_snapshots();
         let raft = Raft::new(id, raft_config, network, log.clone(), state_machine)
             .await
-            .map_err(|error| StartError::Raft(error.to_string()))?;
+            .inspect_err(|_| corruption::note_if_log_corrupt(config, &log))
+            .map_err(StartError::raft)?;
         let clock = LogClock::of_member(adapter.applied().now_ms);
         let health = HealthMonitor::new(
             config,
@@ -117,15 +126,18 @@ impl Member {
             keeper,
             digests,
             history,
+            effects,
+            quarantine,
+            failed_snapshots,
             proxies,
             backups,
-            is_founder: matches!(admission, Some(Admission::Form(_))),
+            is_founder,
         };
         let member = parts.assemble();
         contact.attach(member.replica.leadership.clone());
         server.open(Arc::clone(&member) as Arc<dyn Inbound>);
         member.spawn_tasks(serving, matched);
-        member.spawn_checks(failed_snapshots);
+        member.spawn_checks();
         member.tasks().push(spawn(rebuilder.run()));
         if config.cluster.size > 0 {
             let leadership = member.replica.leadership.clone();

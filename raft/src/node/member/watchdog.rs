@@ -58,11 +58,27 @@ impl Watchdog {
             wait = Wait::next(wait, applied, committed, INTERVAL);
             let storage = self.replica.adapter.health();
             unusable = if storage.ok { 0 } else { unusable + 1 };
-            self.alarms.set(Kind::StorageDown, (unusable >= DOWN_CHECKS).then_some(storage.detail));
+            // A quarantine has its own alarm, and does not pass by itself.
+            let is_quarantined = self.replica.quarantine.is_active();
+            self.alarms.set(
+                Kind::StorageDown,
+                (unusable >= DOWN_CHECKS && !is_quarantined).then_some(storage.detail),
+            );
             let leads = self.replica.leadership.route() == Route::Here;
-            self.check_fitness(wait, applied, leads && unusable >= UNUSABLE_CHECKS).await;
+            self.check_fitness(wait, applied, leads && (is_quarantined || unusable >= UNUSABLE_CHECKS)).await;
+            if let Some(reason) = self.replica.log.space().alarm().filter(|_| leads) {
+                self.yield_to_fit(reason).await;
+            }
             are_links_suspect = leads && self.check_links(are_links_suspect).await;
         }
+    }
+
+    async fn yield_to_fit(&self, reason: &str) {
+        let reports = self.replica.leadership.reports(PATIENCE).await;
+        let (mut heirs, fit) =
+            (self.transfer.rank(&reports), select(&reports, |report| is_fit(&report.status)));
+        heirs.retain(|heir| fit.contains(heir));
+        self.resignation.yield_to(heirs, reason).await;
     }
 
     /// Withdraws if a majority answers appends, but late, and other members are much better connected.

@@ -14,14 +14,18 @@ use super::announce::Announcer;
 use super::changes::Changes;
 use super::cluster_map::ClusterMap;
 use super::comparison::Comparison;
+use super::coordinator::Coordinator;
+use super::disk_watch::DiskWatch;
 use super::introduction::Introducer;
 use super::majority::MajorityWatch;
 use super::metrics::Metrics;
 use super::refusal::Refusal;
 use super::rejoining::Rejoins;
+use super::repair::Repair;
 use super::replica::Replica;
 use super::report::{self, Reporter};
 use super::resignation::Resignation;
+use super::responder::Responder;
 use super::scrub::Scrubber;
 use super::timekeeper::Timekeeper;
 use super::watchdog::Watchdog;
@@ -36,6 +40,10 @@ use crate::election::leadership::Leadership;
 use crate::election::state::Elections;
 use crate::health::HealthMonitor;
 use crate::health::alarms::Alarms;
+use crate::integrity::content::Participant;
+use crate::integrity::effects::EffectLog;
+use crate::integrity::guarded::Guarded;
+use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
 use crate::membership::dead::Dead;
 use crate::membership::manager::ConfigChangeManager;
@@ -47,6 +55,7 @@ use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
 use crate::node::backlog::Backlog;
 use crate::node::campaign::Campaign;
+use crate::node::corruption;
 use crate::node::reads::Reads;
 use crate::node::{retention, upkeep};
 use crate::proposer::limits::limits;
@@ -83,6 +92,10 @@ pub(super) struct Components {
     pub(super) keeper: Keeper,
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
+    pub(super) effects: Arc<EffectLog>,
+    pub(super) quarantine: Arc<Quarantine>,
+    /// Notified when the newest snapshot may be corrupt.
+    pub(super) failed_snapshots: Arc<Notify>,
     pub(super) proxies: Arc<Proxies>,
     pub(super) backups: Backups,
     /// Whether the node forms a new cluster.
@@ -90,8 +103,9 @@ pub(super) struct Components {
 }
 
 impl Components {
-    pub(super) fn assemble(self) -> Arc<Member> {
+    pub(super) fn assemble(mut self) -> Arc<Member> {
         let leadership = Leadership::new(self.id, &self.raft, self.peers.clone(), &self.elections);
+        let storage = self.guard_storage(&leadership);
         let proposer = self.proposer(&leadership);
         let transfer = self.transfer(&leadership, &proposer);
         let manager = self.manager(&leadership, &transfer);
@@ -104,6 +118,7 @@ impl Components {
         ));
         let campaign = self.campaign(&replica.leadership, resignation.yielding_flag());
 
+        let (responder, repair) = self.integrity(&replica, &reads, storage);
         let Self { data, beginning, peers, elections, health, alarms, .. } = self;
         let reporter = Arc::new(Reporter {
             replica: Arc::clone(&replica),
@@ -171,6 +186,8 @@ impl Components {
             digests: self.digests,
             history: self.history,
             refusal: Arc::new(refusal),
+            responder,
+            repair,
             health,
             alarms,
             reporter,
@@ -178,6 +195,46 @@ impl Components {
             metrics,
             tasks: Mutex::default(),
         })
+    }
+
+    /// Puts the quarantine in front of the storage, for all parts that are built from now on.
+    fn guard_storage(&mut self, leadership: &Leadership) -> Arc<Guarded> {
+        let guarded = Arc::new(Guarded {
+            storage: Arc::clone(&self.adapter),
+            quarantine: Arc::clone(&self.quarantine),
+            watermark: Arc::clone(&self.watermark),
+            leadership: leadership.clone(),
+            config: self.live.clone(),
+            preferred: 0.into(),
+        });
+        self.adapter = Arc::clone(&guarded) as _;
+        guarded
+    }
+
+    fn integrity(
+        &self,
+        replica: &Arc<Replica>,
+        reads: &Arc<Reads>,
+        storage: Arc<Guarded>,
+    ) -> (Responder, Arc<Repair>) {
+        let participant =
+            Arc::new(Participant::new(Arc::clone(&self.checkpointer), Arc::clone(&self.quarantine)));
+        let repair = Repair {
+            replica: Arc::clone(replica),
+            keeper: self.keeper.clone(),
+            participant: Arc::clone(&participant),
+        };
+        let responder = Responder {
+            replica: Arc::clone(replica),
+            storage,
+            reads: Arc::clone(reads),
+            effects: Arc::clone(&self.effects),
+            participant,
+            keeper: self.keeper.clone(),
+            alarms: Arc::clone(&self.alarms),
+            suspect_snapshot: Arc::clone(&self.failed_snapshots),
+        };
+        (responder, Arc::new(repair))
     }
 
     fn replica(&self, leadership: Leadership) -> Arc<Replica> {
@@ -188,6 +245,7 @@ impl Components {
             raft: self.raft.clone(),
             log: self.log.clone(),
             adapter: Arc::clone(&self.adapter),
+            quarantine: Arc::clone(&self.quarantine),
             progress: self.progress.clone(),
             leadership,
         })
@@ -203,6 +261,7 @@ impl Components {
             lease: Arc::clone(&self.lease),
             clock: Arc::clone(&self.clock),
             snapshots: self.keeper.taken(),
+            quarantine: Arc::clone(&self.quarantine),
             config: self.live.clone(),
         };
         let consensus = RaftConsensus::new(leadership.clone(), means);
@@ -310,6 +369,8 @@ impl Member {
                 proposer.route_changed();
             }
         };
+        let replica = Arc::clone(&self.replica);
+        let before_exit = move || corruption::note_if_log_corrupt(&replica.config.load(), &replica.log);
         let tasks = [
             serving,
             spawn(Arc::clone(&self.proposer).run()),
@@ -324,14 +385,18 @@ impl Member {
             spawn(follow),
             spawn(Arc::clone(&self.campaign).run()),
             spawn(Arc::clone(&self.manager).run()),
-            spawn(upkeep::watch_over(self.replica.raft.clone(), self.resignation.stopping_flag())),
+            spawn(upkeep::watch_over(
+                self.replica.raft.clone(),
+                self.resignation.stopping_flag(),
+                before_exit,
+            )),
             spawn(Arc::clone(&self.announcer).run()),
         ];
         self.tasks().extend(tasks);
     }
 
     /// Spawns the tasks that check this member's files, speed, connectivity and data.
-    pub(super) fn spawn_checks(&self, failed_snapshots: Arc<Notify>) {
+    pub(super) fn spawn_checks(&self) {
         let scrubber = Scrubber {
             replica: Arc::clone(&self.replica),
             keeper: self.keeper.clone(),
@@ -359,12 +424,33 @@ impl Member {
             checkpointer: Arc::clone(&self.checkpointer),
             alarms: Arc::clone(&self.alarms),
             refusal: Arc::clone(&self.refusal),
+            storage: Arc::clone(&self.responder.storage.storage),
+            effects: Arc::clone(&self.responder.effects),
+            participant: Arc::clone(&self.responder.participant),
+            repair: Arc::clone(&self.repair),
+        };
+        let coordinator = Coordinator {
+            replica: Arc::clone(&self.replica),
+            participant: Arc::clone(&self.responder.participant),
+            proposer: Arc::clone(&self.proposer),
         };
         self.tasks().extend([
-            spawn(scrubber.run(failed_snapshots)),
+            spawn(scrubber.run(Arc::clone(&self.responder.suspect_snapshot))),
             spawn(watchdog.run()),
             spawn(majority.run()),
             spawn(comparison.run()),
+            spawn(coordinator.run()),
+            spawn(Arc::clone(&self.repair).run()),
         ]);
+        // A simulated disk has no size.
+        if crate::host::simulated().is_none() {
+            let disk = DiskWatch {
+                replica: Arc::clone(&self.replica),
+                keeper: self.keeper.clone(),
+                alarms: Arc::clone(&self.alarms),
+                health: Arc::clone(&self.health),
+            };
+            self.tasks().push(spawn(disk.run()));
+        }
     }
 }

@@ -13,6 +13,7 @@ use super::Unclustered;
 use crate::apply::checkpoint::DigestError;
 use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, Begun, TakeError};
+use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
 use crate::health::HealthView;
@@ -102,7 +103,18 @@ impl Service for Unclustered {
     }
 
     fn adapter(&self) -> &dyn Adapter {
-        &*self.adapter
+        self.member.get().map_or(&*self.adapter, |member| member.adapter())
+    }
+
+    fn room(&self) -> Room {
+        self.member.get().map_or(Room::Enough, |member| member.room())
+    }
+
+    fn rebuild_from(&self, source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
+        match self.member.get() {
+            Some(member) => member.rebuild_from(source),
+            None => Box::pin(std::future::ready(Err(self.absent_change()))),
+        }
     }
 
     fn health_view(&self) -> HealthView {

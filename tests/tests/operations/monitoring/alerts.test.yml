@@ -14,6 +14,8 @@ tests:
       - {series: 'raft_proxy_members{job="raft-proxy", instance="good", state="up"}', values: 2x30}
       - {series: 'raft_proxy_members{job="raft-proxy", instance="good", state="dead"}', values: 1x30}
       - {series: 'raft_proxy_members{job="raft-proxy", instance="bad", state="unreachable"}', values: 2x30}
+      - {series: 'raft_proxy_storage_repairs_total{job="raft-proxy", instance="good"}', values: 1x30}
+      - {series: 'raft_proxy_storage_repairs_total{job="raft-proxy", instance="bad"}', values: 0x25 1x4}
       - {series: 'raft_proxy_diverged_voters{job="raft-proxy", instance="good"}', values: 0x30}
       - {series: 'raft_proxy_diverged_voters{job="raft-proxy", instance="bad"}', values: 1x30}
       - {series: 'raft_proxy_leader_changes_seen_total{job="raft-proxy", instance="good"}', values: 1x25 2x4}
@@ -75,6 +77,11 @@ tests:
         exp_alerts:
           - exp_labels: {job: "raft-proxy", instance: "bad", severity: "critical"}
             exp_annotations: {summary: "bad has applied different entries or data than other voters."}
+      - alertname: KiwiRaftStorageRebuilt
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: "raft-proxy", instance: "bad", severity: "warning"}
+            exp_annotations: {summary: "bad has rebuilt a corrupt or diverged storage."}
       - alertname: KiwiRaftFrequentElections
         eval_time: 30m
         exp_alerts:

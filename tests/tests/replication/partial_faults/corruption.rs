@@ -1,4 +1,4 @@
-//! One flipped bit in a snapshot, a data file or the log.
+//! One flipped bit in a snapshot or the log.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -29,7 +29,7 @@ fn flip(path: &Path, at: usize) {
 }
 
 /// Flips a bit in the middle of the largest file with this extension.
-fn flip_largest(directory: &Path, extension: &str) {
+pub(super) fn flip_largest(directory: &Path, extension: &str) {
     let size = |path: &PathBuf| fs::metadata(path).map_or(0, |file| file.len() as usize);
     let found =
         files(directory).into_iter().filter(|path| path.extension().is_some_and(|it| it == extension));
@@ -75,23 +75,6 @@ fn is_rebuilt(cluster: &mut Cluster, index: usize) {
     let aside =
         entries.find(|entry| entry.file_name().to_string_lossy().starts_with("corrupt-")).unwrap().path();
     assert!(["identity", "log", "data"].iter().all(|name| aside.join(name).exists()));
-}
-
-#[test]
-fn the_scrub_finds_a_corrupt_data_file_and_the_node_is_rebuilt() {
-    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &SCRUB);
-    let mut connection = cluster.connect(0);
-    let mut fill = redis::pipe();
-    let noise = tests::seed::noise(400 * 200);
-    for (key, value) in noise.chunks(200).enumerate() {
-        fill.set(key, value);
-    }
-    fill.exec(&mut connection).unwrap();
-    cluster.settle();
-    run(&cluster, 1, "SAVE");
-    flip_largest(&data_dir(&cluster, 1).join("data"), "sst");
-    is_rebuilt(&mut cluster, 1);
-    assert!(cluster.log(1).contains("files are corrupt; start it again"), "{}", cluster.log(1));
 }
 
 #[test]

@@ -3,9 +3,12 @@
 mod clocks;
 mod corruption;
 mod disks;
+mod divergence;
+mod full_disk;
 mod histories;
 mod network;
 mod rejoin;
+mod repair;
 
 use std::path::PathBuf;
 
@@ -33,6 +36,12 @@ fn wait_for_alarm(cluster: &Cluster, asked: usize, of: usize, name: &str) -> Str
 
 fn wait_for_no_alarm(cluster: &Cluster, index: usize) {
     wait_for("the alarms to clear", || cluster.status(index).is_some_and(|status| status.alarms.is_empty()));
+}
+
+/// Waits until a node has rebuilt its storage this many times since its start.
+fn wait_for_repairs(cluster: &Cluster, index: usize, count: u32) {
+    cluster.connect(index);
+    wait_for("the repair", || metric(cluster, index, "raft_proxy_storage_repairs_total") == f64::from(count));
 }
 
 fn run(cluster: &Cluster, index: usize, line: &str) {

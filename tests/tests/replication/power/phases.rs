@@ -54,10 +54,10 @@ pub(super) fn startup(site: &mut Site) {
     site.cut_at_trigger(0);
 }
 
-/// A cut while the cluster forms. One before the founder has raised the cluster version leaves that to the operator.
+/// A cut while the cluster forms. It must still reach the newest version by itself.
 pub(super) fn formation(site: &mut Site) {
     startup(site);
-    wait_for("finalization", || ask::<Value>(&mut site.cluster.connect(0), FINALIZE).is_ok());
+
     site.cluster.wait_for_newest_version();
 }
 

@@ -9,7 +9,7 @@ pub(crate) mod nodes;
 
 use std::sync::atomic::AtomicBool;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -79,8 +79,7 @@ impl Round {
 
 #[test]
 fn unequal_nodes_have_equal_content_and_reply_like_redis() {
-    let seconds = std::env::var("PROVE_SECONDS").map_or(0, |seconds| seconds.parse().unwrap());
-    let end = Instant::now() + Duration::from_secs(seconds);
+    let end = Instant::now() + tests::long_form::share(1);
     let (mut cluster, redis, mut rng) =
         (nodes::start(), Stock::start(Flavor::Redis8, &[]), tests::seed::rng());
     for round in FIRST_ROUNDS {

@@ -1,0 +1,284 @@
+//! The reserve for a full disk, and what a node may still write.
+//!
+//! The reserve is a preallocated file without a name, so it is also free when the node starts again. With a reserve of
+//! `R`, and counting what it still holds as available:
+//!
+//! | Available | [`Room`] | The reserve holds |
+//! |---|---|---|
+//! | from `2 R` on, and until it falls below `1.5 R` | `Enough` | `R` |
+//! | less | `ForDeletions` | `R / 4`; the storage gets the rest, to flush and compact |
+//! | less than `R / 8` | `Exhausted` | what is left, for votes |
+//!
+//! The first row also needs room for what the storage has not flushed yet.
+//!
+//! The log gets the last quarter a step at a time, when a write fails, so another program has little chance to take it.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use adapter::error::is_disk_full;
+use adapter::{Adapter, Reply, Run, StorageError};
+
+use crate::host;
+
+/// How often the free space is measured, and a failed write is retried.
+pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
+/// The reserve is at most one part in this many of the file system.
+const PARTS: u64 = 16;
+/// Space is reclaimed after this many measurements in a row with room for that. Another program may still be taking
+/// the released reserve, and a flush that fails stops all writes of the storage.
+const RECLAIM_EVERY: u64 = 20;
+/// What a failed write of the log gets of the reserve at once.
+const STEP_BYTES: u64 = 256 << 10;
+/// The free space that an append needs beyond its size, because the log preallocates.
+const APPEND_MARGIN: u64 = 2 << 20;
+
+thread_local! {
+    /// Set on the thread that writes the log.
+    static OF_THREAD: RefCell<Option<Arc<DiskSpace>>> = const { RefCell::new(None) };
+}
+
+/// Which writes there is disk space for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Room {
+    /// All.
+    Enough,
+    /// Those that add no data.
+    ForDeletions,
+    /// None.
+    Exhausted,
+}
+
+impl Room {
+    fn load(stored: &AtomicU8) -> Self {
+        [Self::Enough, Self::ForDeletions, Self::Exhausted][usize::from(stored.load(Relaxed))]
+    }
+
+    fn next(self, available: u64, unflushed: u64, reserve: u64) -> Self {
+        let enough = if self == Self::Enough { reserve + reserve / 2 } else { 2 * reserve };
+        match available {
+            _ if available.saturating_sub(unflushed) >= enough => Self::Enough,
+            _ if available >= reserve / 8 => Self::ForDeletions,
+            _ => Self::Exhausted,
+        }
+    }
+}
+
+/// The free and the total bytes of the file system that holds `path`.
+pub(crate) fn free_and_total(path: &Path) -> Option<[u64; 2]> {
+    let disk = nix::sys::statvfs::statvfs(path).ok()?;
+    Some([disk.blocks_available(), disk.blocks()].map(|blocks| blocks.saturating_mul(disk.fragment_size())))
+}
+
+/// The state of a node's disk.
+#[derive(Debug, Default)]
+pub(crate) struct DiskSpace {
+    reserve: Mutex<Option<File>>,
+    held: AtomicU64,
+    measured: AtomicU8,
+    shortage: Mutex<Shortage>,
+    /// Whether the last append was declined.
+    has_declined: AtomicBool,
+    /// The [`Room`] for the writes of clients, which also depends on the other members.
+    for_clients: AtomicU8,
+    /// Writes that wait for space.
+    waiting: AtomicUsize,
+    is_closed: AtomicBool,
+}
+
+/// What has been measured since the disk became full.
+#[derive(Debug, Default)]
+struct Shortage {
+    /// The measurements in a row with room for a flush and a compaction.
+    streak: u64,
+    peak_live_bytes: u64,
+}
+
+impl Shortage {
+    /// Returns whether it is time to reclaim space. A compaction takes some first, so it starts only after deletions.
+    fn reclaim(&mut self, storage: &dyn Adapter, has_workspace: bool) -> bool {
+        let live = storage.live_bytes().unwrap_or_default();
+        self.peak_live_bytes = self.peak_live_bytes.max(live);
+        self.streak = if has_workspace { self.streak + 1 } else { 0 };
+        let is_due = has_workspace && self.streak.is_multiple_of(RECLAIM_EVERY);
+        if is_due && live < self.peak_live_bytes.max(storage.health().bytes / 2) {
+            storage.reclaim();
+        }
+        is_due
+    }
+}
+
+/// Counts a write as waiting for space.
+struct Waiting<'s>(&'s DiskSpace);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, Relaxed);
+    }
+}
+
+impl DiskSpace {
+    /// The room on this node's disk.
+    pub(crate) fn room(&self) -> Room {
+        if self.waiting.load(Relaxed) > 0 { Room::Exhausted } else { Room::load(&self.measured) }
+    }
+
+    pub(crate) fn for_clients(&self) -> Room {
+        Room::load(&self.for_clients)
+    }
+
+    pub(crate) fn set_for_clients(&self, room: Room) {
+        self.for_clients.store(room as u8, Relaxed);
+    }
+
+    /// Whether this node cannot follow the log while its cluster goes on writing.
+    pub(crate) fn is_left_behind(&self) -> bool {
+        self.is_stuck() && self.for_clients() == Room::Enough
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.room() == Room::Exhausted || self.room() != Room::Enough && self.has_declined.load(Relaxed)
+    }
+
+    /// Whether to decline an append of this size. The last part of the reserve is not spent on entries that the others
+    /// can commit without this node.
+    pub(crate) fn declines(&self, bytes: usize, free: impl FnOnce() -> u64) -> bool {
+        let may_decline = self.room() != Room::Enough && self.for_clients() == Room::Enough;
+        self.has_declined.store(may_decline && free() < bytes as u64 + APPEND_MARGIN, Relaxed);
+        self.is_left_behind()
+    }
+
+    /// The detail of the alarm, if the disk is full.
+    pub(crate) fn alarm(&self) -> Option<&'static str> {
+        match self.room() {
+            Room::Enough => None,
+            _ if self.is_stuck() => Some("the disk of the data directory is full, and writes wait for space"),
+            _ => Some("the disk of the data directory is full, and its reserve is in use"),
+        }
+    }
+
+    /// Measures the disk, resizes the reserve, and has a full storage compact its deleted data. Returns whether it is time
+    /// to reclaim other space too.
+    pub(crate) async fn measure(self: &Arc<Self>, config: &conf::Live, storage: &dyn Adapter) -> bool {
+        let Some([free, total]) = free_and_total(&config.load().node.data_dir) else { return false };
+        let (reserve, held) = (config.load().node.disk_reserve.min(total / PARTS), self.held.load(Relaxed));
+        // The log can be purged only after a flush, so there must always be room for one.
+        let unflushed = storage.unflushed_bytes();
+        let room = Room::load(&self.measured).next(free + held, unflushed, reserve);
+        // A failed flush removes its file, so the disk may look as if it had room.
+        let room = if storage.is_out_of_space() { room.max(Room::ForDeletions) } else { room };
+        self.measured.store(room as u8, Relaxed);
+        let wanted = match room {
+            Room::Enough => reserve,
+            _ if free >= reserve / 2 => reserve / 4,
+            _ => held.min(reserve / 4),
+        };
+        if wanted != held {
+            let (space, directory) = (Arc::clone(self), config.load().node.data_dir.clone());
+            if let Err(error) = host::blocking_io(move || space.resize(&directory, wanted)).await {
+                tracing::debug!(%error, "cannot resize the disk reserve");
+            }
+        }
+        let mut shortage = self.shortage.lock().unwrap_or_else(PoisonError::into_inner);
+        if room == Room::Enough {
+            *shortage = Shortage::default();
+        }
+        room != Room::Enough && shortage.reclaim(storage, free >= unflushed.max(reserve / 2))
+    }
+
+    fn resize(&self, directory: &Path, bytes: u64) -> io::Result<()> {
+        let mut reserve = self.reserve.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = match &mut *reserve {
+            Some(file) => file,
+            none => none.insert(tempfile::tempfile_in(directory)?),
+        };
+        let held = self.held.load(Relaxed);
+        if bytes <= held {
+            file.set_len(bytes)?;
+        } else if let Err(error) = nix::fcntl::posix_fallocate(&*file, 0, bytes.cast_signed()) {
+            return file.set_len(held).and(Err(error.into()));
+        }
+        self.held.store(bytes, Relaxed);
+        Ok(())
+    }
+
+    /// Frees a step of the reserve. Returns whether there was any.
+    fn release_step(&self) -> bool {
+        let reserve = self.reserve.lock().unwrap_or_else(PoisonError::into_inner);
+        let rest = self.held.load(Relaxed).saturating_sub(STEP_BYTES);
+        self.held.swap(rest, Relaxed) > 0 && reserve.as_ref().is_some_and(|file| file.set_len(rest).is_ok())
+    }
+
+    fn wait(&self) -> Waiting<'_> {
+        self.waiting.fetch_add(1, Relaxed);
+        Waiting(self)
+    }
+
+    /// Applies a run, and waits for as long as the disk is too full for it.
+    pub(crate) async fn apply(
+        &self,
+        adapter: &dyn Adapter,
+        run: &Run,
+    ) -> Result<Vec<Vec<Reply>>, StorageError> {
+        let mut waiting = None;
+        loop {
+            match adapter.apply(run.clone()).await {
+                Err(StorageError::DiskFull(_)) if adapter.applied().position != run.position => {}
+                applied => return applied,
+            }
+            waiting.get_or_insert_with(|| self.wait());
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Lets [`retry`] use this reserve on the current thread.
+    pub(crate) fn serve_thread(self: &Arc<Self>) {
+        OF_THREAD.set(Some(Arc::clone(self)));
+    }
+
+    /// Makes [`retry`] fail instead of waiting, for a shutdown.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+    }
+}
+
+/// Repeats an idempotent write of the log's thread until there is space for it. Never use it for a sync alone: after a
+/// failed sync, the data must be written again.
+pub(crate) fn retry<T>(mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    OF_THREAD.with_borrow(|space| {
+        let mut waiting = None;
+        loop {
+            match (write(), space) {
+                (Err(error), Some(space)) if is_disk_full(&error) && !space.is_closed.load(Relaxed) => {
+                    if !space.release_step() {
+                        waiting.get_or_insert_with(|| space.wait());
+                        std::thread::sleep(INTERVAL);
+                    }
+                }
+                (written, _) => return written,
+            }
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Room::{Enough, Exhausted, ForDeletions};
+
+    #[test]
+    fn the_room_changes_at_its_thresholds() {
+        let around = |at: u64, before: super::Room| {
+            [at - 1, at, at + 1].map(|available| before.next(available, 50, 800))
+        };
+        assert_eq!(around(1250, Enough), [ForDeletions, Enough, Enough]);
+        assert_eq!(around(1650, ForDeletions), [ForDeletions, Enough, Enough]);
+        assert_eq!(around(100, ForDeletions), [Exhausted, ForDeletions, ForDeletions]);
+        assert_eq!(Exhausted.next(0, 50, 0), Enough);
+    }
+}

@@ -1,0 +1,63 @@
+//! Compares replicas, and replaces a corrupt or diverged storage. The tasks that drive this belong to a member.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | [`effects`] | the hashes of the effects of recent entries, and their comparison |
+//! | [`content`] | a member's part in a comparison of all content |
+//! | [`tally`] | the result of such a comparison |
+//! | [`quarantine`] | the state of a storage that is not trusted |
+//! | [`guarded`] | the storage as clients see it, which forwards reads during a quarantine |
+//! | [`fetch`] | fetches a snapshot from a sound peer |
+//! | [`evidence`] | keeps diverged content for inspection |
+//!
+//! None of this changes a stored format or the log. A release without it answers that the path is unknown, and is left
+//! out of comparisons.
+
+pub(crate) mod content;
+pub(crate) mod effects;
+pub(crate) mod evidence;
+pub(crate) mod fetch;
+pub(crate) mod guarded;
+pub(crate) mod quarantine;
+pub(crate) mod tally;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::election::leadership::Leadership;
+use crate::network::{path, wire};
+use crate::types::NodeId;
+
+/// A request to [`path::INTEGRITY`]. New variants go at the end.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// A query, with the sender's [`adapter::effect_hash::SCHEME`].
+    Effects(String, effects::Query),
+    /// A step of the comparison with this id.
+    Content(u64, content::Step),
+    Read(guarded::Forwarded),
+    Fetch(fetch::Wanted),
+}
+
+/// Sends a request to several members at once. Returns the answers that arrive in time.
+pub(crate) async fn ask<T: DeserializeOwned>(
+    leadership: &Leadership,
+    members: impl IntoIterator<Item = NodeId>,
+    request: &Request,
+    timeout: Duration,
+) -> BTreeMap<NodeId, T> {
+    let (body, deadline) = (Bytes::from(wire::encode(request)), Instant::now() + timeout);
+    let mut asking = JoinSet::new();
+    for id in members {
+        let (pool, body) = (leadership.peer(id), body.clone());
+        asking.spawn(async move { Some((id, pool?.call(path::INTEGRITY, body, deadline).await.ok()?)) });
+    }
+    let answers = asking.join_all().await.into_iter().flatten();
+    answers.filter_map(|(id, answer)| Some((id, wire::decode(&answer).ok()?))).collect()
+}

@@ -1,0 +1,153 @@
+//! Runs a [pass](crate::integrity::content) over all content when this member needs one. It need not be the leader.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter::CommandBuffer;
+use adapter::snapshot::{KeyDigest, SliceStart};
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use super::replica::Replica;
+use crate::consensus::RaftConsensus;
+use crate::election::majority::is_quorum;
+use crate::host;
+use crate::integrity::content::{POLL, Participant, Step, Summary};
+use crate::integrity::tally::Tally;
+use crate::integrity::{Request, ask};
+use crate::network::wire;
+use crate::proposer::Proposer;
+use crate::time::beat::beat;
+use crate::types::NodeId;
+
+/// How often a member checks whether a pass is due. Each waits this much longer than the member before it.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// After each slice, the pass rests this many times as long as the members took to read it.
+const REST: u32 = 9;
+/// The most entries by which a slice is scheduled ahead of the log.
+const MAX_MARGIN: u64 = 8192;
+/// How long clients have to take the log to the index of a slice, before empty entries do.
+const PADDING_AFTER: Duration = Duration::from_millis(20);
+
+pub(super) struct Coordinator {
+    pub(super) replica: Arc<Replica>,
+    pub(super) participant: Arc<Participant>,
+    pub(super) proposer: Arc<Proposer<RaftConsensus>>,
+}
+
+impl Coordinator {
+    pub(super) async fn run(self) {
+        loop {
+            beat(CHECK_INTERVAL).await;
+            let mut members = self.replica.leadership.others();
+            let rank = members.iter().filter(|other| **other < self.replica.id).count() as u32;
+            let interval = self.replica.config.load().raft.compare_interval;
+            if members.is_empty() || !self.participant.is_due(interval, CHECK_INTERVAL * rank) {
+                continue;
+            }
+            members.push(self.replica.id);
+            let pass = host::random();
+            let tally = self.compare(pass, &members).await;
+            let compared = tally.as_ref().map(Tally::members).unwrap_or_default();
+            members.retain(|member| !compared.contains(member));
+            self.step::<()>(pass, &compared, Step::End(tally)).await;
+            self.step::<()>(pass, &members, Step::End(None)).await;
+        }
+    }
+
+    /// Compares all slices. Gives up if another pass is running, or without a majority.
+    async fn compare(&self, pass: u64, members: &[NodeId]) -> Option<Tally> {
+        let joined: BTreeMap<NodeId, bool> = self.step(pass, members, Step::Begin).await;
+        let mut tally = Tally::new(joined.keys().copied().collect(), self.replica.applied()?.index);
+        if joined.values().any(|has_joined| !has_joined) || !self.has_majority(&tally) {
+            return None;
+        }
+        let mut from = SliceStart::default();
+        loop {
+            let members = self.schedule(pass, tally.members(), from).await?;
+            let began = Instant::now();
+            let summaries = self.summaries(pass, members).await;
+            let resumes = Instant::now() + began.elapsed() * REST;
+            tally.split(|member| summaries.get(&member).map(|summary| summary.digest));
+            let own = summaries.get(&self.replica.id).filter(|_| self.has_majority(&tally))?;
+            let next = summaries.values().filter_map(|summary| summary.next).min();
+            if summaries.values().any(|summary| summary != own) {
+                let keys: BTreeMap<NodeId, Vec<KeyDigest>> =
+                    self.step(pass, &tally.members(), Step::Keys).await;
+                tally.name_keys(&keys.into_values().collect::<Vec<_>>(), next);
+            }
+            let Some(next) = next else { return Some(tally) };
+            from = next;
+            // The polls keep the pass alive.
+            while resumes > Instant::now() + POLL {
+                sleep(POLL).await;
+                self.summaries(pass, tally.members()).await;
+            }
+            tokio::time::sleep_until(resumes).await;
+        }
+    }
+
+    fn has_majority(&self, tally: &Tally) -> bool {
+        let members = tally.members();
+        members.len() > 1 && is_quorum(&self.replica.leadership.voters(), &members)
+    }
+
+    /// Has the members read a slice at an index that none of them has passed. Returns those that will.
+    async fn schedule(&self, pass: u64, mut members: Vec<NodeId>, from: SliceStart) -> Option<Vec<NodeId>> {
+        let (mut passed, mut margin) = (0, 0);
+        while margin <= MAX_MARGIN {
+            let index = self.replica.log.last_log_id()?.index.max(passed) + margin;
+            let answers: BTreeMap<NodeId, Option<u64>> =
+                self.step(pass, &members, Step::Read { from, index }).await;
+            members = answers.keys().copied().collect();
+            let Some(applied) = answers.into_values().flatten().max() else {
+                return self.pad_log(index).await.map(|()| members);
+            };
+            (passed, margin) = (applied, (margin * 4).max(8));
+        }
+        None
+    }
+
+    /// Takes the log to an index, with entries that change nothing.
+    async fn pad_log(&self, index: u64) -> Option<()> {
+        sleep(PADDING_AFTER).await;
+        let mut reached = self.replica.log.last_log_id()?.index;
+        while reached < index {
+            let mut nothing = CommandBuffer::default();
+            nothing.push(&[b"DBSIZE"]);
+            reached = self.proposer.propose(nothing).await.ok()?.index;
+        }
+        Some(())
+    }
+
+    /// Waits until each member has read the slice or has dropped out.
+    async fn summaries(&self, pass: u64, mut members: Vec<NodeId>) -> BTreeMap<NodeId, Summary> {
+        loop {
+            let answers: BTreeMap<NodeId, Option<Summary>> = self.step(pass, &members, Step::Poll).await;
+            members = answers.keys().copied().collect();
+            if let Some(all) = answers.into_iter().map(|(member, summary)| Some((member, summary?))).collect()
+            {
+                return all;
+            }
+        }
+    }
+
+    /// Sends a step to members, which may include this one.
+    async fn step<T: DeserializeOwned>(
+        &self,
+        pass: u64,
+        members: &[NodeId],
+        step: Step,
+    ) -> BTreeMap<NodeId, T> {
+        let (id, request) = (self.replica.id, Request::Content(pass, step.clone()));
+        let others: Vec<NodeId> = members.iter().copied().filter(|member| *member != id).collect();
+        let own =
+            async { if members.contains(&id) { self.participant.answer(pass, step).await } else { None } };
+        let (mut answers, own) =
+            tokio::join!(ask(&self.replica.leadership, others, &request, ANSWER_TIMEOUT), own);
+        answers.extend(own.and_then(|answer| Some((id, wire::decode(&answer).ok()?))));
+        answers
+    }
+}

@@ -1,0 +1,72 @@
+//! Decides which writes there is [disk space](crate::disk_space) for, and reclaims space while the disk is full.
+//!
+//! Clients may write for as long as a majority of the voters has room, also through a node that has none.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::replica::Replica;
+use crate::disk_space::{INTERVAL, Room};
+use crate::election::majority::is_quorum;
+use crate::health::HealthMonitor;
+use crate::health::alarms::{Alarms, Kind};
+use crate::host::spawn_blocking;
+use crate::state_machine::Keeper;
+use crate::time::beat::beat;
+use crate::types::NodeId;
+
+/// How long the others have to say whether they have room.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The alarms of the others are looked up once in this many measurements.
+const LOOK_EVERY: u64 = 5;
+/// A checkpoint that keeps more than this on disk by itself is renewed. It exceeds the size of its manifest.
+const MAX_PINNED_BYTES: u64 = 5 << 20;
+
+pub(super) struct DiskWatch {
+    pub(super) replica: Arc<Replica>,
+    pub(super) keeper: Keeper,
+    pub(super) alarms: Arc<Alarms>,
+    pub(super) health: Arc<HealthMonitor>,
+}
+
+impl DiskWatch {
+    pub(super) async fn run(self) {
+        let (space, mut is_peer_full) = (self.replica.log.space(), false);
+        for tick in 0_u64.. {
+            let may_reclaim = space.measure(&self.replica.config, &*self.replica.adapter).await;
+            self.alarms.set(Kind::DiskFull, space.alarm());
+            if tick.is_multiple_of(LOOK_EVERY) {
+                is_peer_full =
+                    self.health.view().members.iter().any(|member| Kind::DiskFull.is_among(&member.alarms));
+            }
+            let own = space.room();
+            let is_refusing = (own != Room::Enough || is_peer_full) && self.lacks_majority(own).await;
+            space.set_for_clients(if is_refusing { own.max(Room::ForDeletions) } else { Room::Enough });
+            if may_reclaim {
+                self.reclaim().await;
+            }
+            beat(INTERVAL).await;
+        }
+    }
+
+    /// Whether a majority would need a node whose disk is full.
+    async fn lacks_majority(&self, own: Room) -> bool {
+        let reports = self.replica.leadership.reports(ANSWER_TIMEOUT).await;
+        let with_room = reports.iter().filter(|(_, report)| !Kind::DiskFull.is_among(&report.status.alarms));
+        let with_room: Vec<NodeId> =
+            with_room.map(|(id, _)| *id).chain((own == Room::Enough).then_some(self.replica.id)).collect();
+        let is_any_full = with_room.len() <= reports.len();
+        is_any_full && !is_quorum(&self.replica.leadership.voters(), &with_room)
+    }
+
+    /// Takes a snapshot that lets the log and the compacted files go.
+    async fn reclaim(&self) {
+        let (keeper, progress) = (self.keeper.clone(), *self.replica.progress.borrow());
+        let Ok(footprint) = spawn_blocking(move || keeper.footprint()).await else { return };
+        let is_pinning = footprint.next_is_checkpoint && footprint.newest.exclusive > MAX_PINNED_BYTES;
+        if progress.applied > progress.snapshot || is_pinning {
+            // An error means that the node is stopping.
+            let _ = self.replica.raft.trigger().snapshot().await;
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Answers peers that compare or rebuild their replica. A member in quarantine answers none of them.
+
+use std::sync::Arc;
+
+use adapter::effect_hash::SCHEME;
+use tokio::sync::Notify;
+
+use super::replica::Replica;
+use crate::health::alarms::{Alarms, Kind};
+use crate::host::spawn_blocking;
+use crate::integrity::Request;
+use crate::integrity::content::Participant;
+use crate::integrity::effects::EffectLog;
+use crate::integrity::fetch::{self, Wanted};
+use crate::integrity::guarded::{Forwarded, Guarded};
+use crate::network::body::Outgoing;
+use crate::network::wire;
+use crate::node::reads::Reads;
+use crate::state_machine::Keeper;
+
+pub(super) struct Responder {
+    pub(super) replica: Arc<Replica>,
+    pub(super) storage: Arc<Guarded>,
+    pub(super) reads: Arc<Reads>,
+    pub(super) effects: Arc<EffectLog>,
+    pub(super) participant: Arc<Participant>,
+    pub(super) keeper: Keeper,
+    pub(super) alarms: Arc<Alarms>,
+    /// Has the scrub check the newest snapshot.
+    pub(super) suspect_snapshot: Arc<Notify>,
+}
+
+impl Responder {
+    pub(super) async fn answer(&self, request: Request) -> Result<Outgoing, String> {
+        if self.storage.check() {
+            return Err("its storage is corrupt or has diverged".to_owned());
+        }
+        match request {
+            Request::Effects(scheme, query) if scheme == SCHEME => Ok(self.effects.answer(query).into()),
+            Request::Effects(..) => Err("it runs another release".to_owned()),
+            Request::Content(pass, step) => {
+                Ok(self.participant.answer(pass, step).await.ok_or("it has left the comparison")?.into())
+            }
+            Request::Read(reads) => self.read(reads).await,
+            Request::Fetch(wanted) => self.snapshot(wanted).await,
+        }
+    }
+
+    async fn read(&self, reads: Forwarded) -> Result<Outgoing, String> {
+        self.catch_up(reads.index).await?;
+        Ok(wire::encode(&self.storage.answer(reads).await.ok_or("its storage cannot be read")?).into())
+    }
+
+    async fn snapshot(&self, Wanted { index, is_chosen }: Wanted) -> Result<Outgoing, String> {
+        // A copy would make its content a majority.
+        if !is_chosen && self.alarms.is_raised(Kind::Diverged) {
+            return Err("its content is disputed".to_owned());
+        }
+        self.catch_up(index).await?;
+        let keeper = self.keeper.clone();
+        match spawn_blocking(move || keeper.open_from(index)).await.map_err(|error| error.to_string())? {
+            Ok(Some(stream)) => Ok(fetch::body(stream, Arc::clone(&self.suspect_snapshot))),
+            Ok(None) if self.alarms.is_raised(Kind::SnapshotFailed) || !self.replica.adapter.health().ok => {
+                Err("it cannot create a snapshot".to_owned())
+            }
+            Ok(None) => {
+                self.replica.raft.trigger().snapshot().await.map_err(|error| error.to_string())?;
+                Ok(Vec::new().into())
+            }
+            Err(error) => {
+                self.suspect_snapshot.notify_one();
+                Err(error.to_string())
+            }
+        }
+    }
+
+    async fn catch_up(&self, index: u64) -> Result<(), String> {
+        // The sender must have time left to ask another member.
+        let has_applied = self.reads.wait_applied(index, self.replica.request_timeout() / 2).await;
+        has_applied.then_some(()).ok_or_else(|| format!("it has not applied index {index}"))
+    }
+}

@@ -1,0 +1,95 @@
+//! The start of a member whose log is sound, but whose storage is corrupt or missing.
+//!
+//! The storage is restored from the node's own snapshot. If that is missing or corrupt too, as a checkpoint of corrupt
+//! files is, the node first fetches one from a peer. It keeps its id, its log and its vote.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter::embedded::OpenError;
+use adapter::{Adapter, durable_file};
+use conf::{ClusterConfig, StorageKind};
+use openraft::storage::RaftLogStorage;
+
+use super::enrollment::How;
+use super::error::StartError;
+use super::opening::{self, index_after};
+use super::replacement::failed;
+use crate::host;
+use crate::integrity::fetch::{self, Wanted};
+use crate::log_store::LogStore;
+use crate::network::peers::Peers;
+use crate::state_machine::files::{self, Files};
+use crate::state_machine::{self, attempts};
+use crate::types::{LogId, NodeId};
+
+/// Opens the configured storage. A member sets aside an embedded one that is too corrupt to open, and starts with an
+/// empty one. Must be called on a runtime.
+pub fn open_storage(config: &ClusterConfig) -> Result<Arc<dyn Adapter>, OpenError> {
+    let is_replaceable = config.cluster.enabled && config.storage.kind == StorageKind::Embedded;
+    match adapter::open(config) {
+        Err(OpenError::Damaged { dir, reason }) if is_replaceable => {
+            let aside = config.node.data_dir.join(format!("corrupt-{}-data", host::unix_ms()));
+            durable_file::rename(&dir, &aside).map_err(|source| OpenError::Io { path: dir, source })?;
+            tracing::warn!(reason, directory = %aside.display(), "the corrupt storage was moved aside, and is rebuilt");
+            adapter::open(config)
+        }
+        opened => opened,
+    }
+}
+
+/// Whether a sound snapshot would let the node start.
+pub(super) fn may_cure(error: &StartError) -> bool {
+    match error {
+        StartError::StateMachine(state_machine::OpenError::Restore(error)) => {
+            state_machine::is_corruption(error)
+        }
+        other => matches!(other, StartError::Gap { .. }),
+    }
+}
+
+/// Waits until a peer has supplied a snapshot from which the log continues. Returns `cause` if no peer is known.
+pub(super) async fn snapshot(
+    config: &ClusterConfig,
+    (id, cluster_id, how): (NodeId, &str, &How),
+    log: &mut LogStore,
+    peers: &Peers,
+    cause: StartError,
+) -> Result<(), StartError> {
+    let directory = config.node.data_dir.join("snapshots");
+    let files = Files::open(directory.clone()).map_err(failed(&directory))?;
+    let own = files.newest().map(|(meta, _)| meta).unwrap_or_default();
+    let purged = log.get_log_state().await.map_err(StartError::raft)?.last_purged_log_id;
+    let base = own.last_log_id.max(purged);
+    let members = opening::known_members(log, base, &own.last_membership, how).await?;
+    let others = members.iter().filter(|(other, _)| **other != id);
+    let others: Vec<_> = others.map(|(other, peer)| peers.at(*other, &peer.raft)).collect();
+    if others.is_empty() {
+        return Err(cause);
+    }
+    tracing::warn!("neither the storage nor its snapshot is usable: fetching a snapshot from a peer");
+    let (wanted, mut failures) = (Wanted { index: base.map_or(0, |base| base.index), is_chosen: false }, 0);
+    loop {
+        match fetch::from_any(&others, wanted, &files, cluster_id.as_bytes()).await {
+            Ok((mark, file)) => return files.publish(&files::meta(&mark), file).map_err(failed(&directory)),
+            Err(error) => tracing::warn!(error, %cause, "this node waits for a snapshot from a peer"),
+        }
+        failures += 1;
+        tokio::time::sleep(attempts::pause(failures, Duration::ZERO)).await;
+    }
+}
+
+/// Removes the uncommitted end of a log that does not lead to a peer's snapshot, as openraft does when it installs one.
+pub(super) async fn drop_superseded(log: &mut LogStore, snapshot: Option<LogId>) -> Result<(), StartError> {
+    let purged = log.get_log_state().await.map_err(StartError::raft)?.last_purged_log_id;
+    let uncommitted = index_after(log.committed().max(purged));
+    let Some(snapshot) = snapshot.filter(|snapshot| snapshot.index >= uncommitted) else { return Ok(()) };
+    let conflicts = match log.reader().log_id(snapshot.index).await.map_err(StartError::raft)? {
+        Some(own) => own != snapshot,
+        None => log.last_log_id() > Some(snapshot),
+    };
+    if conflicts {
+        log.truncate(LogId { index: uncommitted, ..LogId::default() }).await.map_err(StartError::raft)?;
+    }
+    Ok(())
+}

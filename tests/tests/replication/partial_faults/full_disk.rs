@@ -1,0 +1,143 @@
+//! Real file systems that fill up. Mounting them needs root. `PROVE_SECONDS` repeats the fault on all disks.
+
+use std::time::Duration;
+
+use redis::{Commands, Connection};
+use tests::ask::{ask, connect, text_of, wait_for};
+use tests::cluster::Cluster;
+use tests::engine::{self, Engine};
+use tests::filler::Filler;
+use tests::harness::ground::Disk;
+use tests::long_form;
+use tests::seed::noise;
+use tests::solo::Solo;
+
+use super::{data_dir, get, metric, run, wait_for_alarm, wait_for_no_alarm, write_large};
+
+const REFUSAL: &str = "OOM command not allowed when the disk is full";
+
+/// The disks come last, so that they are unmounted before the cluster's directory is removed.
+fn start(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, Vec<Disk>) {
+    let mut cluster = Cluster::prepare(&[engine; 3], settings).with_shipped_config("");
+    let disks = (0..3).map(|index| Disk::mount(&data_dir(&cluster, index), "256m").unwrap()).collect();
+    cluster.launch_all();
+    cluster.wait_for_newest_version();
+    (cluster, disks)
+}
+
+/// Whether a write was applied. The only other outcome is the refusal.
+fn is_accepted(connection: &mut Connection, write: &redis::Cmd) -> bool {
+    write
+        .exec(connection)
+        .inspect_err(|error| assert!(text_of(error).starts_with(REFUSAL), "{error}"))
+        .is_ok()
+}
+
+/// Increments the key `count` until that is accepted or refused. Returns how often it was accepted.
+fn count_until(connection: &mut Connection, accepted: bool) -> u64 {
+    let mut count = 0;
+    wait_for("the other outcome", || {
+        let outcome = is_accepted(connection, &redis::Cmd::incr("count", 1));
+        count += u64::from(outcome);
+        outcome == accepted
+    });
+    count
+}
+
+#[test]
+fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
+    engine::on_each(|engine| {
+        let (cluster, _disks) = start(engine, &engine::ALL_ON_KIWI);
+        let (mut count, value) = (0, noise(1000));
+        let mut connections = [0, 1, 2].map(|index| cluster.connect(index));
+        long_form::repeat(long_form::share(engine::all().len() as u32), || {
+            (0..300).for_each(|key| connections[0].set(key, &value).unwrap());
+            cluster.settle();
+            let fillers = [0, 1, 2].map(|index| Filler::start(&data_dir(&cluster, index)));
+            for (index, connection) in connections.iter_mut().enumerate() {
+                count += count_until(connection, false);
+                wait_for_alarm(&cluster, 0, index, "disk-full");
+                // A flush that fails makes RocksDB refuse all writes.
+                run(&cluster, index, "BGSAVE");
+            }
+            for key in 0..300 {
+                assert!(connections[key % 3].get::<_, Vec<u8>>(key).unwrap() == value);
+                // These long names take the log past what it has preallocated.
+                assert_eq!(connections[(key + 1) % 3].del((key, "-".repeat(4000))), Ok(1));
+                assert_eq!(connections[(key + 2) % 3].exists(key), Ok(false));
+            }
+            assert_eq!(redis::pipe().atomic().del("none").query(&mut connections[0]), Ok((0,)));
+            assert!(ask::<()>(&mut connections[0], "EVAL redis.call('INCR','count') 0").is_err());
+            drop(fillers);
+            for (index, connection) in connections.iter_mut().enumerate() {
+                count += count_until(connection, true);
+                wait_for("a snapshot", || ask::<()>(connection, "SAVE").is_ok());
+                wait_for_no_alarm(&cluster, index);
+                assert!(cluster.status(index).unwrap().storage.ok);
+            }
+            assert_eq!(connections[0].get("count"), Ok(count));
+            cluster.settle();
+            cluster.assert_equal_digests();
+        });
+    });
+}
+
+#[test]
+fn a_full_leader_hands_over_and_still_serves_clients_when_it_cannot_follow_the_log() {
+    engine::on_each(|engine| {
+        let (mut cluster, _disks) = start(engine, &[]);
+        let full = cluster.leader();
+        let filler = Filler::start(&data_dir(&cluster, full));
+        wait_for("another leader", || cluster.leader() != full);
+        write_large(&cluster, cluster.leader(), 40);
+        wait_for("a declined append", || {
+            wait_for_alarm(&cluster, full, full, "disk-full").contains("wait for space")
+        });
+        for count in 1..=20 {
+            run(&cluster, count % 3, "INCR count");
+            assert_eq!(get(&cluster, full, "count"), Some(count.to_string()));
+            std::thread::sleep(Duration::from_millis(150));
+        }
+        assert!(metric(&cluster, full, "raft_proxy_forwarded_reads_total") > 0.0);
+        drop(filler);
+        wait_for_no_alarm(&cluster, full);
+        cluster.settle();
+        // The log must be whole, although writes to it have failed.
+        cluster.kill(full);
+        cluster.launch(full);
+        cluster.leader();
+        cluster.settle();
+        cluster.assert_equal_digests();
+    });
+}
+
+#[test]
+fn a_cluster_that_has_filled_its_own_disks_resumes_after_deletions() {
+    let (cluster, _disks) = start(Engine::Embedded, &[]);
+    let (mut connection, value, mut keys) = (cluster.connect(cluster.leader()), noise(256 << 10), 0);
+    while is_accepted(&mut connection, &redis::Cmd::set(keys, &value)) {
+        keys += 1;
+    }
+    assert!(connection.get::<_, Vec<u8>>(keys - 1).unwrap() == value);
+    assert_eq!(connection.del((0..keys).collect::<Vec<u64>>()), Ok(keys));
+    count_until(&mut connection, true);
+    (0..3).for_each(|index| wait_for_no_alarm(&cluster, index));
+    cluster.settle();
+    cluster.assert_equal_digests();
+}
+
+#[test]
+fn a_standalone_node_refuses_writes_and_resumes() {
+    let mut solo = Solo::prepare(&[]);
+    let _disk = Disk::mount(&solo.data_dir(), "256m").unwrap();
+    solo.launch();
+    solo.wait();
+    let mut connection = connect(solo.port);
+    let () = connection.set("key", 1).unwrap();
+    let filler = Filler::start(&solo.data_dir());
+    let mut count = count_until(&mut connection, false);
+    assert_eq!((connection.get("key"), connection.del("key")), (Ok(1), Ok(1)));
+    drop(filler);
+    count += count_until(&mut connection, true);
+    assert_eq!(connection.get("count"), Ok(count));
+}
