@@ -32,7 +32,7 @@ help:
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
 	@echo 'make drill   a Redis of 2 GB moves into a cluster under load and leader kills, and back (DRILL_MB=2048)'
 	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
-	@echo 'make prove   histories of clients under faults, for an hour (PROVE="--help")'
+	@echo 'make prove   full disks, power loss, overload, unequal replicas, then an hour of histories under faults (PROVE="--help")'
 	@echo 'make simulate  a simulated cluster under faults, one run for each seed (SEEDS=1000 SIMULATE="--help")'
 	@echo 'make kubernetes  the Helm chart on a real API server, and the Compose example (needs micromamba)'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
@@ -182,9 +182,15 @@ proof: deps-test
 	  large:: large_values:: endurance:: hung_leader::
 
 # Leaves seed, journal, histories and logs in a directory, and says how to run it again. As root it can do more.
-prove: deps-test
+# Without PROVE, the long forms of four tests come first, for PROVE_SECONDS each.
+prove: $(if $(PROVE),,prove-faults) deps-test
 	$(TEST_CARGO) build --profile bench --locked --package raft-proxy --package tests --bin raft-proxy --bin kiwi-stand-in --bin prove
 	$(CARGO_TARGET_DIR)/release/prove $(PROVE)
+
+.PHONY: prove-faults
+prove-faults: export PROVE_SECONDS ?= 300
+prove-faults: servers
+	TEST_PROFILE=prove $(RUN_TESTS) --test-threads 1 -E 'binary(replication) & test(/^(partial_faults::full_disk|power|overload|unequal)::/)'
 
 # Prints the command that replays each seed that fails.
 .PHONY: simulate

@@ -38,6 +38,7 @@ pub(crate) fn draw_config(random: &mut StdRng) -> ClusterConfig {
     raft.entry_cache_bytes = pick(&[2 << 10, raft.entry_cache_bytes]);
     raft.snapshot_log_bytes = pick(&[8 << 10, 64 << 10, 512 << 20]) as u64;
     raft.keep_entries = pick(&[0, 10, 50]) as u64;
+    raft.compare_interval = Duration::from_secs(pick(&[2, 3600]) as u64);
     config
 }
 

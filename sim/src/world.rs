@@ -31,6 +31,8 @@ pub(crate) const MACHINES: usize = VOTERS + 1;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// How often a condition is checked.
 const POLL: Duration = Duration::from_millis(20);
+/// How often the alarms are checked.
+const ALARM_POLL: Duration = Duration::from_millis(100);
 
 /// A machine and its node.
 pub(crate) struct Slot {
@@ -93,8 +95,19 @@ impl World {
                 self.exited(slot, reason)?;
             }
         }
+        if self.trace.now().as_millis().is_multiple_of(ALARM_POLL.as_millis()) {
+            self.check_alarms()?;
+        }
         self.network.tick()?;
         self.trace.tick()
+    }
+
+    /// No fault makes replicas differ, and a repair must not hide that they do.
+    fn check_alarms(&self) -> Result<()> {
+        let mut alarms = (0..MACHINES).filter_map(|slot| self.status(slot)).flat_map(|status| status.alarms);
+        alarms
+            .find(|alarm| alarm.name == "diverged")
+            .map_or(Ok(()), |alarm| Err(Failure::Broken(alarm.to_string())))
     }
 
     fn exited(&mut self, slot: usize, reason: String) -> Result<()> {
@@ -105,7 +118,6 @@ impl World {
             return Err(Failure::Broken(what));
         }
         self.trace.say(what);
-        raft::node::note_if_corrupt(&self.slots[slot].config, &reason);
         self.crash(slot);
         self.slots[slot].exit = Some(reason);
         Ok(())

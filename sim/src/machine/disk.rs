@@ -2,7 +2,7 @@
 //! in memory, each of which lasts as long as its subdirectory, so the node can move or remove them as usual.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io};
@@ -40,6 +40,8 @@ pub(crate) struct Disk {
     pub(super) synced_upto: AtomicU64,
     /// What the storage has flushed.
     pub(super) storage: Mutex<MemoryAdapter>,
+    /// The storage fails to apply entries until a snapshot is installed.
+    pub(crate) is_corrupt: AtomicBool,
 }
 
 /// A copy of everything on a disk.
@@ -51,7 +53,7 @@ pub(crate) struct Backup {
 
 impl Disk {
     pub(crate) fn new(directory: PathBuf, latency: Duration, seed: u64) -> Self {
-        let (condition, log, synced_upto, storage) = Default::default();
+        let (condition, log, synced_upto, storage, is_corrupt) = Default::default();
         Self {
             directory,
             condition,
@@ -60,6 +62,7 @@ impl Disk {
             log,
             synced_upto,
             storage,
+            is_corrupt,
         }
     }
 

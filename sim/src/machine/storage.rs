@@ -55,6 +55,7 @@ impl Storage {
         let mut flushed = lock(&machine.disk.storage);
         if create_directory(&machine.disk.directory.join("data"))? {
             *flushed = MemoryAdapter::new();
+            machine.disk.is_corrupt.store(false, Ordering::Relaxed);
         }
         Ok(Self { memory: flushed.fork(), machine: Arc::clone(machine) })
     }
@@ -96,6 +97,9 @@ impl Adapter for Storage {
 
     async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
         self.ready().await;
+        if self.machine.disk.is_corrupt.load(Ordering::Relaxed) {
+            return Err(StorageError::Corrupt("a flipped bit".to_owned()));
+        }
         let replies = self.memory.apply(run).await?;
         self.check();
         if lock(&self.machine.disk.random).random_bool(BACKGROUND_FLUSHES) {
@@ -135,6 +139,7 @@ impl Adapter for Storage {
         self.ready().await;
         self.machine.disk.access().await;
         let applied = self.memory.install_blocking(stream)?;
+        self.machine.disk.is_corrupt.store(false, Ordering::Relaxed);
         self.check();
         self.persist();
         Ok(applied)

@@ -12,6 +12,7 @@ mod links;
 mod operator;
 pub(crate) mod storm;
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use checker::failure::{Failure, Result};
@@ -25,7 +26,7 @@ use crate::workload::probe;
 use crate::world::World;
 
 /// The kinds of faults that can be simulated.
-pub const KINDS: [Kind; 23] = {
+pub const KINDS: [Kind; 24] = {
     use Kind::*;
     [
         Kill,
@@ -51,6 +52,7 @@ pub const KINDS: [Kind; 23] = {
         CutLog,
         LostVolume,
         BitFlip,
+        Rebuild,
     ]
 };
 
@@ -138,6 +140,7 @@ fn begin(world: &mut World, kind: Kind, slot: usize) -> Result<Ending> {
         Kind::WipeAmidRestart | Kind::LoseLog | Kind::CutLog => {
             return data::damage_amid_restart(world, kind, slot);
         }
+        Kind::Rebuild => return Ok(corrupt_storage(world, slot)),
         Kind::RollBack => return data::roll_back(world, slot),
         Kind::LostVolume => return data::lose_volume(world, slot),
         Kind::BitFlip => return data::flip_bit(world, slot),
@@ -162,7 +165,19 @@ fn step_clock(world: &mut World, slot: usize) {
     world.set_clock(slot, ahead_ms);
 }
 
-/// A node whose log cannot be written must exit.
+/// The storage fails at its next run, and must be rebuilt while its node keeps running.
+fn corrupt_storage(world: &mut World, slot: usize) -> Ending {
+    world.disk(slot).is_corrupt.store(true, Ordering::Relaxed);
+    Ending::last(move |world| {
+        world.until("a storage to be rebuilt", |world| {
+            let is_sound = !world.disk(slot).is_corrupt.load(Ordering::Relaxed)
+                && world.status(slot).is_some_and(|status| status.storage.ok);
+            Ok((is_sound || slot == world.spare).then_some(()))
+        })
+    })
+}
+
+/// The simulated log reports the failure as final, as after a failed sync, so the node must exit.
 fn fill_disk(world: &mut World, slot: usize) -> Ending {
     world.slots[slot].may_exit = true;
     world.impair(slot, Condition { is_full: true, ..Condition::default() });

@@ -25,6 +25,7 @@ struct Storm {
     /// A membership change.
     change: Option<Ending>,
     transfers: Vec<Ending>,
+    rebuild: Option<Ending>,
     has_wrong_clock: bool,
 }
 
@@ -45,14 +46,19 @@ pub(crate) fn run(world: &mut World) -> Result<()> {
     }
     world.heal();
     storm.undos.into_iter().try_for_each(|(_, undo)| undo(world))?;
-    storm.transfers.into_iter().chain(storm.change).try_for_each(|ending| ending.run(world))
+    storm
+        .transfers
+        .into_iter()
+        .chain(storm.change)
+        .chain(storm.rebuild)
+        .try_for_each(|ending| ending.run(world))
 }
 
 impl Storm {
     fn strike(&mut self, world: &mut World) -> Result<()> {
         let any = world.members().choose(&mut world.random).copied().unwrap_or_default();
         let slot = world.leader().filter(|_| world.random.random()).unwrap_or(any);
-        match world.random.random_range(0..20) {
+        match world.random.random_range(0..21) {
             0..3 => self.crash(world, slot),
             3 => world.members().into_iter().for_each(|slot| self.crash(world, slot)),
             4 | 5 => self.traps[any] = Some(world.disk(any).with_log(|log| log.term())),
@@ -80,6 +86,10 @@ impl Storm {
             }
             // The log's time follows the median of a majority's clocks, so only one may be wrong.
             19 if !std::mem::replace(&mut self.has_wrong_clock, true) => step_clock(world, slot),
+            20 if self.rebuild.is_none() => {
+                world.trace.say(format_args!("the storage of machine {} is corrupt", slot + 1));
+                self.rebuild = Some(super::corrupt_storage(world, slot));
+            }
             _ => {}
         }
         Ok(())

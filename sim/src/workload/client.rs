@@ -69,6 +69,9 @@ impl Command {
                 };
                 let calls = words.split("; ").map(call).collect();
                 let reads = node.adapter().read_together(calls, node.now_ms()).await;
+                if reads.iter().any(|read| read.reply == Reply::error(raft::STORAGE_UNAVAILABLE)) {
+                    return Outcome::Fail;
+                }
                 Outcome::Ok((as_one(reads.into_iter().map(|read| read.reply).collect()), node.seen_upto()))
             }
         }

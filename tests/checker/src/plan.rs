@@ -72,16 +72,18 @@ pub enum Kind {
     StalledApply,
     /// SIGSTOP of the Kiwi beside a node.
     HungStorage,
+    /// A node's storage is rebuilt from a peer while the node runs.
+    Rebuild,
 }
 
 use Kind::{
     BitFlip, Clock, CutLink, CutLog, FullDisk, HungStorage, Isolate, Kill, KillAll, KillStorage, LargeLog,
-    LinkMatrix, LoseLog, LostVolume, Membership, NoSnapshotSpace, OneFollower, OneWay, Pause, RollBack, Slow,
-    SlowDisk, Snapshot, StalledApply, StalledDisk, Transfer, Wipe, WipeAmidRestart,
+    LinkMatrix, LoseLog, LostVolume, Membership, NoSnapshotSpace, OneFollower, OneWay, Pause, Rebuild,
+    RollBack, Slow, SlowDisk, Snapshot, StalledApply, StalledDisk, Transfer, Wipe, WipeAmidRestart,
 };
 
 /// Every kind, with the name that it has on a command line.
-pub const KINDS: [(Kind, &str); 28] = [
+pub const KINDS: [(Kind, &str); 29] = [
     (Kill, "kill"),
     (KillAll, "kill-all"),
     (Pause, "pause"),
@@ -110,6 +112,7 @@ pub const KINDS: [(Kind, &str); 28] = [
     (LargeLog, "large-log"),
     (StalledApply, "stalled-apply"),
     (HungStorage, "hung-storage"),
+    (Rebuild, "rebuild"),
 ];
 
 impl Kind {

@@ -118,7 +118,7 @@ fn refusal(text: String) -> Answer {
     let is = |codes: &[&str]| text.split(' ').next().is_some_and(|code| codes.contains(&code));
     // A node that was just started and has not found its Kiwi yet.
     let has_no_storage = text.contains("the storage is not connected");
-    if has_no_storage || is(&["CLUSTERDOWN", "BUSY", "NOCLUSTER", "LOADING", "STALE"]) {
+    if has_no_storage || is(&["CLUSTERDOWN", "BUSY", "NOCLUSTER", "LOADING", "STALE", "OOM"]) {
         Answer::Refused(text)
     } else if is(&["TIMEOUT"]) {
         Answer::Lost(text)

@@ -37,13 +37,14 @@ const POLL: Duration = Duration::from_millis(50);
 /// Slots without a node, for those who come.
 const SPARE_SLOTS: usize = 2;
 /// The size of a node's disk.
-const DISK_SIZE: &str = "256m";
+const DISK_SIZE: &str = "512m";
 /// With a real Kiwi on it, which preallocates 224 MiB.
 const KIWI_DISK_SIZE: &str = "768m";
 /// How much the log grows between two snapshots.
 pub(super) const SNAPSHOT_LOG_BYTES: &str = "1MiB";
-/// Snapshots and purges of the log within seconds, and a Kiwi that is not waited for longer than it needs.
-const SETTINGS: [(&str, &str); 6] = [
+/// Comparisons, snapshots and purges of the log within seconds, and a Kiwi that is not waited for longer than it needs.
+const SETTINGS: [(&str, &str); 7] = [
+    ("raft.compare_interval", "3s"),
     ("raft.lease_reads", "true"),
     ("raft.snapshot_log_bytes", SNAPSHOT_LOG_BYTES),
     ("raft.keep_entries", "50"),

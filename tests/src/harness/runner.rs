@@ -191,21 +191,20 @@ impl Run {
             _ => sleep(round.hold),
         }
         faults.iter_mut().try_for_each(|fault| fault.look(deployment))?;
-        let may_end: Vec<usize> = faults.iter().filter_map(|fault| fault.may_end()).collect();
         faults.sort_by_key(|fault| fault.ends_last());
         for mut fault in faults {
             let seen = fault.end(deployment)?;
             self.record.say(&format!("{:.3} ended: {seen}", self.start.elapsed().as_secs_f64()))?;
             evidence.push(seen);
         }
-        let recovered = self.recover(round, &may_end)?;
+        let recovered = self.recover(round)?;
         self.serve_who_waits(round.number)?;
         self.deployment.until_answered(WARM)?;
         Ok((evidence, recovered))
     }
 
     /// Waits until every node answers a write and a read; how long that took.
-    fn recover(&mut self, round: &Round, may_end: &[usize]) -> Result<Duration> {
+    fn recover(&mut self, round: &Round) -> Result<Duration> {
         let began = Instant::now();
         let mut left = self.deployment.members();
         let mut said = String::new();
@@ -220,7 +219,7 @@ impl Run {
                 )));
             }
             for slot in left.clone() {
-                self.check_process(slot, may_end)?;
+                self.check_process(slot)?;
                 match self.probe(slot, round.number) {
                     Ok(()) => left.retain(|other| *other != slot),
                     Err(error) => said = format!("slot {}: {error}", slot + 1),
@@ -266,14 +265,12 @@ impl Run {
         })
     }
 
-    /// A process that has ended by itself is started again if its fault allows that, as by a supervisor.
-    fn check_process(&mut self, slot: usize, may_end: &[usize]) -> Result<()> {
+    /// Fails if a process has exited by itself.
+    fn check_process(&mut self, slot: usize) -> Result<()> {
         if self.deployment.runs(slot) {
             return Ok(());
         }
-        if may_end.contains(&slot) {
-            return self.deployment.launch(slot);
-        }
+
         let ended = self.deployment.sidecar(slot)?.ended();
         let tail = self.deployment.tail(slot);
         Err(Failure::Broken(format!("node {} ended by itself: {ended:?}\n{tail}", self.deployment.id(slot))))
@@ -342,6 +339,11 @@ impl Run {
 
     /// Waits until all nodes are at one position, and compares what they hold there.
     fn compare_digests(&mut self) -> Result<()> {
+        // A repair would hide the difference from the digests.
+        let mut logs = self.deployment.members().into_iter().map(|slot| self.deployment.log(slot));
+        if let Some(line) = logs.find_map(|log| crate::cluster::divergence_in(&log)) {
+            return Err(Failure::Broken(format!("replicas differ: {line}")));
+        }
         let mut digests: Vec<(usize, Option<(i64, String)>)> = Vec::new();
         self.deployment.until("all nodes to be at one position", |deployment| {
             let members = deployment.members();

@@ -24,6 +24,7 @@ impl Symptom {
             Kind::Kill | Kind::LargeLog => Self::State(MemberState::Dead),
             Kind::Pause | Kind::Isolate => Self::State(MemberState::Unreachable),
             Kind::OneWay | Kind::CutLink | Kind::OneFollower | Kind::LinkMatrix => Self::BrokenLink,
+            Kind::FullDisk => Self::Alarm("disk-full"),
             Kind::SlowDisk => Self::Alarm("slow-disk"),
             Kind::StalledDisk => Self::Alarm("stalled-disk"),
             Kind::StalledApply => Self::Alarm("stalled-storage"),

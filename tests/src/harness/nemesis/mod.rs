@@ -8,6 +8,7 @@
 //! | [`disk`] | full disks |
 //! | [`partial`] | slow and stalled disks, snapshots without space |
 //! | [`rejoin`] | lost volumes and flipped bits, which need no operator |
+//! | [`rebuild`] | a storage that is rebuilt from a peer |
 //! | [`large_log`] | a crash with a long log |
 //! | [`operator`] | leadership, members and snapshots, as an operator asks for |
 //! | [`storage`] | the Kiwi beside a node |
@@ -21,6 +22,7 @@ mod network;
 mod operator;
 mod partial;
 mod process;
+mod rebuild;
 mod rejoin;
 mod storage;
 
@@ -45,11 +47,6 @@ pub trait Fault {
     fn ends_last(&self) -> bool {
         false
     }
-
-    /// The slot of a node whose process may end by itself because of it, and is started again then.
-    fn may_end(&self) -> Option<usize> {
-        None
-    }
 }
 
 /// The fault that a plan means, now that it shows who leads. Whoever is struck already is spared.
@@ -72,6 +69,7 @@ pub fn of(planned: &Planned, deployment: &mut Deployment, struck: &mut Vec<usize
         Kind::Transfer => Box::new(operator::Transfer::to(slot)),
         Kind::Membership => Box::new(operator::Replace::of(slot)),
         Kind::Snapshot => Box::new(operator::Snapshot::of(slot)),
+        Kind::Rebuild => Box::new(rebuild::Rebuild::of(slot)),
         Kind::KillStorage => Box::new(storage::Kill::of(slot)),
         Kind::Wipe => Box::new(data::Wiped::of(slot)),
         Kind::WipeAmidRestart => Box::new(data::Damaged::of(slot, data::Damage::Removed)),
