@@ -206,6 +206,13 @@ impl Systems {
         systems
     }
 
+    /// Changes an option on every node.
+    pub(crate) fn configure(&self, name: &str, value: &str) {
+        for port in self.clusters.iter().flat_map(Cluster::ports) {
+            redis::cmd("CONFIG").arg(&["SET", name, value]).exec(&mut tests::ask::connect(port)).unwrap();
+        }
+    }
+
     /// All of them.
     pub(crate) fn all(&self) -> &[System] {
         &self.systems

@@ -3,6 +3,7 @@
 
 mod bullmq;
 mod churn;
+mod effects;
 mod large;
 mod probe;
 mod rates;
@@ -32,6 +33,8 @@ enum Part {
     Churn,
     /// Throughput of three nodes relative to one Redis.
     Rates,
+    /// CPU time per write with the comparison of effects, relative to without.
+    Effects,
     /// CPU time per BullMQ job relative to Redis.
     Bullmq,
     /// Disk, memory and latency with more data than memory.
@@ -135,6 +138,9 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     }
     if is_selected(Part::Rates) {
         rates::measure(&plan, &mut table, &mut others);
+    }
+    if is_selected(Part::Effects) {
+        effects::measure(&plan, &mut table);
     }
     if is_selected(Part::Bullmq) {
         bullmq::measure(&plan, &mut table);

@@ -33,7 +33,7 @@ const SORTED_SET: Setup = Setup::Fill("ZADD zset <<{e} member:{e}>>");
 
 /// The data that a row starts with.
 #[derive(Clone, Copy)]
-enum Setup {
+pub(super) enum Setup {
     Empty,
     /// The keys of [`STRINGS`].
     Strings,
@@ -52,11 +52,11 @@ enum Request {
     Text(&'static str),
 }
 
-struct Row {
-    name: &'static str,
+pub(super) struct Row {
+    pub(super) name: &'static str,
     target: f64,
     pipeline: usize,
-    setup: Setup,
+    pub(super) setup: Setup,
     request: Request,
 }
 
@@ -68,7 +68,7 @@ const fn unpipelined(name: &'static str, target: f64, setup: Setup, request: Req
     Row { name, target, pipeline: 1, setup, request }
 }
 
-const ROWS: &[Row] = &[
+pub(super) const ROWS: &[Row] = &[
     pipelined("SET of 100 bytes", 0.7, Setup::Strings, Request::Operation(Operation::Set, STRINGS)),
     pipelined("SET EX", 0.5, Setup::Empty, Request::Text("SET session:{r} {any}-{any}-{any} EX 3600")),
     pipelined(
@@ -108,10 +108,10 @@ const ROWS: &[Row] = &[
 ];
 
 /// One sample of one system.
-struct Sample {
-    per_second: f64,
+pub(super) struct Sample {
+    pub(super) per_second: f64,
     /// CPU microseconds per operation and process.
-    cpu: f64,
+    pub(super) cpu: f64,
 }
 
 pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut Others) {
@@ -147,7 +147,7 @@ fn compare(plan: &Plan, row: &Row, systems: &[System], others: &mut Others) -> R
     Ok(Measured { details, value: median(ratios.collect()) })
 }
 
-fn prepare(port: u16, setup: Setup) -> Result<(), String> {
+pub(super) fn prepare(port: u16, setup: Setup) -> Result<(), String> {
     let mut connection = Connection::open(port);
     resp::load_script(port);
     match setup {
@@ -162,7 +162,12 @@ fn prepare(port: u16, setup: Setup) -> Result<(), String> {
     Ok(())
 }
 
-async fn sample(system: &System, row: &Row, time: Duration, round: usize) -> Result<Sample, String> {
+pub(super) async fn sample(
+    system: &System,
+    row: &Row,
+    time: Duration,
+    round: usize,
+) -> Result<Sample, String> {
     let mut clients = Vec::new();
     for number in 0..CLIENTS {
         clients.push(Client::connect(system.port(), row, round * CLIENTS + number).await);
