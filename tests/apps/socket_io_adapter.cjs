@@ -59,6 +59,16 @@ async function areOne(servers) {
   assert.deepEqual(await first.server.serverSideEmitWithAck('add', 1, 2), [3, 3]);
 }
 
+/** The stream adapter reads from `$`, so a server misses what is added before its first XREAD, even once it is counted. */
+async function readTheStream(servers) {
+  const reading = new Set();
+  servers.forEach(({ client }, own) => client.on('probe', (from) => from !== own && reading.add(own)));
+  await until('every server reads the stream', () => {
+    servers.forEach(({ server }, own) => server.emit('probe', own));
+    return reading.size === servers.length;
+  });
+}
+
 run(async () => {
   const overChannels = (port) => createAdapter(ioredis({ port }), ioredis({ port }));
   await areOne(await Promise.all(PORTS.map((port) => server(overChannels(port)))));
@@ -69,7 +79,9 @@ run(async () => {
   await areOne(await Promise.all(PORTS.map((port) => server(overACluster(port)))));
 
   const overAStream = (port) => createStreamAdapter(ioredis({ port }), { channelPrefix: 'streams', heartbeatInterval: 500 });
-  await areOne(await Promise.all(PORTS.map((port) => server(overAStream(port)))));
+  const readers = await Promise.all(PORTS.map((port) => server(overAStream(port))));
+  await readTheStream(readers);
+  await areOne(readers);
 
   const client = (port) => nodeRedis({ url: `redis://127.0.0.1:${port}` });
   const overShardChannels = async (port) => createShardedAdapter(await client(port), await client(port));
