@@ -170,7 +170,10 @@ impl DiskSpace {
         let (reserve, held) = (config.load().node.disk_reserve.min(total / PARTS), self.held.load(Relaxed));
         // The log can be purged only after a flush, so there must always be room for one.
         let unflushed = storage.unflushed_bytes();
-        let room = Room::load(&self.measured).next(free + held, unflushed, reserve);
+        // After a failed flush, RocksDB resumes only once a write buffer fits, which a small reserve does not cover.
+        let uncovered =
+            (config.load().storage.write_buffer_bytes as u64).saturating_sub(reserve).min(4 * reserve);
+        let room = Room::load(&self.measured).next(free + held, unflushed + uncovered, reserve);
         // A failed flush removes its file, so the disk may look as if it had room.
         let room = if storage.is_out_of_space() { room.max(Room::ForDeletions) } else { room };
         self.measured.store(room as u8, Relaxed);
