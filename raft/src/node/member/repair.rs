@@ -61,6 +61,7 @@ impl Repair {
 
     pub(super) async fn run(self: Arc<Self>) {
         let repairs = metrics::counter!("raft_proxy_storage_repairs_total");
+        metrics::counter!("raft_proxy_forwarded_reads_total").increment(0);
         let (mut repaired, mut relapses) = (None::<Instant>, 0);
         loop {
             self.replica.quarantine.until_active(true).await;
