@@ -219,7 +219,7 @@ fn a_backup_to_standard_output_is_the_whole_of_it_and_nothing_else() {
 }
 
 #[test]
-fn a_damaged_storage_is_named_by_the_directory_whose_removal_heals_it() {
+fn corrupt_storage_is_moved_aside_and_rebuilt_at_start() {
     let mut cluster = Cluster::start(&[Embedded]);
     let () = ask(&mut cluster.connect(0), "SET k v").unwrap();
     cluster.stop(0);
@@ -232,13 +232,11 @@ fn a_damaged_storage_is_named_by_the_directory_whose_removal_heals_it() {
             file.write_all(&[0xff; 64]).unwrap();
         }
     }
-    let output = cluster.command(0).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    let wanted = format!("{} is damaged", data.display());
-    assert!(said(&output).contains(&wanted), "{}", said(&output));
-    std::fs::remove_dir_all(&data).unwrap();
     cluster.launch_all();
     assert_eq!(ask::<String>(&mut cluster.connect(0), "GET k").unwrap(), "v");
+    let entries = std::fs::read_dir(data.parent().unwrap()).unwrap();
+    let names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    assert!(names.iter().any(|name| name.starts_with("corrupt-") && name.ends_with("-data")), "{names:?}");
 }
 
 /// A demo that runs.
