@@ -5,7 +5,7 @@
 //! | Evidence | If a majority contradicts it |
 //! |---|---|
 //! | the running hash of the log | it is [refused](super::refusal) |
-//! | the [effects](crate::integrity::effects) of recent entries | its storage is [rebuilt](super::repair) |
+//! | the [effects] of recent entries | its storage is [rebuilt](super::repair) |
 //! | the stored digest of what scripts have written, which earlier releases also compare | the same |
 //! | the result of a [pass](crate::integrity::content) over all content | the same |
 //!
