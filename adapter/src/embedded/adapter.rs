@@ -1,4 +1,4 @@
-//! The adapter: applies runs to the store, runs reading commands on views, takes and installs snapshots.
+//! The adapter: applies runs to the store, runs read commands on views, takes and installs snapshots.
 
 use std::io::Read;
 use std::path::Path;
@@ -52,13 +52,10 @@ const MOST_REPLAY: Duration = Duration::from_secs(2);
 
 /// Keys and values in RocksDB.
 pub struct EmbeddedAdapter {
-    /// Declared first: it must have ended when the database is closed.
+    /// The four background threads are declared first, so that they are joined before the database is closed.
     sweeper: Sweeper,
-    /// Likewise.
     reclaimer: Reclaimer,
-    /// Likewise.
     recounter: Recounter,
-    /// Likewise.
     upkeep: Upkeep,
     store: Arc<ArcSwap<Store>>,
     writer: Arc<Mutex<Writer>>,
@@ -186,26 +183,26 @@ impl EmbeddedAdapter {
         Ok(Some(replies))
     }
 
-    /// Has what was in flushed databases removed. Only while no other run can begin.
+    /// Starts deleting the keys of flushed databases in the background. The caller must exclude concurrent runs.
     fn start_sweeping(&self) {
         let (store, writer) = (Arc::clone(&self.store), Arc::clone(&self.writer));
         self.sweeper.start(move |progress, is_running| {
             let _writer = writer.lock().unwrap_or_else(PoisonError::into_inner);
             let turn = sweep_some(&store.load_full(), progress)?;
             if turn == Turn::Last {
-                // Before another run can drop something.
+                // Cleared under the writer lock, before another run can flush a database.
                 is_running.store(false, Ordering::Release);
             }
             Ok(turn)
         });
     }
 
-    /// Writes what has come of a long argument.
+    /// Stages the part of a long argument that has arrived so far.
     pub(crate) fn stage_argument(&self, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
         self.lock_writer().staging_of(arrived.upload).add(&self.store.load_full(), arrived)
     }
 
-    /// Removes what was written of an upload that was given up.
+    /// Deletes the staged data of an abandoned upload.
     pub(crate) fn drop_staging(&self) -> Result<(), StorageError> {
         self.lock_writer().drop_staging(&self.store.load_full())
     }
@@ -255,7 +252,7 @@ impl EmbeddedAdapter {
         worker_state: &WorkerState,
     ) -> Result<(), StorageError> {
         // The order matters. After a crash in between, the batch is flushed again, possibly starting by emptying
-        // the other storage; the values must still be here for that.
+        // the remote storage; the values must still be here for that.
         store.confirm(flush_batch, remaining, worker_state)?;
         failpoint::reached("flush-confirmed");
         self.evict(store, flushed)?;
@@ -346,7 +343,7 @@ fn fill(store: &Store, stream: impl Read) -> Result<Applied, StorageError> {
 pub(crate) fn applying<T>(run: &Run, work: impl FnOnce() -> T) -> T {
     let commands = run.batches.iter().map(|batch| u64::from(batch.count())).sum::<u64>();
     let bytes = run.batches.iter().map(|batch| batch.raw().len()).sum::<usize>();
-    // A script or an upload may take long whatever it looks like.
+    // A script or an upload can be slow even if the run is small.
     let may_be_long =
         || run.names(scripting::SCRIPT) || run.batches.iter().any(|batch| batch.upload().is_some());
     let is_short = commands <= SMALL_RUN_COMMANDS && bytes <= SMALL_RUN_BYTES && !may_be_long();

@@ -1,11 +1,11 @@
-//! A thread that works beside everything else, and ends with whom it works for.
+//! A background thread that is stopped and joined when its owner is dropped.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
-/// Dropping it tells the work to stop, and waits for that.
+/// Dropping this sets the stop flag and joins the thread.
 #[derive(Default)]
 pub(super) struct Background {
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -13,7 +13,8 @@ pub(super) struct Background {
 }
 
 impl Background {
-    /// Has a thread of this name do something; what it did before is done. The work looks whether it is to stop.
+    /// Runs `work` on a new thread. Any previous work must have finished. `work` must poll the stop flag that it
+    /// receives.
     pub(super) fn run(&self, name: &str, work: impl FnOnce(&AtomicBool) + Send + 'static) -> io::Result<()> {
         let is_stopping = Arc::clone(&self.is_stopping);
         let thread = thread::Builder::new().name(name.to_owned()).spawn(move || work(&is_stopping))?;
@@ -26,7 +27,7 @@ impl Drop for Background {
     fn drop(&mut self) {
         self.is_stopping.store(true, Ordering::Release);
         if let Some(thread) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // It has said itself what went wrong.
+            // A panic has already been reported by the thread.
             let _ = thread.join();
         }
     }

@@ -9,13 +9,13 @@ use crate::rocksdb_failure::{self, Cause};
 /// Why the storage cannot be opened. Nothing has been overwritten.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process uses it.
+    /// Another process has locked the directory.
     #[error("{} is in use by another process", dir.display())]
     Locked {
         /// The directory.
         dir: PathBuf,
     },
-    /// A later program wrote it.
+    /// The data was written by a newer release.
     #[error("{} has format {found}; this binary supports formats up to {known}", dir.display())]
     Format {
         /// The directory.
@@ -25,7 +25,7 @@ pub enum OpenError {
         /// The newest format that is known.
         known: u32,
     },
-    /// Its content is damaged.
+    /// The data is corrupt.
     #[error("{} is damaged: {reason}; restore it from a backup, or remove it and let the node catch up from the cluster", dir.display())]
     Damaged {
         /// The directory.
@@ -55,7 +55,7 @@ pub enum OpenError {
         /// RocksDB's message.
         reason: String,
     },
-    /// It was opened and then failed.
+    /// An operation failed after the database was opened.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
@@ -68,8 +68,8 @@ impl OpenError {
         }
     }
 
-    /// The same error of the whole data directory: without its generation, what is left of it is damaged too. The
-    /// reason names the file.
+    /// Attributes corruption to the whole data directory, which is unusable without its current generation. The reason
+    /// still names the file.
     pub(crate) fn of_the_whole(self, root: &Path) -> Self {
         match self {
             Self::Damaged { reason, .. } => Self::Damaged { dir: root.to_owned(), reason },
@@ -104,7 +104,7 @@ pub(crate) fn damaged(what: &str) -> crate::Stop {
     StorageError::Corrupt(format!("{what} has an unknown format")).into()
 }
 
-/// Turns a stop into a storage error, where no command is running that could answer it.
+/// Converts a `Stop` to a storage error, for callers that have no client to reply to.
 pub(crate) fn storage_error(stop: Stop) -> StorageError {
     match stop {
         Stop::Storage(error) => error,

@@ -1,17 +1,17 @@
 //! The embedded storage: a keyspace and an [`Adapter`](crate::Adapter) on RocksDB.
 //!
-//! | module | what it says |
+//! | module | contents |
 //! |---|---|
 //! | [`adapter`] | the adapter: applying, reading, snapshots |
-//! | [`reads`] | how it runs reading commands |
-//! | [`slow_reads`] | how many slow ones run at once |
+//! | [`reads`] | executing read commands |
+//! | [`slow_reads`] | the concurrency limit for slow reads |
 //! | [`data_dir`] | the data directory: generations, the lock, leftovers |
 //! | [`snapshot`] | a snapshot of the content, streamed while writes go on |
 //! | [`checkpoint`] | the files at one position, hard-linked into another directory |
-//! | [`speculation`] | executing long commands beside other runs |
-//! | [`sweep`] | removing what was in databases that were flushed |
-//! | [`reclaim`] | giving back the room of removed data while a limit refuses writes |
-//! | [`background`] | a thread for either of these |
+//! | [`speculation`] | executing long commands concurrently with other runs |
+//! | [`sweep`] | deleting the keys of flushed databases |
+//! | [`reclaim`] | reclaiming disk space while a limit rejects writes |
+//! | [`background`] | the thread handle for background tasks |
 //! | [`upkeep`] | compacting ranges of tombstones, packing small collections, converting older sorted sets |
 //! | [`error`] | why opening fails, and errors of stored data |
 //! | [`db`] | one RocksDB instance: schema, store, record cache |

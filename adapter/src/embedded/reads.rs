@@ -1,4 +1,4 @@
-//! Runs reading commands: each on the lightest view that will do.
+//! Executes read commands, each on the cheapest view that suffices.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -16,15 +16,15 @@ use crate::embedded::slow_reads::Attempt;
 use crate::error::Stop;
 use crate::keyspace::Keyspace;
 
-/// Up to so many commands keep runs from becoming visible while they are answered.
+/// Up to this many commands are first tried with commits pinned, instead of on a snapshot.
 const FEW: usize = 64;
 
-/// Arguments as commands take them.
+/// Borrows the arguments as slices.
 pub(crate) fn lent(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 
-/// Runs a reading command on the current content. None if it is missing remote values or a permit.
+/// Runs a read command on the current content. None if it is missing remote values or a permit.
 pub(crate) fn run_read(
     store: &Store,
     database: u8,
@@ -87,7 +87,7 @@ pub(crate) fn run_read(
     })
 }
 
-/// Runs reading commands on one view. None if they are missing remote values or a permit.
+/// Runs read commands on one view. None if they are missing remote values or a permit.
 pub(crate) fn run_reads(
     store: &Store,
     calls: &[ReadCall],
@@ -96,7 +96,7 @@ pub(crate) fn run_reads(
     attempt: &mut Attempt,
 ) -> Option<Vec<ReadOutcome>> {
     let now_ms = now_ms.max(store.now_ms());
-    // A few short ones need no snapshot, and so nothing of what is buffered written: not even a disk that takes it.
+    // A few short commands need no snapshot, so the buffer is not drained and they work even on a full disk.
     if remote.is_none() && calls.len() <= FEW {
         let view = View::light(store, now_ms);
         let outcomes = if view.is_single() {
@@ -112,12 +112,12 @@ pub(crate) fn run_reads(
     attempt.run_slowly(|| {
         let view = View::fixed(store, now_ms).with(remote);
         let outcomes = run_all(&view, calls, || remote.is_none_or(RemoteValues::keep_looking));
-        // The others were run to find out what they are missing too.
+        // Commands after the first miss were run only to collect their missing values.
         outcomes.filter(|_| !remote.is_some_and(RemoteValues::has_missing))
     })
 }
 
-/// None if one of them cannot be answered on this view, and no others are to be tried.
+/// Runs all calls on one view. Returns `None` if a call cannot complete on it and `goes_on` returns false.
 fn run_all(view: &View<'_>, calls: &[ReadCall], goes_on: impl Fn() -> bool) -> Option<Vec<ReadOutcome>> {
     let mut room = ReadRoom::default();
     let mut outcomes = Vec::with_capacity(calls.len());

@@ -1,4 +1,4 @@
-//! Giving back the room of removed data while a limit refuses writes. Otherwise RocksDB does so in its own time.
+//! Compacts the store to reclaim disk space while a limit rejects writes. Otherwise RocksDB's own compactions do that.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,28 +7,29 @@ use std::time::{Duration, Instant};
 use crate::embedded::background::Background;
 use crate::embedded::db::store::Store;
 
-/// After it has taken so long, it rests for this many times as long.
+/// The pause after a compaction, as a multiple of its duration.
 const REST: u32 = 10;
 
-/// The thread that does it, while there is something to do.
+/// Runs full compactions on a background thread, on demand.
 #[derive(Default)]
 pub(crate) struct Reclaimer {
     thread: Background,
     last: Arc<Mutex<Last>>,
 }
 
-/// The last time.
+/// The state of the latest compaction.
 #[derive(Default)]
 struct Last {
     is_running: bool,
-    /// What the data was that it began with: nothing is to be gained from the same again.
+    /// The applied index at its start. Compacting again at the same index would gain nothing.
     index: Option<u64>,
-    /// It does not begin again before.
+    /// The earliest start of the next compaction.
     rests_until: Option<Instant>,
 }
 
 impl Reclaimer {
-    /// Begins, unless it has, or would gain nothing, or is to rest.
+    /// Starts a compaction, unless one is running, the pause has not elapsed, or nothing was applied since the last
+    /// one.
     pub(crate) fn start(&self, store: Arc<Store>) {
         let index = store.state().applied.position.index;
         {

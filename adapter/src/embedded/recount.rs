@@ -19,7 +19,7 @@ use crate::embedded::upkeep::Host;
 use crate::error::{Outcome, StorageError};
 use crate::keyspace::{Direction, Flow, Point};
 
-/// See the module.
+/// Runs the recount on a background thread.
 #[derive(Default)]
 pub(super) struct Recounter {
     thread: Background,
@@ -34,7 +34,7 @@ struct Progress {
 }
 
 impl Recounter {
-    /// The weight of all keys; none while it is not known. Starts to count if that is needed.
+    /// The exact live data size, or `None` until a recount has confirmed it. Starts a recount if needed.
     pub(super) fn live_bytes(&self, host: impl Host) -> Option<u64> {
         let store = host.store();
         let state = store.state();
@@ -81,7 +81,7 @@ fn correct(host: &impl Host, store: &Store, is_stopping: &AtomicBool) -> Result<
     Ok(assumed == counted)
 }
 
-/// The running sum and the true one, at one moment; none if it was stopped.
+/// The running sum and the recounted sum at one snapshot, or `None` if the recount was cancelled.
 fn count(store: &Store, is_stopping: &AtomicBool) -> Outcome<Option<(u64, u64)>> {
     let (view, mut counted) = (View::fixed(store, 0), 0);
     let all = KeyRange::from(meta_start(Point(0)));

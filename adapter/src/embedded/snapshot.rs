@@ -45,10 +45,10 @@ pub(crate) fn scan_content(
     }
 }
 
-/// Reports every key that begins, and passes everything on.
+/// Reports each key to `remote`, and forwards all content to `sink`.
 struct ReportingSink<'s> {
     remote: &'s dyn RemoteValues,
-    /// Where the databases are.
+    /// Maps database numbers to ids.
     databases: Databases,
     database: u8,
     sink: &'s mut dyn ContentSink,
@@ -181,7 +181,7 @@ fn serve(
     let remote = remote.map(|make| make());
     let view = View::fixed(store, 0).with(remote.as_deref());
     let applied = view.source.state().map(|state| state.applied).map_err(storage_error);
-    // The other side may be gone; then there is nothing to write either.
+    // If the receiver was dropped, no request will follow.
     if ready.send(applied.clone()).is_err() {
         return;
     }

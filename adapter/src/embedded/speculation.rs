@@ -28,7 +28,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Order};
 
 /// Versions that are reserved for the content of one command.
 const VERSIONS: u64 = 4;
-/// The most commands of one upload.
+/// The maximum number of speculated commands per upload.
 const MOST_COMMANDS: usize = 16;
 
 /// A long command, copied out of its upload.
@@ -41,7 +41,7 @@ struct Job {
     effects_limit: Option<usize>,
 }
 
-/// The thread of one upload. Dropping it cancels the work, and waits until nothing more is written.
+/// The speculation thread of one upload. Dropping this cancels the work and joins the thread.
 pub(super) struct Speculator {
     thread: Option<JoinHandle<Vec<(usize, Speculated)>>>,
     is_cancelled: Arc<AtomicBool>,
@@ -69,7 +69,7 @@ pub(super) fn has_long(store: &Store, commands: &CommandBuffer) -> bool {
 }
 
 impl Speculator {
-    /// Starts on the long commands of an upload, if it has any. Not while a run is applied.
+    /// Starts executing the long commands of an upload, if it has any. The caller must hold the writer lock.
     pub(super) fn start(
         store: Arc<Store>,
         staging: &mut Staging,

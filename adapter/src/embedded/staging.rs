@@ -1,12 +1,12 @@
-//! Long arguments that are written before the commands they belong to are applied.
+//! Writes long arguments to the store before their commands are applied.
 //!
-//! A command that comes in pieces is applied when the last one is there. If its longest arguments were written to the
-//! store only then, whoever writes beside it would wait for all of their bytes. So each piece is written when it comes,
-//! in chunks, under a version that no record names yet, and the command that sets a string takes that version over.
+//! A command that is replicated in several log entries (an upload) is applied when the last entry arrives. Writing its
+//! long arguments only then would block all other writes. So each part is written on arrival, as string chunks under a
+//! version that no record refers to yet, and a command that sets a string claims that version.
 //!
-//! Staging changes nothing that a reader can find, and nothing depends on it: the command has all of its bytes, and
-//! writes them itself where they are not staged whole. What nobody has taken over is removed behind the commit, and
-//! after a crash by the next start, which finds the versions under a key of their own.
+//! Staging is invisible to readers and is only an optimization: the command has all its bytes, and writes any argument
+//! that was not fully staged. Unclaimed versions are deleted after the commit. They are also listed under a dedicated
+//! key, so that the next start can delete them after a crash.
 
 use std::ops::Range;
 
@@ -29,30 +29,30 @@ pub(crate) struct Staging {
     versions: Vec<u64>,
 }
 
-/// One of them.
+/// An argument that is being staged.
 #[derive(Clone, Debug)]
 struct Staged {
-    /// Where it stands in its batch.
+    /// The argument's offset in its batch.
     place: usize,
     length: usize,
     version: u64,
     /// Bytes that are written, in whole chunks.
     written: usize,
-    /// Bytes behind those, less than a chunk.
+    /// Received bytes that do not fill a chunk yet.
     rest: Vec<u8>,
 }
 
-/// The arguments of a batch that are staged whole, for its commands to take over.
+/// The fully staged arguments of a batch, which its commands can claim.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Offered {
     /// The address and the length of each argument, and its version.
     arguments: Vec<(usize, usize, u64)>,
-    /// All versions that are staged and not taken over.
+    /// The staged versions that are still unclaimed.
     versions: Vec<u64>,
 }
 
 impl Staging {
-    /// Writes what has come of a long argument.
+    /// Stages the next part of a long argument.
     pub(crate) fn add(&mut self, store: &Store, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
         self.turn_to(store, arrived.upload)?;
         let found = self.arguments.iter().position(|staged| staged.place == arrived.place);
@@ -62,7 +62,7 @@ impl Staging {
                 self.begin(store, arrived)?;
                 self.arguments.len() - 1
             }
-            // Its beginning was staged in a store that is gone: the command will write it.
+            // The preceding part is not staged in this store, so the command will write the argument itself.
             _ => return Ok(()),
         };
         let staged = &mut self.arguments[index];
@@ -75,7 +75,7 @@ impl Staging {
         store.write(batch).inspect_err(|_| drop(self.arguments.remove(index)))
     }
 
-    /// Removes what is left of another upload.
+    /// Switches to `upload`, deleting the staged data of any other upload.
     fn turn_to(&mut self, store: &Store, upload: u64) -> Result<(), StorageError> {
         if self.upload != upload {
             self.drop_all(store)?;
@@ -111,7 +111,7 @@ impl Staging {
         Ok(versions)
     }
 
-    /// What the commands of the upload's batch may take over.
+    /// The staged arguments that the commands of the upload's batch can claim.
     pub(crate) fn offer(&self, batch: &Batch) -> Offered {
         let whole = self.arguments.iter().filter(|staged| staged.written == staged.length);
         let offered = whole.filter_map(|staged| {
@@ -121,13 +121,13 @@ impl Staging {
         Offered { arguments: offered.collect(), versions: self.versions.clone() }
     }
 
-    /// Forgets what was taken over in a commit, and removes the rest.
+    /// Finishes an upload after its commit by deleting the unclaimed versions in `left`.
     pub(crate) fn keep(&mut self, store: &Store, left: &[u64]) -> Result<(), StorageError> {
         self.versions.retain(|version| left.contains(version));
         self.drop_all(store)
     }
 
-    /// Removes everything.
+    /// Deletes all staged data.
     pub(crate) fn drop_all(&mut self, store: &Store) -> Result<(), StorageError> {
         let versions = std::mem::take(self).versions;
         if versions.is_empty() { Ok(()) } else { unless_disk_full(store.drop_staged(&versions)) }
@@ -144,7 +144,7 @@ impl Staged {
         self.written + self.rest.len()
     }
 
-    /// Puts all whole chunks into a batch, and the last one when it is there.
+    /// Adds every complete chunk to the batch, including a short final one.
     fn write(&mut self, store: &Store, batch: &mut WriteBatch, bytes: &[u8]) -> Result<(), StorageError> {
         let chunk = CHUNK as usize;
         let (mut joined, mut bytes) = (std::mem::take(&mut self.rest), bytes);
@@ -170,7 +170,7 @@ impl Staged {
 }
 
 impl Offered {
-    /// The version under which exactly this argument is staged. It is given once.
+    /// Claims the version of a staged argument, identified by address and length. Each can be claimed once.
     pub(crate) fn take(&mut self, argument: &[u8]) -> Option<u64> {
         let (address, length) = (argument.as_ptr().addr(), argument.len());
         let index = self.arguments.iter().position(|offered| (offered.0, offered.1) == (address, length))?;
@@ -179,7 +179,7 @@ impl Offered {
         Some(version)
     }
 
-    /// Takes over the content that speculation has written.
+    /// Claims the versions that a speculative run has written.
     pub(crate) fn take_versions(&mut self, versions: &Range<u64>) {
         self.versions.retain(|left| !versions.contains(left));
     }
@@ -189,7 +189,7 @@ impl Offered {
         &self.versions
     }
 
-    /// The same, as the store keeps them.
+    /// Encodes the unclaimed versions for storage.
     pub(crate) fn encode_left(&self) -> Vec<u8> {
         encode(&self.versions)
     }
@@ -200,7 +200,7 @@ fn encode(versions: &[u64]) -> Vec<u8> {
 }
 
 impl Store {
-    /// Removes content that was staged and that nobody has taken over.
+    /// Deletes unclaimed staged content.
     pub(crate) fn drop_staged(&self, versions: &[u64]) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
         for version in versions {

@@ -1,8 +1,7 @@
-//! Removing what was in databases that were flushed.
+//! Deletes the keys of flushed databases in the background.
 //!
-//! `FLUSHDB` of a large database gives it a new id, and that is all that anybody waits for. The keys under the old id
-//! are nobody's then: no command, no digest, no snapshot and no count has them. A thread of its own removes them,
-//! some at a time, between the runs; if the process ends before, the next one goes on.
+//! `FLUSHDB` on a large database only assigns it a new id. The keys under the old id are then invisible to commands,
+//! digests, snapshots and key counts. A thread deletes them in batches between runs, and resumes after a restart.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,16 +15,16 @@ use crate::embedded::error::storage;
 use crate::embedded::keyspace::txn::Txn;
 use crate::error::StorageError;
 
-/// Keys that are removed at once, while runs wait.
+/// Keys deleted per batch. A batch blocks runs.
 const SOME: usize = 512;
-/// Between two times.
+/// The pause between batches.
 const PAUSE: Duration = Duration::from_millis(1);
-/// With more names than this to be flushed to another storage, it waits.
+/// The sweep pauses while the dirty log holds more names than this.
 const MOST_DIRTY: usize = 1_000_000;
-/// So long.
+/// The pause before the dirty log is checked again.
 const LONG_PAUSE: Duration = Duration::from_millis(100);
 
-/// The thread, while there is something to remove.
+/// Owns the sweep thread, which runs only while there are keys to delete.
 #[derive(Default)]
 pub(crate) struct Sweeper {
     thread: Background,
@@ -33,8 +32,8 @@ pub(crate) struct Sweeper {
 }
 
 impl Sweeper {
-    /// Begins, unless it has. Only for who holds off runs. `some` does a part, holding off runs, and says whether
-    /// that was all.
+    /// Starts the thread unless it is running. The caller must exclude concurrent runs. `some` deletes one batch under
+    /// the writer lock and reports whether more remain.
     pub(crate) fn start(
         &self,
         some: impl Fn(&mut Progress, &AtomicBool) -> Result<Turn, StorageError> + Send + 'static,
@@ -65,25 +64,25 @@ impl Sweeper {
     }
 }
 
-/// What follows a part of the work.
+/// The result of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
     /// There is more to remove.
     More,
-    /// There is more, but not now.
+    /// The dirty log is too long. Retry later.
     Later,
-    /// That was all.
+    /// The sweep is complete.
     Last,
 }
 
-/// Where in which id the next part begins.
+/// The database id and meta key at which the next batch starts.
 #[derive(Default)]
 pub(crate) struct Progress {
     id: u32,
     from: KeyBuf,
 }
 
-/// Removes some keys. Not while a run is applied.
+/// Deletes one batch of keys. The caller must hold the writer lock.
 pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<Turn, StorageError> {
     if store.dirty_names() > MOST_DIRTY {
         return Ok(Turn::Later);
@@ -100,7 +99,7 @@ pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<Turn,
     let is_whole = from.is_empty();
     match storage(txn.remove_some(id, from, SOME))? {
         Some(next) => progress.from = next,
-        // Only who began at the beginning knows that nothing is left: the id may have been filled and dropped again.
+        // Only a scan from the start proves that no key is left: the id may have been reused and dropped again.
         None if is_whole => txn.source.state.databases.forget_dropped(id),
         None => {}
     }

@@ -29,7 +29,7 @@ const REST: u32 = 9;
 /// The range of a burst is compacted if its files have no more bytes than this for each delete.
 const BYTES_PER_DELETE: u64 = 1024;
 
-/// What the thread needs of the adapter.
+/// The adapter operations that background threads need.
 pub(super) trait Host: Send + 'static {
     /// The current generation.
     fn store(&self) -> Arc<Store>;
@@ -67,7 +67,7 @@ impl Upkeep {
         Ok(Self { thread: Some(thread), is_stopping })
     }
 
-    /// Has the requests of a store wake the thread.
+    /// Registers this thread to be woken by the store's requests.
     pub(super) fn serve(&self, store: &Store) {
         self.worker().into_iter().for_each(|worker| store.chores().set_worker(worker));
     }
@@ -88,7 +88,7 @@ impl Drop for Upkeep {
     }
 }
 
-/// Does a part of what is requested. Returns whether anything was.
+/// Performs one step of the requested work. Returns false if there was none.
 fn do_one(host: &impl Host) -> bool {
     let store = host.store();
     let chores = store.chores();
@@ -125,7 +125,8 @@ fn compact(store: &Store, family: Family, range: &KeyRange) {
     }
 }
 
-/// Converts a collection, or a slice of a sorted set. Returns whether more is left. Not while a run is applied.
+/// Converts a collection, or a slice of a sorted set. Returns whether more is left. The caller must hold the writer
+/// lock.
 pub(super) fn convert_slice(store: &Store, name: &[u8], members: usize) -> Result<bool, StorageError> {
     let mut txn = Txn::begin(store, None);
     let has_more = storage(txn.convert(name, members))?;

@@ -21,7 +21,7 @@ pub(super) struct Writer {
     /// Writes the sealed records while further runs are applied.
     background_write: Option<JoinHandle<Result<(), StorageError>>>,
     pub(super) staging: Staging,
-    /// It writes under versions of `staging`, so it ends before they are dropped.
+    /// Writes under versions reserved by `staging`, so it must be stopped before they are deleted.
     pub(super) speculator: Option<Speculator>,
     /// Time spent on runs since a flush was last requested.
     pub(super) applying: Duration,
@@ -56,7 +56,7 @@ impl Writer {
         store.set_state(State { next_version, ..state });
     }
 
-    /// Removes what a failed run has left. Fails if the store cannot take another run now.
+    /// Deletes content that a failed run spilled. Fails if the store has no room for another run.
     pub(super) fn prepare_run(&mut self, store: &Store) -> Result<(), StorageError> {
         if let Some(versions) = self.abandoned.clone() {
             let mut batch = WriteBatch::default();
@@ -67,7 +67,7 @@ impl Writer {
         store.check_room()
     }
 
-    /// Removes what was written ahead for an upload.
+    /// Cancels speculation and deletes the upload's staged data.
     pub(super) fn drop_staging(&mut self, store: &Store) -> Result<(), StorageError> {
         self.speculator = None;
         self.staging.drop_all(store)
@@ -89,7 +89,7 @@ impl Writer {
         })
     }
 
-    /// Seals what is buffered and has another thread write it.
+    /// Seals the buffer and writes it on another thread.
     pub(super) fn start_background_write(&mut self, store: &Arc<Store>) -> Result<(), StorageError> {
         self.finish_background_write()?;
         store.seal_records()?;
@@ -102,7 +102,7 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        // Before the directory is unlocked.
+        // Stop the threads before the directory is unlocked.
         self.speculator = None;
         // What could not be written is replayed from the log.
         let _ = self.finish_background_write();

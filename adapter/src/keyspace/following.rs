@@ -1,4 +1,4 @@
-//! What a keyspace knows of [following another server](crate::command::follow).
+//! Keyspace state for [following another server](crate::command::follow).
 
 use super::{Keyspace, SHARED_STATE};
 use crate::error::Outcome;
@@ -6,7 +6,7 @@ use crate::error::Outcome;
 /// The sorted set in [`SHARED_STATE`] whose only score is the code of [`Following`].
 pub(crate) const KEY: &[u8] = b"following";
 
-/// Whether the content is a copy of another server's. Later variants allow clients less.
+/// Whether the content is a copy of another server's. Later variants are more restrictive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Following {
@@ -47,7 +47,7 @@ pub enum Replay {
     Epoch,
 }
 
-/// The [`Replay`] in progress, with the log time. The storage's own clock stands at 0 meanwhile.
+/// The [`Replay`] in progress, with the log time. The storage's own clock is 0 meanwhile.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Hold(Option<(Replay, u64)>);
 

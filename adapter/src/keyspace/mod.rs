@@ -1,37 +1,36 @@
-//! The typed primitives that a storage supplies, and nothing of what commands mean.
+//! The typed primitives that a storage implements. Command semantics are built on top of them.
 //!
 //! # The contract
-//! * **Time.** [`Keyspace::now_ms`] is the only clock. A key whose deadline is at or before it does not exist
-//!   for any primitive, except that [`KeyspaceMut::reap`] removes it and [`Keyspace::key_count`] counts it.
-//!   A primitive that creates a key in the place of such a key starts from nothing.
-//! * **Fields of hashes** have deadlines as keys do: one whose deadline is at or before [`Keyspace::now_ms`] does not
-//!   exist for any primitive, except that [`KeyspaceMut::hash_reap`] removes it and [`Meta::len`] counts it. A hash
-//!   that has no other fields is a missing key.
-//! * **Databases.** A keyspace has as many as a `u8` can number. Its primitives are about the keys of the one that is
-//!   selected, 0 at first, and what concerns several says so. Database 0 has every key of a storage from before there
-//!   were others.
-//! * **Types.** A primitive of one type is called only on keys of that type or on missing keys: commands look
-//!   at [`Keyspace::meta`] first. On a missing key, reads answer "nothing" and writes create the key.
-//! * **Emptiness.** A collection that loses its last element is a missing key. Only a stream stays.
-//! * **Streams** are sorted maps of small records here. What the names and the records mean is up to
-//!   [`command::stream`](crate::command::stream).
-//! * **JSON documents** are such maps too, of the chunks of their text ([`command::json`](crate::command::json)). The
-//!   stream primitives serve both ([`Kind::has_records`]).
-//! * **Deadlines** survive every change of a value, except [`KeyspaceMut::string_put`], which is given the new
-//!   one, and the removal of the key.
-//! * **Revisions.** Every change of a key (its value, an element, its deadline) gives it the revision that was set
-//!   last by [`KeyspaceMut::set_revision`]. What changes nothing leaves it: a member that is there already, a score
-//!   that is the same. A key that is moved has changed.
-//! * **Order.** Keys, fields, members are visited in *hash order*: by ([`Point`], then bytes), the same on every
-//!   storage. Cursors and random picks are points in this order, so they need no state and mean the same on
-//!   every replica. A small hash or set also keeps an [`Order`] of its own, in which it is visited as a whole.
-//! * **Reads before writes.** A command does all its reads and all its checks before its first write, and gathers
-//!   independent reads before it looks at any of their results ([`gather`]). So a remote storage can note all
-//!   missing values of a run ([`Stop::Pending`](crate::Stop::Pending)), fetch them in one round, and run the
-//!   commands again.
 //!
-//! Traits are used as trait objects: one copy of every command serves all storages, and a virtual call costs a
-//! nanosecond or two beside a look-up's hundreds.
+//! - **Time.** [`Keyspace::now_ms`] is the only clock. A key whose deadline is at or before it does not exist for any
+//!   primitive, except that [`KeyspaceMut::reap`] removes it and [`Keyspace::key_count`] counts it. A write to such a
+//!   key starts from an empty value.
+//! - **Hash fields** expire like keys: a field whose deadline is at or before [`Keyspace::now_ms`] does not exist for
+//!   any primitive, except that [`KeyspaceMut::hash_reap`] removes it and [`Meta::len`] counts it. A hash with only
+//!   expired fields is a missing key.
+//! - **Databases.** There are 256. Unless stated otherwise, a primitive acts on the selected one, initially 0. Data in
+//!   the single-database format belongs to database 0.
+//! - **Types.** A typed primitive is called only on keys of its type or on missing keys: commands check
+//!   [`Keyspace::meta`] first. On a missing key, reads return an empty result and writes create the key.
+//! - **Emptiness.** A collection is deleted with its last element. Only a stream can be empty.
+//! - **Streams** are sorted maps from names to small records, both of which are interpreted by
+//!   [`command::stream`](crate::command::stream).
+//! - **JSON documents** are such maps too, holding chunks of their text ([`command::json`](crate::command::json)). The
+//!   stream primitives serve both ([`Kind::has_records`]).
+//! - **Deadlines** survive every change of a value, except [`KeyspaceMut::string_put`], which takes a new one, and the
+//!   removal of the key.
+//! - **Revisions.** Every change to a key's value, elements or deadline assigns it the revision last passed to
+//!   [`KeyspaceMut::set_revision`]. So does moving the key. A no-op, such as adding an existing member or setting an
+//!   equal score, does not.
+//! - **Order.** Keys, fields and members are visited in *hash order*: by [`Point`], then by bytes, identically on every
+//!   storage. Cursors and random picks are points in this order, so they are stateless and valid on every replica. A
+//!   small hash or set also keeps an [`Order`] of its own, which applies when it is read as a whole.
+//! - **Reads before writes.** A command does all its reads and checks before its first write, and issues independent
+//!   reads before it inspects any result ([`gather`]). So a remote storage can collect all missing values of a run
+//!   ([`Stop::Pending`](crate::Stop::Pending)), fetch them in one round, and execute the commands again.
+//!
+//! The traits are used as trait objects: one copy of every command serves all storages, and a virtual call costs a
+//! nanosecond or two, compared with hundreds for a look-up.
 
 pub(crate) mod following;
 pub(crate) mod forward;
@@ -69,7 +68,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The name that `TYPE` answers.
+    /// The name that `TYPE` returns.
     pub const fn name(self) -> &'static str {
         match self {
             Self::String => "string",
@@ -87,7 +86,7 @@ impl Kind {
         matches!(self, Self::Stream | Self::Json)
     }
 
-    /// The number that stands for it in stored records and in snapshots; it never changes. Below 128.
+    /// The stable code used in stored records and snapshots. Always below 128.
     pub const fn code(self) -> u8 {
         match self {
             Self::String => 1,
@@ -100,7 +99,7 @@ impl Kind {
         }
     }
 
-    /// The type that a number stands for.
+    /// The type with this code.
     pub const fn from_code(code: u8) -> Option<Self> {
         match code {
             1 => Some(Self::String),
@@ -115,28 +114,28 @@ impl Kind {
     }
 }
 
-/// What is known of a key without its content.
+/// The metadata of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     /// The type of its value.
     pub kind: Kind,
-    /// Bytes of a string, elements of a collection, entries of a stream, chunks of a JSON document. Of a hash, fields
-    /// that have expired and are not yet removed included: see [`Keyspace::hash_len`].
+    /// The bytes of a string, elements of a collection, entries of a stream, or chunks of a JSON document. For a hash
+    /// it includes expired fields that have not been removed yet, unlike [`Keyspace::hash_len`].
     pub len: u64,
     /// When the key expires, Unix milliseconds.
     pub deadline: Option<u64>,
-    /// The entry of the log that changed the key last; 0 if that was before revisions were kept.
+    /// The index of the log entry that last changed the key, or 0 if the change predates revision tracking.
     pub revision: u64,
 }
 
-/// What is known of a field of a hash without its value.
+/// The metadata of a hash field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FieldMeta {
     /// When the field expires, Unix milliseconds.
     pub deadline: Option<u64>,
 }
 
-/// A place in hash order: the upper 48 bits of XXH3-64 of a key, field or member.
+/// A position in hash order: the upper 48 bits of XXH3-64 of a key, field or member.
 ///
 /// 48 bits, so that a cursor made of it fits the integers of every client language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -153,7 +152,7 @@ impl Point {
         Self(xxhash_rust::xxh3::xxh3_64(bytes) >> (64 - Self::BITS))
     }
 
-    /// The point behind this one; none behind the last.
+    /// The next point, or `None` after the last.
     pub fn next(self) -> Option<Self> {
         (self < Self::MAX).then_some(Self(self.0 + 1))
     }
@@ -184,25 +183,25 @@ pub enum ScoreStart<'a> {
     Edge,
     /// Forward: at the first element with at least this score. Backward: at the last with at most this score.
     Score(f64),
-    /// Forward: at the first element at or behind (score, member). Backward: at the last at or before it.
+    /// Forward: at the first element at or after (score, member). Backward: at the last at or before it.
     Element(f64, &'a [u8]),
 }
 
-/// Databases that clients can have. Those behind them are the proxy's own: they are replicated, and in snapshots and
-/// digests, and no command of a client empties them.
+/// The maximum number of client databases. Higher numbers are internal: they are replicated and included in snapshots
+/// and digests, but clients cannot flush them.
 pub const MOST_DATABASES: u8 = 250;
-/// Where the users are, and the version of them all.
+/// The internal database for ACL users and their common version.
 pub(crate) const USERS: u8 = 250;
-/// Where the libraries of functions are.
+/// The internal database for function libraries.
 pub(crate) const FUNCTIONS: u8 = 251;
-/// Where the scripts are.
+/// The internal database for Lua scripts.
 pub const SCRIPTS: u8 = 252;
-/// Where the sessions of `RAFT.SESSION` are.
+/// The internal database for `RAFT.SESSION` sessions.
 pub(crate) const SESSIONS: u8 = 253;
-/// Where the running digest of what scripts have written is.
+/// The internal database for the running digest of script writes.
 pub(crate) const DIGEST: u8 = 254;
-/// Where small replicated state is kept, under fixed keys: subscription counts, settings, and the clock and usage of
-/// scripts. It shares the digest's database.
+/// The internal database for small replicated state under fixed keys: subscription counts, settings, and the clock and
+/// usage of scripts. It is shared with the digest.
 pub const SHARED_STATE: u8 = DIGEST;
 /// The sorted set in [`SHARED_STATE`] whose only score is [`Keyspace::clock_offset`].
 pub(crate) const CLOCK_OFFSET: &[u8] = b"clock offset";
@@ -235,97 +234,97 @@ impl DatabaseKey {
     }
 }
 
-/// How much is in a database.
+/// The key counts of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DatabaseSize {
     /// The number of the database.
     pub database: u8,
-    /// How many keys there are, expired ones that are not yet removed included.
+    /// The number of keys, including expired ones that have not been removed yet.
     pub keys: u64,
-    /// How many of them have a deadline.
+    /// The number of keys with a deadline.
     pub deadlines: u64,
 }
 
-/// Keys that were looked for, as far as the storage counts them.
+/// Keyspace hits and misses, if the storage counts them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lookups {
-    /// Those that were there.
+    /// Look-ups that found the key.
     pub hits: u32,
-    /// Those that were not.
+    /// Look-ups that did not find the key.
     pub misses: u32,
 }
 
-/// Whether a visit goes on.
+/// Whether a visitor continues or stops the iteration.
 pub type Flow = ControlFlow<()>;
 
-/// What a visit of keys is given: the point, the key, its meta.
+/// A callback that receives a key's point, the key and its metadata.
 pub type KeyVisitor<'v> = dyn FnMut(Point, &[u8], &Meta) -> Flow + 'v;
-/// What a visit of the keys of all databases is given: the database, the key, its meta.
+/// A callback that receives a database number, a key and its metadata.
 pub type ContentVisitor<'v> = dyn FnMut(u8, &[u8], &Meta) -> Flow + 'v;
-/// What a visit of a hash is given: the point of the field, the field, its value.
+/// A callback that receives a hash field's point, the field and its value.
 pub type FieldVisitor<'v> = dyn FnMut(Point, &[u8], &[u8]) -> Flow + 'v;
-/// The same, and what is known of the field.
+/// A callback that receives a hash field's point, the field, its value and its metadata.
 pub type FieldMetaVisitor<'v> = dyn FnMut(Point, &[u8], &[u8], FieldMeta) -> Flow + 'v;
-/// What a visit of a set is given: the point of the member, the member.
+/// A callback that receives a set member's point and the member.
 pub type MemberVisitor<'v> = dyn FnMut(Point, &[u8]) -> Flow + 'v;
-/// What a visit of a whole hash is given: the field, its value, what is known of it.
+/// A callback that receives a hash field, its value and its metadata.
 pub type PairVisitor<'v> = dyn FnMut(&[u8], &[u8], FieldMeta) -> Flow + 'v;
-/// What a visit of a whole set is given: the member.
+/// A callback that receives a set member.
 pub type NameVisitor<'v> = dyn FnMut(&[u8]) -> Flow + 'v;
-/// What a visit of a sorted set is given: the member and its score.
+/// A callback that receives a sorted set member and its score.
 pub type ScoreVisitor<'v> = dyn FnMut(&[u8], f64) -> Flow + 'v;
-/// What a visit of a list is given: the index and the element.
+/// A callback that receives a list index and its element.
 pub type ElementVisitor<'v> = dyn FnMut(u64, &[u8]) -> Flow + 'v;
-/// What a visit of a stream is given: the name of a record, the record.
+/// A callback that receives the name and content of a stream record.
 pub type RecordVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Flow + 'v;
 
-/// Reading.
+/// The read primitives of a storage.
 pub trait Keyspace {
     /// The time that decides expiry, Unix milliseconds.
     fn now_ms(&self) -> u64;
-    /// How many milliseconds that time is ahead of the wall clocks.
+    /// How many milliseconds `now_ms` is ahead of the wall clocks.
     fn clock_offset(&self) -> Outcome<i64> {
         stored_clock_offset(self)
     }
 
-    /// Selects a database: what follows is about its keys.
+    /// Selects the database for subsequent calls.
     fn select(&self, database: u8);
-    /// The one that is selected.
+    /// The selected database.
     fn selected(&self) -> u8;
     /// The databases that have keys, in the order of their numbers.
     fn database_sizes(&self) -> Outcome<Vec<DatabaseSize>>;
-    /// Visits the keys of all databases, in the storage's own order, whichever is selected. The visitor may select.
+    /// Visits the keys of all databases in the storage's own order. The visitor may call `select`.
     fn visit_content(&self, visit: &mut ContentVisitor<'_>) -> Outcome<()>;
 
-    /// The meta of a key; none if it is missing or expired.
+    /// The metadata of a key, or `None` if it is missing or expired.
     fn meta(&self, key: &[u8]) -> Outcome<Option<Meta>>;
-    /// What an existing key with this meta counts for in the live data, bytes.
+    /// The contribution of an existing key to the live data size, in bytes.
     fn footprint(&self, key: &[u8], meta: &Meta) -> Outcome<u64> {
         Ok(key.len() as u64 + meta.len)
     }
-    /// Says that a command goes through so many bytes beside those that it reads and writes here. Counted where that
-    /// is limited: in scripts.
+    /// Reports bytes that a command processes besides its keyspace reads and writes. They count towards a script's work
+    /// limit.
     fn count_work(&self, _bytes: u64) {}
     /// The cluster version of the log entry or script that is running; `u16::MAX` outside the log. A command must give
     /// the result that it gave at that version.
     fn cluster_version(&self) -> u16;
-    /// The cluster version whose prices the primitives are counted at; none where they are not counted. A command must
-    /// ask for what it asked for at that version, or old scripts would stop at another point.
+    /// The cluster version whose cost model meters the primitives, or `None` if they are not metered. A command must
+    /// make the same calls as at that version, or a replayed script would hit its limit at a different point.
     fn metered_version(&self) -> Option<u16> {
         None
     }
-    /// Asks for all content of a key at once, before a command that reads all of it and writes meanwhile. A storage
-    /// that holds its content needs no asking.
+    /// Requests all content of a key at once, for a command that interleaves reading it with writes. A no-op if the
+    /// storage holds its content locally.
     fn fetch_all(&self, _key: &[u8]) -> Outcome<()> {
         Ok(())
     }
-    /// Whether data is being adopted ([`adoption`](crate::command::adoption)): then nothing is for clients yet. Asked
-    /// before every command.
+    /// Whether existing data is being imported ([`adoption`](crate::command::adoption)), during which client commands
+    /// are rejected. Checked before every command.
     fn is_loading(&self) -> Outcome<bool>;
-    /// Whether the content is a copy of another server's. Asked before every command. It is [`Following::No`] during a
+    /// Whether the content is a copy of another server's. Checked before every command. It is [`Following::No`] during a
     /// [`Replay`].
     fn following(&self) -> Outcome<Following>;
-    /// How many keys there are, expired ones that are not yet removed included.
+    /// The number of keys, including expired ones that have not been removed yet.
     fn key_count(&self) -> Outcome<u64>;
     /// How many keys have a deadline.
     fn deadline_count(&self) -> Outcome<u64> {
@@ -335,8 +334,8 @@ pub trait Keyspace {
     }
     /// Visits all keys from `from` on in hash order.
     fn visit_keys(&self, from: Point, visit: &mut KeyVisitor<'_>) -> Outcome<()>;
-    /// Up to `limit` keys of all databases whose deadline, or that of one of their fields, is at or before `now_ms`.
-    /// Only such keys, and none while another server is followed: it decides what expires.
+    /// Up to `limit` keys, from all databases, whose own or field deadline is at or before `now_ms`. Empty while
+    /// following another server, because that server drives expiry.
     fn due_keys(&self, now_ms: u64, limit: usize) -> Outcome<Vec<DatabaseKey>>;
 
     /// The whole string.
@@ -351,19 +350,19 @@ pub trait Keyspace {
 
     /// The value of a field.
     fn hash_get(&self, key: &[u8], field: &[u8]) -> Outcome<Option<Bytes>>;
-    /// What is known of a field; none if it is missing or expired.
+    /// The metadata of a field, or `None` if it is missing or expired.
     fn hash_meta(&self, key: &[u8], field: &[u8]) -> Outcome<Option<FieldMeta>>;
-    /// Whether a field is there, whatever its value is.
+    /// Whether a field exists. Does not fetch its value.
     fn hash_has(&self, key: &[u8], field: &[u8]) -> Outcome<bool> {
         self.hash_meta(key, field).map(|meta| meta.is_some())
     }
-    /// How many fields there are. Costs the number of those that have expired and are not yet removed.
+    /// The number of live fields. The cost is linear in the number of expired fields that have not been removed yet.
     fn hash_len(&self, key: &[u8]) -> Outcome<u64>;
     /// Visits the fields from `from` on in hash order.
     fn hash_visit(&self, key: &[u8], from: Point, visit: &mut FieldVisitor<'_>) -> Outcome<()> {
         self.hash_visit_metas(key, from, &mut |point, field, value, _| visit(point, field, value))
     }
-    /// The same, and says what is known of each.
+    /// Like `hash_visit`, but also passes each field's metadata.
     fn hash_visit_metas(&self, key: &[u8], from: Point, visit: &mut FieldMetaVisitor<'_>) -> Outcome<()>;
     /// Visits all fields in the hash's [`Order`].
     fn hash_visit_all(&self, key: &[u8], visit: &mut PairVisitor<'_>) -> Outcome<()> {
@@ -396,7 +395,8 @@ pub trait Keyspace {
         direction: Direction,
         visit: &mut ScoreVisitor<'_>,
     ) -> Outcome<()>;
-    /// Whether the next two primitives are cheaper than a walk of this sorted set. No reply may depend on it.
+    /// Whether `zset_rank` and `zset_select` are cheaper than a linear scan of this sorted set. No reply may depend on
+    /// it.
     fn zset_is_ranked(&self, _key: &[u8]) -> Outcome<bool> {
         Ok(false)
     }
@@ -433,68 +433,67 @@ pub trait Keyspace {
     ) -> Outcome<()>;
 }
 
-/// Reading and writing.
+/// The write primitives of a storage.
 pub trait KeyspaceMut: Keyspace {
-    /// Says which revision changes give from here on; 0 for none.
+    /// Sets the revision that subsequent changes assign to their keys. 0 disables revisions.
     fn set_revision(&mut self, revision: u64);
-    /// Says in which order the hashes and sets start that are created from here on; [`Order::Hash`] at first.
+    /// Sets the initial order of new hashes and sets. The default is [`Order::Hash`].
     fn set_order(&mut self, _order: Order) {}
     /// Sets what [`Keyspace::cluster_version`] returns.
     fn set_cluster_version(&mut self, version: u16);
-    /// Whether changes give a revision.
+    /// Whether changes assign a revision.
     fn keeps_revisions(&self) -> bool;
 
-    /// What others wait to hear of, of what was done so far.
+    /// The events collected so far, for delivery to listeners.
     fn gathered(&mut self) -> &mut Gathered;
-    /// Says what has happened to a key of the selected database, for who has asked for notifications.
+    /// Emits a keyspace notification for a key of the selected database.
     fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
         let database = self.selected();
         self.gathered().notified(class, name, database, key);
     }
-    /// The same if the present command has changed the key; and if nothing is left of it, that it is gone. Only for
-    /// the key that was changed last.
+    /// Like `notify`, but only if the current command changed the key. Also reports the deletion if the key no longer
+    /// exists. Valid only for the most recently changed key.
     fn notify_of_change(&mut self, class: Class, name: &'static str, key: &[u8]) {
         let database = self.selected();
         self.gathered().notified_of_change(class, name, database, key);
     }
 
-    /// Publishes a message with the run, on every node; `sharded`: as `SPUBLISH` does.
+    /// Publishes a message on every node when the run commits. `sharded` selects `SPUBLISH` semantics.
     fn publish(&mut self, channel: &[u8], message: &[u8], sharded: bool) {
         self.gathered().published(channel, message, sharded);
     }
 
-    /// If the storage has executed this very call ahead of its turn, and the result still holds: applies its effects and
-    /// returns its reply.
+    /// Applies the effects of this call and returns its reply, if the storage executed it speculatively and the result
+    /// is still valid.
     fn adopt_speculated(&mut self, _args: &[&[u8]]) -> Outcome<Option<Reply>> {
         Ok(None)
     }
 
-    /// Tells a storage that caches [`Keyspace::following`] that the stored value has changed. Never after a mark.
+    /// Notifies a storage that caches [`Keyspace::following`] that the stored value has changed. Must not be called
+    /// while a savepoint is set.
     fn note_following(&mut self, following: Following);
     /// Begins or ends running the commands of the server that is followed.
     fn set_replay(&mut self, replay: Option<Replay>);
 
-    /// Marks the content as it is now. One mark at a time: it lasts until [`Self::keep`] or [`Self::undo`].
+    /// Sets a savepoint, which lasts until [`Self::keep`] or [`Self::undo`]. Savepoints do not nest.
     fn mark(&mut self);
-    /// What was done since the mark stays.
+    /// Releases the savepoint and keeps the changes made since.
     fn keep(&mut self);
-    /// Everything is again as it was at the mark.
+    /// Rolls back to the savepoint.
     fn undo(&mut self);
 
-    /// Removes a key. Answers whether it was there. O(1) for the caller, whatever the size.
+    /// Removes a key and returns whether it existed. O(1) for the caller, whatever the size.
     fn remove(&mut self, key: &[u8]) -> Outcome<bool>;
-    /// Removes a key if it is there and its deadline, or that of all its fields, is at or before
-    /// [`Keyspace::now_ms`].
+    /// Removes a key if its deadline, or that of all its fields, is at or before [`Keyspace::now_ms`].
     fn reap(&mut self, key: &[u8]) -> Outcome<bool>;
     /// Sets or clears the deadline of an existing key.
     fn set_deadline(&mut self, key: &[u8], deadline: Option<u64>) -> Outcome<()>;
-    /// Gives the value and the deadline of the existing key `from` to `to`, whose own are lost. O(1).
+    /// Moves the value and deadline of the existing key `from` to `to`, overwriting it. O(1).
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()>;
-    /// Gives the value and the deadline of an existing key to the same key of another database, whose own are lost.
-    /// O(1).
+    /// Moves an existing key with its deadline to another database, overwriting any key of that name there. O(1).
     fn move_to(&mut self, key: &[u8], database: u8) -> Outcome<()>;
-    /// Copies the value and the deadline of an existing key to another key of a database, whose own are lost, if the
-    /// storage has a faster way than element by element. Returns whether it has.
+    /// Copies an existing key with its deadline, overwriting the destination, if the storage has a faster way than
+    /// element by element. Returns whether it made the copy.
     fn copy_in_bulk(&mut self, _from: &[u8], _database: u8, _to: &[u8]) -> Outcome<bool> {
         Ok(false)
     }
@@ -510,26 +509,26 @@ pub trait KeyspaceMut: Keyspace {
     /// Overwrites part of a string, padding with zero bytes up to `offset`. The rest, and the deadline, stay.
     fn string_write(&mut self, key: &[u8], offset: u64, bytes: &[u8]) -> Outcome<()>;
 
-    /// Sets a field, which has no deadline then. Answers whether it is new.
+    /// Sets a field and clears its deadline. Returns whether the field is new.
     fn hash_put(&mut self, key: &[u8], field: &[u8], value: &[u8]) -> Outcome<bool>;
-    /// Sets a field, whose deadline stays. Answers whether it is new.
+    /// Sets a field and keeps its deadline. Returns whether the field is new.
     fn hash_write(&mut self, key: &[u8], field: &[u8], value: &[u8]) -> Outcome<bool>;
     /// Sets or clears the deadline of an existing field.
     fn hash_set_deadline(&mut self, key: &[u8], field: &[u8], deadline: Option<u64>) -> Outcome<()>;
-    /// Removes up to `limit` fields whose deadline is at or before [`Keyspace::now_ms`], of a hash that has others.
-    /// Answers how many.
+    /// Removes up to `limit` fields whose deadline is at or before [`Keyspace::now_ms`] from a hash that still has live
+    /// fields. Returns the number removed.
     fn hash_reap(&mut self, key: &[u8], limit: u64) -> Outcome<u64>;
-    /// Removes a field. Answers whether it was there.
+    /// Removes a field. Returns whether it existed.
     fn hash_remove(&mut self, key: &[u8], field: &[u8]) -> Outcome<bool>;
 
-    /// Adds a member. Answers whether it is new.
+    /// Adds a member. Returns whether it is new.
     fn set_put(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool>;
-    /// Removes a member. Answers whether it was there.
+    /// Removes a member. Returns whether it existed.
     fn set_remove(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool>;
 
-    /// Sets the score of a member (not NaN; -0.0 becomes 0.0). Answers the score it had.
+    /// Sets the score of a member (not NaN; -0.0 becomes 0.0). Returns the previous score.
     fn zset_put(&mut self, key: &[u8], member: &[u8], score: f64) -> Outcome<Option<f64>>;
-    /// Removes a member. Answers the score it had.
+    /// Removes a member. Returns its score.
     fn zset_remove(&mut self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>>;
 
     /// Adds an element at an end.
@@ -545,23 +544,23 @@ pub trait KeyspaceMut: Keyspace {
     /// Keeps the elements `start..end` only; `start >= end` removes the key.
     fn list_trim(&mut self, key: &[u8], start: u64, end: u64) -> Outcome<()>;
 
-    /// Says that a stream has changed, and how many entries it has now. Makes it if the key is missing: before its first
-    /// record.
+    /// Marks a stream as changed and sets its entry count. Creates a missing stream, so it must be called before the
+    /// first record is written.
     fn stream_save(&mut self, key: &[u8], len: u64) -> Outcome<()> {
         self.records_save(key, Kind::Stream, len)
     }
-    /// The same for any type that [has records](Kind::has_records).
+    /// Like `stream_save`, for any type that [has records](Kind::has_records).
     fn records_save(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()>;
-    /// Sets a record of a stream that is there.
+    /// Sets a record of an existing stream.
     fn stream_put(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()>;
-    /// The same for a name that the stream does not have, which spares a look-up.
+    /// Like `stream_put`, for a name that is known not to exist. This saves a look-up.
     fn stream_insert(&mut self, key: &[u8], name: &[u8], record: &[u8]) -> Outcome<()> {
         self.stream_put(key, name, record)
     }
     /// Removes a record of a stream, if there is one.
     fn stream_remove(&mut self, key: &[u8], name: &[u8]) -> Outcome<()>;
-    /// Removes the records of a stream whose names are in `from..to`. `count` is about how many there are, or were: a
-    /// storage may remove few otherwise than many.
+    /// Removes the records of a stream whose names are in `from..to`. `count` estimates their number, possibly
+    /// including deleted ones, so that the storage can choose between point and range deletes.
     fn stream_remove_range(&mut self, key: &[u8], from: &[u8], to: &[u8], count: u64) -> Outcome<()>;
 }
 
@@ -574,8 +573,8 @@ pub(crate) fn stored_clock_offset(keyspace: &(impl Keyspace + ?Sized)) -> Outcom
     Ok(offset?.unwrap_or_default() as i64)
 }
 
-/// Collects the results of independent reads, making all of them before answering the first that stopped, so
-/// that a remote keyspace learns all needs at once.
+/// Runs all of the independent reads before returning the first error, so that a remote storage discovers all missing
+/// values at once.
 pub fn gather<T>(reads: impl IntoIterator<Item = Outcome<T>>) -> Outcome<Vec<T>> {
     let mut stopped = None;
     let mut values = Vec::new();

@@ -17,7 +17,7 @@ pub(crate) const SET_LISTPACK_ENTRIES: u64 = 128;
 /// `set-max-listpack-value`, `zset-max-listpack-value`, `hash-max-listpack-value`
 pub(crate) const LISTPACK_VALUE: usize = 64;
 
-/// See the module. A collection only ever moves towards [`Order::Hash`].
+/// The iteration order of a whole hash or set. A collection only ever moves towards [`Order::Hash`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Order {
     /// By [`Point`](super::Point).
@@ -25,7 +25,7 @@ pub enum Order {
     Hash,
     /// In the order of insertion, like a listpack.
     Insertion,
-    /// By value, like an intset, while a set has integers only. Anything else goes on in the order of insertion.
+    /// By value, like an intset, while a set holds only integers. Any other element switches it to insertion order.
     Natural,
 }
 
@@ -35,7 +35,7 @@ impl Order {
         if version >= ORDERED_FROM_VERSION { Self::Natural } else { Self::Hash }
     }
 
-    /// The number that stands for it in stored records and in snapshots; it never changes.
+    /// The stable code used in stored records and snapshots.
     pub const fn code(self) -> u8 {
         match self {
             Self::Hash => 0,
@@ -44,7 +44,7 @@ impl Order {
         }
     }
 
-    /// The order that a number stands for.
+    /// The order with this code.
     pub const fn from_code(code: u8) -> Option<Self> {
         match code {
             0 => Some(Self::Hash),
@@ -81,7 +81,7 @@ impl Order {
     }
 }
 
-/// Reads a 64-bit integer in Redis's strict form: no sign but `-`, no leading zero, no blank.
+/// Parses a 64-bit integer as strictly as Redis: no `+`, leading zero or whitespace.
 pub fn parse_i64(bytes: &[u8]) -> Option<i64> {
     let digits = bytes.strip_prefix(b"-").unwrap_or(bytes);
     let well_formed = match digits {

@@ -278,8 +278,8 @@ impl KiwiAdapter {
         });
     }
 
-    /// The delay before a run retries. During shutdown it never ends: the run will be replayed from the log, and
-    /// the runtime's clock may be gone.
+    /// Sleeps before a run retries. During shutdown it never returns: the run will be replayed from the log, and the
+    /// runtime's timer may have stopped.
     async fn pause(&self) {
         if self.control.stopping.load(Ordering::Acquire) {
             std::future::pending::<()>().await;
@@ -287,7 +287,7 @@ impl KiwiAdapter {
         tokio::time::sleep(RETRY).await;
     }
 
-    /// Reads from the index until nothing is missing that is on Kiwi.
+    /// Runs a read on the index, fetching missing values from Kiwi and retrying until it completes.
     async fn read_with<T: Send>(
         &self,
         read: impl Fn(&Store, &ReadContext<'_>, &mut Attempt) -> Option<T> + Send + Sync,
@@ -594,7 +594,7 @@ impl Adapter for KiwiAdapter {
             Fact::level("cache_bytes", cached),
             Fact::level("cache_bytes_limit", self.config.cache_size as u64),
             Fact::level("index_bytes", bytes),
-            // The first release's names for three of the above.
+            // Backward-compatible aliases for three of the fields above.
             Fact::level("waiting_changes", self.pending_changes() as u64),
             Fact::level("waiting_changes_limit", MAX_PENDING_CHANGES as u64),
             Fact::count("waves", state.sequence),

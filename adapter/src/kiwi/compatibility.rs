@@ -16,7 +16,7 @@ use crate::failpoint;
 /// Bytes that are not UTF-8, and a line ending.
 const BYTES: &[u8] = b"\x00\xff\xfe\r\n*$";
 
-/// What the checks found out.
+/// The properties that the checks detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Capabilities {
     /// The number of RocksDB instances that keys are spread over.
@@ -68,7 +68,7 @@ pub(super) async fn refuse_raft_mode(client: &Client) -> Result<(), ProbeError> 
                 client.address()
             )))
         }
-        // A Kiwi without the command has no such mode, or gives it away by refusing writes.
+        // A Kiwi without this command either has no Raft mode or will reject the probe's writes.
         Ok(_) | Err(RequestError::Refused { .. }) => Ok(()),
         Err(failure) => Err(failure.into()),
     }

@@ -43,7 +43,7 @@ pub(super) fn missing_value_message(id: &ValueId) -> String {
     format!("a value of key '{}' is missing", id.key.escape_ascii())
 }
 
-/// Passes word of a value that a reader did not find on Kiwi, though it must be there, to the write-behind worker.
+/// Lets a reader report to the write-behind worker that Kiwi has lost a value.
 #[derive(Clone, Default)]
 pub(super) struct LossReport(Arc<Mutex<Option<String>>>);
 

@@ -1,4 +1,4 @@
-//! Fetches values from Kiwi. What concurrent readers are missing shares requests.
+//! Fetches values from Kiwi, batching the misses of concurrent readers into shared requests.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -27,14 +27,14 @@ const KIWI_BATCH: usize = 100;
 /// Fetch rounds in flight at once, so that a reader rarely waits for others. With `storage.hurry` there is one at a
 /// time, and readers that arrive meanwhile share the next.
 const ROUNDS: usize = 128;
-/// Fetch requests taken into one round at most.
+/// The maximum number of fetch requests in one round.
 const MAX_TAKEN: usize = 4096;
-/// Keys whose values are brought back concurrently.
+/// Keys whose values are restored to the index concurrently.
 const KEYS_AT_ONCE: usize = 64;
-/// Values brought back in one batch, while readers and the writer wait.
+/// Values restored to the index per batch. A batch blocks readers and the writer.
 const RESTORES_PER_BATCH: usize = 1024;
 
-/// A remote value and its bytes; none if Kiwi has something else there.
+/// A remote value and its bytes, or `None` if Kiwi has no value that matches the pointer.
 pub(super) type Found = (RemoteValue, Option<Bytes>);
 
 /// Why values could not be fetched.
@@ -197,7 +197,7 @@ impl FetchLoop {
     }
 
     async fn run_round(self: Arc<Self>, requests: Vec<FetchRequest>) {
-        // Readers of a hot key are missing the same values, so duplicates go before the sort.
+        // Readers of a hot key miss the same values, so deduplicate before sorting.
         let different: HashSet<&RemoteValue> = requests.iter().flat_map(|request| &request.needs).collect();
         let mut all: Vec<RemoteValue> = different.into_iter().cloned().collect();
         all.sort_by_cached_key(|(id, _)| sort_key(id));
@@ -260,7 +260,8 @@ impl FetchLoop {
         Ok(found)
     }
 
-    /// What Kiwi has of these lists, which must be locked. Where a flush may have moved the head, the length tells.
+    /// The placements of these lists, which must be locked. If a pending operation may have moved a head, `LLEN`
+    /// resolves it.
     async fn placements(&self, lists: &[&[u8]]) -> Result<HashMap<Vec<u8>, Placement>, FetchError> {
         let store = self.index.store();
         let (mut placements, mut asking) = (HashMap::new(), JoinSet::new());
@@ -334,7 +335,7 @@ impl FetchLoop {
     }
 }
 
-/// The request for a group of values that share one.
+/// Builds the single request that fetches a group of values.
 fn query(group: Vec<(u64, RemoteValue)>) -> Option<Query> {
     let (first, (id, _)) = group.first()?;
     let (last, (_, last_stub)) = group.last()?;

@@ -27,7 +27,7 @@ impl ListLocks {
         guards
     }
 
-    /// Keeps fetches away from a list.
+    /// Locks a list against fetches.
     pub(super) async fn write(&self, key: &[u8]) -> RwLockWriteGuard<'_, ()> {
         self.0[stripe(key)].write().await
     }

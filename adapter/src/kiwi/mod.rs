@@ -1,17 +1,17 @@
 //! An [`Adapter`](crate::Adapter) on an unchanged Kiwi.
 //!
-//! Kiwi answers in some 11 ms, has no transactions, and answers some questions wrongly (see `docs/kiwi.md`). So it is
+//! Kiwi takes about 11 ms per request, has no transactions, and gets some replies wrong (see `docs/kiwi.md`). So it is
 //! used for what it is good at, storing values. A RocksDB of our own beside it, the *index*, decides everything else:
 //! the names, types, lengths, deadlines and order of all data, and the log position. Values are applied to the index
-//! first, flushed to Kiwi behind that, and then replaced in the index by *value pointers*. A pointer holds the length
-//! and the hash of its value, so nothing else is ever taken for it. See [`offload`](crate::embedded::offload) for the
+//! first, flushed to Kiwi asynchronously, and then replaced in the index by *value pointers*. A pointer holds the length
+//! and the hash of its value, so a stale or wrong value is detected. See [`offload`](crate::embedded::offload) for the
 //! index's half of this.
 //!
-//! | module | what it says |
+//! | module | contents |
 //! |---|---|
 //! | [`adapter`] | the adapter: applying and reading over the index, fetching missing values |
 //! | [`read_context`], [`value_cache`] | the remote values available to a command, and the cache behind them |
-//! | [`fetcher`], [`read_ahead`] | fetching values, many readers together, and before they are asked for |
+//! | [`fetcher`], [`read_ahead`] | batched fetching and read-ahead |
 //! | [`prefetch`] | large keys that are fetched before a command moves or copies them |
 //! | [`list_locks`] | keeping fetches away from lists that a flush shifts |
 //! | [`write_behind`] | the write-behind worker: flushing changes to Kiwi in batches |

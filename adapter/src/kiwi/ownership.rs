@@ -14,10 +14,10 @@ use super::instances::instance_of;
 use crate::RESERVED;
 use crate::embedded::offload::worker_state::WorkerState;
 
-/// The markers that are always there. Each instance that holds none of them gets another.
+/// The number of fixed markers. An instance that holds none of them gets an extra one.
 const MARKERS: usize = 16;
 
-/// What the markers say.
+/// The state of a Kiwi, according to its markers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ownership {
     /// Kiwi is empty.
@@ -26,7 +26,7 @@ pub(super) enum Ownership {
     Ours,
     /// Data is missing.
     Behind(String),
-    /// The markers are this node's, of a flush that it does not know of.
+    /// The markers are this node's, but name a later flush than the index has recorded.
     Ahead(String),
     /// The data is another node's.
     Foreign(String),
@@ -34,7 +34,7 @@ pub(super) enum Ownership {
     Unmarked(String),
     /// There is data that this node has adopted and not yet taken over.
     Adopted(String),
-    /// The same, and taking it over has set markers already.
+    /// This node has adopted the data, and an unfinished takeover has already set the markers.
     HalfAdopted,
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn set_adopted(client: &Client, state: &WorkerState) -> Result<
     client.call(Request::new(&[b"SET", &adopted_key(), adopter_marker(state).as_bytes()])).await.map(drop)
 }
 
-/// Removes that marker.
+/// Removes the adoption marker.
 pub(super) async fn clear_adopted(client: &Client) -> Result<(), RequestError> {
     client.call(Request::new(&[b"DEL", &adopted_key()])).await.map(drop)
 }
@@ -90,8 +90,8 @@ pub(super) async fn advance(client: &Client, state: &WorkerState) -> Result<bool
     Ok(old.is_some_and(|old| old == before || old == value))
 }
 
-/// Marks an empty Kiwi as this node's before anything else is written to it, though it is to be emptied and refilled:
-/// whatever is left there by a crash would be data without an owner. The markers are older than any flush.
+/// Marks an empty Kiwi as this node's before any other write, even though a refill is pending. Otherwise a crash could
+/// leave data without an owner. The markers get sequence 0, which precedes every flush.
 pub(super) async fn claim(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
     set(client, &WorkerState { sequence: 0, ..state.clone() }).await
 }
@@ -176,7 +176,7 @@ async fn unmarked(client: &Client, is_adopted: bool) -> Result<Ownership, Reques
     Ok(if is_adopted { Ownership::Adopted(reason) } else { Ownership::Unmarked(reason) })
 }
 
-/// Whether Kiwi holds no key at all. `RANDOMKEY` cannot tell: it answers nil for an instance that fails to read.
+/// Whether Kiwi holds no key at all. `RANDOMKEY` cannot tell: it returns nil for an instance that fails to read.
 async fn is_empty(client: &Client) -> Result<bool, RequestError> {
     let mut cursor = b"0".to_vec();
     // Small at first, so that the reply stays small. It grows while Kiwi finds only expired keys.

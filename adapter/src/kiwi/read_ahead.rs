@@ -21,15 +21,15 @@ const MAX_WINDOW: u64 = 16 * 1024;
 const MAX_BYTES: u64 = 16 << 20;
 /// Rounds of reading ahead in one hash. Its fields are read in any order, so more would be wasted on a large one.
 const HASH_ROUNDS: u32 = 6;
-/// Longer arguments are not taken for keys.
+/// Longer arguments are assumed not to be keys.
 const MAX_KEY: usize = 1024;
 
 /// What has been read ahead for one command or run, by the version of the content.
 #[derive(Default)]
 pub(super) struct ReadAhead {
-    /// The places covered last, and the size of that window.
+    /// For each list, the positions last covered and the window size.
     lists: HashMap<u64, (Range<u64>, u64)>,
-    /// The rounds with a miss, and the last place covered.
+    /// For each hash, the number of rounds with a miss and the last row key covered.
     hashes: HashMap<u64, (u32, Option<Vec<u8>>)>,
 }
 
@@ -73,7 +73,7 @@ impl ReadAhead {
         Ok(ahead)
     }
 
-    /// The places before and after the missed ones. The window grows while a list is read in one direction.
+    /// The positions before and after the missed ones. The window grows while a list is read in one direction.
     fn list_windows(&mut self, version: u64, missed: Range<u64>, most: u64) -> [Range<u64>; 2] {
         let (before, after) = match self.lists.get(&version) {
             Some((last, window)) if missed.start >= last.end && missed.start - last.end < *window => {

@@ -19,7 +19,7 @@ const MAX_BYTES: u64 = 32 << 20;
 /// Scan steps spent looking for further missing values.
 const MAX_STEPS: usize = 64 * 1024;
 
-/// What a command, or a run of batches, reads remote values from across its attempts.
+/// The source of remote values for a command or run, kept across its attempts.
 pub(super) struct ReadContext<'c> {
     cache: &'c ValueCache,
     fetched: HashMap<ValueId, (ValuePointer, Bytes)>,
@@ -60,7 +60,7 @@ impl<'c> ReadContext<'c> {
         self.contents.take()
     }
 
-    /// Starts at the highest limit: a run of many commands is missing much at once.
+    /// Starts at the highest limit, because a run of many commands can miss many values at once.
     pub(super) fn expect_many(&mut self) {
         self.max_needs = MAX_NEEDS;
     }

@@ -30,12 +30,12 @@ impl SnapshotGate {
     }
 }
 
-/// How far a scan has come. Dropping it ends the scan.
+/// The position of a scan. Dropping this unregisters the scan.
 pub(super) struct ScanProgress(Arc<AtomicU64>);
 
 impl ScanProgress {
-    /// The scan has reached this name. Those of other ids than 0 are all at the last point, behind which nothing is
-    /// open before the scan ends.
+    /// Records that the scan has reached this name. Names under ids other than 0 all share the maximum point, so they
+    /// stay gated until the scan finishes.
     pub(super) fn advance_to(&self, name: &[u8]) {
         self.0.store(place_point(name).0, Ordering::Release);
     }

@@ -73,7 +73,7 @@ impl MemoryAdapter {
         applied
     }
 
-    // No code that holds the lock panics half way through a change, so a poisoned lock guards whole data.
+    // No code that holds the lock panics half way through a change, so a poisoned lock guards consistent data.
     fn state(&self) -> RwLockReadGuard<'_, State> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -99,7 +99,7 @@ impl Adapter for MemoryAdapter {
         state.keyspace.gathered = self.listeners.begin();
         let replies = run.batches.iter().map(|batch| state.apply(batch)).collect::<Result<_, _>>()?;
         state.position = run.position;
-        // What a write meets and hides is nobody's to wait for.
+        // Only reads report expired keys. Discard those that the writes encountered.
         state.keyspace.take_hidden();
         let mut gathered = std::mem::take(&mut state.keyspace.gathered);
         self.listeners.tell_effects(&mut gathered, state.position.index);
@@ -123,7 +123,7 @@ impl Adapter for MemoryAdapter {
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
         let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-        // The lock is held while the view lives, or a write beside it would copy the whole content.
+        // Hold the lock while the view lives. Otherwise a concurrent write would copy the whole content.
         let state = self.state();
         let view = state.keyspace.at(now_ms.max(state.keyspace.now_ms()));
         view.select(database);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::keyspace::{Kind, Meta, Order, Point};
 
-/// A key, field or member at its place in hash order.
+/// A key, field or member, sorted in hash order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot {
     pub(super) point: Point,
@@ -20,7 +20,7 @@ impl Slot {
         Self { point: Point::of(bytes), bytes: Bytes::copy_from_slice(bytes) }
     }
 
-    /// The least slot at or behind a point.
+    /// The smallest slot at or after a point.
     pub(super) fn first_at(point: Point) -> Self {
         Self { point, bytes: Bytes::new() }
     }
@@ -60,7 +60,7 @@ pub(super) struct SortedSet {
     pub(super) ranking: BTreeSet<Ranked>,
 }
 
-/// A hash: its fields, and those that have deadlines in the order of these.
+/// The fields of a hash, and an index of their deadlines.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Hash {
     fields: BTreeMap<Slot, Field>,
@@ -81,22 +81,22 @@ impl Field {
 }
 
 impl Hash {
-    /// A field, due or not.
+    /// A field, even if expired.
     pub(super) fn stored(&self, field: &[u8]) -> Option<&Field> {
         self.fields.get(&Slot::of(field))
     }
 
-    /// A field that is not due.
+    /// A field that has not expired.
     pub(super) fn get(&self, field: &[u8], now_ms: u64) -> Option<&Field> {
         self.stored(field).filter(|field| !field.is_due(now_ms))
     }
 
-    /// The fields from a point on that are not due.
+    /// The unexpired fields, starting at a point.
     pub(super) fn from(&self, point: Point, now_ms: u64) -> impl Iterator<Item = (&Slot, &Field)> {
         self.fields.range(Slot::first_at(point)..).filter(move |(_, field)| !field.is_due(now_ms))
     }
 
-    /// The fields that are due, the first first.
+    /// The expired fields, in deadline order.
     pub(super) fn due(&self, now_ms: u64) -> impl Iterator<Item = &Bytes> {
         self.deadlines.iter().take_while(move |(deadline, _)| *deadline <= now_ms).map(|(_, field)| field)
     }
@@ -123,7 +123,7 @@ impl Hash {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Whether there are fields, and all are due.
+    /// Whether the hash is non-empty and all its fields have expired.
     fn is_due(&self, now_ms: u64) -> bool {
         let last = self.deadlines.last().filter(|_| self.deadlines.len() == self.fields.len());
         last.is_some_and(|(deadline, _)| *deadline <= now_ms)
@@ -193,7 +193,7 @@ pub(super) struct Sequence {
 }
 
 impl Sequence {
-    /// An element was written.
+    /// Updates the order and the names after an element is written.
     pub(super) fn put(&mut self, kind: Kind, name: &[u8], value: &[u8]) {
         let is_new = !self.names.iter().any(|known| known == name);
         self.order = self.order.after(kind, self.names.len() as u64 + u64::from(is_new), name, value);
@@ -216,7 +216,7 @@ pub(super) struct StoredValue {
     pub(super) value: Value,
     pub(super) deadline: Option<u64>,
     pub(super) revision: u64,
-    /// The first deadline of a field, as the index has it.
+    /// The earliest field deadline, as currently indexed.
     pub(super) indexed: Option<u64>,
     pub(super) sequence: Sequence,
 }
@@ -248,7 +248,8 @@ impl StoredValue {
     }
 }
 
-/// All keys. The indexes hold exactly the deadlines that the entries hold, and the first of each hash's fields.
+/// The keys of one database. `deadlines` indexes every key deadline, and `fields` the earliest field deadline of each
+/// hash.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     keys: BTreeMap<Slot, StoredValue>,
@@ -261,8 +262,8 @@ impl Content {
         self.keys.get(&Slot::of(key))
     }
 
-    /// The value of a key, to be changed in place; its deadline changes by [`Content::set_deadline`] only. After a change
-    /// of a hash: [`Content::index_fields`].
+    /// Mutable access to a key's value. Use [`Content::set_deadline`] for its deadline, and call
+    /// [`Content::index_fields`] after changing a hash.
     pub(super) fn value_mut(&mut self, key: &[u8]) -> Option<&mut Value> {
         self.keys.get_mut(&Slot::of(key)).map(|entry| &mut entry.value)
     }
@@ -284,7 +285,7 @@ impl Content {
         self.index_fields(key);
     }
 
-    /// The fields of a hash have changed.
+    /// Reindexes a hash's earliest field deadline.
     pub(super) fn index_fields(&mut self, key: &[u8]) {
         let slot = Slot::of(key);
         let Some(entry) = self.keys.get_mut(&slot) else { return };
@@ -338,7 +339,7 @@ impl Content {
         self.keys.range(Slot::first_at(point)..)
     }
 
-    /// The keys due at a time, or of which a field is, earliest first.
+    /// The keys that have expired or have an expired field, earliest first.
     pub(super) fn due(&self, now_ms: u64) -> impl Iterator<Item = &Bytes> {
         let is_due = |(deadline, _): &&(u64, Bytes)| *deadline <= now_ms;
         let (keys, fields) =

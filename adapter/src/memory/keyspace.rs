@@ -23,20 +23,20 @@ use crate::reserved::ADOPTION;
 pub struct MemoryKeyspace {
     pub(super) now_ms: u64,
     pub(super) hold: Hold,
-    /// What changes give their keys.
+    /// The revision assigned to changed keys.
     pub(super) revision: u64,
     /// The order in which new hashes and sets start.
     pub(super) order: Order,
     /// The cluster version of the entry that is being applied.
     pub(super) cluster_version: Option<u16>,
-    /// The databases that something was ever written to.
+    /// The databases, each created by its first write.
     pub(super) databases: BTreeMap<u8, Arc<Content>>,
-    /// The same at the mark, if there is one.
+    /// The databases at the savepoint, if one is set.
     pub(super) marked: Option<BTreeMap<u8, Arc<Content>>>,
-    /// What was done that others wait to hear of.
+    /// The events to deliver to listeners.
     pub(super) gathered: Gathered,
     selected: AtomicU8,
-    /// Keys that reads have met and hidden.
+    /// Expired keys that reads have encountered.
     hidden: Mutex<BTreeSet<DatabaseKey>>,
 }
 
@@ -49,12 +49,12 @@ impl Clone for MemoryKeyspace {
 }
 
 impl MemoryKeyspace {
-    /// An empty keyspace whose clock stands at `now_ms`, Unix milliseconds.
+    /// Creates an empty keyspace with its clock at `now_ms`, in Unix milliseconds.
     pub fn new(now_ms: u64) -> Self {
         Self { now_ms, ..Self::default() }
     }
 
-    /// Moves the clock, to Unix milliseconds. Keys that become due are hidden at once and stay until reaped.
+    /// Sets the clock, in Unix milliseconds. Keys that expire are hidden at once, but stay stored until reaped.
     pub fn set_now(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
     }
@@ -70,7 +70,7 @@ impl MemoryKeyspace {
         }
     }
 
-    /// The keys that reads have met since the last call and hidden because they were due.
+    /// Takes the expired keys that reads have encountered since the last call.
     pub fn take_hidden(&self) -> Vec<DatabaseKey> {
         let mut hidden = self.hidden.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::take(&mut *hidden).into_iter().collect()
@@ -326,9 +326,9 @@ impl Keyspace for MemoryKeyspace {
     }
 }
 
-/// Visits until told to stop.
+/// Visits items until the visitor breaks.
 fn each<T>(mut items: impl Iterator<Item = T>, visit: impl FnMut(T) -> Flow) {
-    // Who breaks off has what he wanted: it is no result of its own.
+    // An early stop is not an error.
     let _ = items.try_for_each(visit);
 }
 

@@ -15,7 +15,7 @@ use crate::position::{Applied, Position};
 use crate::snapshot::Origin;
 
 #[test]
-fn reads_in_an_entry_see_what_is_written_before_them_and_together_have_a_bound() {
+fn reads_in_an_entry_see_earlier_writes_and_share_a_size_limit() {
     let adapter = MemoryAdapter::new();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let mut commands = CommandBuffer::default();
@@ -34,7 +34,7 @@ fn reads_in_an_entry_see_what_is_written_before_them_and_together_have_a_bound()
 }
 
 #[test]
-fn a_due_key_is_missing_for_every_primitive_but_counts_until_it_is_reaped() {
+fn an_expired_key_is_hidden_but_counted_until_it_is_reaped() {
     let mut keyspace = MemoryKeyspace::new(100);
     keyspace.string_put(b"k", b"old", Some(200)).unwrap();
     assert!(!keyspace.reap(b"k").unwrap());
@@ -51,7 +51,7 @@ fn a_due_key_is_missing_for_every_primitive_but_counts_until_it_is_reaped() {
 }
 
 #[test]
-fn a_key_written_in_the_place_of_a_due_one_starts_from_nothing() {
+fn a_write_to_an_expired_key_starts_from_an_empty_value() {
     let mut keyspace = MemoryKeyspace::new(100);
     keyspace.string_put(b"k", b"old value", Some(200)).unwrap();
     keyspace.set_now(300);
@@ -143,7 +143,7 @@ fn sorted_sets_are_walked_from_scores_and_elements_in_both_directions() {
 }
 
 #[test]
-fn lists_take_every_change_at_every_place() {
+fn list_primitives_work_at_both_ends_and_in_the_middle() {
     let mut keyspace = MemoryKeyspace::new(0);
     for element in ["b", "c", "d"] {
         keyspace.list_push(b"l", End::Tail, element.as_bytes()).unwrap();
@@ -191,7 +191,7 @@ fn run(index: u64, now_ms: u64, commands: &[&[&[u8]]]) -> Run {
 }
 
 #[tokio::test]
-async fn the_time_and_the_position_of_what_is_applied_never_go_backwards_and_travel_in_a_snapshot() {
+async fn the_applied_time_and_position_are_monotonic_and_survive_a_snapshot() {
     let source = MemoryAdapter::new();
     source.apply(run(1, 500, &[&[b"NO-SUCH-COMMAND"]])).await.unwrap();
     let replies = source.apply(run(2, 400, &[&[b"NO-SUCH-COMMAND"], &[b"OTHER"]])).await.unwrap();

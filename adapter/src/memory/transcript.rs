@@ -8,7 +8,7 @@ use super::MemoryKeyspace;
 use crate::Reply;
 use crate::command;
 
-/// Runs every line on one keyspace and compares the replies, all of them before it fails.
+/// Runs every line on one keyspace, then reports all mismatched replies together.
 pub(crate) fn replay(transcript: &str) {
     let mut keyspace = MemoryKeyspace::new(1_000_000);
     let (mut lines, mut differences) = (0, String::new());

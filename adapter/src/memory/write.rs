@@ -33,7 +33,7 @@ impl MemoryKeyspace {
         self.content_mut().value_mut(key)
     }
 
-    /// The value of a key, made empty if it is missing or due.
+    /// The value of a key, created empty if the key is missing or expired.
     fn created(&mut self, key: &[u8], kind: Kind) -> Option<&mut Value> {
         if self.existing(key).is_none() {
             self.tell_of(key, true);
@@ -47,7 +47,7 @@ impl MemoryKeyspace {
         self.existing(key)
     }
 
-    /// Tells those who listen that a key of the selected database is about to be written or removed.
+    /// Records for the listeners that a key of the selected database is about to be written or removed.
     fn tell_of(&mut self, key: &[u8], is_there: bool) {
         self.tell_of_in(self.selected(), key, is_there);
     }
@@ -62,16 +62,16 @@ impl MemoryKeyspace {
         self.gathered.written(database, key, before, is_there);
     }
 
-    /// The key has changed.
+    /// Records a change of the key and updates its revision.
     fn touch(&mut self, key: &[u8]) {
         self.tell_of(key, true);
         let revision = self.revision;
         self.content_mut().set_revision(key, revision);
     }
 
-    /// Changes a hash that exists; `is_left`: there are fields in it afterwards.
+    /// Changes an existing hash. `is_left` is false if the change removes its last field.
     fn change_hash(&mut self, key: &[u8], is_left: bool, change: impl FnOnce(&mut Hash)) {
-        // Before the change: afterwards all fields may be due.
+        // Record the event first: after the change, only expired fields may remain.
         self.tell_of(key, is_left);
         let revision = self.revision;
         let content = self.content_mut();
@@ -86,7 +86,7 @@ impl MemoryKeyspace {
         }
     }
 
-    /// Sets a field, whose deadline is made of what was there. Answers whether it is new.
+    /// Sets a field, deriving its deadline from the old field. Returns whether the field is new.
     fn put_field(
         &mut self,
         key: &[u8],
@@ -107,7 +107,7 @@ impl MemoryKeyspace {
         Ok(is_new)
     }
 
-    /// The collection has changed, or lost its last element.
+    /// Records a change of a collection, and deletes the key if it is now empty.
     fn touch_or_drop(&mut self, key: &[u8]) {
         if self.stored(key).is_some_and(|entry| entry.value.len() == 0) {
             self.tell_of(key, false);

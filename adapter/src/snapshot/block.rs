@@ -1,4 +1,4 @@
-//! Blocks: the stream of records cut into pieces of bounded size, each packed and checked by itself.
+//! Splits the record stream into bounded blocks, each compressed and checksummed separately.
 
 use std::io::{ErrorKind, Read, Write};
 
@@ -7,13 +7,13 @@ use zstd::bulk::{Compressor, Decompressor};
 use super::malformed;
 use crate::error::StorageError;
 
-/// The most that a block holds before it is packed, bytes.
+/// The maximum uncompressed size of a block, in bytes.
 const BLOCK: usize = 1 << 20;
-/// The most that a packed block takes, bytes: zstd adds less than a 256th and a few bytes to what it cannot pack.
+/// The maximum compressed size of a block. zstd expands incompressible data by less than 1/256 plus a few bytes.
 const MAX_PACKED: usize = BLOCK + BLOCK / 128;
-/// Bytes in front of a packed block.
+/// The size of a block's header in bytes.
 const FRAME: usize = 12;
-/// Fast, and still a third of typical data.
+/// The zstd level. It is fast, and still compresses typical data to a third.
 const LEVEL: i32 = 1;
 
 fn crc(sequence: u64, lengths: &[u8], packed: &[u8]) -> u32 {
@@ -49,7 +49,7 @@ impl<W: Write> BlockWriter<W> {
         Ok(())
     }
 
-    /// Writes what is left and the end mark.
+    /// Writes the last block and the end marker.
     pub(super) fn finish(mut self) -> Result<W, StorageError> {
         if !self.raw.is_empty() {
             self.write_block()?;
@@ -109,13 +109,13 @@ impl<R: Read> BlockReader<R> {
         })
     }
 
-    /// The bytes of all blocks that were read, unpacked.
+    /// The uncompressed size of the blocks read so far.
     pub(super) fn raw_bytes(&self) -> u64 {
         self.raw_bytes
     }
 
-    /// Replaces the content of `into` by the next `length` bytes. Memory grows with what arrives, not with what
-    /// a length promises.
+    /// Replaces the content of `into` with the next `length` bytes. It allocates as data arrives, because `length` is
+    /// untrusted.
     pub(super) fn take(&mut self, length: usize, into: &mut Vec<u8>) -> Result<(), StorageError> {
         into.clear();
         while into.len() < length {
@@ -148,7 +148,7 @@ impl<R: Read> BlockReader<R> {
         }
     }
 
-    /// At least one byte, at most `most`.
+    /// Reads between 1 and `most` bytes.
     fn piece(&mut self, most: usize) -> Result<&[u8], StorageError> {
         if self.at == self.raw.len() && !self.read_block()? {
             return Err(malformed("ends before its trailer"));
@@ -191,7 +191,7 @@ impl<R: Read> BlockReader<R> {
     }
 }
 
-/// Fills `buffer`, or says that the stream is cut short.
+/// Fills `buffer`, reporting end of input as a truncated snapshot.
 pub(super) fn read_exact(input: &mut impl Read, buffer: &mut [u8]) -> Result<(), StorageError> {
     input.read_exact(buffer).map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof => malformed("truncated"),

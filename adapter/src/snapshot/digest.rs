@@ -1,9 +1,9 @@
-//! The digest of content, made incrementally.
+//! Computes the content digest incrementally.
 //!
-//! The digest is the wrapping sum over all keys of XXH3-128 of the key's canonical form, so it does not depend on
-//! the order of keys. That of a key of another database than 0 begins with a byte that no type has, and the database.
-//! Likewise fields, members and the records of streams enter by the sum of their hashes; elements and string bytes in order,
-//! and so do the fields and members of a collection that has an order of its own.
+//! The digest is the wrapping sum of the XXH3-128 of each key's canonical encoding, so it does not depend on key order.
+//! Outside database 0, the encoding starts with a reserved tag and the database number. The hashes of fields, members
+//! and stream records are summed likewise. List elements and string bytes are hashed in order, as are the fields and
+//! members of a collection that keeps its own order.
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
@@ -14,7 +14,7 @@ use crate::keyspace::Order;
 /// What an item weighs in addition to its bytes.
 const ITEM_WEIGHT: u64 = 64;
 
-/// Makes a [`Digest`] of what it is given. Its calls never fail.
+/// A sink that computes a [`Digest`]. Its methods never fail.
 #[derive(Default)]
 pub struct DigestBuilder {
     database: u8,
@@ -27,7 +27,7 @@ pub struct DigestBuilder {
 }
 
 impl DigestBuilder {
-    /// The digest of all keys that have ended.
+    /// The digest of all completed keys.
     pub fn digest(&self) -> Digest {
         Digest(self.total)
     }
@@ -64,7 +64,7 @@ impl ContentSink for DigestBuilder {
         self.key.update(&deadline.unwrap_or_default().to_le_bytes());
         self.key.update(&(key.len() as u64).to_le_bytes());
         self.key.update(key);
-        // What has none has the hash that it had before there were revisions.
+        // Revision 0 is omitted, so that digests in snapshots without revisions stay valid.
         if revision > 0 {
             self.key.update(&revision.to_le_bytes());
         }
@@ -98,7 +98,7 @@ impl ContentSink for DigestBuilder {
     }
 
     fn scored(&mut self, member: &[u8], score: f64) -> Result<(), StorageError> {
-        // Adding zero makes the two zeros one.
+        // Adding zero turns -0.0 into 0.0.
         self.unordered_item(pair(xxh3_128(member), (score + 0.0).to_bits().into()), member.len());
         Ok(())
     }

@@ -1,25 +1,28 @@
 //! The engine-neutral snapshot stream, which is also the backup file, and the content digest.
 //!
 //! ```text
-//! stream  := magic "KIWISNAP" | version u16 | length u32 | header | crc u32      (crc: of all before it)
+//! stream  := magic "KIWISNAP" | version u16 | length u32 | header | crc u32      (crc: of all preceding bytes)
 //! header  := index u64 | now_ms u64 | length u32 | mark | length u32 | cluster id
-//! blocks  := (raw length u32 | packed length u32 | crc u32 | packed)*, then one with both lengths 0, then the end
-//! records := (key | 0xfe database u8)* | 0xff | keys u64 | items u64 | digest u128   (cut anywhere into blocks)
-//! key     := type u8 | 0 or 1 u8 | deadline u64 | revision u64 | length u32 | key | items   (1: without the revision)
+//! blocks  := (raw length u32 | zstd length u32 | crc u32 | zstd data)*, then one with both lengths 0, then EOF
+//! records := (key | 0xfe database u8)* | 0xff | keys u64 | items u64 | digest u128   (split anywhere into blocks)
+//! key     := type u8 | has deadline u8 | deadline u64 | revision u64 | length u32 | key | items
+//!            (version 1 has no revision)
 //! items   := string: (length u32 | bytes)*, then the length 0
 //!            others: (1 u8 | item)*, then 0 u8; hash: also 2 u8 | field, value, deadline u64
 //!            a hash or a set with an order of its own begins with 3 u8 | order u8   (from version 3 on)
 //! item    := list: element   set: member   sorted set: member, score u64 (IEEE 754 bits)   hash: field, value
-//!            stream, JSON: name, record   (each byte string with its length u32 in front)
+//!            stream, JSON: name, record   (each byte string is prefixed with its length u32)
 //! ```
-//! All numbers are little-endian; CRCs are CRC-32C (Castagnoli). A block holds at most 1 MiB, packed with zstd; its CRC
-//! covers its number in the sequence, both lengths and the packed bytes, so blocks cannot be lost or change places
-//! unseen. Keys come in any order, each once in its database: that which was named last, 0 if none was. Only
-//! clusters from version 3 on have others, and only those from version 4 on have streams, and fields with deadlines:
-//! programs from before refuse their positions, so the number in front stays.
 //!
-//! [`SnapshotWriter`] and [`SnapshotReader`] hold one block, and the reader one item besides: a string passes in
-//! pieces, a collection item by item. [`walk`], [`load_into`] and [`digest_keyspace`] connect them with any
+//! All numbers are little-endian, and CRCs are CRC-32C (Castagnoli). A block holds at most 1 MiB before compression.
+//! Its CRC covers its sequence number, both lengths and the compressed bytes, so lost or reordered blocks are detected.
+//!
+//! Keys come in any order, once per database. A key belongs to the most recently selected database, initially 0. Other
+//! databases require cluster version 3, and streams and field deadlines require cluster version 4. They need no new
+//! format version, because older releases already reject the position in such a snapshot's header.
+//!
+//! [`SnapshotWriter`] and [`SnapshotReader`] buffer one block, and the reader also one item: strings are streamed in
+//! chunks, and collections item by item. [`walk`], [`load_into`] and [`digest_keyspace`] connect them to any
 //! [`Keyspace`](crate::Keyspace).
 
 mod block;
@@ -48,18 +51,18 @@ use crate::error::StorageError;
 use crate::keyspace::{Kind, MAX_STRING, Order};
 use crate::position::Applied;
 
-/// What a stream says of itself before its data.
+/// The header of a snapshot stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Header {
-    /// The version of the stream's form.
+    /// The format version.
     pub version: Version,
-    /// The id of the cluster that the data comes from; opaque here, empty if it comes from none.
+    /// The opaque id of the source cluster, or empty if there is none.
     pub cluster_id: Bytes,
     /// The position and the time of the data.
     pub applied: Applied,
 }
 
-/// A version of the form above.
+/// A version of the snapshot format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
     /// Keys have no revision.
@@ -72,7 +75,7 @@ pub enum Version {
 }
 
 impl Version {
-    /// The newest, which can hold whatever there is.
+    /// The newest version, which can represent all content.
     pub const NEWEST: Self = Self::WithOrder;
 
     fn of(number: u16) -> Option<Self> {
@@ -82,28 +85,28 @@ impl Version {
     }
 }
 
-/// What whoever has a stream written knows of it, beside its data.
+/// The header fields that the caller supplies when it writes a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
-    /// The version of the stream's form: the first where no key has a revision.
+    /// The format version. `First` is valid only if no key has a revision.
     pub version: Version,
-    /// The id of the cluster that the data comes from; opaque here, empty if it comes from none.
+    /// The opaque id of the source cluster, or empty if there is none.
     pub cluster_id: Bytes,
 }
 
 impl Origin {
-    /// Of no cluster, in the newest form.
+    /// The newest format, without a cluster id.
     pub fn anywhere() -> Self {
         Self { version: Version::NEWEST, cluster_id: Bytes::new() }
     }
 
-    /// The header of a stream of what is applied.
+    /// The header for a snapshot taken at `applied`.
     pub fn header(self, applied: Applied) -> Header {
         Header { version: self.version, cluster_id: self.cluster_id, applied }
     }
 }
 
-/// What a stream says of its data at its end.
+/// The totals and digest at the end of a snapshot stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Trailer {
     /// The number of keys.
@@ -114,33 +117,33 @@ pub struct Trailer {
     pub digest: Digest,
 }
 
-/// What is said of a key before its content.
+/// The metadata that precedes a key's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyHead {
     /// The type of its value.
     pub kind: Kind,
     /// When it expires, Unix milliseconds.
     pub deadline: Option<u64>,
-    /// The entry of the log that changed it last; 0 if that was before revisions were kept.
+    /// The index of the log entry that last changed the key, or 0 if the change predates revision tracking.
     pub revision: u64,
 }
 
-/// What takes the content of a keyspace, key by key: a stream, a digest.
+/// A consumer of a keyspace's content, such as a snapshot writer or a digest.
 ///
-/// Keys are of database 0 until `begin_database` names another; databases come in any order, and again.
+/// Keys belong to database 0 until `begin_database` selects another. Databases may come in any order, and repeat.
 ///
-/// Per key: `begin_key`, then the calls that fit its type, then `end_key`. Elements of a list and pieces of a
-/// string come in order; fields and members in any order, each once, unless `keep_order` was called.
+/// For each key, the calls are `begin_key`, those for its type, and `end_key`. List elements and string chunks come in
+/// order. Fields and members come once each, in any order unless `keep_order` was called.
 pub trait ContentSink {
-    /// The keys that follow are of this database.
+    /// Selects the database of the following keys.
     fn begin_database(&mut self, database: u8) -> Result<(), StorageError>;
     /// Starts a key.
     fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError>;
-    /// The hash or set that has just begun has an order other than [`Order::Hash`], and its elements come in it.
+    /// Declares that the current hash or set has an order other than [`Order::Hash`], in which its elements follow.
     fn keep_order(&mut self, _order: Order) -> Result<(), StorageError> {
         Ok(())
     }
-    /// The next piece of a string.
+    /// The next chunk of a string.
     fn string_chunk(&mut self, piece: &[u8]) -> Result<(), StorageError>;
     /// The next element of a list.
     fn element(&mut self, element: &[u8]) -> Result<(), StorageError>;
@@ -161,21 +164,21 @@ pub trait ContentSink {
 const MAGIC: &[u8; 8] = b"KIWISNAP";
 /// Bytes in front of the header: magic, version, length.
 const PREFIX: usize = MAGIC.len() + 2 + 4;
-/// The longest header that is believed, bytes.
+/// The maximum header length in bytes.
 const MAX_HEADER: usize = 1 << 20;
-/// The longest piece of a string in one item, bytes.
+/// The maximum length of a string chunk in bytes.
 const PIECE: usize = 256 << 10;
 /// The longest key, field, member or element, bytes.
 const MAX_ITEM: usize = MAX_STRING as usize;
-/// In front of an item of a collection.
+/// The tag of a collection item.
 const ITEM: u8 = 1;
-/// In front of a field that has a deadline.
+/// The tag of a hash field with a deadline.
 const TIMED_ITEM: u8 = 2;
-/// In front of the order of a collection.
+/// The tag of a collection's order.
 const ORDER: u8 = 3;
-/// Stands where a key's type would: the number of the database follows that the next keys are of.
+/// A reserved type code, followed by the database number of subsequent keys.
 const DATABASE: u8 = 0xfe;
-/// Stands where a key's type would: the trailer follows.
+/// A reserved type code, followed by the trailer.
 const END: u8 = 0xff;
 
 fn malformed(reason: impl Into<String>) -> StorageError {

@@ -13,37 +13,37 @@ use crate::error::StorageError;
 use crate::keyspace::{Kind, Order};
 use crate::position::{Applied, Position};
 
-/// What a stream holds, one after the other. The same calls as those of [`ContentSink`], as values.
+/// An item of a snapshot stream. The variants mirror the methods of [`ContentSink`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Item<'a> {
-    /// The keys that follow are of this database.
+    /// Selects the database of the following keys.
     Database(u8),
     /// A key starts.
     Key {
-        /// What is said of it.
+        /// The key's metadata.
         head: KeyHead,
         /// The key.
         key: &'a [u8],
     },
     /// The order of the hash or the set that has just started.
     Order(Order),
-    /// The next piece of a string.
+    /// The next chunk of a string.
     Chunk(&'a [u8]),
     /// The next element of a list.
     Element(&'a [u8]),
     /// A member of a set.
     Member(&'a [u8]),
-    /// A member of a sorted set, with its score, which is a number.
+    /// A member of a sorted set and its score, which is never NaN.
     Scored(&'a [u8], f64),
     /// A field of a hash, with its value.
     Field(&'a [u8], &'a [u8]),
     /// A field of a hash, with its value and its deadline.
     TimedField(&'a [u8], &'a [u8], u64),
-    /// A record of a stream, behind its name.
+    /// The name and content of a stream or JSON record.
     Record(&'a [u8], &'a [u8]),
     /// The key ends.
     EndKey,
-    /// The stream ends. Only now is it known to be whole and undamaged.
+    /// The end of the snapshot. Only now is it known to be complete and intact.
     End(Trailer),
 }
 
@@ -54,8 +54,8 @@ struct Open {
     items: u64,
 }
 
-/// Reads a snapshot stream and checks it. Whatever is wrong with the stream is a
-/// [`StorageError::Malformed`]; a failure of the input below it is a [`StorageError::Engine`].
+/// Reads and validates a snapshot stream. Invalid data yields [`StorageError::Malformed`], and a failure of the
+/// underlying reader yields [`StorageError::Engine`].
 pub struct SnapshotReader<R> {
     blocks: BlockReader<R>,
     header: Header,
@@ -83,12 +83,12 @@ impl<R: Read> SnapshotReader<R> {
         })
     }
 
-    /// What the stream says of itself.
+    /// The snapshot's header.
     pub fn header(&self) -> &Header {
         &self.header
     }
 
-    /// How many bytes of records were unpacked so far.
+    /// The number of bytes decompressed so far.
     pub fn raw_bytes(&self) -> u64 {
         self.blocks.raw_bytes()
     }
@@ -174,7 +174,7 @@ impl<R: Read> SnapshotReader<R> {
                 take_bytes(&mut self.blocks, MAX_ITEM, &mut self.second)?;
                 if is_timed {
                     let deadline = u64::from_le_bytes(self.blocks.array()?);
-                    // The clock stands at 0 while content is loaded: it would be gone at once.
+                    // The clock is 0 during a load, so such a field would already be expired.
                     if deadline == 0 {
                         return Err(malformed("a field with an expiry time of 0"));
                     }
@@ -223,7 +223,7 @@ impl<R: Read> SnapshotReader<R> {
     }
 }
 
-/// Reads a byte string with its length in front.
+/// Reads a length-prefixed byte string.
 fn take_bytes(
     blocks: &mut BlockReader<impl Read>,
     most: usize,
@@ -236,7 +236,7 @@ fn take_bytes(
     blocks.take(length, into)
 }
 
-/// Reads what a stream says of itself, and leaves the rest unread.
+/// Reads a snapshot's header and leaves the rest of the input unread.
 pub fn read_header(input: &mut impl Read) -> Result<Header, StorageError> {
     let mut whole = vec![0; PREFIX];
     read_exact(input, &mut whole)?;

@@ -13,7 +13,7 @@ use crate::keyspace::{Flow, Keyspace, Point};
 /// A slice ends once it has this many keys, or this weight. A key is never split.
 const MAX_KEYS: usize = 1 << 15;
 const MAX_WEIGHT: u64 = 16 << 20;
-/// Longer keys are reported by their beginning.
+/// Longer keys are reported truncated.
 const MAX_NAME_BYTES: usize = 100;
 
 /// A position in the order of all keys. The default is the beginning.
@@ -30,7 +30,7 @@ pub struct SliceStart {
 pub struct KeyDigest {
     /// The key's position.
     pub at: SliceStart,
-    /// The key, or its beginning.
+    /// The key, truncated if it is long.
     pub name: Vec<u8>,
     /// The digest.
     pub digest: u64,
@@ -46,7 +46,7 @@ pub struct Slice {
 }
 
 impl Slice {
-    /// Reads the slice that starts at `from`. The keyspace's clock must stand at 0.
+    /// Reads the slice that starts at `from`. The keyspace's clock must be 0.
     pub fn of(keyspace: &dyn Keyspace, from: SliceStart) -> Result<Self, StorageError> {
         check_clock(keyspace)?;
         let (mut slice, mut builder) = (Self::default(), DigestBuilder::default());

@@ -1,4 +1,4 @@
-//! What a stream holds, in numbers, found by reading all of it.
+//! Validates a whole snapshot and collects statistics.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -7,20 +7,20 @@ use super::{Header, Item, SnapshotReader, Trailer};
 use crate::error::StorageError;
 use crate::keyspace::{Kind, MOST_DATABASES};
 
-/// What a whole and undamaged stream holds. Only the trailer counts internal keys, such as users and scripts.
+/// The statistics of a valid snapshot. Only the trailer counts internal keys, such as users and scripts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survey {
-    /// What it says of itself.
+    /// The snapshot's header.
     pub header: Header,
-    /// The number of keys of each type that there is.
+    /// The number of keys of each type that occurs.
     pub keys: BTreeMap<Kind, u64>,
     /// The number of keys of each database that has any.
     pub databases: BTreeMap<u8, u64>,
     /// The number of keys that have a deadline.
     pub deadlines: u64,
-    /// The bytes of its records before they were packed.
+    /// The uncompressed size of the records in bytes.
     pub raw_bytes: u64,
-    /// Its own counts, and the digest.
+    /// The snapshot's own totals and digest.
     pub trailer: Trailer,
 }
 

@@ -1,4 +1,4 @@
-//! What goes into a stream comes out, and nothing damaged does.
+//! Snapshots round-trip, and corrupt ones are rejected.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test stops at the first surprise")]
 
@@ -66,7 +66,7 @@ fn assert_malformed(stream: &[u8], what: &str) {
 }
 
 #[test]
-fn what_is_written_is_read_back_with_its_header_and_digest() {
+fn content_header_and_digest_round_trip() {
     let keyspace = sample();
     let (stream, digest) = dump(&keyspace);
     let (loaded, found, trailer) = load(&stream).unwrap();
@@ -97,7 +97,7 @@ fn a_stream_with_any_bit_flipped_is_malformed() {
 }
 
 #[test]
-fn bytes_behind_the_end_are_malformed() {
+fn trailing_bytes_are_malformed() {
     let (mut stream, _) = dump(&sample());
     stream.push(0);
     assert_malformed(&stream, "a longer stream");
@@ -122,7 +122,7 @@ fn a_block_lost_or_moved_is_malformed() {
 }
 
 #[test]
-fn what_is_malformed_inside_sound_blocks_is_found() {
+fn malformed_records_inside_valid_blocks_are_rejected() {
     let bad: [(&str, &[&[u8]]); 7] = [
         ("an unknown type", &[&[9, 0], &[0; 8], &[0; 4]]),
         ("a deadline without its flag", &[&[1, 0], &[1; 8], &[0; 4]]),
@@ -170,7 +170,7 @@ fn a_writer_refuses_items_that_do_not_fit_the_key() {
 }
 
 #[test]
-fn content_is_refused_where_the_clock_would_hide_a_part_of_it() {
+fn digest_and_load_reject_a_nonzero_clock() {
     let (stream, _) = dump(&sample());
     let mut keyspace = MemoryKeyspace::new(1);
     assert!(digest_keyspace(&keyspace).is_err());
@@ -178,7 +178,7 @@ fn content_is_refused_where_the_clock_would_hide_a_part_of_it() {
 }
 
 #[test]
-fn the_digest_changes_with_everything_that_is_content_and_with_nothing_else() {
+fn the_digest_depends_on_all_content_and_nothing_else() {
     let reference = digest_keyspace(&sample()).unwrap();
     let changes: [fn(&mut MemoryKeyspace); 9] = [
         |keyspace| keyspace.set_deadline(b"set", Some(5)).unwrap(),
@@ -210,7 +210,7 @@ fn the_digest_changes_with_everything_that_is_content_and_with_nothing_else() {
 }
 
 #[test]
-fn a_big_string_passes_in_bounded_pieces() {
+fn a_big_string_is_streamed_in_bounded_chunks() {
     let mut keyspace = MemoryKeyspace::new(0);
     keyspace.string_put(b"big", &b"0123456789".repeat(300_000), None).unwrap();
     let (stream, _) = dump(&keyspace);
@@ -236,7 +236,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_read_without_a_panic(noise in prop::collection::vec(any::<u8>(), 0..2000)) {
-        // Noise behind a sound header, and noise inside a sound block.
+        // Random bytes after a valid header, and inside a valid block.
         let mut stream = Vec::new();
         SnapshotWriter::new(&mut stream, &header()).unwrap();
         prop_assert!(load(&[&stream[..], &noise].concat()).is_err());
@@ -247,14 +247,14 @@ proptest! {
     }
 
     #[test]
-    fn any_content_survives_the_way_through_a_stream(
+    fn arbitrary_content_round_trips(
         strings in prop::collection::btree_map(any::<Vec<u8>>(), (any::<Vec<u8>>(), any::<Option<u64>>()), 0..8),
         lists in prop::collection::vec(prop::collection::vec(any::<Vec<u8>>(), 1..8), 0..4),
         scores in prop::collection::vec((any::<Vec<u8>>(), prop::num::f64::NORMAL), 0..8),
     ) {
         let mut keyspace = MemoryKeyspace::new(0);
         for (key, (value, deadline)) in &strings {
-            // At the time 0 a key with the deadline 0 is due, and cannot be.
+            // A key with deadline 0 would already be expired at time 0.
             keyspace.string_put(key, value, deadline.filter(|deadline| *deadline > 0)).unwrap();
         }
         for (index, list) in lists.iter().enumerate() {

@@ -1,8 +1,8 @@
-//! Between a keyspace and a stream or a digest.
+//! Transfers content between a keyspace and a snapshot stream or digest.
 //!
-//! Keys that are due but not yet removed belong to the content, since only the log removes keys. So all of this
-//! runs on a keyspace whose clock stands at 0, where nothing is due; another clock is refused rather than let data
-//! vanish.
+//! Expired keys that have not been removed yet are part of the content, because only log entries remove keys. So these
+//! functions require the keyspace's clock to be 0, when nothing has expired. Any other clock is an error, since it
+//! would silently drop data.
 
 use std::io::Read;
 use std::ops::ControlFlow;
@@ -13,11 +13,10 @@ use crate::keyspace::{
     Direction, End, Flow, Keyspace, KeyspaceMut, Kind, Meta, Order, STREAM_END, ScoreStart, is_stream_entry,
 };
 
-/// The longest piece in which a string is read, bytes.
+/// Strings are read in chunks of this many bytes.
 const PIECE: u64 = 1 << 20;
 
-/// Gives all content of a keyspace, of all databases, to a sink, by one visit of the keys and one of each key's
-/// content. The keyspace's clock must stand at 0.
+/// Feeds the content of all databases to a sink in a single pass. The keyspace's clock must be 0.
 pub fn walk(keyspace: &dyn Keyspace, sink: &mut dyn ContentSink) -> Result<(), StorageError> {
     check_clock(keyspace)?;
     let selected = keyspace.selected();
@@ -33,7 +32,7 @@ pub fn walk(keyspace: &dyn Keyspace, sink: &mut dyn ContentSink) -> Result<(), S
     failed
 }
 
-/// The digest of all content of a keyspace, whose clock must stand at 0.
+/// The digest of all content of a keyspace, whose clock must be 0.
 pub fn digest_keyspace(keyspace: &dyn Keyspace) -> Result<Digest, StorageError> {
     let mut builder = DigestBuilder::default();
     walk(keyspace, &mut builder)?;
@@ -63,7 +62,7 @@ pub(super) fn walk_key(
     sink.end_key()
 }
 
-/// Answers the number of bytes.
+/// Feeds a string to the sink and returns its length.
 fn walk_string(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -82,7 +81,7 @@ fn walk_string(
     Ok(at)
 }
 
-/// Answers the number of elements.
+/// Feeds a collection to the sink and returns its number of elements.
 fn walk_collection(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -134,7 +133,7 @@ fn walk_collection(
     failed.map(|()| count)
 }
 
-/// Ends a visit at the first failure, and keeps it.
+/// Stops an iteration at the first error and stores it in `failed`.
 pub(super) fn step(failed: &mut Result<(), StorageError>, result: Result<(), StorageError>) -> Flow {
     match result {
         Ok(()) => ControlFlow::Continue(()),
@@ -145,8 +144,8 @@ pub(super) fn step(failed: &mut Result<(), StorageError>, result: Result<(), Sto
     }
 }
 
-/// Puts all content of a stream into an empty keyspace whose clock stands at 0. On an error the keyspace holds a
-/// part of it: load to the side, then switch.
+/// Loads a snapshot into an empty keyspace whose clock is 0. An error leaves partial content, so load into a spare
+/// keyspace and then switch to it.
 pub fn load_into(
     keyspace: &mut dyn KeyspaceMut,
     reader: &mut SnapshotReader<impl Read>,
@@ -179,7 +178,7 @@ struct Load<'a> {
     deadline: Option<u64>,
     /// Bytes of a string, entries of a stream.
     written: u64,
-    /// The last record of a stream.
+    /// The name of the stream's previous record.
     last_name: Vec<u8>,
 }
 

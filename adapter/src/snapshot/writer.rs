@@ -31,7 +31,7 @@ impl<W: Write> SnapshotWriter<W> {
         Ok(Self { version, blocks, digest, keys: 0, items: 0, open: None })
     }
 
-    /// Writes the trailer; answers the writer, flushed, and the digest of the content.
+    /// Writes the trailer. Returns the flushed writer and the content digest.
     pub fn finish(mut self) -> Result<(W, Digest), StorageError> {
         if self.open.is_some() {
             return Err(misuse());
@@ -44,7 +44,7 @@ impl<W: Write> SnapshotWriter<W> {
         Ok((self.blocks.finish()?, digest))
     }
 
-    /// Writes a byte string with its length in front.
+    /// Writes a length-prefixed byte string.
     fn bytes(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         if bytes.len() > MAX_ITEM {
             return Err(StorageError::Corrupt(format!("an item of {} bytes", bytes.len())));
@@ -163,7 +163,7 @@ impl<W: Write> ContentSink for SnapshotWriter<W> {
     }
 }
 
-/// The same stream with another header. What is behind the header is neither read here nor checked.
+/// Replaces the header of a snapshot stream. The rest is passed through without validation.
 pub fn with_header<R: Read>(mut stream: R, header: &Header) -> Result<impl Read + use<R>, StorageError> {
     read_header(&mut stream)?;
     Ok(Cursor::new(encode_header(header)?).chain(stream))

@@ -12,23 +12,24 @@ use crate::embedded::db::schema::{Family, KeyBuf};
 
 /// A scan that steps over no more tombstones than this, beyond the rows it returns, is not counted.
 const TOLERATED: u64 = 8;
-/// Tombstones that scans step over before a range is compacted, at least.
+/// The minimum number of tombstones that scans must skip before a range is compacted.
 const LEAST_WASTE: u64 = 50_000;
-/// About what it takes to step over a tombstone.
+/// The approximate time to skip one tombstone.
 const STEP: Duration = Duration::from_nanos(200);
 /// This many deletes in a family are a burst.
 const BURST: u64 = 16_384;
-/// A burst has ended when fewer deletes than this come between two looks.
+/// A burst has ended when fewer deletes than this occur between two polls.
 const TRICKLE: u64 = 64;
-/// Collections that wait for conversion, at most. Others are requested again by their next command.
+/// The maximum number of collections queued for conversion. A dropped request is repeated by the collection's next
+/// command.
 const MOST_CONVERSIONS: usize = 1024;
 
-/// See the module.
+/// Pending compaction and conversion requests, and the counters that trigger them.
 #[derive(Default)]
 pub(crate) struct Chores {
     /// Tombstones that scans have stepped over since the last compaction.
     waste: AtomicU64,
-    /// The cost of the last compaction that scans requested, in such steps.
+    /// The duration of the last scan-triggered compaction, in units of `STEP`.
     compaction_cost: AtomicU64,
     requests: Mutex<Requests>,
     worker: OnceLock<Thread>,
@@ -45,7 +46,7 @@ struct Requests {
 #[derive(Default)]
 pub(crate) struct Deletes {
     pub(crate) count: u64,
-    /// The count at the last look.
+    /// `count` at the last poll.
     seen: u64,
     /// The least and the greatest key.
     ends: Option<(KeyBuf, KeyBuf)>,
@@ -70,7 +71,7 @@ impl Deletes {
 }
 
 impl Chores {
-    /// Sets the thread that requests wake.
+    /// Registers the thread to unpark when a request arrives.
     pub(crate) fn set_worker(&self, worker: &Thread) {
         self.worker.get_or_init(|| worker.clone()).unpark();
     }
@@ -99,7 +100,8 @@ impl Chores {
         self.requests().compaction = None;
     }
 
-    /// Counts the deletes of a run. No scan steps over those of pages and chunks, or of deadlines.
+    /// Counts the deletes of a run. Pages, chunks and deadlines are left out, because no scan has to skip their
+    /// tombstones.
     pub(crate) fn note_deletes(&self, effects: &AllEffects) {
         for family in [Family::Meta, Family::Fields, Family::Members, Family::Scores, Family::Elements] {
             let mut keys = pairs(&effects[family as usize]).filter(|(_, put)| put.is_none());

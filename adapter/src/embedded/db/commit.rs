@@ -15,7 +15,8 @@ use crate::embedded::error::unless_disk_full;
 use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 use crate::error::StorageError;
 
-/// With more buffered records than this, readers do not wait until they are written, bytes.
+/// From this many buffered bytes on, the buffer is written before the commit lock is taken, so that readers are not
+/// blocked.
 const MUCH: usize = 64 * 1024;
 /// The buffer holds at most this many times the size at which it should be sealed.
 const MAX_FILL: usize = 4;
@@ -24,7 +25,7 @@ const MAX_FILL: usize = 4;
 pub(crate) struct Commit {
     /// Whether all content is removed first.
     pub(crate) is_cleared: bool,
-    /// They precede `effects`.
+    /// Applied before `effects`.
     pub(crate) ranges: Vec<RangeDeletion>,
     pub(crate) effects: AllEffects,
     /// The dirty parts of content, and the keys whose content came from another key.
@@ -41,7 +42,7 @@ impl Store {
         let number = dirty_log.end();
         self.put(&mut batch, Family::DirtyLog, &number.to_be_bytes(), &dirty.encode()?)?;
         self.write(batch)?;
-        // Only now: the next entry reuses the number of one that could not be written.
+        // Advanced only after the write succeeds, so that the number of a failed entry is reused.
         dirty_log.set_end(number + 1);
         dirty_log.queue().add(dirty, number);
         Ok(())
@@ -87,7 +88,7 @@ impl Store {
         }
     }
 
-    /// Replaces records and rows in RocksDB by others that mean the same. None of them may be buffered.
+    /// Replaces records and rows in RocksDB with logically equivalent ones. None of them may be buffered.
     pub(crate) fn rewrite(
         &self,
         _commits: &CommitGuard<'_>,
@@ -119,7 +120,7 @@ impl Store {
         let Commit { is_cleared, ranges, effects, dirty, state } = commit;
         let mut batch = WriteBatch::default();
         if is_cleared {
-            // First, so that every family is known to be occupied or not.
+            // Drain first, so that `delete_all` knows which families hold data.
             self.lock_and_drain()?;
             for family in Family::ALL.into_iter().filter(|family| *family != Family::State) {
                 self.delete_all(&mut batch, family)?;
@@ -143,7 +144,7 @@ impl Store {
             self.replace_records(is_cleared, records, || self.write_tracked(batch, dirty))?;
             self.set_state(state);
         }
-        // Not while readers are kept waiting.
+        // Flush outside the commit lock, which blocks readers.
         if self.tombstones.is_due() { unless_disk_full(self.flush_buffers(false)) } else { Ok(()) }
     }
 
@@ -171,13 +172,14 @@ impl Store {
         };
         let row_fill = {
             let mut layers = self.lock_layers();
-            // Without this run: an adopted result may be larger, and is written in the background like any other.
+            // Measured before adding this run: an adopted speculative result may exceed the limit, but is still written
+            // in the background.
             let fill = layers.active.bytes / self.seal_rows_at;
             Arc::make_mut(&mut layers.active).add(ranges, effects, dirty);
             fill
         };
         self.set_state(state);
-        // Far over the limit: nobody has sealed them.
+        // The buffer is far over its limit and has not been sealed, so write it synchronously.
         if record_fill.max(row_fill) > MAX_FILL {
             unless_disk_full(self.drain_buffer(&commits))
         } else {
@@ -215,14 +217,14 @@ impl Store {
         has_enough_records || self.lock_layers().active.bytes >= self.seal_rows_at
     }
 
-    /// Has what is buffered sealed and then flushed, where a crash would otherwise lose it.
+    /// Requests that the buffer is sealed and then flushed, unless the WAL already makes every run durable.
     pub(crate) fn request_flush(&self) {
         if self.log != Log::EveryRun {
             self.records_mut().request_flush();
         }
     }
 
-    /// Sets the size at which there are.
+    /// Sets the size at which buffered records should be sealed.
     #[cfg(test)]
     pub(crate) fn seal_at(&self, bytes: usize) {
         self.records_mut().set_seal_at(bytes);
@@ -265,7 +267,7 @@ impl Store {
             (batch, self.with_dirty_records(rows.dirty.clone(), records.into_iter()))
         };
         let is_flush_due = sealed.is_flush_due;
-        // Its pages take what is read next, once they are nobody's but theirs.
+        // Release the reference, so that the cache can reuse the pages for later reads.
         drop(sealed);
         self.write_tracked(batch, dirty)?;
         self.update_cache(&rows.effects, true);
@@ -274,7 +276,7 @@ impl Store {
         if self.tombstones.is_due() || is_flush_due {
             self.flush_buffers(false)?;
         }
-        // A page at a time: readers wait for it.
+        // One page per lock acquisition, because the lock blocks readers.
         while self.records_mut().shrink() {}
         Ok(())
     }
@@ -285,7 +287,7 @@ impl Store {
         self.write_sealed()
     }
 
-    /// Writes what is buffered now while readers go on, if it is much: who then writes everything has little left to do.
+    /// Writes a large buffer without blocking readers, so that a subsequent drain under the commit lock is short.
     pub(crate) fn write_ahead(&self) -> Result<(), StorageError> {
         if self.buffered_bytes() < MUCH {
             return Ok(());
@@ -339,7 +341,7 @@ impl Store {
         self.commits.pin()
     }
 
-    /// The same; none if a run is just becoming visible.
+    /// Like `pin_commits`, but returns `None` if a commit is in progress.
     pub(crate) fn try_pin_commits(&self) -> Option<CommitPin<'_>> {
         self.commits.try_pin()
     }

@@ -6,12 +6,12 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockE
 #[derive(Default)]
 pub(crate) struct CommitLock(RwLock<()>);
 
-/// Held by whoever commits. What only the holder may do takes this as proof.
+/// Held during a commit. Functions that require the lock take a reference to this guard.
 pub(crate) struct CommitGuard<'s> {
     _guard: RwLockWriteGuard<'s, ()>,
 }
 
-/// Held by readers: no run becomes visible meanwhile, so several look-ups see one state. Not for long.
+/// Held briefly by a reader. It blocks commits, so several look-ups see one state.
 pub(crate) struct CommitPin<'s> {
     _guard: RwLockReadGuard<'s, ()>,
 }
@@ -22,12 +22,12 @@ impl CommitLock {
         CommitGuard { _guard: self.0.write().unwrap_or_else(PoisonError::into_inner) }
     }
 
-    /// Waits for a run that is just becoming visible.
+    /// Waits for a commit in progress.
     pub(crate) fn pin(&self) -> CommitPin<'_> {
         CommitPin { _guard: self.0.read().unwrap_or_else(PoisonError::into_inner) }
     }
 
-    /// None if a run is just becoming visible.
+    /// Returns `None` if a commit is in progress.
     pub(crate) fn try_pin(&self) -> Option<CommitPin<'_>> {
         match self.0.try_read() {
             Ok(guard) => Some(CommitPin { _guard: guard }),

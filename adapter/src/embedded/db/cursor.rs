@@ -28,12 +28,12 @@ impl Cursor<'_> {
         self.check()
     }
 
-    /// Whether it has ended because it met more tombstones than its options allow.
+    /// Whether the iterator stopped because it skipped more tombstones than its options allow.
     pub(super) fn has_given_up(&self) -> bool {
         !self.inner.valid() && self.inner.status().is_err_and(|error| error.kind() == ErrorKind::Incomplete)
     }
 
-    /// RocksDB's iterator looks the same at the end and after an error: ask which.
+    /// Distinguishes an error from the end of the range. RocksDB's iterator is invalid in both cases.
     pub(super) fn check(&self) -> Result<(), StorageError> {
         if self.inner.valid() || self.has_given_up() {
             return Ok(());

@@ -1,25 +1,24 @@
-//! The databases of a store: which id each has its keys under, and how many there are.
+//! Maps each Redis database number to the id under which its keys are stored, and counts its keys.
 //!
-//! What is kept here is one node's own business: two nodes with the same content may have it under different ids.
+//! The mapping is node-local: two nodes with the same content may use different ids.
 
 use smallvec::SmallVec;
 
 use crate::embedded::db::schema::take_u64;
 use crate::keyspace::DatabaseSize;
 
-/// Ids from here on are nobody's at first.
+/// The first id that is not the default id of a database.
 const FIRST_FREE: u32 = 256;
 
-/// See the module.
+/// The database table of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Databases {
-    /// By number. Those that are not in here have no keys, and their numbers as ids.
+    /// Sorted by number. An absent database is empty, and its id is its number.
     known: SmallVec<[Database; 2]>,
-    /// Ids that are no database's any more and may have keys, which are to be removed.
+    /// The former ids of flushed databases, whose keys have yet to be deleted.
     dropped: Vec<u32>,
 }
 
-/// One database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Database {
     number: u8,
@@ -29,7 +28,7 @@ struct Database {
 }
 
 impl Database {
-    /// One without keys, with its number as its id.
+    /// An empty database whose id is its number.
     fn empty(number: u8) -> Self {
         Self { number, id: number.into(), keys: 0, deadlines: 0 }
     }
@@ -40,21 +39,21 @@ impl Database {
 }
 
 impl Databases {
-    /// As before there were others: all keys are database 0's.
+    /// The table for the single-database format, in which all keys belong to database 0.
     pub(crate) fn of_one(keys: u64, deadlines: u64) -> Self {
         let mut databases = Self::default();
         databases.known.push(Database { keys, deadlines, ..Database::empty(0) });
         databases
     }
 
-    /// The keys and the deadlines of database 0, if it is as if there were no other.
+    /// The key and deadline counts of database 0, if the single-database format can represent this table.
     pub(crate) fn only(&self) -> Option<(u64, u64)> {
         let others = self.known.iter().all(|other| other.number == 0 || other.keys == 0);
         let first = self.get(0);
         (others && self.has_own_ids() && self.dropped.is_empty()).then_some((first.keys, first.deadlines))
     }
 
-    /// Whether each database has its keys under its number.
+    /// Whether every database's id equals its number.
     pub(crate) fn has_own_ids(&self) -> bool {
         self.known.iter().all(Database::has_own_id)
     }
@@ -79,32 +78,32 @@ impl Databases {
         self.get(number).id
     }
 
-    /// The database that has an id; none if that was dropped.
+    /// The number of the database with this id, or `None` if the id is dropped or unused.
     pub(crate) fn number(&self, id: u32) -> Option<u8> {
         let found = self.known.iter().find(|database| database.id == id).map(|database| database.number);
         let unknown = || u8::try_from(id).ok().filter(|number| self.place(*number).is_err());
         found.or_else(unknown).filter(|_| !self.dropped.contains(&id))
     }
 
-    /// How much there is in a database.
+    /// The key and deadline counts of a database.
     pub(crate) fn size(&self, number: u8) -> DatabaseSize {
         let Database { keys, deadlines, .. } = self.get(number);
         DatabaseSize { database: number, keys, deadlines }
     }
 
-    /// How much there is in each that has keys.
+    /// The sizes of all non-empty databases.
     pub(crate) fn sizes(&self) -> Vec<DatabaseSize> {
         self.known.iter().map(|database| self.size(database.number)).filter(|size| size.keys > 0).collect()
     }
 
-    /// The number of keys of all.
+    /// The total number of keys in all databases.
     pub(crate) fn keys(&self) -> u64 {
         self.known.iter().map(|database| database.keys).sum()
     }
 
-    /// A record under an id has come, or has gone, and its deadline likewise.
+    /// Updates the key and deadline counts after a record under `id` has changed.
     pub(crate) fn count(&mut self, id: u32, keys: Change, deadlines: Change) {
-        // What is removed of a dropped id is counted no more.
+        // Keys under a dropped id are no longer counted.
         let Some(number) = self.number(id) else { return };
         let mut database = self.get(number);
         database.keys = keys.of(database.keys);
@@ -112,14 +111,14 @@ impl Databases {
         self.set(database);
     }
 
-    /// Exchanges two.
+    /// Swaps two databases.
     pub(crate) fn swap(&mut self, one: u8, other: u8) {
         let (first, second) = (self.get(one), self.get(other));
         self.set(Database { number: other, ..first });
         self.set(Database { number: one, ..second });
     }
 
-    /// Gives a database another id, without keys.
+    /// Empties a database by assigning it an unused id and queueing the old id for deletion.
     pub(crate) fn drop_content(&mut self, number: u8) {
         self.dropped.push(self.id(number));
         let is_free = |id: &u32| !self.dropped.contains(id) && self.known.iter().all(|known| known.id != *id);
@@ -132,12 +131,12 @@ impl Databases {
         &self.dropped
     }
 
-    /// There are no keys under an id any more.
+    /// Frees a dropped id once all its keys are deleted.
     pub(crate) fn forget_dropped(&mut self, id: u32) {
         self.dropped.retain(|dropped| *dropped != id);
     }
 
-    /// Those that are not as if nobody had ever used them.
+    /// The databases that differ from their initial state.
     fn used(&self) -> impl Iterator<Item = &Database> {
         self.known.iter().filter(|database| **database != Database::empty(database.number))
     }
@@ -168,7 +167,7 @@ impl Databases {
     }
 }
 
-/// How a count changes.
+/// Whether a counted item existed before and after a write.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Change {
     pub(crate) before: bool,
@@ -190,7 +189,7 @@ mod tests {
     const SAME: Change = Change { before: false, after: false };
 
     #[test]
-    fn databases_are_swapped_and_dropped_by_their_ids_and_come_back_as_written() {
+    fn swapped_and_dropped_databases_round_trip() {
         let mut databases = Databases::of_one(7, 2);
         assert_eq!(databases.only(), Some((7, 2)));
         databases.count(3, ADDED, ADDED);

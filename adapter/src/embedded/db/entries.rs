@@ -54,7 +54,7 @@ impl<'a> Entries<'a> {
         Self { bytes, at }
     }
 
-    /// The first entry that is wanted.
+    /// The first entry that satisfies the predicate.
     #[inline]
     pub(crate) fn first_where(
         self,
@@ -76,7 +76,8 @@ impl<'a> Entries<'a> {
         self.first_where(|entry| entry.key.len() == key.len() && entry.key.last() == last && entry.key == key)
     }
 
-    /// Visits sorted entries. Forward: from the first that is not `is_before` on. Backward: those that are, from the last.
+    /// Visits sorted entries, which `is_before` partitions. A forward walk visits the second part, and a backward walk
+    /// visits the first part in reverse.
     pub(crate) fn walk(
         self,
         direction: Direction,

@@ -1,4 +1,4 @@
-//! What RocksDB's errors have shown about a store: corrupt files, or a full disk.
+//! Tracks the faults that RocksDB reports: corrupt files, or a full disk.
 //!
 //! After a failed flush RocksDB refuses all writes. If the disk was full, it resumes by itself once a write buffer fits.
 
@@ -40,7 +40,7 @@ impl Store {
         self.faults.corruption.get().cloned()
     }
 
-    /// Fails if RocksDB has met a full disk and has not resumed yet.
+    /// Fails if RocksDB has stopped on a full disk and has not resumed yet.
     pub(crate) fn check_space(&self) -> Result<(), StorageError> {
         if self.faults.is_disk_full.load(Ordering::Relaxed) {
             self.probe()?;

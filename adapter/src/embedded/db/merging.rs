@@ -1,5 +1,5 @@
-//! How much the content takes, and merging files on demand: RocksDB keeps what was removed until it merges the files
-//! that it is in with newer ones, which by itself it does when there are enough of them.
+//! Size estimates and manual compaction. Deleted data occupies disk space until it is compacted, which RocksDB does
+//! automatically only when enough files have accumulated.
 
 use std::sync::atomic::Ordering;
 
@@ -10,11 +10,11 @@ use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Store;
 use crate::error::StorageError;
 
-/// Parts into which the keys of a family are divided, so that the work can end between two.
+/// A family is compacted in this many key ranges, so that the work can be cancelled between them.
 const PARTS: u64 = 32;
 
 impl Store {
-    /// About how many bytes the content takes: files, and what is in memory and in no file yet.
+    /// The approximate size of the SST files plus unflushed data, in bytes.
     pub(crate) fn content_bytes(&self) -> u64 {
         self.property("rocksdb.live-sst-files-size") + self.unflushed_bytes()
     }
@@ -31,7 +31,7 @@ impl Store {
         if state.is_extended { state.live_bytes.min(stored) } else { stored }
     }
 
-    /// About how many bytes the files have between two keys.
+    /// The approximate size of a key range in the SST files, in bytes.
     pub(crate) fn file_bytes(&self, family: Family, first: &[u8], last: &[u8]) -> u64 {
         let sizes = |cf| self.db.get_approximate_sizes_cf(cf, &[Range::new(first, last)]);
         self.cf(family).map(sizes).into_iter().flatten().sum()
@@ -62,23 +62,24 @@ impl Store {
         Ok(())
     }
 
-    /// Ends a running [`Self::compact`], and with it all background work for good. Only before the store is closed.
+    /// Cancels a running [`Self::compact`], which permanently stops all background work. Call it only when closing the
+    /// store.
     pub(crate) fn cancel_compaction(&self) {
         if self.is_compacting.load(Ordering::Acquire) {
             self.db.cancel_all_background_work(false);
         }
     }
 
-    /// Merges all files, unless it `is_over` before.
+    /// Compacts all files. Stops early once `is_over` returns true.
     pub(crate) fn merge_files(&self, is_over: impl Fn() -> bool) -> Result<(), StorageError> {
         self.lock_and_drain()?;
         let next_version = self.state().next_version;
         let mut options = CompactOptions::default();
-        // What RocksDB merges by itself goes on beside it, so that nobody's write waits for this.
+        // Automatic compactions continue concurrently, so that writes do not stall.
         options.set_exclusive_manual_compaction(false);
         for family in Family::ALL {
             let cf = self.cf(family)?;
-            // The first bytes of all keys are a number: a version, a point, or a time.
+            // Every key starts with a big-endian number: a version, a key hash or a time.
             let behind = if Family::VERSIONED.contains(&family) { next_version } else { u64::MAX };
             let start = |part: u64| (behind / PARTS * part).to_be_bytes();
             for part in 0..PARTS {

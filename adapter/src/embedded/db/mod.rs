@@ -1,23 +1,23 @@
-//! One RocksDB instance and what stands in front of it in memory.
+//! One RocksDB instance and its in-memory buffers and caches.
 //!
-//! | module | what it says |
+//! | module | contents |
 //! |---|---|
 //! | [`schema`] | the column families, and the encoding of keys and records |
 //! | [`record`], [`entries`] | the record of a key; the encoding of packed collections and pages |
 //! | [`store`] | one RocksDB instance: opening, reading, writing, flushing |
 //! | [`commit`] | committing: batches, buffered records, and when both become visible |
-//! | [`databases`], [`names`] | which id a database has its keys under, and what they are called there |
+//! | [`databases`], [`names`] | database ids, and the stored names of keys |
 //! | [`state`] | the state record: position, clock, counts |
 //! | [`commit_lock`] | the lock under which runs become visible |
 //! | [`key_range`], [`cursor`] | ranges of keys, and iterating over them |
 //! | [`options`] | RocksDB's options |
-//! | [`record_cache`] | the records in memory: what is not yet written to RocksDB, and what was written or read last |
-//! | [`records`] | finding records: there first, then in RocksDB |
+//! | [`record_cache`] | the write buffer and cache for records |
+//! | [`records`] | record look-ups through the cache and RocksDB |
 //! | [`row`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
 //! | [`scan`] | finding and scanning rows through memory and RocksDB |
 //! | [`chores`] | compactions and conversions that commands request |
-//! | [`merging`] | how much the content takes, and merging files on demand |
-//! | [`tombstones`] | what removals leave, kept from making everything after it dearer |
+//! | [`merging`] | size estimates and manual compaction |
+//! | [`tombstones`] | bounding the cost of tombstones |
 //! | [`write_set`] | the content that was written since a snapshot |
 
 pub(crate) mod chores;

@@ -1,11 +1,10 @@
-//! Stored names: what a key is called in the families.
+//! Stored names: a key combined with its database.
 //!
-//! The databases that clients number are numbered again here, by ids: `SWAPDB` exchanges two ids, and a large
-//! database that is flushed gets a new one ([`databases`](super::databases)). Under id 0 a key's name is the key, as
-//! it was before there were databases. Under others it is made of the id, the point and the key behind a reserved
-//! prefix, so whatever holds names (records, deadlines, the journal, placements, Kiwi) holds those of all databases
-//! and knows nothing of them. Records of such names stand at the last point, in the order of the names: so each id's
-//! keys stand together in hash order, and a visit of one database meets no key of another.
+//! Database numbers map to internal ids: `SWAPDB` swaps two ids, and flushing a large database assigns it a new one
+//! ([`databases`](super::databases)). Under id 0 the name is the key itself. Under any other id it is a reserved prefix
+//! followed by the id, the key's hash (its point) and the key. So records, deadlines, the dirty log, placements and
+//! Kiwi need no notion of databases. Records with prefixed names are stored at the maximum point, sorted by name. Each
+//! id's keys are therefore contiguous and in hash order, and a scan of one database never reads another's keys.
 
 use std::ops::Deref;
 
@@ -13,15 +12,15 @@ use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{KeyBuf, join, meta_start, point_bytes, split_point};
 use crate::keyspace::Point;
 
-/// In front of the names under all ids but 0. Clients cannot write such keys.
+/// The prefix of names under every id except 0. Clients cannot write keys with this prefix.
 const PREFIX: &[u8] = b"__raft_proxy__:db:";
 
 /// A stored name.
 #[derive(Debug)]
 pub(crate) enum Name<'k> {
-    /// Of a key under id 0.
+    /// A key under id 0.
     Plain(&'k [u8]),
-    /// Of another.
+    /// A key under any other id.
     Prefixed(KeyBuf),
 }
 
@@ -36,8 +35,8 @@ impl Deref for Name<'_> {
     }
 }
 
-/// The name of a key. One that looks like another database's name is never there under id 0, and is looked for where
-/// nothing is.
+/// The stored name of a key. A key that has the reserved prefix is prefixed even under id 0, so it cannot alias a key
+/// of another database.
 pub(crate) fn name_of(id: u32, key: &[u8]) -> Name<'_> {
     if id == 0 && !is_prefixed(key) {
         return Name::Plain(key);
@@ -45,7 +44,7 @@ pub(crate) fn name_of(id: u32, key: &[u8]) -> Name<'_> {
     Name::Prefixed(join(&[PREFIX, &id.to_be_bytes(), &point_bytes(Point::of(key)), key]))
 }
 
-/// Whether a name is of another id than 0.
+/// Whether a name belongs to an id other than 0.
 pub(crate) fn is_prefixed(name: &[u8]) -> bool {
     name.starts_with(PREFIX)
 }
@@ -60,12 +59,12 @@ pub(crate) fn split_name(name: &[u8]) -> (u32, &[u8]) {
     split().unwrap_or((0, name))
 }
 
-/// The point at which the record of a name stands.
+/// The point at which the record of a name is stored.
 pub(crate) fn place_point(name: &[u8]) -> Point {
     if is_prefixed(name) { Point::MAX } else { Point::of(name) }
 }
 
-/// The places of the records under an id, from a point on. Those under id 0 stand on both sides of the others.
+/// The key ranges of an id's records, starting at `from`. Id 0 has two ranges, one on each side of the prefixed names.
 pub(crate) fn ranges_from(id: u32, from: Point) -> Vec<KeyRange> {
     let last = meta_start(Point::MAX);
     if id == 0 {
@@ -83,7 +82,7 @@ mod tests {
     use crate::embedded::db::schema::meta_key;
 
     #[test]
-    fn names_come_apart_as_they_were_put_together_and_stand_in_their_ranges() {
+    fn names_round_trip_and_sort_within_their_database_range() {
         for id in [0, 1, 15, 300] {
             for key in [&b""[..], b"k", b"\xff\xff\xff\xff\xff\xff\xff", b"__raft_proxy__:adoption"] {
                 let name = name_of(id, key);
@@ -101,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_looks_like_a_name_is_not_that_of_another_database() {
+    fn a_key_with_the_reserved_prefix_does_not_alias_another_database() {
         let stolen = name_of(3, b"k").to_vec();
         assert_ne!(*name_of(0, &stolen), *stolen);
     }

@@ -13,9 +13,9 @@ const METADATA_BLOCK: usize = 4096;
 const MEMTABLE_FILTER: f64 = 0.02;
 /// Arena blocks per write buffer.
 const ARENA_BLOCKS: usize = 512;
-/// Records and rows come sorted, thousands at a time ([`record_cache`](super::record_cache)): each begins to look for its place in
-/// the memtable where the last one was put. The option wants a prefix of keys that are near each other; the empty one is
-/// that of all. RocksDB's C interface has no call for it.
+/// Records and rows arrive in large sorted batches ([`record_cache`](super::record_cache)), so each memtable insert
+/// starts its search at the previous insert position. RocksDB keeps one hint per prefix, and the empty prefix covers
+/// all keys. The C API has no setter for this option.
 const NEAR_THE_LAST: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.0";
 /// The size of RocksDB's info log, bytes; two files are kept.
 const INFO_LOG: usize = 4 * 1024 * 1024;
@@ -27,7 +27,7 @@ pub(crate) fn database(config: &Storage) -> Options {
     options.set_db_write_buffer_size(config.write_buffer_bytes);
     options.set_max_background_jobs(2);
     options.set_max_open_files(i32::try_from(config.max_open_files).unwrap_or(i32::MAX));
-    // There is a single writer: concurrent memtable inserts would only cost.
+    // There is a single writer, so concurrent memtable inserts would only add overhead.
     options.set_allow_concurrent_memtable_write(false);
     options.set_enable_pipelined_write(false);
     options.set_bytes_per_sync(1024 * 1024);

@@ -17,9 +17,9 @@ use crate::embedded::offload::value_ref::{NO_VALUE, Value, ValuePointer};
 use crate::error::Outcome;
 use crate::keyspace::{Kind, Meta, Order};
 
-/// What a key counts for beside its name and its content, bytes.
+/// Bytes added to the live data size for each key, besides its name and content.
 const KEY_OVERHEAD: u64 = 32;
-/// What an element counts for beside its own bytes.
+/// Bytes added to the live data size for each element, besides its own length.
 pub(crate) const ELEMENT_OVERHEAD: u64 = 8;
 
 /// The record of a key: everything but its content.
@@ -29,14 +29,14 @@ pub(crate) struct Record {
     pub(crate) kind: Kind,
     /// When the key expires, Unix milliseconds.
     pub(crate) deadline: Option<u64>,
-    /// The entry of the log that changed the key last; 0 if that was before revisions were kept.
+    /// The index of the log entry that last changed the key, or 0 if the change predates revision tracking.
     pub(crate) revision: u64,
     /// Bytes of a string, elements of a collection.
     pub(crate) len: u64,
     /// The version under which the content is stored; none for a short string, which follows the record.
     pub(crate) version: Option<u64>,
-    /// The place of a list's first element. Of a stream: [`MIDDLE`], and how often it has changed. Of a sorted set: the
-    /// id of its tree's next page.
+    /// For a list, the position of the first element. For a stream, [`MIDDLE`] plus a change counter. For a sorted set,
+    /// the next page id of its tree.
     pub(crate) head: u64,
     /// The deadlines of a hash's fields.
     pub(crate) timed: TimedFields,
@@ -44,7 +44,7 @@ pub(crate) struct Record {
     pub(crate) is_extended: bool,
     /// Whether the elements follow the record, and have no rows.
     pub(crate) is_packed: bool,
-    /// The order of a hash's or a set's elements. Only a packed collection has one of its own.
+    /// The iteration order of a hash or set. Unpacked collections always use hash order.
     pub(crate) order: Order,
     /// About how many bytes the elements take. Those from before the record was extended may be missing.
     pub(crate) bytes: u64,
@@ -52,15 +52,14 @@ pub(crate) struct Record {
     pub(crate) ranked: u64,
 }
 
-/// What is known of all fields of a hash that have deadlines. So it takes no look at them to tell whether one has
-/// expired, or all.
+/// A summary of a hash's field deadlines. It shows whether any or all fields have expired without reading them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TimedFields {
-    /// How many there are.
+    /// The number of fields with a deadline.
     pub(crate) count: u64,
-    /// The first of the deadlines, Unix milliseconds; 0 if there is none.
+    /// The earliest deadline in Unix milliseconds, or 0 if there is none.
     pub(crate) first: u64,
-    /// The last of them.
+    /// The latest deadline.
     pub(crate) last: u64,
 }
 
@@ -106,12 +105,12 @@ impl Record {
         Meta { kind: self.kind, len: self.len, deadline: self.deadline, revision: self.revision }
     }
 
-    /// What the key counts for in the live data, bytes.
+    /// The key's contribution to the live data size, in bytes.
     pub(crate) fn weight(&self, name: &[u8]) -> u64 {
         KEY_OVERHEAD + name.len() as u64 + if self.kind == Kind::String { self.len } else { self.bytes }
     }
 
-    /// Counts that an element changes its size; none where it does not exist.
+    /// Accounts for a change in an element's size. `None` means that the element does not exist.
     pub(crate) fn count_bytes(&mut self, before: Option<u64>, after: Option<u64>) {
         let weight = |size: Option<u64>| size.map_or(0, |size| size + ELEMENT_OVERHEAD);
         self.bytes = (self.bytes + weight(after)).saturating_sub(weight(before));
@@ -142,7 +141,7 @@ impl Record {
         self.timed.count > 0 && self.timed.first <= now_ms
     }
 
-    /// When the log has something to remove of it.
+    /// The earliest time at which the key or one of its fields expires.
     pub(crate) fn due_at(&self) -> Option<u64> {
         let fields = (self.timed.count > 0).then_some(self.timed.first);
         self.deadline.into_iter().chain(fields).min()
@@ -288,7 +287,7 @@ impl Record {
     }
 }
 
-/// Whether a record write has to be flushed to the other storage: yes, unless its value is already remote.
+/// Whether a record write has to be flushed to the remote storage: yes, unless its value is already remote.
 pub(crate) fn is_change(record: Option<&[u8]>) -> bool {
     let value = record.and_then(Record::try_decode).map(|(_, value)| value);
     !matches!(value, Some(Value::Remote(_)))
@@ -300,7 +299,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_come_back_as_they_were_written() {
+    fn records_round_trip() {
         for kind in [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream] {
             for (deadline, revision) in [(None, 0), (Some(0), 1), (Some(u64::MAX), u64::MAX), (None, 5)] {
                 let mut record = Record { deadline, revision, len: 7, ..Record::stored(kind, 9) };
@@ -323,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_is_an_error() {
+    fn a_corrupt_record_is_an_error() {
         let whole = Record { revision: 3, ..Record::stored(Kind::List, 1) }.encode(NO_VALUE);
         for length in 0..whole.len() {
             assert!(Record::decode(&whole[..length]).is_err(), "cut at {length}");

@@ -8,9 +8,9 @@ use crate::embedded::db::schema::{Family, meta_key};
 use crate::embedded::db::store::Store;
 use crate::error::{Outcome, StorageError};
 
-/// Fewer commands are not worth a look ahead.
+/// Batches with fewer commands are not worth prefetching.
 const MANY: u32 = 16;
-/// What more commands need does not fit into the processor's caches.
+/// From this many commands on, a batch's records do not fit into the CPU caches.
 const MOST_AHEAD: u32 = 4096;
 
 impl Store {
@@ -34,37 +34,38 @@ impl Store {
         Ok(Some(decode(&record)))
     }
 
-    /// The records in memory.
+    /// Locks the record cache for reading.
     pub(super) fn records(&self) -> RwLockReadGuard<'_, RecordCache> {
         self.records.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The same, to change them.
+    /// Locks the record cache for writing.
     pub(super) fn records_mut(&self) -> RwLockWriteGuard<'_, RecordCache> {
         self.records.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has the processor fetch the records that the commands of a batch are about.
+    /// Prefetches the records of a batch's keys into the CPU caches.
     pub(crate) fn fetch_ahead(&self, batch: &Batch) -> Result<(), StorageError> {
         if !(MANY..MOST_AHEAD).contains(&batch.count()) {
             return Ok(());
         }
         let (mut commands, mut args, mut names) = (batch.commands(), Vec::new(), Vec::new());
         while commands.next_into(&mut args)? {
-            // Mostly the first key. If it is none, nothing is lost.
+            // The first argument is usually a key. A wrong guess is harmless.
             names.extend(args.get(1).copied());
         }
         self.records().fetch_ahead(names.into_iter().map(meta_key));
         Ok(())
     }
 
-    /// Forgets the records in memory, where the database has changed without them. None may be buffered.
+    /// Empties the record cache after a write that bypassed it. No record may be buffered.
     pub(crate) fn forget_records(&self) {
         self.records_mut().clear();
     }
 
-    /// Changes records in the database with `write`, and removes `all` others if it does so. Until it has ended, readers find
-    /// them there, as they were or as they are.
+    /// Runs `write`, which changes records directly in RocksDB, and keeps the cache coherent. `all` means that it also
+    /// deletes every other record. During the write, readers miss the cache and see the old or the new record in
+    /// RocksDB.
     pub(crate) fn replace_records<'p>(
         &self,
         all: bool,

@@ -17,10 +17,10 @@ const OVERHEAD: usize = 144;
 /// Longer rows are not cached, bytes.
 const LONGEST: usize = 16 * 1024;
 
-/// Longer rows are not cached because they were written, bytes. Pages are shorter; chunks of strings are longer.
+/// The longest row that is cached on a write, in bytes. This admits tree pages and excludes string chunks.
 const LONGEST_WRITTEN: usize = 2 * 1024;
 
-/// See the module.
+/// A cache of rows, bounded by size.
 pub(crate) struct RowCache(Cache<(Family, RowKey), Arc<[u8]>, Weight, BytesHash>);
 
 #[derive(Clone)]
@@ -54,7 +54,7 @@ impl RowCache {
         }
     }
 
-    /// RocksDB has a new value of a row, or has lost the row.
+    /// Updates or invalidates an entry after its row was written to or deleted from RocksDB.
     pub(crate) fn written(&self, family: Family, key: RowKey, value: Option<&[u8]>) {
         match value {
             _ if !Self::covers(family) => {}

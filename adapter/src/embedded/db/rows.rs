@@ -27,7 +27,7 @@ pub(crate) struct Effect {
     pub(crate) value: Option<RowValue>,
     /// No older layer has the row, so deleting it needs no tombstone.
     pub(crate) is_new: bool,
-    /// The number of the run's mark under which it was written.
+    /// The number of the transaction's savepoint under which the effect was written.
     pub(crate) mark: u32,
 }
 
@@ -62,7 +62,8 @@ pub(crate) fn bounds(range: &KeyRange) -> (Bound<RowKey>, Bound<RowKey>) {
 #[derive(Clone, Default)]
 pub(crate) struct Generation {
     pub(crate) effects: AllEffects,
-    /// They precede `effects`. Reads ignore them: they cover dropped versions, and places outside of their list.
+    /// Applied before `effects`. Reads can ignore them, because they cover only dropped versions and positions outside
+    /// a list's bounds.
     pub(crate) ranges: Vec<RangeDeletion>,
     /// The names that the runs changed, for the dirty log.
     pub(crate) dirty: DirtySet,
@@ -91,7 +92,7 @@ impl Generation {
         self.bytes += OVERHEAD * self.dirty.merge(dirty);
     }
 
-    /// Merges the earlier effects into the later ones, which are more.
+    /// Merges the earlier effects into the later ones, which is cheaper when the later map is larger.
     fn add_many(&mut self, family: Family, later: Effects) {
         self.bytes += later.iter().map(|(key, effect)| effect.size(key)).sum::<usize>();
         for (key, earlier) in std::mem::replace(&mut self.effects[family as usize], later) {

@@ -17,23 +17,23 @@ use crate::embedded::db::store::Store;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Direction, Flow};
 
-/// The most tombstones in a row that a brief scan steps over.
+/// The maximum number of consecutive tombstones that a brief scan skips.
 const BRIEF_TOMBSTONES: u64 = 4096;
 
 /// The callback of a scan, given the key and the value.
 pub(crate) type Visitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
 
-/// What a scan reads.
+/// The parameters of a scan.
 pub(crate) struct Scan<'a> {
     pub(crate) family: Family,
     pub(crate) range: &'a KeyRange,
     pub(crate) direction: Direction,
 }
 
-/// What lies under the layers of a scan.
+/// The data source beneath the in-memory layers of a scan.
 #[derive(Clone, Copy)]
 pub(crate) enum Below<'a> {
-    /// Nothing.
+    /// Only the layers are read.
     Nothing,
     /// RocksDB, at the snapshot if there is one.
     Stored(Option<&'a Snapshot<'a>>),

@@ -1,16 +1,16 @@
 //! The schema: column families, and the encoding of keys and records. All numbers are big-endian, so that keys sort
-//! by their parts.
+//! by their parts. A point is a 48-bit hash, and a version identifies the content of one key.
 //!
 //! | family | key | value |
 //! |---|---|---|
 //! | meta | point, [name](super::names) | the [`Record`], followed by the [`Value`] of a short string or the body of a packed collection |
-//! | chunks | version, number | the [`Value`] of a piece of a long string; if shorter than [`CHUNK`], the rest is zeros |
+//! | chunks | version, number | the [`Value`] of a chunk of a long string; if shorter than [`CHUNK`], the rest is zeros |
 //! | chunks | version, page id | a page of a sorted set's [tree](crate::embedded::keyspace::tree) |
 //! | fields | version, point, field | the [`Value`], with the field's deadline if it has one |
 //! | members | version, point, member | nothing (set); the score (sorted set) |
 //! | scores | version, score in order-preserving form, member | nothing; only for members that are not in the tree yet |
 //! | scores | version, deadline, field of a hash | nothing |
-//! | elements | version, place | the [`Value`] of an element of a list |
+//! | elements | version, position | the [`Value`] of an element of a list |
 //! | elements | version, name | a record of a stream |
 //! | deadlines | the first deadline of the key or of one of its fields, name | nothing |
 //! | journal | number | the [`DirtySet`](crate::embedded::offload::dirty_log::DirtySet) of a commit, until it is flushed |
@@ -35,9 +35,9 @@ use crate::keyspace::Point;
 
 /// The longest string stored inline in its record, bytes.
 pub(crate) const INLINE: u64 = 8 * 1024;
-/// The size of the pieces of longer strings, bytes.
+/// The size of the chunks of longer strings, bytes.
 pub(crate) const CHUNK: u64 = 8 * 1024;
-/// The place of a list's first element, far from both ends of the range.
+/// The initial position of a list's first element, which leaves room to grow in both directions.
 pub(crate) const MIDDLE: u64 = 1 << 63;
 /// Bytes of a point in an encoded key.
 const POINT: usize = Point::BITS as usize / 8;
@@ -172,7 +172,7 @@ pub(crate) fn split_member_key(key: &[u8]) -> Outcome<(Point, &[u8])> {
     key.get(VERSION..).and_then(split_point).ok_or_else(|| damaged("the place of a field or member"))
 }
 
-/// The key of a piece of a long string, or of a list element.
+/// The key of a chunk of a long string, or of a list element.
 pub(crate) fn place_key(version: u64, place: u64) -> KeyBuf {
     join(&[&version.to_be_bytes(), &place.to_be_bytes()])
 }
@@ -187,7 +187,7 @@ pub(crate) fn split_record_key(key: &[u8]) -> Outcome<&[u8]> {
     key.get(VERSION..).ok_or_else(|| damaged("the place of a stream's record"))
 }
 
-/// The place in a key made by [`place_key`].
+/// The position in a key made by [`place_key`].
 pub(crate) fn split_place_key(key: &[u8]) -> Outcome<u64> {
     let mut rest = key.get(VERSION..).unwrap_or_default();
     take_u64(&mut rest).filter(|_| rest.is_empty()).ok_or_else(|| damaged("the place of an element or piece"))
@@ -235,7 +235,7 @@ pub(crate) fn field_deadline_key(version: u64, deadline: u64, field: &[u8]) -> K
     join(&[&version.to_be_bytes(), &deadline.to_be_bytes(), field])
 }
 
-/// The first key behind those of all fields with this deadline.
+/// The exclusive upper bound of the index keys with this deadline.
 pub(crate) fn behind_field_deadline(version: u64, deadline: u64) -> KeyBuf {
     match deadline.checked_add(1) {
         Some(later) => field_deadline_key(version, later, b""),

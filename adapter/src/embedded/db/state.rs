@@ -8,9 +8,9 @@ use crate::position::{Applied, Position};
 
 /// The format version of everything stored. Unknown versions are refused.
 pub(crate) const FORMAT: u32 = 2;
-/// The same once several databases are in use. It is written only as long as they are.
+/// The format with a database table. Written only while several databases are in use.
 pub(crate) const FORMAT_OF_DATABASES: u32 = 3;
-/// The same with [extended records](crate::embedded::db::record), packed collections and trees. Written from cluster
+/// The format with [extended records](crate::embedded::db::record), packed collections and trees. Written from cluster
 /// version 5 on.
 pub(crate) const FORMAT_EXTENDED: u32 = 4;
 pub(crate) const STATE_KEY: &[u8] = b"state";
@@ -24,7 +24,7 @@ pub(crate) struct State {
     pub(crate) applied: Applied,
     /// The next content version; none at or above it is in use.
     pub(crate) next_version: u64,
-    /// Where the databases are, and how many keys they have.
+    /// The id and key counts of each database.
     pub(crate) databases: Databases,
     /// Whether the store is in [`FORMAT_EXTENDED`].
     pub(crate) is_extended: bool,

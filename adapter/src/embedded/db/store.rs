@@ -32,7 +32,7 @@ use crate::keyspace::Direction;
 use crate::keyspace::Following;
 use crate::reserved::ADOPTION;
 
-/// Behind all keys of every family, but for those of clients that begin with so many of these bytes.
+/// An upper bound for the keys of every family, except keys that start with these bytes, which a client can construct.
 const END: [u8; 9] = [0xff; 9];
 
 /// The largest generation of rows, bytes. A commit that bypasses the buffer waits until it is written.
@@ -53,13 +53,13 @@ pub(crate) struct Store {
     loading: AtomicBool,
     /// The code of [`Following`].
     following: AtomicU8,
-    /// Whether each database has its keys under its number.
+    /// Whether every database's id equals its number.
     own_ids: AtomicBool,
-    /// Counts the commits around which a database may have its keys under another id.
+    /// Counts the commits that may have changed a database's id.
     id_changes: AtomicU64,
     /// Lock order: `commits` before `writing` before `records`.
     pub(super) commits: CommitLock,
-    /// They take precedence over the database.
+    /// Buffered and cached records, which take precedence over RocksDB.
     pub(super) records: RwLock<RecordCache>,
     /// The buffered rows, which also take precedence.
     pub(super) layers: Mutex<Layers>,
@@ -82,14 +82,13 @@ pub(crate) struct Store {
 pub(crate) struct Setup {
     /// The sizes of buffers and caches.
     pub(crate) storage: Storage,
-    /// What RocksDB's own log is for.
     pub(crate) log: Log,
     /// Whether commits are tracked in a dirty log, for offloading to another storage, which must never be ahead of
     /// this one.
     pub(crate) dirty_log: bool,
 }
 
-/// What RocksDB's own log is for.
+/// How RocksDB's write-ahead log (WAL) is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Log {
     /// Off: the Raft log replaces it.
@@ -100,7 +99,7 @@ pub(crate) enum Log {
     OnDemand,
 }
 
-/// What a database is opened for.
+/// The mode in which a database is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     Create,
@@ -249,7 +248,7 @@ impl Store {
         self.now_ms.load(Ordering::Acquire)
     }
 
-    /// The id under which a database has its keys as of the last commit.
+    /// The id of a database as of the last commit.
     pub(crate) fn database_id(&self, database: u8) -> u32 {
         if self.has_own_ids() {
             return database.into();
@@ -257,17 +256,18 @@ impl Store {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).databases.id(database)
     }
 
-    /// Whether each database has its keys under its number.
+    /// Whether every database's id equals its number.
     pub(crate) fn has_own_ids(&self) -> bool {
         self.own_ids.load(Ordering::Acquire)
     }
 
-    /// Grows whenever ids may have changed: a look-up that no lock protects is right if it is the same afterwards.
+    /// A counter that increases whenever database ids may have changed. A lock-free look-up is valid if the counter is
+    /// unchanged afterwards.
     pub(crate) fn id_changes(&self) -> u64 {
         self.id_changes.load(Ordering::Acquire)
     }
 
-    /// A commit begins that leads to this state.
+    /// Called before a commit of `state`. Invalidates lock-free look-ups if database ids may change.
     pub(super) fn announce(&self, state: &State) {
         if !self.has_own_ids() || !state.databases.has_own_ids() {
             self.id_changes.fetch_add(1, Ordering::AcqRel);
@@ -327,7 +327,8 @@ impl Store {
         written
     }
 
-    /// Makes durable what is committed now, where that takes long, while others commit more.
+    /// Flushes the commits so far without blocking new ones, so that a subsequent `flush` is short. Does nothing if the
+    /// WAL is enabled.
     pub(crate) fn flush_ahead(&self) -> Result<(), StorageError> {
         if self.log != Log::Off {
             return Ok(());
@@ -351,7 +352,7 @@ impl Store {
         Ok(())
     }
 
-    /// Has the write buffers of all families written to files, of one position, and waits for that or not.
+    /// Flushes the memtables of all families atomically, optionally waiting for completion.
     pub(super) fn flush_buffers(&self, wait: bool) -> Result<(), StorageError> {
         let families = Family::ALL.iter().map(|family| self.cf(*family)).collect::<Result<Vec<_>, _>>()?;
         let families: Vec<&&ColumnFamily> = families.iter().collect();
@@ -360,7 +361,7 @@ impl Store {
         self.db.flush_cfs_opt(&families, &options).map_err(self.faults.record("flush"))
     }
 
-    /// Syncs RocksDB's own log.
+    /// Syncs the WAL.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
         self.db.flush_wal(true).map_err(self.faults.record("sync its log"))
     }
@@ -441,7 +442,7 @@ impl Store {
         self.cursor_with(ReadOptions::default(), snapshot, family, range, direction)
     }
 
-    /// The same with options. It does not drain the buffer.
+    /// Like `cursor`, but takes read options and does not drain the buffer.
     pub(super) fn cursor_with<'a>(
         &'a self,
         mut options: ReadOptions,
@@ -455,7 +456,7 @@ impl Store {
         if let Some(upper) = &range.upper {
             options.set_iterate_upper_bound(upper.as_slice());
         }
-        // A walk through everything would push out of the cache what clients read.
+        // A full scan would evict the clients' working set from the block cache.
         options.fill_cache(family != Family::Meta || range.upper.is_some());
         let mut inner = match snapshot {
             Some(snapshot) => snapshot.raw_iterator_cf_opt(cf, options),
@@ -514,9 +515,9 @@ impl Store {
         Ok(())
     }
 
-    /// Removes everything in a family, and steps over nothing that was removed before.
+    /// Deletes everything in a family without iterating over earlier tombstones.
     pub(crate) fn delete_all(&self, batch: &mut WriteBatch, family: Family) -> Result<(), StorageError> {
-        // Of these two it is not known what is in them: others than the writer of runs write there too.
+        // Occupancy is not tracked for these two families, because the write-behind worker also writes to them.
         let has_more_writers =
             matches!(family, Family::DirtyLog | Family::Placements) && self.dirty_log.is_some();
         if !has_more_writers && !self.tombstones.vacate(family) {
@@ -540,7 +541,6 @@ impl Store {
         &self.chores
     }
 
-    /// What removals have left.
     pub(crate) fn tombstones(&self) -> &Tombstones {
         &self.tombstones
     }

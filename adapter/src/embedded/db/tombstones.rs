@@ -1,17 +1,16 @@
-//! What removals leave behind, and how it is kept from making everything after it dearer.
+//! Bounds the cost that tombstones add to later operations.
 //!
-//! RocksDB removes nothing at once: it writes tombstones, and whoever reads afterwards steps over them and over what
-//! they cover, until both meet in a flush or a compaction. In a write buffer that never fills up they would gather
-//! without end: a thousand `FLUSHALL`s on a few keys were a thousand range tombstones, looked at by every read. So:
+//! RocksDB deletes by writing tombstones. Reads must skip them, and the entries that they cover, until a flush or
+//! compaction drops both. In a memtable that never fills they accumulate without bound: a thousand `FLUSHALL`s on a few
+//! keys would leave a thousand range tombstones for every read to check. Therefore:
 //!
-//! * A family that nothing was written to since it was cleared is not cleared again ([`Tombstones::occupied`]).
-//! * Clearing walks over nothing: its bounds are the same each time. RocksDB keeps range tombstones with equal bounds
-//!   as one with several ages, and cuts overlapping ones into pieces at every bound.
-//! * Write buffers are flushed when too many range tombstones, or too much that they cover, is in them
-//!   ([`Tombstones::is_due`]). Range tombstones are laid over many entries only, so the flushes are paid for by what
-//!   was written before.
-//! * Whoever looks for keys that are due begins at the first deadline that there may be, not at those that have been
-//!   removed ([`Tombstones::first_deadline`]).
+//! - A family that has not been written since it was cleared is not cleared again ([`Tombstones::occupied`]).
+//! - A clear uses fixed bounds and needs no scan. RocksDB stores range tombstones with equal bounds as one fragment
+//!   with several sequence numbers, but splits overlapping ones at every bound.
+//! - The memtables are flushed when they hold too many range tombstones or covered entries ([`Tombstones::is_due`]).
+//!   Range tombstones are used only for many entries, so the flushes are amortized over the earlier writes.
+//! - The scan for expired keys starts at a lower bound on the live deadlines, after the deleted ones
+//!   ([`Tombstones::first_deadline`]).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -19,21 +18,21 @@ use crate::embedded::db::schema::Family;
 
 /// Range tombstones in the write buffer of a family at which the buffers are flushed.
 const MOST_RANGES: u64 = 128;
-/// Entries in the write buffer of a family that is cleared which count for as much as all of those.
+/// Clearing a family with this many memtable entries triggers a flush by itself.
 const MOST_COVERED: u64 = 64 * 1024;
 
-/// See the module.
+/// The tombstone bookkeeping of a store.
 pub(crate) struct Tombstones {
-    /// Whether a family may have content. Only for families that nobody but the writer of runs writes to.
+    /// Whether a family may have content. Valid only for families that are written solely by the apply path.
     occupied: [AtomicBool; Family::ALL.len()],
-    /// By family: range tombstones since the last flush, and what counts as such.
+    /// The weighted number of range tombstones in each family since the last flush.
     ranges: [AtomicU64; Family::ALL.len()],
-    /// There is no deadline before this one. Changed only by who keeps commits from becoming visible.
+    /// A lower bound on all deadlines. Changed only under the commit lock, shared or exclusive.
     first_deadline: AtomicU64,
 }
 
 impl Default for Tombstones {
-    /// Of a store whose content is not known.
+    /// Assumes nothing about the store's content.
     fn default() -> Self {
         Self {
             occupied: std::array::from_fn(|_| AtomicBool::new(true)),
@@ -44,29 +43,28 @@ impl Default for Tombstones {
 }
 
 impl Tombstones {
-    /// Something is put into a family.
+    /// Records a put into a family.
     pub(crate) fn occupy(&self, family: Family) {
         self.occupied[family as usize].store(true, Ordering::Release);
     }
 
-    /// A family is cleared. Answers whether there may be anything in it.
+    /// Records that a family is cleared. Returns whether it may have had content.
     pub(crate) fn vacate(&self, family: Family) -> bool {
         self.occupied[family as usize].swap(false, Ordering::AcqRel)
     }
 
-    /// A write has failed: who knows what is where.
+    /// Marks every family as occupied, because a failed write leaves occupancy unknown.
     pub(crate) fn forget(&self) {
         Family::ALL.into_iter().for_each(|family| self.occupy(family));
     }
 
-    /// A range tombstone is laid in a family, over so many entries in its write buffer that it is worth to be rid of
-    /// them soon; 0 for few.
+    /// Counts a range tombstone, weighted by the number of memtable entries that it covers. Pass 0 if they are few.
     pub(crate) fn lay(&self, family: Family, covered: u64) {
         let weight = 1 + covered * MOST_RANGES / MOST_COVERED;
         self.ranges[family as usize].fetch_add(weight, Ordering::AcqRel);
     }
 
-    /// Whether the write buffers should be flushed. After yes, the count begins anew.
+    /// Whether the memtables should be flushed. Returning true resets the counts.
     pub(crate) fn is_due(&self) -> bool {
         let is_due = self.ranges.iter().any(|count| count.load(Ordering::Acquire) >= MOST_RANGES);
         if is_due {
@@ -75,29 +73,29 @@ impl Tombstones {
         is_due
     }
 
-    /// The write buffers are flushed.
+    /// Resets the counts after a flush.
     pub(crate) fn flushed(&self) {
         self.ranges.iter().for_each(|count| count.store(0, Ordering::Release));
     }
 
-    /// The most range tombstones that a write buffer may hold now.
+    /// An upper bound on the range tombstones in any one memtable.
     #[cfg(test)]
     pub(crate) fn most(&self) -> u64 {
         self.ranges.iter().map(|count| count.load(Ordering::Acquire)).max().unwrap_or(0)
     }
 
-    /// A deadline becomes visible. Only for who holds `commits` as a writer.
+    /// Lowers the bound for a newly committed deadline. The caller must hold the commit lock exclusively.
     pub(crate) fn add_deadline(&self, deadline: u64) {
         self.first_deadline.fetch_min(deadline, Ordering::AcqRel);
     }
 
-    /// The first deadline that there may be.
+    /// A lower bound on all deadlines.
     pub(crate) fn first_deadline(&self) -> u64 {
         self.first_deadline.load(Ordering::Acquire)
     }
 
-    /// A reader has found that there is no deadline before this one. Only for who holds `commits` as a reader, and has
-    /// held it since before it looked.
+    /// Raises the bound after a scan found no earlier deadline. The caller must have held the shared commit lock since
+    /// before the scan.
     pub(crate) fn none_before(&self, deadline: u64) {
         self.first_deadline.fetch_max(deadline, Ordering::AcqRel);
     }
@@ -108,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deadline_that_is_written_after_a_look_is_found_by_the_next_one() {
+    fn a_new_deadline_lowers_the_bound_that_a_scan_raised() {
         let tombstones = Tombstones::default();
         tombstones.none_before(100);
         tombstones.none_before(200);

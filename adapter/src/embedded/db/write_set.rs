@@ -63,7 +63,7 @@ fn overlaps(ranges: &[RangeDeletion], version: u64) -> bool {
 pub(super) struct WriteSets(Mutex<Vec<Weak<WriteSet>>>);
 
 impl WriteSets {
-    /// Adds a commit to each.
+    /// Adds a commit to every live write set.
     pub(super) fn add(&self, is_cleared: bool, ranges: &[RangeDeletion], effects: &AllEffects) {
         let add = |set: &Arc<WriteSet>| set.add(is_cleared, ranges, effects);
         lock(&self.0).retain(|set| set.upgrade().inspect(add).is_some());

@@ -1,8 +1,8 @@
-//! Writing hashes: fields, their deadlines, and the index of these.
+//! Writing hashes: fields, their deadlines, and the deadline index.
 //!
-//! A field's deadline stands with its value, so that a read needs no second look. In an unpacked hash, the fields that
-//! have one stand a second time, in the order of deadlines, for whoever removes those that have expired; and the record
-//! of the hash says how many they are, and the first and the last deadline. A hash without deadlines has none of that.
+//! A field's deadline is stored with its value, so that a read needs one look-up. An unpacked hash also indexes its
+//! fields by deadline, for active expiry. The hash's record holds the number of fields with a deadline, and the
+//! earliest and latest deadline. A hash without deadlines stores none of this.
 
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::split_name;
@@ -18,7 +18,7 @@ use crate::embedded::offload::value_ref::Value;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Direction, Flow, Kind};
 
-/// What becomes of the deadline of a field that is written.
+/// Whether overwriting a field preserves its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OldDeadline {
     Drop,
@@ -98,7 +98,7 @@ impl Txn<'_> {
         self.close(key, Some(old), hash)
     }
 
-    /// Removes fields that have expired, of a hash that has others. Returns how many.
+    /// Removes up to `limit` expired fields from a hash that still has live ones. Returns the number removed.
     pub(crate) fn reap_fields(&mut self, key: &[u8], limit: u64) -> Outcome<u64> {
         let Some(mut hash) = self.open_existing(key)? else { return Ok(0) };
         let old = hash.record;
@@ -121,7 +121,7 @@ impl Txn<'_> {
         Ok(due.len() as u64)
     }
 
-    /// Notes that a field has a deadline.
+    /// Adds a field's deadline to the index and to the record's summary.
     fn index_field(&mut self, hash: &mut Collection, deadline: u64, field: &[u8]) -> Outcome<()> {
         if hash.packed.is_none() {
             self.source.insert(
@@ -138,14 +138,14 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// Notes that a field has a deadline no more, after the field itself has changed.
+    /// Removes a field's deadline from the index and the summary. Call it after changing the field.
     fn unindex_field(&mut self, hash: &mut Collection, deadline: u64, field: &[u8]) -> Outcome<()> {
         self.forget_deadline(hash, deadline, field)?;
         let TimedFields { first, last, .. } = hash.record.timed;
         if deadline != first && deadline != last {
             return Ok(());
         }
-        // Fields often share a deadline. A look from its beginning would step over all of them that are gone.
+        // Fields often share a deadline. Seeking from this field avoids the tombstones of those removed before it.
         if hash.packed.is_none() {
             let after = field_deadline_key(hash.version, deadline, field);
             let same = KeyRange::new(after, behind_field_deadline(hash.version, deadline));
@@ -164,7 +164,7 @@ impl Txn<'_> {
         self.source.delete(Family::Scores, field_deadline_key(hash.version, deadline, field))
     }
 
-    /// Finds the first and the last deadline, which are not outside of what they were.
+    /// Recomputes the earliest and latest deadline, which lie within the previous bounds.
     fn find_ends(&self, hash: &mut Collection) -> Outcome<()> {
         let (version, timed) = (hash.version, &mut hash.record.timed);
         if timed.count == 0 {
@@ -177,7 +177,7 @@ impl Txn<'_> {
                 deadlines.clone().min().zip(deadlines.max())
             }
             None => {
-                // Not from the ends of the version on: what was removed there has left tombstones.
+                // Scan only within the previous bounds. Outside them there are only tombstones.
                 let start = field_deadline_key(version, timed.first, b"");
                 let range = KeyRange::new(start, behind_field_deadline(version, timed.last));
                 self.end_of(&range, Direction::Forward)?.zip(self.end_of(&range, Direction::Backward)?)
@@ -187,7 +187,7 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// The deadline that a scan of the index meets first.
+    /// The first deadline in a range of the index, in the given direction.
     fn end_of(&self, range: &KeyRange, direction: Direction) -> Outcome<Option<u64>> {
         let mut found = None;
         let _ = self.source.scan(Family::Scores, range, direction, &mut |place, _| {

@@ -19,11 +19,11 @@ use crate::keyspace::{
     CLOCK_OFFSET, Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Order, Point,
 };
 
-/// Up to so many keys are removed at once when a database is flushed.
+/// `FLUSHDB` deletes up to this many keys synchronously.
 const FEW: u64 = 512;
-/// From this many elements on, a collection is copied as its rows are stored.
+/// From this many elements on, a collection is copied as raw rows.
 const BULK_ELEMENTS: u64 = 2048;
-/// The same for the bytes of a string.
+/// From this many bytes on, a string is copied as raw rows.
 const BULK_BYTES: u64 = 16 * 1024 * 1024;
 
 impl Txn<'_> {
@@ -107,7 +107,7 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// Counts that a key changes, and says so where somebody wants to know.
+    /// Records a key change for the event listeners.
     fn tell_of(&mut self, name: &[u8], old: Option<Record>, is_there: bool) {
         let Overlay { gathered, state, .. } = &mut self.source;
         let before = match old {
@@ -123,7 +123,7 @@ impl Txn<'_> {
         }
     }
 
-    /// Says that a write has met a field that has expired.
+    /// Emits `hexpired` for a write that found an expired field.
     pub(crate) fn tell_of_expired_field(&mut self, name: &[u8]) {
         let (id, key) = split_name(name);
         if let Some(database) = self.source.state.databases.number(id) {
@@ -161,7 +161,8 @@ impl Txn<'_> {
         Ok(record.and_then(|record| record.version.map(|version| (record, version))))
     }
 
-    /// Notes whose content is about to change, where parts of it are flushed elsewhere: of streams and JSON none are.
+    /// Records which key owns the content that is about to change, for the dirty log. Streams and JSON are never
+    /// offloaded.
     pub(crate) fn note_owner(&mut self, key: &[u8], record: &Record) {
         if let Some(version) = record.version.filter(|_| !record.kind.has_records()) {
             self.source.note_owner(version, key);
@@ -173,7 +174,7 @@ impl Txn<'_> {
         self.save(key, Some(old), (new.len > 0).then_some(new), NO_VALUE)
     }
 
-    /// Gives the value and the deadline of one name to another.
+    /// Moves the value and the deadline of `from` to `to`.
     fn take_over(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
         let Some(record) = self.record(from)? else { return Ok(()) };
         if from == to {
@@ -195,8 +196,8 @@ impl Txn<'_> {
         self.save(to, replaced, Some(record), value.as_value())
     }
 
-    /// Removes the keys of the selected database: few here, many by giving the database another id, or with
-    /// everything if no other has any.
+    /// Empties the selected database. If no other database has keys, the whole store is cleared. Otherwise a small
+    /// database is deleted key by key, and a large one gets a new id.
     fn clear_selected(&mut self) -> Outcome<()> {
         self.forget_last();
         self.clock_offset.take();
@@ -211,7 +212,7 @@ impl Txn<'_> {
             self.source.gathered.frees_later(size.keys);
         } else if size.keys > 0 {
             let id = databases.id(number);
-            // Who was told that all may have changed is not told of each.
+            // Suppress per-key events: the listeners already get one for the whole database.
             let gathered = std::mem::take(&mut self.source.gathered);
             let removed = self.remove_some(id, KeyBuf::new(), usize::MAX);
             self.source.gathered = gathered;
@@ -220,8 +221,8 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// Removes keys under an id, those whose records stand at or behind a place, and says where to go on; none if
-    /// there are no more.
+    /// Deletes up to `most` keys under an id, starting at the meta key `from`. Returns the key to resume at, or `None`
+    /// when finished.
     pub(crate) fn remove_some(&mut self, id: u32, from: KeyBuf, most: usize) -> Outcome<Option<KeyBuf>> {
         let (mut found, mut next) = (Vec::new(), None);
         for mut range in ranges_from(id, Point(0)) {

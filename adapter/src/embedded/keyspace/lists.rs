@@ -1,4 +1,4 @@
-//! Writing lists: elements at consecutive places, so that both ends and every index are a single look-up.
+//! Writing lists: elements at consecutive positions, so that both ends and every index are a single look-up.
 
 use bytes::Bytes;
 
@@ -14,7 +14,6 @@ use crate::keyspace::{Direction, End, Flow, Kind};
 const WINDOW: u64 = 512;
 
 impl Txn<'_> {
-    /// Pushes an element.
     pub(crate) fn push(&mut self, key: &[u8], end: End, element: &[u8]) -> Outcome<()> {
         let (old, record) = self.collection(key, Kind::List)?;
         let Some(version) = record.version else { return Ok(()) };
@@ -31,7 +30,6 @@ impl Txn<'_> {
         self.save(key, old, Some(new), NO_VALUE)
     }
 
-    /// Pops an element.
     pub(crate) fn pop(&mut self, key: &[u8], end: End) -> Outcome<Option<Bytes>> {
         let Some((record, version)) = self.existing(key)? else { return Ok(None) };
         self.source.before_pop(&record, version, end)?;
@@ -51,7 +49,6 @@ impl Txn<'_> {
         Ok(element)
     }
 
-    /// Replaces an element.
     pub(crate) fn replace(&mut self, key: &[u8], index: u64, element: &[u8]) -> Outcome<()> {
         let Some((record, version)) = self.existing(key)? else { return Ok(()) };
         debug_assert!(index < record.len, "the index must exist");
@@ -135,7 +132,7 @@ impl Txn<'_> {
         self.save_or_drop(key, record, new)
     }
 
-    /// Shifts the elements at the places `from..to`, a window at a time, starting on the side they shift to.
+    /// Shifts the elements at positions `from..to`, a window at a time, starting on the side they shift to.
     fn move_elements(&mut self, key: &[u8], version: u64, from: u64, to: u64, shift: Shift) -> Outcome<()> {
         let (mut from, mut to) = (from, to);
         while from < to {

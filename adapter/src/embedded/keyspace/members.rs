@@ -22,7 +22,7 @@ use crate::keyspace::{Direction, Flow, Kind, Order, Point};
 
 /// The callback of a scan, given a field or member and its stored value.
 pub(super) type MemberVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
-/// The same with its point in front.
+/// A scan callback that also receives the element's point (its hash).
 pub(super) type PointVisitor<'v> = dyn FnMut(Point, &[u8], &[u8]) -> Outcome<Flow> + 'v;
 
 /// A hash, a set or a sorted set.
@@ -40,7 +40,7 @@ impl Collection {
     }
 }
 
-/// The fields of a packed hash that have deadlines, with these.
+/// The deadline and name of each field of a packed hash that has a deadline.
 pub(super) fn timed_fields(body: &[u8]) -> Outcome<Vec<(u64, &[u8])>> {
     let mut timed = Vec::new();
     for entry in Entries::of(body) {
@@ -127,7 +127,7 @@ impl<S: Reader> TypedKeyspace<S> {
         self.member(hash, field, decode)?.transpose()
     }
 
-    /// Visits the fields of a hash that have expired, with their deadlines, the first that expired first.
+    /// Visits the expired fields of a hash in deadline order.
     pub(super) fn scan_due_fields(
         &self,
         hash: &Collection,

@@ -1,13 +1,13 @@
-//! The typed keyspace over the store, for reading commands and for runs of writes.
+//! The typed keyspace over the store, for read commands and for runs of writes.
 //!
-//! | module | what it says |
+//! | module | contents |
 //! |---|---|
 //! | [`reader`] | what reading needs: look-ups and ordered scans |
 //! | [`typed`] | records and values of any reader, with the record read last |
 //! | [`read`] | [`Keyspace`](crate::Keyspace) over them |
 //! | [`members`], [`packing`] | reading and writing elements, packed or in rows |
 //! | [`scores`], [`tree`] | sorted sets in the order of scores, and their counted tree |
-//! | [`view`] | a consistent view for one reading command |
+//! | [`view`] | a consistent view for one read command |
 //! | [`txn`] | a run in progress: its effects, overlaid on the store |
 //! | [`keys`], [`strings`], [`collections`], [`fields`], [`lists`], [`streams`] | [`KeyspaceMut`](crate::KeyspaceMut) over a run |
 

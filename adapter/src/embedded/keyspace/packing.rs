@@ -17,9 +17,9 @@ use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 use crate::error::Outcome;
 use crate::keyspace::{Flow, Kind, Order, Point};
 
-/// The most elements of a packed collection.
+/// The maximum number of elements in a packed collection.
 const MOST_ELEMENTS: u64 = 128;
-/// Its largest size.
+/// The maximum size of a packed collection.
 const MOST_BYTES: u64 = 8 * 1024;
 
 /// A bound on the size of a packed collection.
@@ -51,7 +51,7 @@ impl Record {
 /// A write of an element.
 pub(super) struct Put<'a> {
     pub(super) name: &'a [u8],
-    /// The value as the command gave it; none where it stays.
+    /// The value from the command, or `None` if the value is unchanged.
     pub(super) given: Option<&'a [u8]>,
     /// The value as it is stored.
     pub(super) stored: Vec<u8>,
@@ -145,7 +145,8 @@ impl Txn<'_> {
         Ok(())
     }
 
-    /// Removes an element whose value has a length. The caller maintains the indexes of an unpacked collection.
+    /// Removes an element whose value is `value` bytes long. The caller maintains the indexes of an unpacked
+    /// collection.
     pub(super) fn remove_element(
         &mut self,
         collection: &mut Collection,
@@ -193,7 +194,7 @@ impl Txn<'_> {
         if record.is_packed || !room.holds(&record) || !self.source.state.is_extended {
             return Ok(());
         }
-        // The size in the record is too low if the collection is older than the count.
+        // Recount: the record understates the size of a collection that predates size tracking.
         let (mut counted, mut elements) = (Record { bytes: 0, ..record }, Vec::new());
         let flow = self.scan_members(collection, Point(0), &mut |_, name, stored| {
             let value =

@@ -58,7 +58,7 @@ impl<S: Reader> Keyspace for TypedKeyspace<S> {
             .scan(Family::Meta, &range, Direction::Forward, &mut |place, bytes| {
                 let name = split_meta_key(place)?.1;
                 let (id, key) = split_name(name);
-                // Whoever visits it reads its value next.
+                // Cache the record, because the visitor reads the key's value next.
                 let record = self.remember_stored(name, bytes)?;
                 match databases.number(id).filter(|_| !record.is_due(self.now_ms)) {
                     Some(database) => Ok(visit(database, key, &record.meta())),

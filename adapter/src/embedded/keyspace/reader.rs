@@ -1,4 +1,4 @@
-//! What reading needs: look-ups and ordered scans.
+//! The low-level read interface: point look-ups and ordered scans.
 
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ use crate::error::Outcome;
 use crate::keyspace::following::Following;
 use crate::keyspace::{Direction, Flow};
 
-/// Something that can be read: the store at a snapshot, or a run in progress.
+/// A source of stored rows: a view of the store, or a run in progress.
 pub(crate) trait Reader {
     /// The store underneath.
     fn store(&self) -> &Store;
@@ -31,7 +31,7 @@ pub(crate) trait Reader {
         visit: &mut Visitor<'_>,
     ) -> Outcome<Flow>;
 
-    /// The id under which a database has its keys.
+    /// The id under which a database's keys are stored.
     fn database_id(&self, database: u8) -> Outcome<u32>;
 
     /// The state, for its counts.
@@ -45,7 +45,7 @@ pub(crate) trait Reader {
         u16::MAX
     }
 
-    /// Whether another server is followed.
+    /// Whether the cluster is replicating from an external server.
     fn following(&self) -> Following {
         self.store().following()
     }

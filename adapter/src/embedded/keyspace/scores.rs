@@ -20,7 +20,7 @@ use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, ScoreStart, ScoreVisitor};
 
 impl<S: Reader> TypedKeyspace<S> {
-    /// A sorted set that exists. Asks for its conversion if it needs one.
+    /// Looks up a sorted set, and requests its conversion to a tree if it still has score rows.
     pub(super) fn sorted_set(&self, name: &[u8]) -> Outcome<Option<Collection>> {
         let set = self.members(name)?;
         let store = self.source.store();
@@ -105,7 +105,7 @@ impl<S: Reader> TypedKeyspace<S> {
     }
 }
 
-/// Forward, the least entry that an iteration covers. Backward, the least one after those that it covers.
+/// The inclusive lower bound of a forward scan, or the exclusive upper bound of a backward scan.
 fn bound_of(start: ScoreStart<'_>, direction: Direction) -> Option<KeyBuf> {
     Some(match (start, direction) {
         (ScoreStart::Edge, _) => return None,

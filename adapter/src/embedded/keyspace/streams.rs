@@ -41,7 +41,7 @@ impl Txn<'_> {
         self.resize(key, old, new.bytes)
     }
 
-    /// Removes the records of a stream between two names, the second not included.
+    /// Removes the records of a stream with names in `from..to`.
     pub(crate) fn remove_records(
         &mut self,
         key: &[u8],
@@ -61,7 +61,7 @@ impl Txn<'_> {
         self.resize(key, old, old.bytes.saturating_sub(removed))
     }
 
-    /// Stores the size of a stream. That is no change of the key: commands save the stream themselves.
+    /// Updates a stream's size without a new revision or event. The command saves the stream itself.
     fn resize(&mut self, key: &[u8], old: Record, bytes: u64) -> Outcome<()> {
         if !old.is_extended || bytes == old.bytes {
             return Ok(());

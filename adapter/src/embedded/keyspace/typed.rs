@@ -1,4 +1,4 @@
-//! Records and values of any [`Reader`], a run's overlay or a reader's view, as they are at a moment.
+//! Typed access to the records and values of any [`Reader`] (a run's overlay or a read view) at a fixed time.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -18,7 +18,7 @@ use crate::error::{Outcome, Stop};
 use crate::keyspace::following::Hold;
 use crate::keyspace::{DatabaseKey, Direction, Flow, Lookups, MOST_DATABASES, Point};
 
-/// Expired keys that one command reports at most; a scan of a large keyspace meets many.
+/// The maximum number of expired keys that one command reports. A scan of a large keyspace can find many.
 const MOST_EXPIRED: usize = 1024;
 
 /// Stored bytes, read as typed values at a point in time.
@@ -31,11 +31,11 @@ pub(crate) struct TypedKeyspace<S> {
     last: RefCell<LastRecord>,
     expired: RefCell<Vec<DatabaseKey>>,
     lookups: Cell<Lookups>,
-    /// Every `XADD` asks for it, and its key is usually missing, which no other cache remembers.
+    /// Cached because every `XADD` reads it. Its key is usually missing, and no other cache stores misses.
     pub(super) clock_offset: Cell<Option<i64>>,
 }
 
-/// The callback of a scan of values, given the place and the value.
+/// The callback of a scan of values, given the row key and the value.
 pub(crate) type ValueVisitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
 
 /// The record read last, with the value of a short string.
@@ -52,7 +52,7 @@ struct LastRecord {
 }
 
 impl LastRecord {
-    /// Takes a record as it is stored, with what follows it, in the place of the last one.
+    /// Decodes a stored record and caches the value, pointer or packed body that follows it.
     fn read(&mut self, bytes: &[u8]) -> Outcome<Record> {
         let (record, inline) = Record::decode(bytes)?;
         match inline {
@@ -82,7 +82,6 @@ impl LastRecord {
 
 /// The value that follows a record.
 pub(crate) enum RecordValue {
-    /// A value.
     Inline(Vec<u8>),
     /// A pointer to a remote value.
     Remote(ValuePointer),
@@ -116,7 +115,7 @@ impl<S> TypedKeyspace<S> {
         self.expired.take()
     }
 
-    /// Takes the count of the keys that were looked for.
+    /// Returns and resets the keyspace hit and miss counts.
     pub(crate) fn take_lookups(&self) -> Lookups {
         self.lookups.take()
     }
@@ -126,7 +125,7 @@ impl<S> TypedKeyspace<S> {
         self.last.get_mut().known = false;
     }
 
-    /// Takes a collection that was just written for the one that was read last.
+    /// Caches a collection that was just written as the last record.
     pub(super) fn remember_saved(&mut self, name: &[u8], record: Record, body: Option<Rc<Vec<u8>>>) {
         let last = self.last.get_mut();
         last.forget();
@@ -141,7 +140,7 @@ impl<S> TypedKeyspace<S> {
         if record.is_packed { self.last.borrow().body.clone() } else { None }
     }
 
-    /// A body for changing it. The last record gives up its share, so that no copy is needed.
+    /// Makes a packed body mutable. The cached reference is dropped first to avoid a copy.
     pub(super) fn body_mut<'b>(&mut self, body: &'b mut Rc<Vec<u8>>) -> &'b mut Vec<u8> {
         let last = self.last.get_mut();
         (last.known, last.body) = (false, None);
@@ -154,7 +153,7 @@ impl<S> TypedKeyspace<S> {
         (last.known && last.key == key).then_some(last.record)
     }
 
-    /// Takes a record as it is stored for the one that was read last.
+    /// Decodes a stored record and caches it as the last record.
     pub(super) fn remember_stored(&self, name: &[u8], bytes: &[u8]) -> Outcome<Record> {
         let mut last = self.last.borrow_mut();
         last.forget();
@@ -176,8 +175,8 @@ impl<S> TypedKeyspace<S> {
 }
 
 impl<S: Reader> TypedKeyspace<S> {
-    /// The name of a key of the selected database. Only [`Keyspace`](crate::Keyspace) and
-    /// [`KeyspaceMut`](crate::KeyspaceMut) are given keys; whatever is below them is given names.
+    /// The stored name of a key in the selected database. Only [`Keyspace`](crate::Keyspace) and
+    /// [`KeyspaceMut`](crate::KeyspaceMut) methods take client keys. All lower layers take stored names.
     pub(crate) fn name<'k>(&self, key: &'k [u8]) -> Outcome<Name<'k>> {
         Ok(name_of(self.source.database_id(self.database.get())?, key))
     }

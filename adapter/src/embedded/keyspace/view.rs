@@ -1,12 +1,12 @@
-//! A consistent view of the store for one reading command.
+//! A consistent view of the store for one read command.
 //!
-//! Most reads are short: `GET` looks up one record. Such a read takes no RocksDB snapshot, which would cost
-//! RocksDB's global mutex. Instead it pins commits while it runs, within a [budget](BUDGET) of work. If a commit
-//! is just becoming visible, it does not wait either: a single look-up sees the state before or after it, and only
-//! a second one would have to see the same.
+//! Most reads are short: `GET` looks up one record. Such a read takes no RocksDB snapshot, which would need RocksDB's
+//! global mutex. Instead it blocks commits while it runs, within a [budget](BUDGET) of work. If a commit is in
+//! progress, the read does not wait, but is limited to a single look-up, which sees the state either before or after
+//! the commit.
 //!
-//! A longer read copies what is buffered of its keys and takes a snapshot for the rest. Only a read of keys that are not
-//! known in advance has the buffer written first.
+//! A longer read copies the buffered data of its keys and takes a snapshot for the rest. Only a read whose keys are not
+//! known in advance drains the buffer first.
 
 use std::cell::{Cell, OnceCell};
 
@@ -27,23 +27,24 @@ use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Direction, Flow, Keyspace, Kind};
 
-/// [`View::string_len`] does not answer for a longer string, bytes.
+/// The longest string whose length [`View::string_len`] reports, in bytes.
 const LONG_STRING: u64 = 256 * 1024;
-/// The work of a brief read, in rows of a scan.
+/// The work budget of a brief read. One unit is one scanned row.
 const BUDGET: u64 = 4096;
-/// What a look-up of a row counts for.
+/// The budget units charged for a row look-up.
 const LOOKUP: u64 = 2;
-/// Bytes that count for one row.
+/// Bytes per budget unit.
 const BYTES: u64 = 64;
-/// Packed elements that count for one row.
+/// Packed elements per budget unit.
 const PACKED: u64 = 16;
-/// A [detached](View::detached) view copies no more buffered records and rows than this, bytes: commits wait meanwhile.
+/// The maximum bytes of buffered records and rows that a [detached](View::detached) view copies. Copying blocks
+/// commits.
 const MOST_COPIED: usize = 2 * 1024 * 1024;
 
-/// What a view may do.
+/// How much work a view may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
-    /// Anything; the calling thread may block.
+    /// Unlimited. The calling thread may block.
     Unhurried,
     /// No more work than the [`BUDGET`].
     Brief,
@@ -51,7 +52,7 @@ pub(crate) enum Pace {
 
 /// What keeps the content stable between look-ups.
 enum Isolation<'s> {
-    /// Nothing, so only one look-up is allowed. Set once it was made.
+    /// No isolation, so only one look-up is allowed. `used` is set by that look-up.
     SingleLookup {
         used: Cell<bool>,
         /// [`Store::id_changes`] before the look-up.
@@ -59,7 +60,7 @@ enum Isolation<'s> {
     },
     /// No commit becomes visible meanwhile. The layers are taken by the first read of a row, and dropped first.
     CommitsPinned { layers: OnceCell<Layers>, _commits: CommitPin<'s> },
-    /// A snapshot under a copy of the records of some keys and of their buffered rows.
+    /// A snapshot, overlaid with copies of some keys' records and buffered rows.
     Detached(Box<(Snapshot<'s>, State, AllEffects)>),
     /// A snapshot with everything, taken by the first look-up.
     Snapshot(OnceCell<Box<(Snapshot<'s>, State)>>),
@@ -74,7 +75,7 @@ pub(crate) struct StoreReader<'s> {
     spent: Cell<u64>,
 }
 
-/// The keyspace of a reading command.
+/// The keyspace of a read command.
 pub(crate) type View<'s> = TypedKeyspace<StoreReader<'s>>;
 
 impl<'s> View<'s> {
@@ -89,7 +90,7 @@ impl<'s> View<'s> {
             Some(commits) => Isolation::CommitsPinned { layers: OnceCell::new(), _commits: commits },
             None => Isolation::SingleLookup {
                 id_changes: store.id_changes(),
-                // Where ids change, two look-ups are needed.
+                // With remapped databases, resolving the id already counts as the one look-up.
                 used: Cell::new(!store.has_own_ids()),
             },
         };
@@ -102,8 +103,8 @@ impl<'s> View<'s> {
         Self::isolated(store, now_ms, pace, isolation)
     }
 
-    /// A view of some keys of a database, for as long as it lives; none if too much of them is buffered. Returns
-    /// [`Stop::Pending`] for any other key.
+    /// A stable view of the given keys, or `None` if they have too much buffered data to copy. Reading any other key
+    /// returns [`Stop::Pending`].
     pub(crate) fn detached(
         store: &'s Store,
         now_ms: u64,
@@ -160,7 +161,7 @@ impl<'s> View<'s> {
         self
     }
 
-    /// The length of the string at a key, due or not, without a look at its bytes.
+    /// The length of the string at a key, even if expired. Reads only the record.
     pub(crate) fn string_len(&self, key: &[u8]) -> Outcome<u64> {
         let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
         let record = self.source.get(Family::Meta, &meta_key(&self.name(key)?), decode)?.transpose()?;
@@ -200,7 +201,7 @@ impl<'s> StoreReader<'s> {
         if self.pace == Pace::Brief && self.spent.get() > BUDGET { Err(Stop::Pending) } else { Ok(()) }
     }
 
-    /// Fails if what was just looked up without any protection may be another database's.
+    /// Fails if database ids changed during a lock-free look-up, which may then have read another database's key.
     fn check_ids(&self) -> Outcome<()> {
         match &self.isolation {
             Isolation::SingleLookup { id_changes, .. } if *id_changes != self.store.id_changes() => {
@@ -220,8 +221,8 @@ impl<'s> StoreReader<'s> {
         })
     }
 
-    /// Visits deadlines in order, beginning at the first that there may be: keys that expired have left tombstones at
-    /// those before it, and nobody should step over the same ones each time.
+    /// Visits deadlines in order. The scan starts at the known lower bound and then raises it, so that the tombstones
+    /// of expired keys are skipped only once.
     fn scan_deadlines(&self, layers: &Layers, range: &KeyRange, visit: &mut Visitor<'_>) -> Outcome<Flow> {
         let tombstones = self.store.tombstones();
         let known = deadline_key(tombstones.first_deadline(), b"");

@@ -1,8 +1,8 @@
-//! The dirty log: what has changed here and has not been flushed to the other storage yet.
+//! The dirty log: local changes that have not been flushed to the remote storage (Kiwi) yet.
 //!
-//! Every commit logs the names of what it changes, in the same RocksDB batch as the changes themselves. The new
-//! values are not logged: a flush reads the store as it is by then. So many changes of one thing are flushed as
-//! one, and flushing one twice does no harm.
+//! Every commit logs the names of the keys and parts that it changes, in the same RocksDB batch as the changes. Values
+//! are not logged: a flush reads the current ones from the store. So repeated changes coalesce, and flushing is
+//! idempotent.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -109,7 +109,7 @@ impl Segment {
         }
     }
 
-    /// Whether it takes further entries.
+    /// Whether the segment accepts more entries.
     const fn is_open(&self) -> bool {
         self.dirty.is_some() && self.names < SEGMENT_NAMES
     }
@@ -142,7 +142,6 @@ impl SegmentQueue {
         self.segments.iter().map(|segment| segment.names).sum()
     }
 
-    /// Whether nothing waits.
     pub(crate) fn is_empty(&self) -> bool {
         self.segments.is_empty()
     }
@@ -175,7 +174,7 @@ impl SegmentQueue {
         Some((self.segments.pop_front()?, dirty))
     }
 
-    /// Returns a segment that could not be flushed.
+    /// Requeues a segment that could not be flushed, unless a later clear has superseded it.
     pub(crate) fn return_segment(&mut self, segment: Segment, dirty: DirtySet) {
         if !self.is_cleared() {
             self.segments.push_front(Segment { dirty: Some(dirty), ..segment });
@@ -199,7 +198,6 @@ impl SegmentQueue {
         }
     }
 
-    /// Drops everything.
     pub(crate) fn clear(&mut self) {
         self.segments.clear();
     }
@@ -268,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_merge_are_counted_and_come_back_as_written() {
+    fn dirty_sets_are_merged_counted_and_round_trip() {
         let both = dirty(false, &[("a", &[1, 2]), ("b", &[])]);
         let mut queue = SegmentQueue::default();
         queue.add(dirty(false, &[("a", &[1]), ("b", &[])]), 0);
@@ -318,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waited_before_everything_was_removed_is_not_carried_over() {
+    fn a_clear_discards_earlier_segments() {
         let early = dirty(false, &[("a", &[]), ("b", &[1])]);
         let cleared = dirty(true, &[("c", &[])]);
         let mut queue = SegmentQueue::default();
@@ -330,7 +328,7 @@ mod tests {
         assert!(queue.is_cleared());
         let (segment, taken) = queue.take().unwrap();
         assert_eq!((&taken, segment.entries.clone()), (&cleared, 2..3));
-        // Nor is the removal of everything forgotten.
+        // A requeued segment keeps its `cleared` flag.
         queue.add(early.clone(), 3);
         assert!(!queue.is_cleared());
         queue.return_segment(segment, taken);
@@ -345,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_known_which_content_came_from_another_key_until_that_is_taken() {
+    fn a_rename_is_reported_until_its_segment_is_taken() {
         let mut renamed = dirty(false, &[("b", &[1])]);
         renamed.keys.get_mut(&b"b"[..]).unwrap().insert(moved_marker());
         let mut queue = SegmentQueue::default();

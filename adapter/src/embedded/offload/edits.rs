@@ -1,4 +1,4 @@
-//! Exchanging stored values and their pointers in RocksDB, which changes nothing that a command can see.
+//! Replaces inline values with pointers in RocksDB, and vice versa. Commands see no difference.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::offload::value_ref::Value;
 use crate::error::{Outcome, StorageError};
 
-/// Exchanges that are written together. Commits must be locked throughout.
+/// A batch of replacements. The commit lock must be held for its lifetime.
 pub(super) struct ValueEdits<'s> {
     store: &'s Store,
     /// The new records and rows. Several fields of a packed hash change one record.
@@ -21,7 +21,8 @@ impl<'s> ValueEdits<'s> {
         Self { store, changed: BTreeMap::new() }
     }
 
-    /// Replaces the value at a place of a key by `new`, if it `is_wanted`. A value whose record or row is buffered stays.
+    /// Replaces the value at row key `place` with `new` if `is_wanted` accepts it. Buffered records and rows are
+    /// skipped.
     pub(super) fn replace(
         &mut self,
         key: &[u8],

@@ -23,11 +23,11 @@ pub(crate) struct FlushedValue {
 }
 
 impl Store {
-    /// Replaces flushed values by pointers, where they are still the newest. Not while a run is being applied: what
-    /// it has found inline must stay inline until it ends.
+    /// Replaces flushed values with pointers, unless they have changed since. Must not run concurrently with apply: a
+    /// value that a run has found inline must stay inline until the run finishes.
     pub(crate) fn evict(&self, flushed: &[FlushedValue]) -> Result<(), StorageError> {
         let commits = self.lock_commits();
-        // The other storage is about to be emptied: nothing on it is there for good.
+        // The remote storage is about to be emptied, so the local values are still needed.
         if self.dirty_log().is_none_or(|dirty_log| dirty_log.queue().is_cleared()) {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! A flush batch: a snapshot of the store, and the oldest changes that are not flushed yet.
 //!
-//! The write-behind worker takes a batch ([`Store::take_flush_batch`]), reads from its snapshot what the changed
-//! names look like, writes that to the other storage, and confirms the batch ([`Store::confirm`]) or returns it
+//! The write-behind worker takes a batch ([`Store::take_flush_batch`]), reads the changed keys from its snapshot and
+//! writes them to the remote storage. It then confirms the batch ([`Store::confirm`]) or requeues it
 //! ([`Store::return_batch`]).
 
 use std::ops::Range;
@@ -32,11 +32,9 @@ pub(crate) enum KeyState {
     Short(StoredValue),
     /// Content under a version.
     Content {
-        /// Its type.
         kind: Kind,
-        /// The version.
         version: u64,
-        /// The place of a list's first element.
+        /// The position of a list's first element.
         head: u64,
         /// Bytes of a string, elements of a collection.
         len: u64,
@@ -45,10 +43,10 @@ pub(crate) enum KeyState {
     },
 }
 
-/// The callback of a scan, given a place and what is stored there.
+/// The callback of a scan, given a row's key and encoded value.
 pub(crate) type Visit<'v> = dyn FnMut(&[u8], &[u8]) -> Result<Flow, StorageError> + 'v;
 
-/// Keys, each after its place, and the place at which the next page starts.
+/// Pairs of meta key and name, and the meta key at which the next page starts.
 pub(crate) type KeysPage = (Vec<(Vec<u8>, Vec<u8>)>, Option<Vec<u8>>);
 
 /// A snapshot of the store, and a dirty set that it covers.
@@ -61,7 +59,6 @@ pub(crate) struct FlushBatch<'s> {
 }
 
 impl<'s> FlushBatch<'s> {
-    /// The store.
     pub(crate) fn store(&self) -> &'s Store {
         self.store
     }
@@ -90,7 +87,7 @@ impl<'s> FlushBatch<'s> {
         self.store.get(Some(&self.snapshot), family, place, <[u8]>::to_vec).map_err(storage_error)
     }
 
-    /// Visits what is stored under a version, after a place, in order.
+    /// Visits the rows of a version in order, starting after the row key `after`.
     pub(crate) fn scan(
         &self,
         family: Family,
@@ -101,7 +98,7 @@ impl<'s> FlushBatch<'s> {
         self.walk(family, &KeyRange::new(lower_bound(version, after), version_start(version + 1)), visit)
     }
 
-    /// A page of keys from a place on.
+    /// A page of keys, starting at the meta key `from`.
     pub(crate) fn keys_page(&self, from: &[u8]) -> Result<KeysPage, StorageError> {
         let (mut keys, mut next) = (Vec::new(), None);
         self.walk(Family::Meta, &KeyRange::from(KeyBuf::from_slice(from)), &mut |place, _| {
@@ -126,7 +123,7 @@ impl<'s> FlushBatch<'s> {
         Ok(())
     }
 
-    /// What the other storage has of a key.
+    /// The part of a key's content that the remote storage holds.
     pub(crate) fn placement(&self, key: &[u8]) -> Result<Option<Placement>, StorageError> {
         self.store.placement(key)
     }
@@ -141,14 +138,14 @@ fn key_state(record: &Record, value: Value<'_>) -> Outcome<KeyState> {
     Ok(KeyState::Content { kind: record.kind, version, head: record.head, len: record.len, packed })
 }
 
-/// The place of a key in the meta family.
+/// The key of a name's record in the meta family.
 pub(crate) fn place_of_key(key: &[u8]) -> Vec<u8> {
     meta_key(key).into_vec()
 }
 
 impl Store {
-    /// Takes the oldest unflushed changes and makes everything they name durable. A crash cannot lose any of it any
-    /// more, so it may be written to the other storage.
+    /// Takes the oldest unflushed changes and makes them durable locally, so that the remote storage cannot be ahead
+    /// after a crash.
     pub(crate) fn take_flush_batch(&self) -> Result<FlushBatch<'_>, StorageError> {
         self.load_head_segment()?;
         self.write_ahead()?;
@@ -173,7 +170,7 @@ impl Store {
         }
     }
 
-    /// Returns a batch that could not be flushed.
+    /// Requeues a batch that could not be flushed.
     pub(crate) fn return_batch(&self, flush_batch: &mut FlushBatch<'_>) {
         if let Some((dirty_log, segment)) = self.dirty_log().zip(flush_batch.segment.take()) {
             dirty_log.queue().return_segment(segment, std::mem::take(&mut flush_batch.dirty));
@@ -208,7 +205,7 @@ impl Store {
         }
     }
 
-    /// Turns logging on or off. Off drops the log: only while everything will be flushed again anyway.
+    /// Enables or disables the dirty log. Disabling discards it, which is safe only if a full refill is pending.
     pub(crate) fn set_tracking(&self, wanted: bool) -> Result<(), StorageError> {
         let Some(dirty_log) = self.dirty_log().filter(|dirty_log| dirty_log.is_paused() == wanted) else {
             return Ok(());

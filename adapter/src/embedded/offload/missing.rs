@@ -1,4 +1,4 @@
-//! Missing values: finding remote values, and bringing them back.
+//! Finds the pointers to remote values, and restores fetched values inline.
 
 use bytes::Bytes;
 use rocksdb::Snapshot;
@@ -17,7 +17,7 @@ use crate::keyspace::Direction;
 /// A pointer found in the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RemoteEntry {
-    /// Its place in its family.
+    /// The key of the row or record that holds the pointer.
     pub(crate) at: Vec<u8>,
     pub(crate) need: RemoteValue,
 }
@@ -27,7 +27,7 @@ pub(crate) struct RemoteEntry {
 pub(crate) struct RemoteKeys {
     pub(crate) strings: Vec<RemoteValue>,
     pub(crate) contents: Vec<ContentId>,
-    /// The place at which the next page starts.
+    /// The meta key at which the next page starts.
     pub(crate) next: Option<Vec<u8>>,
 }
 
@@ -49,7 +49,7 @@ impl Search {
         self.entries.push(entry);
     }
 
-    /// Adds the value at a place of some content if it is remote.
+    /// Adds a row's value to the results if it is remote.
     fn offer(&mut self, content: &ContentId, at: &[u8], stored: &[u8]) -> Outcome<()> {
         if let Value::Remote(pointer) = Value::decode(stored)? {
             self.add(RemoteEntry { at: at.to_vec(), need: (content.at(at)?, pointer) });
@@ -57,7 +57,7 @@ impl Search {
         Ok(())
     }
 
-    /// Whether it may look at one more place.
+    /// Charges one row to the budget and returns whether the search may continue.
     fn goes_on(&mut self) -> bool {
         self.places = self.places.saturating_sub(1);
         self.places > 0 && self.bytes > 0 && self.entries.len() < self.values
@@ -75,7 +75,7 @@ impl Store {
         }))
     }
 
-    /// Remote values of a key's content after a place of it; as many as one round of fetching takes.
+    /// The remote values of a key after the row key `after`, limited to one fetch round.
     pub(crate) fn remote_values_in(
         &self,
         content: &ContentId,
@@ -86,7 +86,7 @@ impl Store {
         Ok(found.entries)
     }
 
-    /// Remote values among the next few places of a key's content. For reading ahead: it ignores buffered changes.
+    /// The remote values among a key's next `places` rows. It ignores buffered changes, so it is only for read-ahead.
     pub(crate) fn remote_values_near(
         &self,
         content: &ContentId,
@@ -99,7 +99,7 @@ impl Store {
         Ok(found.entries)
     }
 
-    /// Remote values among the first few places of each of these keys. It ignores buffered changes too.
+    /// The remote values among the first `places` rows of each key. It ignores buffered changes.
     pub(crate) fn first_remote_values(
         &self,
         keys: &[Vec<u8>],
@@ -121,7 +121,7 @@ impl Store {
         Ok(found.entries.into_iter().map(|entry| entry.need).collect())
     }
 
-    /// The keys with remote values among the next thousand from a place on.
+    /// The keys with remote values among the 1,024 records that start at the meta key `from`.
     pub(crate) fn remote_keys(&self, from: &[u8]) -> Result<RemoteKeys, StorageError> {
         let (snapshot, range) = (self.snapshot()?.0, KeyRange::from(KeyBuf::from_slice(from)));
         let mut cursor = self.cursor(Some(&snapshot), Family::Meta, &range, Direction::Forward)?;
@@ -142,8 +142,7 @@ impl Store {
         Ok(page)
     }
 
-    /// Remote values that a full scan meets next after this one: at most a few thousand, a few MiB, and within the
-    /// next tens of thousands of places.
+    /// The remote values that follow `place` in a full scan, bounded by count, size and rows examined.
     pub(crate) fn remote_values_after(
         &self,
         snapshot: &Snapshot<'_>,
@@ -166,7 +165,7 @@ impl Store {
         Ok(found.entries.into_iter().map(|entry| entry.need).collect())
     }
 
-    /// Searches the key whose record is stored at a place.
+    /// Collects the remote values of the key whose record is stored under the meta key `at`.
     fn search_key(
         &self,
         snapshot: &Snapshot<'_>,

@@ -1,4 +1,4 @@
-//! Placements: what the other storage has of each key.
+//! Placements: which part of each key's content the remote storage holds.
 
 use rocksdb::WriteBatch;
 use serde::{Deserialize, Serialize};
@@ -9,34 +9,32 @@ use crate::embedded::error::storage_error;
 use crate::error::StorageError;
 use crate::keyspace::Kind;
 
-/// What the other storage has of a key's content. Never more than this store has once had.
+/// The part of a key's content that the remote storage holds. It is never ahead of the local store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Placement {
     /// The content's version.
     pub(crate) version: u64,
-    /// Its type.
     pub(crate) kind: Kind,
-    /// Lists: the place of the first element there.
+    /// For a list, the position of the first remote element.
     pub(crate) head: u64,
-    /// Lists: the number of elements there.
+    /// For a list, the number of remote elements.
     pub(crate) len: u64,
-    /// Other types: flushed up to this place; none if completely.
+    /// For other types, the last row key flushed, or `None` if the flush is complete.
     pub(crate) upto: Option<Vec<u8>>,
-    /// Lists: an operation that may or may not have been done.
+    /// For a list, an operation whose outcome is unknown.
     pub(crate) pending_op: Option<ListOp>,
 }
 
-/// An operation on a list's ends. The list's length afterwards tells how much of it was done.
+/// An operation on a list's ends. The remote list's length shows how much of it was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ListOp {
-    /// Removes so many elements at the head and so many at the tail, in one request.
+    /// Removes these numbers of elements from the head and the tail, in one request.
     Trim(u64, u64),
-    /// Pushes so many elements at the head, then so many at the tail.
+    /// Pushes these numbers of elements, first at the head and then at the tail.
     Push(u64, u64),
 }
 
 impl Store {
-    /// What the other storage has of a key.
     pub(crate) fn placement(&self, key: &[u8]) -> Result<Option<Placement>, StorageError> {
         let decode = |bytes: &[u8]| {
             postcard::from_bytes(bytes)
@@ -45,8 +43,8 @@ impl Store {
         self.get(None, Family::Placements, &meta_key(key), decode).map_err(storage_error)?.transpose()
     }
 
-    /// Records what the other storage has of keys, or is about to have. Durable with the next batch, or with
-    /// [`Store::sync`].
+    /// Stores or deletes placements, which may include pending operations. They become durable with the next flush
+    /// batch or [`Store::sync`].
     pub(crate) fn set_placements(&self, keys: &[(Vec<u8>, Option<Placement>)]) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
         for (key, placement) in keys {
@@ -62,7 +60,7 @@ impl Store {
         if batch.is_empty() { Ok(()) } else { self.write(batch) }
     }
 
-    /// Records that the other storage is empty.
+    /// Records that the remote storage is empty.
     pub(crate) fn clear_placements(&self) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
         self.delete_all(&mut batch, Family::Placements)?;

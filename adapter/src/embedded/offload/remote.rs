@@ -22,11 +22,11 @@ pub(crate) struct ValueId {
 pub(crate) enum Part {
     /// A short string.
     String,
-    /// A piece of a long string, by version and number.
+    /// A chunk of a long string, by version and number.
     Piece(u64, u64),
     /// The value of a field, by version and field.
     Field(u64, Bytes),
-    /// An element of a list, by version and place.
+    /// An element of a list, by version and position.
     Element(u64, u64),
 }
 
@@ -34,7 +34,7 @@ pub(crate) enum Part {
 pub(crate) type RemoteValue = (ValueId, ValuePointer);
 
 impl ValueId {
-    /// The content that the value belongs to, and its place in its family; none for a short string.
+    /// The content that the value belongs to, and its row key. `None` for a short string.
     pub(crate) fn in_content(&self) -> Option<(ContentId, KeyBuf)> {
         let (kind, version, at) = match &self.part {
             Part::String => return None,
@@ -60,7 +60,7 @@ impl ContentId {
         Record::values(self.kind)
     }
 
-    /// The value at a place of that family.
+    /// The id of the value under a row key.
     pub(crate) fn at(&self, stored: &[u8]) -> Outcome<ValueId> {
         let part = match self.kind {
             Kind::Hash => Part::Field(self.version, Bytes::copy_from_slice(split_member_key(stored)?.1)),
@@ -74,7 +74,7 @@ impl ContentId {
     }
 }
 
-/// The remote values that a full scan meets next after this one, as far as fetching them together pays.
+/// Lists the remote values that follow a given one in a full scan, so that they can be fetched together.
 pub(crate) type Readahead<'n> = dyn Fn(&ValueId) -> Outcome<Vec<RemoteValue>> + 'n;
 
 /// Where remote values come from.
@@ -89,9 +89,9 @@ pub(crate) trait RemoteValues {
     /// Whether anything was recorded as missing.
     fn has_missing(&self) -> bool;
 
-    /// Whether a scan that has met a missing value should go on to collect more. Asked at every step.
+    /// Whether a scan that has found a missing value should continue to collect more. Called at every step.
     fn keep_looking(&self) -> bool;
 
-    /// A full scan in hash order has reached a key.
+    /// Reports the progress of a full scan in hash order.
     fn scan_reached(&self, _key: &[u8]) {}
 }

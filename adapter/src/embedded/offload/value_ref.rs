@@ -34,13 +34,13 @@ impl ValuePointer {
     }
 }
 
-/// What follows the record of a key whose content is under a version.
+/// The empty payload of a record whose content is stored in rows.
 pub(crate) const NO_VALUE: Value<'_> = Value::Inline(b"");
 
-/// A string, a field's value, an element, or a piece of a long string.
+/// A string, a field's value, an element, or a chunk of a long string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Value<'a> {
-    /// These bytes.
+    /// Stored locally.
     Inline(&'a [u8]),
     /// Stored remotely.
     Remote(ValuePointer),
@@ -78,7 +78,6 @@ impl<'a> Value<'a> {
         out
     }
 
-    /// Decodes a value.
     pub(crate) fn decode(bytes: &'a [u8]) -> Outcome<Self> {
         Self::decode_timed(bytes).map(|(_, value)| value)
     }
@@ -113,7 +112,6 @@ impl<'a> Value<'a> {
 /// A value in a flush batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StoredValue {
-    /// Inline.
     Inline(Vec<u8>),
     /// Already remote.
     Remote,
@@ -127,7 +125,6 @@ impl StoredValue {
         }
     }
 
-    /// Decodes a value.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
         Value::decode(bytes).map(Self::of).map_err(storage_error)
     }

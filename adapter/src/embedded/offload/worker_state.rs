@@ -8,21 +8,21 @@ use crate::embedded::db::store::Store;
 use crate::embedded::error::storage_error;
 use crate::error::StorageError;
 
-/// Its name from the first version on.
+/// Part of the stored format, so it must not be renamed.
 const WORKER_STATE_KEY: &[u8] = b"carrier";
 
 /// Durable state of the write-behind worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WorkerState {
-    /// The random id that marks the other storage as this node's.
+    /// The random id that marks the remote storage as this node's.
     pub(crate) owner: u128,
-    /// The number of batches flushed; stored on the other storage as a fencing marker.
+    /// The number of batches flushed; stored on the remote storage as a fencing marker.
     pub(crate) sequence: u64,
     /// Requests may be in flight.
     pub(crate) in_flight: bool,
-    /// The other storage was found to have lost data.
+    /// The remote storage was found to have lost data.
     pub(crate) lost: bool,
-    /// A refill in progress: the other storage is emptied and everything is flushed again.
+    /// A refill in progress: the remote storage is emptied and everything is flushed again.
     pub(crate) refill: Option<Refill>,
     /// Stored after the fields above.
     #[serde(skip)]
@@ -34,14 +34,14 @@ pub(crate) struct WorkerState {
 pub(crate) struct ExtraState {
     /// The number of instances that the markers of the last flush cover; 0 if it is unknown.
     pub(crate) marked_instances: u16,
-    /// No value is evicted, so the index alone can refill the other storage.
+    /// No value is evicted, so the index alone can refill the remote storage.
     pub(crate) has_all_values: bool,
-    /// The other storage was given back to its user, and must never be written again.
+    /// The remote storage was given back to its user, and must never be written again.
     pub(crate) is_detached: bool,
 }
 
 impl WorkerState {
-    /// Whether the other storage is to be emptied, or taken over, before the next flush.
+    /// Whether the remote storage is to be emptied, or taken over, before the next flush.
     pub(crate) fn awaits_refill(&self) -> bool {
         self.refill.as_ref().is_some_and(|refill| !refill.emptied)
     }
@@ -55,14 +55,14 @@ impl WorkerState {
 /// The progress of a refill.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Refill {
-    /// Whether the other storage has been emptied.
+    /// Whether the remote storage has been emptied.
     pub(crate) emptied: bool,
-    /// The place of the next key to flush.
+    /// The meta key at which the refill resumes.
     pub(crate) from: Vec<u8>,
 }
 
 impl Store {
-    /// Durable state of the write-behind worker.
+    /// Loads the write-behind worker's state.
     pub(crate) fn worker_state(&self) -> Result<WorkerState, StorageError> {
         let decode = |bytes: &[u8]| {
             WorkerState::decode(bytes)
@@ -72,7 +72,7 @@ impl Store {
         found.transpose().map(Option::unwrap_or_default)
     }
 
-    /// Updates it durably.
+    /// Durably stores the write-behind worker's state.
     pub(crate) fn set_worker_state(&self, worker_state: &WorkerState) -> Result<(), StorageError> {
         let mut batch = WriteBatch::default();
         self.put_worker_state(&mut batch, worker_state)?;

@@ -50,7 +50,7 @@ impl Node {
         wait(self.adapter.flush()).unwrap();
     }
 
-    /// The entries in RocksDB's write buffers, once all is written there.
+    /// The number of memtable entries after draining the buffer.
     fn entries_written(&self) -> u64 {
         let store = self.adapter.store_for_tests();
         store.lock_and_drain().unwrap();
@@ -72,7 +72,7 @@ fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
 }
 
 #[test]
-fn elements_and_keys_that_come_and_go_between_two_seals_are_never_written() {
+fn data_created_and_deleted_between_two_seals_is_never_written() {
     for version in [OLD, NEW] {
         let node = Node::at(version);
         node.apply((0..5000_i64).flat_map(|n| {
@@ -114,7 +114,7 @@ fn a_sorted_set_steps_over_no_tombstone_and_ranks_without_a_walk() {
 }
 
 #[test]
-fn scans_that_meet_many_tombstones_have_them_compacted() {
+fn scans_over_many_tombstones_trigger_a_compaction() {
     let cases = [
         ("SET k# v", "DEL k#", "SCAN 0 COUNT 1000"),
         ("HSET h f# v", "HDEL h f#", "HVALS h"),
@@ -200,7 +200,7 @@ fn a_collection_is_packed_while_small_and_again_once_it_has_shrunk() {
 }
 
 #[test]
-fn the_size_for_eviction_forgets_what_older_content_took_on_disk() {
+fn the_recount_corrects_the_size_of_old_format_content() {
     let mut node = Node::at(OLD);
     node.apply((0..1000).map(|n| format!("RPUSH l{n} {n:0100}")));
     assert_eq!(node.adapter.live_bytes(), None);
@@ -345,12 +345,12 @@ fn a_collection_that_fits_its_record_again_is_packed_once_it_is_read_as_a_whole(
 }
 
 #[test]
-fn a_brief_read_gives_up_at_many_tombstones_and_a_slow_one_answers() {
+fn a_brief_read_aborts_at_many_tombstones_and_a_slow_read_succeeds() {
     let node = Node::at(NEW);
     node.apply((1..=6000).map(|n| format!("XADD x {n}-1 f v")));
     node.flush();
     let store = node.adapter.store_for_tests();
-    // It keeps the tombstones.
+    // The snapshot keeps compaction from dropping the tombstones.
     let _snapshot = store.raw_snapshot();
     node.apply((2..6000).map(|n| format!("XDEL x {n}-1")));
     store.lock_and_drain().unwrap();

@@ -1,4 +1,4 @@
-//! Databases beside the keyspace in memory: the same commands, the same replies, the same content.
+//! Multiple databases: the embedded and in-memory storages must give the same replies and hold the same content.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,7 +20,6 @@ use crate::snapshot::Origin;
 /// Enough keys that a flush of their database gives it another id.
 const MANY: usize = 600;
 
-/// Both storages.
 struct Both {
     memory: MemoryAdapter,
     embedded: EmbeddedAdapter,
@@ -115,7 +114,7 @@ fn any_call(rng: &mut StdRng) -> Vec<String> {
 }
 
 #[test]
-fn whatever_is_done_to_databases_both_storages_have_the_same() {
+fn both_storages_agree_under_random_database_commands() {
     for seed in 0..12 {
         let mut rng = StdRng::seed_from_u64(seed);
         let dir = tempfile::tempdir().unwrap();
@@ -158,7 +157,7 @@ fn keys_expire_in_every_database() {
 }
 
 #[test]
-fn what_was_in_a_flushed_database_is_removed_also_after_a_restart() {
+fn a_flushed_database_is_swept_even_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let mut both = Both::open(dir.path());
     both.apply(1000, &[(0, many()), (2, many()), (2, words("RPUSH l1 a")), (1, words("SET k3 x"))]);
@@ -179,7 +178,7 @@ fn what_was_in_a_flushed_database_is_removed_also_after_a_restart() {
 }
 
 #[test]
-fn a_call_from_before_there_were_databases_names_no_other() {
+fn a_command_logged_without_a_database_affects_only_database_zero() {
     let dir = tempfile::tempdir().unwrap();
     let mut both = Both::open(dir.path());
     let mut commands = CommandBuffer::default();
@@ -193,7 +192,7 @@ fn a_call_from_before_there_were_databases_names_no_other() {
 }
 
 #[test]
-fn reads_of_one_view_are_each_in_their_database() {
+fn reads_that_share_a_view_each_use_their_own_database() {
     let dir = tempfile::tempdir().unwrap();
     let mut both = Both::open(dir.path());
     both.apply(1000, &[(0, words("SET k 0")), (1, words("SET k 1")), (0, words("SWAPDB 0 1"))]);

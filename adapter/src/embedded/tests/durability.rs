@@ -1,4 +1,4 @@
-//! What is there after a crash, an interrupted install, a second process, damage.
+//! Behaviour after a crash, an interrupted snapshot install, a second open, or corruption.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -25,7 +25,7 @@ fn digest(store: &Store) -> Digest {
     digest_keyspace(&View::fixed(store, 0)).unwrap()
 }
 
-/// Changes a bit of everything, as a run at an index.
+/// Commits a run at `index` that changes keys of several types.
 fn change(store: &Store, index: u64) {
     let mut txn = Txn::begin(store, None);
     txn.advance(1000 + index);
@@ -42,7 +42,7 @@ fn change(store: &Store, index: u64) {
 }
 
 #[test]
-fn after_a_crash_the_data_is_exactly_that_of_the_position_it_says() {
+fn after_a_crash_the_data_matches_the_stored_position() {
     let (dir, store) = new_store();
     store.keep_files();
     let mut digests = vec![digest(&store)];
@@ -90,7 +90,7 @@ fn flushes_that_rocksdb_makes_by_itself_keep_all_families_at_one_position() {
 }
 
 #[test]
-fn what_is_flushed_ahead_while_more_is_written_has_one_position() {
+fn a_flush_concurrent_with_writes_captures_one_position() {
     let (dir, store) = new_store();
     store.keep_files();
     let mut before = 0;
@@ -112,7 +112,7 @@ fn what_is_flushed_ahead_while_more_is_written_has_one_position() {
 }
 
 #[test]
-fn with_its_own_log_nothing_that_was_applied_is_lost() {
+fn with_the_wal_no_applied_run_is_lost() {
     let dir = tempfile::tempdir().unwrap();
     let mut with_log = setup();
     with_log.log = Log::EveryRun;
@@ -154,12 +154,12 @@ fn a_snapshot_replaces_all_content_and_survives_a_crash_right_after() {
     let copy = copy_of(dir.path());
     let after = open(copy.path()).unwrap();
     assert_eq!(wait(after.digest()).unwrap(), (position(30), digest));
-    // Writes go on behind it.
+    // Writes continue after the install.
     wait(after.apply(Run { batches: Vec::new(), position: position(31) })).unwrap();
     assert_eq!(after.applied().position, position(31));
 }
 
-/// A stream that, in its middle, has a copy made of a directory.
+/// A stream that simulates a crash by copying the data directory part-way through.
 struct CrashInTheMiddle<'a> {
     inner: io::Cursor<&'a [u8]>,
     dir: &'a Path,
@@ -196,7 +196,7 @@ fn a_crash_in_the_middle_of_an_install_leaves_the_old_content() {
 }
 
 #[test]
-fn a_damaged_or_cut_stream_is_refused_and_changes_nothing() {
+fn a_corrupt_or_truncated_stream_is_rejected_and_changes_nothing() {
     let (stream, _) = stream();
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path()).unwrap();
@@ -214,7 +214,7 @@ fn a_damaged_or_cut_stream_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn a_snapshot_stays_as_it_is_while_writes_and_an_install_go_on() {
+fn a_snapshot_is_unaffected_by_later_writes_and_installs() {
     let (other, _) = stream();
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path()).unwrap();
@@ -248,7 +248,7 @@ fn a_snapshot_releases_its_store_before_it_is_gone() {
 }
 
 #[test]
-fn a_directory_is_used_by_one_at_a_time() {
+fn a_directory_cannot_be_opened_twice() {
     let dir = tempfile::tempdir().unwrap();
     let first = open(dir.path()).unwrap();
     assert!(matches!(open(dir.path()), Err(OpenError::Locked { .. })));
@@ -257,7 +257,7 @@ fn a_directory_is_used_by_one_at_a_time() {
 }
 
 #[test]
-fn what_cannot_be_used_is_named_and_left_alone() {
+fn a_corrupt_directory_is_reported_and_keeps_its_data() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()).unwrap());
     let data = dir.path();
@@ -323,7 +323,7 @@ fn run(index: u64, commands: &[&[&str]]) -> Run {
 }
 
 #[test]
-fn runs_of_commands_answer_and_leave_what_they_do_in_memory() {
+fn replies_and_content_match_the_memory_storage() {
     let dir = tempfile::tempdir().unwrap();
     let (adapter, memory) = (open(dir.path()).unwrap(), MemoryAdapter::new());
     let long = "x".repeat(20_000);

@@ -25,7 +25,7 @@ fn a_string_of_100_mib_is_written_patched_and_read_in_parts() {
 }
 
 #[test]
-fn a_byte_far_behind_the_end_costs_one_chunk() {
+fn a_byte_far_past_the_end_costs_one_chunk() {
     let (_dir, store) = new_store();
     let mut txn = Txn::begin(&store, None);
     txn.string_write(b"k", 512 * MIB as u64 - 1, b"x").unwrap();
@@ -56,7 +56,7 @@ fn removing_a_large_collection_is_a_few_effects_whatever_its_size() {
 }
 
 #[test]
-fn clearing_everything_removes_what_the_same_run_has_written_ahead() {
+fn a_clear_deletes_content_spilled_by_the_same_run() {
     let (_dir, store) = new_store();
     let mut txn = Txn::begin(&store, None);
     txn.source.spill_bytes = 1000;
@@ -71,7 +71,7 @@ fn clearing_everything_removes_what_the_same_run_has_written_ahead() {
 }
 
 #[test]
-fn what_was_written_ahead_of_a_run_that_never_ended_is_removed_at_the_next_start() {
+fn content_spilled_by_an_uncommitted_run_is_deleted_at_the_next_start() {
     let (dir, store) = new_store();
     let mut txn = Txn::begin(&store, None);
     txn.source.spill_bytes = 1000;

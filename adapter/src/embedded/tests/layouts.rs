@@ -1,5 +1,5 @@
-//! Random commands across every packing and page threshold: replicas with different caches answer as the keyspace in
-//! memory does, and hold the same content.
+//! Random commands across every packing and page threshold. Replicas with different cache sizes must match the
+//! in-memory storage in replies and content.
 
 use std::path::Path;
 
@@ -170,7 +170,7 @@ fn play(seed: u64, runs: u64, old: u64) {
     }
     let expected = wait(memory.digest()).unwrap();
 
-    // A crash: what is in the files opens, and the log replays the rest.
+    // Simulate a crash: reopen a copy of the files and replay the rest of the log.
     replicas[0].store_for_tests().keep_files();
     let crashed = copy_of(dirs[0].path());
     let restarted = open(crashed.path(), 8 * MIB);

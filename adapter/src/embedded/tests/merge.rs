@@ -51,7 +51,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn a_scan_meets_what_is_stored_as_changed_by_what_is_pending(
+    fn a_scan_merges_stored_rows_with_pending_effects(
         stored in changes(),
         pending in changes(),
         spans in prop::collection::vec((0_u8..41, 0_u8..41, 1_usize..50), 8),

@@ -26,7 +26,7 @@ use crate::position::Position;
 
 const MIB: usize = 1024 * 1024;
 
-/// Small buffers, no log.
+/// Small buffers and no WAL.
 fn setup() -> Setup {
     let storage = Storage { block_cache_bytes: 8 * MIB, write_buffer_bytes: 4 * MIB, ..Storage::default() };
     Setup { storage, log: Log::Off, dirty_log: false }
@@ -46,8 +46,8 @@ fn position(index: u64) -> Position {
     Position { index, mark: format!("mark {index}").into() }
 }
 
-/// What a crash at this moment would leave: the files, without what is in memory only. The list of files that are
-/// in use is copied first: what it names is there already.
+/// Simulates a crash by copying a store's files. The manifest is copied first, so every file that it lists already
+/// exists.
 fn copy_of(dir: &Path) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     copy_into(dir, copy.path());
@@ -64,7 +64,7 @@ fn copy_into(from: &Path, to: &Path) {
             copy_into(&entry.path(), &target);
         } else {
             match std::fs::copy(entry.path(), target) {
-                // Removed meanwhile, and so not in use: a copy that needs it cannot be opened.
+                // RocksDB deleted the file as obsolete. If the copy does need it, opening the copy fails.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 copied => assert!(copied.is_ok(), "{copied:?}"),
             }

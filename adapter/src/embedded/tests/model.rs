@@ -132,7 +132,7 @@ const fn end(head: bool) -> End {
     if head { End::Head } else { End::Tail }
 }
 
-/// Runs a primitive; answers what it said.
+/// Runs a primitive and returns its formatted result.
 fn run(keyspace: &mut dyn KeyspaceMut, key: &[u8], op: &Op) -> String {
     let len = keyspace.meta(key).unwrap().map_or(0, |meta| meta.len);
     match op {
@@ -306,7 +306,7 @@ fn commit(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
     assert_eq!(store.state().applied.position, position(now_ms));
 }
 
-/// Commits, and compares what the readers see that leave the buffer alone.
+/// Commits, and compares the views that do not drain the buffer.
 fn buffer(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
     let now_ms = txn.now_ms;
     txn.commit(position(now_ms)).unwrap();
@@ -387,12 +387,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn every_primitive_does_what_it_does_in_memory(ops in prop::collection::vec((0_u8..5, op()), 1..120)) {
+    fn every_primitive_matches_the_memory_keyspace(ops in prop::collection::vec((0_u8..5, op()), 1..120)) {
         play(&ops, usize::MAX);
     }
 
     #[test]
-    fn writing_ahead_changes_nothing_that_can_be_read(ops in prop::collection::vec((0_u8..3, op()), 1..120)) {
+    fn spilling_is_invisible_to_reads(ops in prop::collection::vec((0_u8..3, op()), 1..120)) {
         play(&ops, 2000);
     }
 }

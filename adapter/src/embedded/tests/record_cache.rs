@@ -1,4 +1,4 @@
-//! Buffered runs: every reader sees them whole, and nothing written later overtakes them.
+//! Buffered runs are visible atomically, and reach RocksDB in order.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
@@ -21,7 +21,7 @@ fn run(index: u64, commands: &[&[&[u8]]]) -> Run {
     Run { batches: vec![Batch::new(index, 0, &[buffer])], position: position(index) }
 }
 
-/// Ends the readers, also when the writer fails.
+/// Stops the readers on drop, even if the writer panics.
 struct End<'a>(&'a AtomicBool);
 
 impl Drop for End<'_> {
@@ -31,7 +31,7 @@ impl Drop for End<'_> {
 }
 
 #[test]
-fn readers_see_every_run_whole_while_others_are_held_written_or_flushed() {
+fn readers_see_runs_atomically_during_buffering_and_flushes() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
     adapter.store_for_tests().seal_at(2000);
@@ -95,7 +95,7 @@ fn readers_see_every_run_whole_while_others_are_held_written_or_flushed() {
 }
 
 #[test]
-fn a_few_reads_together_do_not_have_what_is_buffered_written() {
+fn a_few_grouped_reads_do_not_drain_the_buffer() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
     wait(adapter.apply(run(1, &[&[b"SET", b"a", b"1"], &[b"SET", b"b", b"2"]]))).unwrap();
@@ -114,7 +114,7 @@ fn a_few_reads_together_do_not_have_what_is_buffered_written() {
 }
 
 #[test]
-fn a_flush_makes_what_was_held_durable_and_a_clearing_removes_it() {
+fn a_flush_persists_buffered_records_and_a_clear_deletes_them() {
     let (dir, store) = new_store();
     let put = |key: &[u8], index| {
         let mut txn = Txn::begin(&store, None);
@@ -145,7 +145,7 @@ fn a_flush_makes_what_was_held_durable_and_a_clearing_removes_it() {
 }
 
 #[test]
-fn a_key_that_is_set_all_the_time_does_not_leave_all_of_the_log_to_be_replayed() {
+fn overwriting_one_hot_key_still_triggers_flushes() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
     adapter.store_for_tests().seal_at(10_000);
@@ -157,7 +157,7 @@ fn a_key_that_is_set_all_the_time_does_not_leave_all_of_the_log_to_be_replayed()
         let after = super::Store::open(&copy.path().join("1"), &setup()).unwrap();
         after.state().applied.position.index > 500
     };
-    // A flush is begun, and nobody waits for it.
+    // The flush is asynchronous.
     let began = Instant::now();
     while !is_on_disk() {
         assert!(began.elapsed() < Duration::from_secs(20), "nothing is flushed");
@@ -166,7 +166,7 @@ fn a_key_that_is_set_all_the_time_does_not_leave_all_of_the_log_to_be_replayed()
 }
 
 #[test]
-fn a_run_that_changes_nothing_moves_the_position_that_is_told_with_the_content() {
+fn a_run_without_changes_advances_the_digest_position() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
     wait(adapter.apply(run(1, &[&[b"SET", b"k", b"v"]]))).unwrap();

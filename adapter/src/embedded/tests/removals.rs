@@ -1,4 +1,4 @@
-//! What removals leave behind: counted, not timed.
+//! The cost of tombstones, measured in iterator steps rather than time.
 
 use rocksdb::WriteBatch;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
@@ -14,7 +14,7 @@ use crate::keyspace::{DatabaseKey, End, Keyspace, KeyspaceMut};
 /// Range tombstones in a write buffer at which it is flushed.
 const MOST_RANGES: u64 = 128;
 
-/// How many stored entries this thread has walked over while it worked.
+/// Counts the RocksDB entries that this thread iterates over during `work`.
 pub(super) fn steps<T>(work: impl FnOnce() -> T) -> (u64, T) {
     set_perf_stats(PerfStatsLevel::EnableCount);
     let mut context = PerfContext::default();
@@ -52,7 +52,7 @@ fn some_of_each(txn: &mut Txn<'_>, n: u32) {
 }
 
 #[test]
-fn the_write_after_the_thousandth_flushall_steps_over_no_more_than_that_after_the_first() {
+fn the_cost_of_a_write_stays_bounded_over_a_thousand_flushalls() {
     let (_dir, store) = new_store();
     let (mut index, mut most) = (0, 0);
     for n in 0..1000 {
@@ -64,12 +64,12 @@ fn the_write_after_the_thousandth_flushall_steps_over_no_more_than_that_after_th
         let ranges = store.tombstones().most();
         assert!(ranges < MOST_RANGES, "{ranges} range tombstones wait after {n} FLUSHALLs");
     }
-    // What was removed since the write buffer was written out last, which the bound on range tombstones sees to.
-    // Without it, it would be all that was ever removed: some 20,000 entries at the end.
+    // The limit on range tombstones forces flushes, so only recent deletions are skipped. Without it, the last round
+    // would skip about 20,000 entries.
     assert!(most < 4000, "{most} entries were walked over");
     assert_eq!(View::fixed(&store, 0).key_count().unwrap(), 0);
     assert_eq!(View::fixed(&store, 0).due_keys(u64::MAX - 1, 10).unwrap().len(), 0);
-    // With four files in level 0 of a family they are compacted; meanwhile some more may come.
+    // A family is compacted at four level-0 files, and more may be added during the compaction.
     let files = store.property("rocksdb.num-files-at-level0");
     assert!(files < 10 * 20, "{files} files");
 }
@@ -120,7 +120,7 @@ fn flushall_removes_keys_that_begin_with_any_bytes() {
 }
 
 #[test]
-fn removing_and_replacing_small_collections_lays_no_range_tombstones() {
+fn removing_and_replacing_small_collections_writes_no_range_tombstones() {
     let (_dir, store) = new_store();
     let mut index = 0;
     for n in 0..300_u32 {
@@ -147,7 +147,7 @@ fn removing_and_replacing_small_collections_lays_no_range_tombstones() {
 }
 
 #[test]
-fn removing_many_large_collections_never_lets_range_tombstones_gather() {
+fn range_tombstones_stay_bounded_when_large_collections_are_removed() {
     let (_dir, store) = new_store();
     let mut index = 0;
     for n in 0..300_u32 {
@@ -163,7 +163,7 @@ fn removing_many_large_collections_never_lets_range_tombstones_gather() {
 }
 
 #[test]
-fn looking_for_due_keys_steps_over_none_that_were_removed_before() {
+fn the_expiry_scan_does_not_revisit_old_tombstones() {
     const KEYS: u64 = 20_000;
     const AT_ONCE: usize = 512;
     let (_dir, store) = new_store();
@@ -189,7 +189,7 @@ fn looking_for_due_keys_steps_over_none_that_were_removed_before() {
     }
     assert_eq!(removed, KEYS);
     assert!(most < 8 * AT_ONCE as u64, "{most} entries were walked over to find {AT_ONCE}");
-    // None was due; now one is that is earlier than all that were looked for.
+    // A new deadline below the scanned range must still be found.
     run(&store, &mut index, |txn| txn.string_put(b"late", b"v", Some(5)).unwrap());
     assert_eq!(due(), [DatabaseKey::of_first("late")]);
 }

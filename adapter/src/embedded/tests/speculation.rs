@@ -1,4 +1,4 @@
-//! Long commands that are executed ahead of their turn must do exactly what they do in their turn.
+//! Speculative execution of a long command must have the same result as execution in log order.
 
 use std::sync::{Arc, Mutex};
 
@@ -89,7 +89,7 @@ impl Node {
         self.apply(Batch::new(self.now_ms(), 0, [&commands(text)]))
     }
 
-    /// Has commands arrive, and waits for their speculation.
+    /// Uploads the commands and waits for their speculative execution.
     fn prepare(&self, commands: &CommandBuffer) -> Assembly {
         let mut assembly = Assembly::new(UPLOAD, commands.bytes().len() as u64);
         assert!(assembly.add(0, commands.bytes()));
@@ -188,7 +188,7 @@ fn a_result_is_discarded_when_rows_have_changed_under_an_equal_record() {
     for (long, meanwhile) in [
         ("COPY k to", read),
         ("COPY k to", "XCLAIM k g c 0 1-1 RETRYCOUNT 9"),
-        // A run of this size is committed past the buffer.
+        // A run of this size bypasses the buffer.
         ("COPY k to", &format!("{read}; RPUSH a e#; RPUSH b e#; RPUSH c e#")),
         (&format!("{read}; COPY k to"), UNRELATED),
     ] {
@@ -197,7 +197,7 @@ fn a_result_is_discarded_when_rows_have_changed_under_an_equal_record() {
 }
 
 #[test]
-fn nothing_is_left_of_a_result_after_its_upload_is_given_up_or_the_process_dies() {
+fn a_result_is_deleted_after_an_abandoned_upload_or_a_crash() {
     let mut node = Node::new("SET other 1");
     node.prepare(&commands("RPUSH k e#"));
     node.run("SET other 2");

@@ -22,7 +22,7 @@ fn commands(lines: &[&[&[u8]]]) -> CommandBuffer {
     commands
 }
 
-/// Has commands arrive in pieces, up to so many bytes; what has come.
+/// Uploads and stages the first `bytes` bytes of the commands.
 fn arrive(adapter: &EmbeddedAdapter, upload: u64, commands: &CommandBuffer, bytes: usize) -> Assembly {
     let all = commands.bytes();
     let (mut assembly, mut offset) = (Assembly::new(upload, all.len() as u64), 0);
@@ -36,7 +36,7 @@ fn arrive(adapter: &EmbeddedAdapter, upload: u64, commands: &CommandBuffer, byte
     assembly
 }
 
-/// Has commands arrive in pieces, and take effect; the replies.
+/// Uploads and applies the commands, and returns the replies.
 fn upload(adapter: &EmbeddedAdapter, index: u64, commands: &CommandBuffer) -> Vec<Reply> {
     let assembly = arrive(adapter, UPLOAD, commands, commands.bytes().len());
     let last = Batch::last(1, index, commands.count(), UPLOAD, commands.bytes().len() as u64);
@@ -81,7 +81,7 @@ fn open(dir: &std::path::Path) -> EmbeddedAdapter {
 }
 
 #[test]
-fn a_long_value_is_written_while_it_arrives_and_taken_over_as_it_is() {
+fn a_long_value_is_staged_on_arrival_and_claimed_by_its_command() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path());
     for (index, length) in [(1, 5 * MIB), (2, 5 * MIB + 1), (3, 3 * MIB - 4097)] {
@@ -101,7 +101,7 @@ fn a_long_value_is_written_while_it_arrives_and_taken_over_as_it_is() {
 }
 
 #[test]
-fn several_long_arguments_go_where_they_belong_and_the_same_bytes_twice_are_two_values() {
+fn several_long_arguments_are_staged_separately_even_if_equal() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path());
     let (a, b) = (value(2 * MIB, 1), value(3 * MIB + 5, 2));
@@ -125,7 +125,7 @@ fn several_long_arguments_go_where_they_belong_and_the_same_bytes_twice_are_two_
 }
 
 #[test]
-fn what_is_staged_when_everything_is_removed_is_written_by_its_command() {
+fn a_command_rewrites_a_staged_value_that_flushall_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path());
     let value = value(4 * MIB, 3);
@@ -134,7 +134,7 @@ fn what_is_staged_when_everything_is_removed_is_written_by_its_command() {
     run(&adapter, 1, &[b"FLUSHALL"]);
     assert_eq!(chunks(&adapter), 0);
     drop(half);
-    // The rest of it comes.
+    // The rest of the upload arrives.
     let bytes = set.bytes();
     let (mut assembly, mut told) = (Assembly::new(UPLOAD, bytes.len() as u64), 0);
     for piece in bytes.chunks(PIECE) {
@@ -148,7 +148,7 @@ fn what_is_staged_when_everything_is_removed_is_written_by_its_command() {
     let last = Batch::last(1, 2, 1, UPLOAD, bytes.len() as u64);
     assert_eq!(apply(&adapter, 2, assembly.finish(&last).unwrap()), [Reply::OK]);
     assert_eq!(get(&adapter, b"k").unwrap(), value);
-    // In the same batch.
+    // The flush and the `SET` are in the same batch.
     let both = commands(&[&[b"FLUSHALL"], &[b"SET", b"k", &value]]);
     upload(&adapter, 3, &both);
     assert_eq!(get(&adapter, b"k").unwrap(), value);
@@ -158,7 +158,7 @@ fn what_is_staged_when_everything_is_removed_is_written_by_its_command() {
 }
 
 #[test]
-fn nothing_is_left_of_an_upload_that_was_given_up_or_of_a_process_that_has_died() {
+fn staged_data_is_deleted_after_an_abandoned_upload_or_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let adapter = open(dir.path());
     let set = commands(&[&[b"SET", b"k", &value(4 * MIB, 4)]]);

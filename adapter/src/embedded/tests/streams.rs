@@ -1,4 +1,4 @@
-//! Streams: what is trimmed in a run is gone for it, and nobody steps over it afterwards.
+//! Trimmed stream entries are invisible within the same run, and later reads do not scan their tombstones.
 
 use super::removals::steps;
 use super::{new_store, position};
@@ -7,7 +7,7 @@ use crate::command::write;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::Txn;
 
-/// Runs calls and commits; the answer to the last.
+/// Runs the calls, commits, and returns the last reply.
 fn run(store: &Store, index: u64, calls: impl IntoIterator<Item = String>) -> Reply {
     let mut txn = Txn::begin(store, None);
     let mut last = Reply::Null;
@@ -19,7 +19,7 @@ fn run(store: &Store, index: u64, calls: impl IntoIterator<Item = String>) -> Re
 }
 
 #[test]
-fn an_id_that_is_given_again_behind_a_trim_brings_back_nothing_old() {
+fn reusing_an_id_after_a_trim_does_not_resurrect_old_entries() {
     let (_dir, store) = new_store();
     run(&store, 1, (1..2000).map(|id| format!("XADD s {id} f old")));
     let lines = ["XTRIM s MAXLEN 0", "XSETID s 5", "XADD s 10 f new", "XADD s 20 f new", "XRANGE s - +"];
@@ -33,7 +33,7 @@ fn an_id_that_is_given_again_behind_a_trim_brings_back_nothing_old() {
 }
 
 #[test]
-fn reading_from_the_beginning_does_not_step_over_what_was_trimmed_or_acknowledged() {
+fn a_read_from_the_start_does_not_scan_trimmed_or_acknowledged_entries() {
     const ENTRIES: u64 = 3000;
     let (_dir, store) = new_store();
     run(&store, 1, (1..=ENTRIES).map(|id| format!("XADD s {id} f v")));

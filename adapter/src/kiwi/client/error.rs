@@ -1,38 +1,23 @@
-//! Why a request has no reply.
+//! Errors of requests to Kiwi.
 
-/// Why a request has no reply.
+/// Why a request failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum RequestError {
     /// Connection refused. The process is gone, so no earlier request can still be running either.
     #[error("nothing is listening at {address}")]
-    NotListening {
-        /// Where.
-        address: String,
-    },
+    NotListening { address: String },
     /// The request could not be sent.
     #[error("cannot connect to {address}: {reason}")]
-    Connect {
-        /// To where.
-        address: String,
-        /// Why.
-        reason: String,
-    },
+    Connect { address: String, reason: String },
     /// The request was sent and its outcome is unknown.
     #[error("lost the reply from {address}: {reason}")]
-    NoAnswer {
-        /// Whose.
-        address: String,
-        /// Why.
-        reason: String,
-    },
-    /// Kiwi answered with an error, which does not mean that nothing was done.
+    NoAnswer { address: String, reason: String },
+    /// Kiwi replied with an error. The request may still have taken effect.
     #[error("{address} answered {request}: {error}")]
     Refused {
-        /// Who.
         address: String,
-        /// What was asked for.
+        /// The command name.
         request: String,
-        /// The error.
         error: String,
     },
 }

@@ -66,7 +66,7 @@ impl Client {
         if self.is_loopback() { SAFE_REPLY_LOCAL } else { SAFE_REPLY }
     }
 
-    /// The same, for requests that make Kiwi read a whole key.
+    /// Like `safe_reply`, for requests that make Kiwi read a whole key.
     pub(crate) fn large_reply(&self) -> usize {
         if self.is_loopback() { LARGE_REPLY_LOCAL } else { SAFE_REPLY }
     }
@@ -82,7 +82,6 @@ impl Client {
         self.target.timeout
     }
 
-    /// Kiwi's address.
     pub(crate) fn address(&self) -> &str {
         &self.target.address
     }
@@ -142,7 +141,7 @@ impl Client {
         let login = match (username.is_empty(), password.is_empty()) {
             (_, true) => return Ok(connection),
             (true, false) => Request::new(&[b"AUTH", password.as_bytes()]),
-            // Kiwi knows no AUTH with a user. Replies are read as RESP2, so that is what is asked for.
+            // Kiwi's AUTH takes no username, so use HELLO. Version 2, because replies are parsed as RESP2.
             (false, false) => {
                 Request::new(&[b"HELLO", b"2", b"AUTH", username.as_bytes(), password.as_bytes()])
             }

@@ -38,7 +38,7 @@ impl Request {
         (self.args * full / SAFE_ARGS).max(self.payload * full / SAFE_BYTES).clamp(1, full)
     }
 
-    /// The wire form.
+    /// Encodes the request as RESP.
     pub(crate) fn encode(self) -> Bytes {
         let mut digits = itoa::Buffer::new();
         let mut out = BytesMut::with_capacity(self.body.len() + 16);
@@ -88,7 +88,6 @@ impl RequestPacker {
         self.full.extend(self.open.take());
     }
 
-    /// The requests.
     pub(crate) fn finish(mut self) -> Vec<Request> {
         self.close();
         self.full

@@ -48,7 +48,7 @@ impl KeyContent {
         self.ordered.update(&xxh3_128(element).to_be_bytes());
     }
 
-    /// A field and its value, or a member of a set and nothing.
+    /// A hash field with its value, or a set member with an empty value.
     pub(crate) fn entry(&mut self, name: &[u8], value: &[u8]) {
         let hashes = [xxh3_128(name).to_be_bytes(), xxh3_128(value).to_be_bytes()];
         self.unordered = self.unordered.wrapping_add(xxh3_128(hashes.as_flattened()));

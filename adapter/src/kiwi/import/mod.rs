@@ -30,11 +30,11 @@ use crate::import_source::{ImportError, ImportSource};
 use crate::keyspace::Kind;
 use scan::{ScannedKey, Scanner};
 
-/// All data types.
+/// The data types that can be imported.
 const KINDS: [Kind; 5] = [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet];
 /// Keys read concurrently at most.
 const KEYS_AT_ONCE: usize = 128;
-/// How long one call waits for the worker to take Kiwi over, and how often it looks.
+/// How long one call waits for the worker to take Kiwi over, and the polling interval.
 const TAKE_OVER_WAIT: Duration = Duration::from_secs(30);
 const TAKE_OVER_CHECK: Duration = Duration::from_millis(20);
 
@@ -172,7 +172,7 @@ impl KiwiImport {
         Ok(first.keys())
     }
 
-    /// Looks at every key, and reads the contents too if `pieces` is given.
+    /// Scans every key, and also sends its content if `pieces` is given.
     async fn scan_all(
         &self,
         scanner: &Scanner,
@@ -204,7 +204,7 @@ impl KiwiImport {
     }
 }
 
-/// What one pass has seen. Keys with a deadline may expire between passes.
+/// The totals of one pass. Keys with a deadline may expire between passes.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Totals {
     persistent: u64,

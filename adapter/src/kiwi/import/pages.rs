@@ -17,14 +17,13 @@ use crate::import_source::ImportError;
 use crate::keyspace::Kind;
 use crate::kiwi::client::{Request, bulk, scanned};
 
-/// Elements per page, at first and at most.
+/// The initial and maximum numbers of elements per page.
 const FIRST: u64 = 64;
 const MOST: u64 = 10_000;
 const MOST_OF_SET: u64 = 200_000;
 /// How much smaller pages get after a truncated one.
 const SHRINK: u64 = 8;
 
-/// A page.
 struct Page {
     /// Fields and values, members, members and scores, or elements.
     parts: Vec<Bytes>,
@@ -32,7 +31,7 @@ struct Page {
     next: Option<u64>,
 }
 
-/// Where a page of a sorted set starts: at a score, after so many members with that score.
+/// The start of a sorted set page: a score, and the number of members with that score to skip.
 struct ScoreCursor {
     score: f64,
     skip: u64,
@@ -153,7 +152,7 @@ impl Scanner {
     }
 }
 
-/// Whether pages come without a cursor. Never ask past the end: Kiwi answers the last element.
+/// Whether pages come without a cursor. Never ask past the end: Kiwi returns the last element.
 const fn is_indexed(kind: Kind) -> bool {
     matches!(kind, Kind::List | Kind::SortedSet)
 }

@@ -19,7 +19,7 @@ use crate::import_source::ImportError;
 use crate::keyspace::Kind;
 use crate::kiwi::client::{Client, Request, RequestError, bulk, scanned};
 
-/// A reply that is not complete by then never will be.
+/// A reply that is incomplete after this long is treated as truncated.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Keys per SCAN call, at first.
 const SCAN_KEYS: usize = 1000;
@@ -50,7 +50,7 @@ pub(super) enum ReadError {
     Other(ImportError),
 }
 
-/// Asks a Kiwi. Cheap to clone.
+/// Reads keys from Kiwi. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Scanner {
     client: Arc<Client>,
@@ -121,7 +121,7 @@ impl Scanner {
         }
     }
 
-    /// Looks at a key, and sends its content if `pieces` is given. None if the key has expired.
+    /// Reads a key's length and TTL, and sends its content if `pieces` is given. Returns `None` if the key has expired.
     pub(super) async fn key(
         &self,
         kind: Kind,
@@ -159,7 +159,7 @@ impl Scanner {
             Kind::Set => "SCARD",
             Kind::SortedSet => "ZCARD",
             Kind::Hash => "HLEN",
-            // Never asked for: see `KINDS`.
+            // Unreachable: these types are not in `KINDS`.
             Kind::Stream | Kind::Json => "XLEN",
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
@@ -245,12 +245,12 @@ impl Scanner {
     }
 }
 
-/// Sends a piece once there is room for it.
+/// Sends an import operation, waiting for channel capacity.
 pub(super) async fn send(pieces: &mpsc::Sender<Op>, piece: Op) -> Result<(), ImportError> {
     pieces.send(piece).await.map_err(|_| ImportError::BrokenOff)
 }
 
-/// The error where a request cannot be made any smaller.
+/// Converts the error of a request that cannot be retried with a smaller size.
 pub(super) fn import_error(key: &[u8], error: ReadError) -> ImportError {
     match error {
         ReadError::Other(error) => error,

@@ -1,4 +1,4 @@
-//! What the adapter and the write-behind worker tell each other.
+//! Coordination between the adapter and the write-behind worker.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -33,7 +33,7 @@ impl Control {
         self.paused_until().is_some()
     }
 
-    /// Pauses flushing from now on, or with none, resumes it.
+    /// Pauses flushing for `time`, or resumes it if `time` is `None`.
     pub(super) fn pause(&self, time: Option<Duration>) {
         *self.paused_until() = time.map(|time| Instant::now() + time);
     }

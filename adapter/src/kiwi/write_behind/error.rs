@@ -14,7 +14,7 @@ pub(super) enum FlushError {
     Check(RequestError),
     #[error(transparent)]
     Store(#[from] StorageError),
-    /// Everything left to do is behind the snapshot gate.
+    /// A snapshot scan blocks all remaining changes.
     #[error("a snapshot is being created")]
     Gated,
     /// Kiwi has lost data.

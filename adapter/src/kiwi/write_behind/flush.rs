@@ -32,11 +32,11 @@ const SLOWEST_RATE: f64 = (16 << 20) as f64;
 pub(super) struct Cooling {
     /// When the first of them may be sent.
     pub(super) until: Instant,
-    /// The number of their names.
+    /// The number of dirty names that were held back.
     pub(super) names: usize,
 }
 
-/// What lasts from one flush to the next on one connection.
+/// State that is kept between flushes until the worker reconnects.
 pub(super) struct Session {
     /// The number of Kiwi's instances.
     pub(super) instances: u16,
@@ -162,7 +162,7 @@ impl Worker {
         Ok(planner.finish())
     }
 
-    /// What Kiwi has of a key. A pending list operation is resolved first, by the list's length on Kiwi.
+    /// The placement of a key. A pending list operation is resolved first, from the list's length on Kiwi.
     fn settled_placement(&self, batch: &FlushBatch<'_>, key: &[u8]) -> Result<Option<Placement>, FlushError> {
         let placement = match batch.placement(key)? {
             Some(placement) if placement.pending_op.is_some() => placement,

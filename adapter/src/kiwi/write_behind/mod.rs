@@ -1,13 +1,13 @@
-//! The write-behind: flushes changes to Kiwi in batches, after clients have been answered.
+//! Write-behind: flushes changes to Kiwi in batches, after clients have received their replies.
 //!
-//! A flush: take a batch, which first makes everything in it durable here; plan; send; advance the markers;
-//! confirm. If anything fails on the way, the dirty log still names the changes, and they are planned again from
-//! the store as it is by then.
+//! A flush takes a batch, which makes it durable locally, then plans and sends the requests, advances the markers and
+//! confirms the batch. If a step fails, the changes stay in the dirty log and are planned again from the store's
+//! current state.
 //!
-//! A request whose reply was lost, or was an error, may still take effect later, even more than once. After such a
-//! request nothing is sent until that is ruled out: until nobody listens on Kiwi's port, so its process is gone, or
-//! until Kiwi must have given the request up (`storage.settle_time`). Then the whole batch is sent again. So no
-//! late effect lands on top of newer data.
+//! A request whose reply was lost or was an error may still take effect later, even more than once. Flushing therefore
+//! pauses until that is ruled out: either Kiwi's port refuses connections, so its process has exited, or Kiwi must have
+//! abandoned the request (`storage.settle_time`). Then the whole batch is retried. So a delayed request never
+//! overwrites newer data.
 
 mod control;
 mod cooldown;

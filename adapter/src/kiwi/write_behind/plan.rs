@@ -51,10 +51,9 @@ impl InlineLimits {
 /// Fetches remote values, all of them or none.
 pub(crate) type Fetch<'f> = dyn Fn(Vec<RemoteValue>) -> Result<Vec<(ValueId, Bytes)>, StorageError> + 'f;
 
-/// What one flush does.
+/// The requests and bookkeeping of one flush.
 #[derive(Default)]
 pub(crate) struct Plan {
-    /// The requests.
     pub(crate) jobs: Vec<Job>,
     /// The keys that Kiwi will rewrite as a whole, and the bytes that it writes for each.
     pub(crate) rewrites: Vec<(Vec<u8>, u64)>,
@@ -134,7 +133,7 @@ impl<'c, 's> Planner<'c, 's> {
         self.plan
     }
 
-    /// Adds what a changed key needs, given what Kiwi already has of it.
+    /// Plans the requests for a changed key, given its current placement.
     pub(crate) fn add(
         &mut self,
         key: &[u8],
@@ -178,7 +177,7 @@ impl<'c, 's> Planner<'c, 's> {
         }
     }
 
-    /// Streams and JSON documents stay in the index. What Kiwi has had under the key is no more.
+    /// Streams and JSON documents stay in the index, so this only deletes the key's previous value from Kiwi.
     fn keep_here(&mut self, key: &[u8], kind: Kind, version: u64) {
         self.deletes.push(&[key]);
         let placement = Placement { version, kind, head: 0, len: 0, upto: None, pending_op: None };
@@ -227,13 +226,13 @@ impl Content<'_> {
         Record::values(self.kind).unwrap_or(Family::Members)
     }
 
-    /// The row at a place.
+    /// The value under a row key.
     fn row(&self, batch: &FlushBatch<'_>, place: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         let Some(rows) = &self.packed else { return batch.stored(self.family(), place) };
         Ok(rows.binary_search_by(|(at, _)| at.as_slice().cmp(place)).ok().map(|at| rows[at].1.clone()))
     }
 
-    /// Visits the rows after a place, in order.
+    /// Visits the rows after the row key `after`, in order.
     fn scan(
         &self,
         batch: &FlushBatch<'_>,

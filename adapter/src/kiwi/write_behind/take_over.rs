@@ -33,7 +33,7 @@ impl Worker {
         if !self.is_fully_loaded() {
             return Ok(());
         }
-        // What emptied the cluster before the adoption must not empty Kiwi.
+        // A clear logged before the adoption must not be flushed, because it would empty Kiwi.
         if store.dirty_log().is_some_and(|log| log.queue().is_cleared()) {
             store.set_tracking(false)?;
             store.set_tracking(true)?;
@@ -115,7 +115,7 @@ impl Worker {
     }
 }
 
-/// What Kiwi has of an adopted key. Short strings have no placement: writing one also removes its expiry time.
+/// The placement of an adopted key. Short strings have no placement: writing one also removes its expiry time.
 fn placement_of(state: &KeyState) -> Option<Placement> {
     let KeyState::Content { kind, version, head, len, .. } = *state else { return None };
     let whole = Placement { version, kind, head: 0, len: 0, upto: None, pending_op: None };

@@ -48,7 +48,7 @@ pub(crate) struct Worker {
     pub(crate) control: Arc<Control>,
     pub(crate) gate: SnapshotGate,
     pub(crate) losses: LossReport,
-    /// The time after which Kiwi has given up an unanswered request.
+    /// The time after which an unanswered request can no longer take effect on Kiwi.
     pub(crate) settle_time: Duration,
     pub(crate) inline: InlineLimits,
     /// There is no Raft log to rebuild from.
@@ -83,7 +83,7 @@ impl Worker {
                 FlushError::Request(failure) if failure.is_unsettled() => {
                     self.control.pause(Some(self.settle_time));
                 }
-                // A Kiwi that does not run does not give up its requests either.
+                // A stalled Kiwi does not time out its requests either, so restart the wait.
                 FlushError::Check(failure) if failure.is_unsettled() && self.control.is_unsettled() => {
                     self.control.pause(Some(self.settle_time));
                 }
@@ -281,7 +281,8 @@ impl Worker {
         lost.map_or_else(FlushError::from, |()| FlushError::Lost(reason))
     }
 
-    /// Until an operator intervenes, changes for a Kiwi that will be refilled anyway need not pile up.
+    /// Returns a `Refused` error. If a refill is pending anyway, disables the dirty log so that it does not grow until
+    /// an operator intervenes.
     pub(super) fn refuse(&self, store: &Store, will_be_emptied: bool, reason: String) -> FlushError {
         let noted = if will_be_emptied { store.set_tracking(false) } else { Ok(()) };
         noted.map_or_else(FlushError::from, |()| FlushError::Refused(reason))

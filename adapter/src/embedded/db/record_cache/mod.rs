@@ -1,24 +1,23 @@
-//! The records in memory: those that are committed and not yet written to RocksDB, and those that were written or read
-//! last.
+//! The write buffer and read cache for key records. A *place* is a record's key in the meta column family.
 //!
-//! To find a record in RocksDB's memory costs more than the rest of a `GET` together, and every write reads the key's
-//! record first, to keep counts and deadlines exact. To put one there costs more than the rest of a `SET`: keys are in
-//! hash order, so each goes to another spot among some hundred thousand others. So records stand here, in [`Page`]s, and
-//! an index says where:
+//! A memtable look-up costs more than the rest of a `GET`, and every write reads the key's record first to keep counts
+//! and deadlines exact. A memtable insert costs more than the rest of a `SET`, because keys are in hash order and so
+//! land at random positions. Records are therefore kept in [`Page`]s with a hash index:
 //!
-//! * The records of a run are only *buffered*, like its [rows](super::rows): written to pages that RocksDB does not have
-//!   yet. Many at once, sorted, cost RocksDB a fraction. A key that is set again is written once, and one that is created
-//!   and removed is never written. When something comes that must be written after them, or when they are [`SEAL_BYTES`], these pages
-//!   are *sealed*: still visible to every reader, and written while further runs fill the next ones.
-//! * Once written they stay, as what was read does, until there is too much of it. Then the oldest page goes, and what of it
-//!   was read meanwhile comes into the newest one.
+//! - The records of a run are only *buffered*, like its [rows](super::rows), and reach RocksDB later in one sorted
+//!   batch, which is much cheaper. A key that is overwritten is written once, and one that is created and deleted is
+//!   never written.
+//! - The buffered pages are *sealed* when they reach [`SEAL_BYTES`] or when another write must be ordered after them.
+//!   Sealed pages stay readable, and are written while later runs fill new pages.
+//! - Written pages, and records read from RocksDB, stay cached until the cache is full. Then the oldest page is
+//!   evicted, and its entries that were read meanwhile move to the newest page.
 //!
-//! A crash loses the buffered records just as it loses RocksDB's memtable: neither is durable before a flush, and the log
-//! replays both.
+//! A crash loses the buffered records just as it loses RocksDB's memtable: neither is durable before a flush, and the
+//! Raft log replays both.
 //!
-//! **What is here is never older than what RocksDB has.** A run that is not buffered takes the records that it changes out
-//! of here, writes them to RocksDB, and puts the new ones here ([`RecordCache::begin_change`]). What a reader has found in
-//! RocksDB it puts here only if no run has become visible since it began to look ([`RecordCache::changes`]).
+//! **The cache is never staler than RocksDB.** An unbuffered run invalidates the records that it changes, writes them
+//! to RocksDB, and caches the new values ([`RecordCache::begin_change`]). A reader caches a record from RocksDB only if
+//! no run has committed since its look-up started ([`RecordCache::changes`]).
 
 mod page;
 #[cfg(test)]
@@ -36,53 +35,53 @@ use crate::bytes_hash::BytesHash;
 use crate::embedded::db::schema::KeyBuf;
 use crate::embedded::db::state::State;
 
-/// The size at which buffered records are sealed, bytes, if there is four times as much room. What is set again meanwhile
-/// is written once, and larger batches are cheaper for each record. But what must come after them waits.
+/// The size in bytes at which buffered records are sealed, capped at a quarter of the cache. Larger batches coalesce
+/// more overwrites and cost less per record, but delay writes that must be ordered after them.
 const SEAL_BYTES: usize = 16 * 1024 * 1024;
-/// So many times as much is buffered at most before all is flushed: that much of the log is replayed at most behind a crash,
-/// also where the same few records change all the time and never are enough to be sealed.
+/// The store is flushed once this multiple of the seal size has been buffered, counting overwrites. This bounds log
+/// replay after a crash, even if a few hot keys never fill the buffer.
 const FLUSH_AFTER: usize = 8;
 /// The size of a page, bytes. A longer entry has one of its own.
 const PAGE: usize = 256 * 1024;
-/// Longer entries are not kept because they were read, bytes. The largest packed hash is shorter.
+/// The longest entry that is cached on a read, in bytes. The largest packed hash is shorter.
 const LONGEST_KEPT: usize = 80 * 1024;
-/// About what the index takes for an entry, bytes.
+/// The approximate index overhead per entry, in bytes.
 const SLOT: usize = 24;
-/// What many records take with their keys, bytes: the index has room for so many from the beginning. To make room later
-/// takes milliseconds in which everybody waits.
+/// The typical size of a record with its key in bytes, used to preallocate the index. Growing the index blocks all
+/// readers and writers for milliseconds.
 const USUAL: usize = 128;
-/// For no more than so many.
+/// The maximum number of preallocated index slots.
 const MOST_AT_FIRST: usize = 4 * 1024 * 1024;
 
-/// See the module.
+/// Buffered and cached records, with their index.
 pub(crate) struct RecordCache {
     index: HashTable<Slot>,
     hash: BytesHash,
     pages: Pages,
-    /// What is being written to the database.
+    /// The pages that are being written to RocksDB.
     sealed: Option<Arc<Sealed>>,
     /// Whether a run was buffered since the last seal, perhaps one without records.
     has_run: bool,
     /// The size at which the buffered records should be sealed, bytes.
     seal_at: usize,
-    /// The bytes of all that was buffered since the last seal that was due for a flush.
+    /// Bytes buffered since the last seal that triggered a flush, counting overwrites.
     unflushed: usize,
-    /// What all of this may take, bytes. Only what is not written yet can make it more.
+    /// The memory budget in bytes. Only unwritten records can exceed it.
     most: usize,
     /// How many runs have become visible.
     changes: u64,
-    /// Whether one is becoming visible in RocksDB right now.
+    /// Whether an unbuffered run is being written to RocksDB.
     is_changing: bool,
 }
 
-/// Where the newest entry of a place is.
+/// The location of a key's newest entry.
 struct Slot {
     hash: u32,
     page: u32,
     at: u32,
     /// Whether it was read since it was written to its page.
     seen: AtomicBool,
-    /// Of a buffered entry: neither RocksDB nor a sealed page knows the place, so removing it needs no tombstone.
+    /// For a buffered entry: the key is neither in RocksDB nor in a sealed page, so deleting it needs no tombstone.
     is_new: bool,
 }
 
@@ -90,21 +89,21 @@ struct Slot {
 #[derive(Default)]
 struct Pages {
     all: Vec<(Standing, Arc<Page>)>,
-    /// The numbers that are nobody's.
+    /// Unused page numbers.
     vacant: Vec<u32>,
-    /// Those that RocksDB does not have; the last one takes more.
+    /// Unsealed pages. Buffered entries are appended to the last one.
     buffered: Vec<u32>,
-    /// Those that it has, the oldest first; the last one takes more.
+    /// Pages whose records are in RocksDB, oldest first. Cached entries are appended to the last one.
     written: VecDeque<u32>,
-    /// The bytes of all, used or not.
+    /// The total capacity of the pages in use, in bytes.
     size: usize,
-    /// The bytes in use of those that are not sealed yet.
+    /// The bytes used in unsealed pages.
     fill: usize,
-    /// The number of entries in those.
+    /// The number of entries in unsealed pages.
     entries: usize,
 }
 
-/// Whether RocksDB has what is in a page.
+/// The lifecycle state of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     Vacant,
@@ -118,12 +117,12 @@ pub(crate) struct Sealed {
     pages: Vec<Arc<Page>>,
     numbers: Vec<u32>,
     pub(crate) state: State,
-    /// Whether the database is to put on disk what it has, once it has this.
+    /// Whether RocksDB must flush its memtables after these records are written.
     pub(crate) is_flush_due: bool,
 }
 
 impl RecordCache {
-    /// None yet. `most`: the bytes that they may take.
+    /// Creates an empty cache with a budget of `most` bytes.
     pub(crate) fn new(most: usize) -> Self {
         Self {
             index: HashTable::with_capacity((most / (SLOT + USUAL)).min(MOST_AT_FIRST)),
@@ -143,12 +142,12 @@ impl RecordCache {
         (self.hash.hash_one(place) >> 32) as u32
     }
 
-    /// Where the newest entry of a place with this hash is.
+    /// Finds the index slot of a key.
     fn find(&self, hash: u32, place: &[u8]) -> Option<&Slot> {
         self.index.find(spread(hash), |slot| self.pages.is_at(slot, hash, place))
     }
 
-    /// The record of a place, or that it has none; none if nothing is known of it here.
+    /// Looks up a record. `None` is a cache miss, and `Some(None)` means that the key is known not to exist.
     pub(crate) fn get(&self, place: &[u8]) -> Option<Option<&[u8]>> {
         let slot = self.find(self.hash(place), place)?;
         if !slot.seen.load(Ordering::Relaxed) {
@@ -157,8 +156,8 @@ impl RecordCache {
         Some(self.pages.page(slot.page).record(slot.at))
     }
 
-    /// Has the processor's caches take what is known of these places, which are about to be looked up one by one. One look-up
-    /// waits for memory several times; many beside each other wait hardly longer.
+    /// Prefetches the entries of these keys into the CPU caches. A single look-up stalls on memory several times,
+    /// whereas the stalls of a batch overlap.
     pub(crate) fn fetch_ahead(&self, places: impl Iterator<Item = KeyBuf>) {
         let hashes: Vec<u32> = places.map(|place| self.hash(&place)).collect();
         let slots =
@@ -168,7 +167,7 @@ impl RecordCache {
         std::hint::black_box(touched.sum::<u32>());
     }
 
-    /// Buffers the record of a place, or that it has none any more. `is_new`: the place had none before.
+    /// Buffers a record, or a deletion if `record` is `None`. `is_new` means that the key did not exist before.
     pub(crate) fn buffer(&mut self, place: &[u8], record: Option<&[u8]>, is_new: bool) {
         let hash = self.hash(place);
         self.unflushed += Page::room(place, record);
@@ -193,23 +192,23 @@ impl RecordCache {
         }
     }
 
-    /// Has the next seal followed by a flush.
+    /// Makes the next seal trigger a flush.
     pub(crate) fn request_flush(&mut self) {
         self.unflushed = self.unflushed.max(self.seal_at * FLUSH_AFTER);
     }
 
-    /// A run is buffered as a whole.
+    /// Marks the end of a buffered run.
     pub(crate) fn end_run(&mut self) {
         self.has_run = true;
         self.changes += 1;
     }
 
-    /// The size of what is buffered and not sealed, in multiples of that at which it should be.
+    /// The size of the unsealed records, in whole multiples of the seal size.
     pub(crate) fn fill(&self) -> usize {
         self.pages.fill / self.seal_at
     }
 
-    /// Whether they should be sealed and written.
+    /// Whether the buffered records should be sealed and written.
     pub(crate) fn should_seal(&self) -> bool {
         self.fill() > 0 || self.is_flush_due()
     }
@@ -224,13 +223,13 @@ impl RecordCache {
         self.seal_at = bytes;
     }
 
-    /// Whether the record of a place is buffered.
+    /// Whether a key's record has yet to be written to RocksDB.
     pub(crate) fn is_buffered(&self, place: &[u8]) -> bool {
         let slot = self.find(self.hash(place), place);
         slot.is_some_and(|slot| self.pages.standing(slot.page) != Standing::Written)
     }
 
-    /// Whether any is.
+    /// Whether any record has yet to be written to RocksDB.
     pub(crate) fn has_buffered(&self) -> bool {
         self.pages.fill > 0 || self.sealed.is_some()
     }
@@ -240,13 +239,13 @@ impl RecordCache {
         self.pages.entries
     }
 
-    /// About how many bytes the buffered ones are.
+    /// The approximate size of the buffered and sealed records, in bytes.
     pub(crate) fn buffered_bytes(&self) -> usize {
         let sealed = self.sealed.iter().flat_map(|sealed| &sealed.pages);
         self.pages.fill + sealed.map(|page| page.len()).sum::<usize>()
     }
 
-    /// Seals what is buffered, with the state that it leads to. What was sealed before must have been written.
+    /// Seals the buffered records together with the resulting state. The previous seal must have been written.
     pub(crate) fn seal(&mut self, state: State) {
         debug_assert!(self.sealed.is_none(), "what was sealed before is not written yet");
         if std::mem::take(&mut self.has_run) {
@@ -259,12 +258,12 @@ impl RecordCache {
         }
     }
 
-    /// What is sealed and not written yet.
+    /// The sealed records that have not been written yet.
     pub(crate) fn sealed(&self) -> Option<Arc<Sealed>> {
         self.sealed.clone()
     }
 
-    /// What was sealed is in the database.
+    /// Marks the sealed records as written to RocksDB.
     pub(crate) fn set_written(&mut self) {
         let Some(numbers) = self.sealed.take().map(|sealed| sealed.numbers.clone()) else { return };
         for number in numbers {
@@ -274,12 +273,12 @@ impl RecordCache {
         }
     }
 
-    /// How many runs have become visible; none if one is becoming so in the database.
+    /// The number of committed runs, or `None` while an unbuffered run is being written.
     pub(crate) fn changes(&self) -> Option<u64> {
         (!self.is_changing).then_some(self.changes)
     }
 
-    /// Keeps a record that the database has, and that nobody has put here.
+    /// Caches a record that is in RocksDB, unless the key already has an entry.
     pub(crate) fn keep(&mut self, place: &[u8], record: Option<&[u8]>) {
         if Page::room(place, record) > LONGEST_KEPT {
             return;
@@ -292,7 +291,7 @@ impl RecordCache {
         self.shrink();
     }
 
-    /// The records of these places change in the database now, or all do. Nothing of them is buffered.
+    /// Invalidates the given keys, or `all` keys, before a direct write to RocksDB. None of them may be buffered.
     pub(crate) fn begin_change<'p>(&mut self, all: bool, places: impl Iterator<Item = &'p [u8]>) {
         self.is_changing = true;
         if all {
@@ -308,13 +307,13 @@ impl RecordCache {
         }
     }
 
-    /// They have changed.
+    /// Ends the direct write that `begin_change` announced.
     pub(crate) fn end_change(&mut self) {
         self.is_changing = false;
         self.changes += 1;
     }
 
-    /// Forgets everything. Nothing is buffered.
+    /// Empties the cache. No record may be buffered.
     pub(crate) fn clear(&mut self) {
         debug_assert!(!self.has_buffered(), "what is buffered is nowhere else");
         self.index.clear();
@@ -322,7 +321,7 @@ impl RecordCache {
         self.changes += 1;
     }
 
-    /// Gives up the oldest page, if there is too much. Answers whether there was.
+    /// Evicts the oldest written page if the cache is over its budget. Returns whether it evicted one.
     pub(crate) fn shrink(&mut self) -> bool {
         if self.pages.size + self.index.len() * SLOT <= self.most {
             return false;
@@ -337,12 +336,12 @@ impl RecordCache {
         true
     }
 
-    /// Empties a page; what is to stay goes behind the last one that is written.
+    /// Frees a page. Entries that `stays` accepts move to the newest written page.
     fn give_up(&mut self, number: u32, mut stays: impl FnMut(&Leaving) -> bool) {
         let page = self.pages.take(number);
         for (at, entry) in page.entries() {
             let is_it = |slot: &Slot| slot.page == number && slot.at == at;
-            // It may not be the newest any more.
+            // Skip superseded entries.
             let Ok(mut found) = self.index.find_entry(spread(entry.hash), is_it) else { continue };
             let seen = found.get().seen.load(Ordering::Relaxed);
             if stays(&Leaving { seen, room: Page::room(entry.place, entry.record) }) {
@@ -355,15 +354,15 @@ impl RecordCache {
     }
 }
 
-/// An entry of a page that is given up.
+/// An entry of a page that is being evicted.
 struct Leaving {
-    /// Whether it was read since it came there.
+    /// Whether the entry was read since it was added to the page.
     seen: bool,
-    /// Its bytes.
+    /// The size of the entry in bytes.
     room: usize,
 }
 
-/// What the index distributes entries by.
+/// Widens a stored hash to the 64 bits that the hash table needs.
 fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
@@ -381,7 +380,8 @@ impl Pages {
         slot.hash == hash && self.page(slot.page).place(slot.at) == place
     }
 
-    /// Writes a record over a buffered one, if it is as long. If not, that one is given up.
+    /// Overwrites a buffered record in place if the lengths match, and otherwise marks it as superseded. Returns
+    /// whether it was overwritten.
     fn write_over(&mut self, slot: &Slot, record: Option<&[u8]>) -> bool {
         let (standing, page) = &mut self.all[slot.page as usize];
         if *standing != Standing::Buffered {
@@ -395,7 +395,7 @@ impl Pages {
         is_written
     }
 
-    /// Adds an entry behind the last one that is buffered, or that is written.
+    /// Appends an entry to the newest buffered or written page, according to `standing`.
     fn add(&mut self, standing: Standing, hash: u32, place: &[u8], record: Option<&[u8]>) -> Slot {
         let room = Page::room(place, record);
         let last = if standing == Standing::Buffered { self.buffered.last() } else { self.written.back() };
@@ -411,7 +411,7 @@ impl Pages {
         Slot { hash, page: number, at, seen: AtomicBool::new(false), is_new: false }
     }
 
-    /// Begins a page that has so much room at least.
+    /// Allocates a page of at least `room` bytes.
     fn open(&mut self, standing: Standing, room: usize) -> u32 {
         let number = self.vacant.pop().unwrap_or_else(|| {
             self.all.push((Standing::Vacant, Arc::default()));
@@ -442,13 +442,14 @@ impl Pages {
         (numbers, pages)
     }
 
-    /// The database has what is in a page. Answers whether it stays as it is: one that has little in it does not.
+    /// Marks a page as written. Returns false if it is at most half full, in which case the caller must move its
+    /// entries and free it.
     fn set_written(&mut self, number: u32) -> bool {
         let (standing, page) = &mut self.all[number as usize];
         *standing = Standing::Written;
         let stays = page.len() > page.size() / 2;
         if stays {
-            // What is read next goes on behind the last one of before.
+            // The previous last page stays last, so that reads continue to fill it.
             let open = self.written.pop_back();
             self.written.extend([Some(number), open].into_iter().flatten());
         }
@@ -460,12 +461,12 @@ impl Pages {
         std::mem::take(&mut self.all[number as usize].1)
     }
 
-    /// Nothing of a page is needed any more.
+    /// Returns a page to the free list.
     fn vacate(&mut self, number: u32, page: Arc<Page>) {
         self.size -= page.size();
         let slot = &mut self.all[number as usize];
         slot.0 = Standing::Vacant;
-        // Its memory serves the next one. What is larger than usual goes.
+        // Reuse the allocation unless it is oversized.
         if let Ok(mut page) = Arc::try_unwrap(page)
             && page.size() <= PAGE
         {
@@ -484,9 +485,9 @@ impl Pages {
 }
 
 impl Sealed {
-    /// All records, sorted by place.
+    /// All records, sorted by key.
     pub(crate) fn in_order(&self) -> Vec<(&[u8], Option<&[u8]>)> {
-        // Places begin with a hash: mostly the first bytes decide, and they are at hand.
+        // Keys start with a hash, so an inline 8-byte prefix decides most comparisons.
         let begin = |place: &[u8]| {
             let mut bytes = [0; 8];
             let length = place.len().min(8);
@@ -500,7 +501,7 @@ impl Sealed {
         records.into_iter().map(|(_, place, record)| (place, record)).collect()
     }
 
-    /// About how many bytes they are.
+    /// The approximate size of the records in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.pages.iter().map(|page| page.len()).sum()
     }

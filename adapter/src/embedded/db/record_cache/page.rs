@@ -1,50 +1,50 @@
-//! A page: records one behind the other.
+//! A page of the record cache. An entry's place is its key in the meta column family.
 //!
 //! ```text
 //! entry := hash u32 | length of the place u32 | length of the record u32 | place | record
 //! ```
-//! Two lengths that no record has say that there is none, and that the entry has been given up.
+//! Two reserved record lengths mark a deleted key and a superseded entry.
 
-/// Bytes in front of the place.
+/// The size of an entry's header in bytes.
 const HEAD: usize = 12;
-/// The length of a record that is not there: the key has been removed.
+/// The record length that marks a deleted key.
 const REMOVED: u32 = u32::MAX;
-/// The length of what was there before a newer one was written elsewhere.
+/// The record length that marks a superseded entry.
 const GIVEN_UP: u32 = u32::MAX - 1;
 
-/// See the module.
+/// A fixed-capacity buffer of consecutive entries.
 #[derive(Clone, Default)]
 pub(super) struct Page {
     bytes: Vec<u8>,
 }
 
-/// What a page knows of a key.
+/// A decoded entry.
 pub(super) struct Entry<'p> {
-    /// The hash of the place, as the index has it.
+    /// The hash of `place`, as stored in the index.
     pub(super) hash: u32,
-    /// The key's place in the meta family.
+    /// The key in the meta column family.
     pub(super) place: &'p [u8],
     /// Its record; none if it has been removed.
     pub(super) record: Option<&'p [u8]>,
 }
 
 impl Page {
-    /// One that takes so many bytes.
+    /// Creates an empty page with this capacity.
     pub(super) fn with_room(bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes) }
     }
 
-    /// What an entry takes.
+    /// The encoded size of an entry.
     pub(super) fn room(place: &[u8], record: Option<&[u8]>) -> usize {
         HEAD + place.len() + record.map_or(0, <[u8]>::len)
     }
 
-    /// Whether that is there.
+    /// Whether `bytes` more bytes fit.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
         self.bytes.len() + bytes <= self.bytes.capacity()
     }
 
-    /// The bytes that it takes, used or not.
+    /// The capacity in bytes.
     pub(super) fn size(&self) -> usize {
         self.bytes.capacity()
     }
@@ -54,12 +54,11 @@ impl Page {
         self.bytes.len()
     }
 
-    /// Forgets everything.
     pub(super) fn clear(&mut self) {
         self.bytes.clear();
     }
 
-    /// Adds an entry; answers where it begins.
+    /// Appends an entry and returns its offset.
     pub(super) fn add(&mut self, hash: u32, place: &[u8], record: Option<&[u8]>) -> u32 {
         let at = self.bytes.len() as u32;
         let length = record.map_or(REMOVED, |record| record.len() as u32);
@@ -71,22 +70,22 @@ impl Page {
         at
     }
 
-    /// A number in the head of the entry at `at`.
+    /// A header field of the entry at `at`.
     fn number(&self, at: u32, which: usize) -> u32 {
         let from = at as usize + 4 * which;
         self.bytes[from..].first_chunk().map_or(0, |bytes| u32::from_le_bytes(*bytes))
     }
 
-    /// The place of the entry at `at`.
+    /// The key of the entry at `at`.
     pub(super) fn place(&self, at: u32) -> &[u8] {
         let from = at as usize + HEAD;
         &self.bytes[from..from + self.number(at, 1) as usize]
     }
 
-    /// Reads a little of the entry at `at`.
+    /// Loads the start of the entry at `at` into the CPU cache.
     pub(super) fn touch(&self, at: u32) -> u8 {
         let from = at as usize;
-        // Short ones are in two lines of the processor's caches.
+        // A short entry spans up to two cache lines.
         let end = (from + 64).min(self.bytes.len() - 1);
         self.bytes[from] ^ self.bytes[end]
     }
@@ -101,7 +100,7 @@ impl Page {
         Some(&self.bytes[from..from + length as usize])
     }
 
-    /// Writes a record over that of the entry at `at`, if it is as long.
+    /// Overwrites the record of the entry at `at` if the lengths match. Returns whether they did.
     pub(super) fn write_over(&mut self, at: u32, record: Option<&[u8]>) -> bool {
         let Some(record) = record.filter(|record| record.len() as u32 == self.number(at, 2)) else {
             return false;
@@ -111,16 +110,16 @@ impl Page {
         true
     }
 
-    /// The entry at `at` is not the newest of its place any more.
+    /// Marks the entry at `at` as superseded.
     pub(super) fn give_up(&mut self, at: u32) {
-        // Whoever goes through the page steps over the record as if it were a part of the place.
+        // Add the record's length to the key's, so that iteration still skips the whole entry.
         let place = (Self::room(self.place(at), self.record(at)) - HEAD) as u32;
         let from = at as usize + 4;
         self.bytes[from..from + 4].copy_from_slice(&place.to_le_bytes());
         self.bytes[from + 4..from + 8].copy_from_slice(&GIVEN_UP.to_le_bytes());
     }
 
-    /// All entries but those given up, and where they begin.
+    /// The entries that are not superseded, with their offsets.
     pub(super) fn entries(&self) -> impl Iterator<Item = (u32, Entry<'_>)> {
         let mut next = 0;
         std::iter::from_fn(move || {
@@ -142,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_added_comes_in_order_without_what_was_given_up() {
+    fn iteration_keeps_insertion_order_and_skips_superseded_entries() {
         let mut page = Page::with_room(1000);
         let first = page.add(1, b"first", Some(b"one"));
         let second = page.add(2, b"second", None);

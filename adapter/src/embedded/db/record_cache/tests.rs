@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::command::random::Chance;
 
-/// What a database has.
+/// A model of RocksDB's content.
 type Database = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn set(database: &mut Database, place: &[u8], record: Option<&[u8]>) {
@@ -25,7 +25,7 @@ fn write_sealed(records: &mut RecordCache, database: &mut Database) {
 }
 
 #[test]
-fn what_is_here_is_the_newest_whatever_is_written_read_or_replaced() {
+fn the_cache_is_never_stale_under_random_operations() {
     const MOST: usize = 4 * PAGE;
     let (mut records, mut chance) = (RecordCache::new(MOST), Chance::new(7));
     let (mut database, mut newest) = (Database::new(), Database::new());
@@ -77,7 +77,7 @@ fn what_is_here_is_the_newest_whatever_is_written_read_or_replaced() {
 }
 
 #[test]
-fn the_oldest_go_first_but_for_what_is_read() {
+fn eviction_is_oldest_first_but_spares_entries_that_were_read() {
     let mut records = RecordCache::new(4 * PAGE);
     let place = |n: u32| n.to_be_bytes();
     for n in 0..20_000 {

@@ -78,7 +78,7 @@ enum Step<T> {
     Found(T),
 }
 
-/// A tree that has keys.
+/// Read access to a non-empty tree.
 pub(super) struct Tree<'r, R> {
     pub(super) source: &'r R,
     pub(super) version: u64,

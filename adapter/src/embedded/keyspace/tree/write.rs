@@ -12,7 +12,7 @@ use crate::error::Outcome;
 
 /// A leaf is split beyond this size, bytes. Leaves are small because a write to a cold one rewrites all of it.
 const LEAF_BYTES: usize = 1024;
-/// The same for inner pages.
+/// An inner page is split beyond this size, bytes.
 const INNER_BYTES: usize = 1536;
 
 /// Whether a page needs a split or a merge.
@@ -23,7 +23,7 @@ enum Fill {
     Over,
 }
 
-/// The fewest entries of a page that is not the root.
+/// The minimum number of entries in a non-root page.
 fn fewest(page: &[u8]) -> usize {
     if is_leaf(page) { 1 } else { 2 }
 }
@@ -67,7 +67,7 @@ fn split(page: &mut Vec<u8>) -> Result<(Vec<u8>, Vec<u8>), Malformed> {
 pub(in crate::embedded::keyspace) struct TreeMut<'t, 's> {
     pub(in crate::embedded::keyspace) overlay: &'t mut Overlay<'s>,
     pub(in crate::embedded::keyspace) version: u64,
-    /// It has the number of keys and the next page id.
+    /// Holds the tree's key count and its next page id.
     pub(in crate::embedded::keyspace) record: &'t mut Record,
 }
 

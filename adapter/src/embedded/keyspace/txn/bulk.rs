@@ -1,4 +1,4 @@
-//! Copying the rows of a large key as they are stored, past the run's effects.
+//! Copies the raw rows of a large key directly into RocksDB, bypassing the run's overlay.
 
 use rocksdb::WriteBatch;
 
@@ -13,7 +13,8 @@ use crate::keyspace::{Direction, Flow, Kind};
 const BATCH_BYTES: usize = 4 * 1024 * 1024;
 
 impl Overlay<'_> {
-    /// Spills a copy of a record's rows under a new version, and returns that. The run must not have removed everything.
+    /// Spills a copy of a record's rows under a new version, and returns that version. The run must not have cleared
+    /// the store.
     pub(crate) fn copy_rows(&mut self, record: &Record, from: u64) -> Outcome<u64> {
         let to = self.new_version();
         self.may_spill()?;

@@ -1,4 +1,4 @@
-//! How a run ends: its effects are committed together, or not at all.
+//! Atomically commits or abandons the effects of a run.
 
 use super::{Overlay, Spill};
 use crate::embedded::db::commit::Commit;
@@ -7,8 +7,8 @@ use crate::embedded::offload::dirty_log::{DirtySet, moved_marker};
 use crate::error::StorageError;
 
 impl Overlay<'_> {
-    /// Whether the run may be committed to memory only. Reads of the buffer know nothing of holes, and eviction must
-    /// learn of moved content at once.
+    /// Whether the run may be committed to memory only. Reads of the buffer ignore range deletions inside live content
+    /// (holes), and eviction must see renamed content immediately.
     fn may_be_buffered(&self) -> bool {
         self.store.may_buffer(self.bytes)
             && self.spill == Spill::NewVersions
@@ -34,7 +34,7 @@ impl Overlay<'_> {
         let committed = if is_buffered {
             store.buffer(commit)
         } else {
-            // After a load everything is flushed again anyway.
+            // A snapshot load needs no dirty log entry, because a full refill follows it.
             store.commit(commit, spill != Spill::Everything)
         };
         let (loading, following) = if committed.is_ok() { (loading, following) } else { before };

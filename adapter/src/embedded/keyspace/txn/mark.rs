@@ -1,7 +1,7 @@
-//! Undoing what a run has done since a mark, for a script that passed a limit.
+//! Savepoints (marks) within a run, used to roll back a script that exceeded a limit.
 //!
-//! Content under versions that were allocated since the mark is nobody's else: it goes as a whole, also from the store
-//! if it was spilled. Of anything else the mark logs what was pending before the change.
+//! Content under versions allocated after the savepoint is discarded wholesale, from RocksDB too if it was spilled. For
+//! every other key, an undo log keeps the effect that was pending before the change.
 
 use super::Overlay;
 use crate::embedded::db::databases::Databases;
@@ -10,7 +10,7 @@ use crate::embedded::db::rows::{AllEffects, Effect, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_start};
 use crate::embedded::staging::Offered;
 
-/// How the run was when it was marked, as far as it has changed since.
+/// A savepoint: the run's state when it was set, and the undo log since then.
 pub(super) struct Mark {
     number: u32,
     next_version: u64,
@@ -24,13 +24,13 @@ pub(super) struct Mark {
     holes: usize,
     touched: usize,
     moved: usize,
-    /// What was pending under keys before they changed, oldest first.
+    /// The undo log: each changed key with its previous pending effect, oldest first.
     log: Vec<(Family, RowKey, Option<Effect>)>,
-    /// What the first removal of everything has removed.
+    /// The effects discarded by the first clear of the store after the savepoint.
     removed: Option<Removed>,
 }
 
-/// The effects that a removal of everything supersedes.
+/// The pending effects that clearing the store discards.
 pub(super) struct Removed {
     pub(super) pending: AllEffects,
     pub(super) ranges: Vec<RangeDeletion>,
@@ -39,12 +39,12 @@ pub(super) struct Removed {
 }
 
 impl Mark {
-    /// Versions from here on were allocated since.
+    /// The first version allocated after the savepoint.
     pub(super) fn next_version(&self) -> u64 {
         self.next_version
     }
 
-    /// The effect under a key changes. `before` is what was pending.
+    /// Logs the previous pending effect of a key that is being changed.
     pub(super) fn note(&mut self, family: Family, key: RowKey, before: Option<Effect>) {
         let is_new = family.version_of(key.bytes()).is_some_and(|version| version >= self.next_version);
         let is_logged = before.as_ref().is_some_and(|before| before.mark == self.number);
@@ -53,14 +53,14 @@ impl Mark {
         }
     }
 
-    /// Everything was removed.
+    /// Saves the effects that clearing the store discarded.
     pub(super) fn note_clear(&mut self, removed: Removed) {
         self.removed.get_or_insert(removed);
     }
 }
 
 impl Overlay<'_> {
-    /// Marks the run as it is.
+    /// Sets a savepoint.
     pub(crate) fn mark(&mut self) {
         self.gathered.mark();
         self.marks += 1;
@@ -82,12 +82,12 @@ impl Overlay<'_> {
         }));
     }
 
-    /// Keeps what was done since the mark.
+    /// Releases the savepoint and keeps the changes made since.
     pub(crate) fn keep(&mut self) {
         self.mark = None;
     }
 
-    /// Undoes what was done since the mark.
+    /// Rolls back to the savepoint.
     pub(crate) fn undo(&mut self) {
         let Some(mark) = self.mark.take() else { return };
         self.gathered.undo();
@@ -110,7 +110,7 @@ impl Overlay<'_> {
         self.touched.truncate(mark.touched);
         self.moved.truncate(mark.moved);
         if self.unspilled_from > mark.next_version {
-            // The versions are not given again, so nothing is ever put behind these.
+            // Versions are never reused, so no later put falls into these ranges.
             let end = version_start(self.unspilled_from);
             self.ranges.extend(Family::VERSIONED.map(|family| (family, first_new.clone(), end.clone())));
         }

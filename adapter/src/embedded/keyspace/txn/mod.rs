@@ -2,7 +2,7 @@
 //!
 //! Reads see the effects. When the run ends, all of them are committed together with the state and its position.
 //!
-//! A single command can add a lot (a string of 512 MiB, a union of large sets). Nobody can find content under
+//! A single command can add a lot (a string of 512 MiB, a union of large sets). No reader can find content under
 //! versions that this run allocated until its records are committed, so such content may be spilled to the store
 //! when the overlay grows too large. A crash then leaves content without a record; the next start removes it,
 //! because its version is not below the stored `next_version`.
@@ -51,7 +51,7 @@ const SLACK: usize = 128;
 enum Spill {
     /// Content under new versions only.
     NewVersions,
-    /// Everything, since nobody reads the store yet.
+    /// All effects, because the store has no readers yet.
     Everything,
 }
 
@@ -62,27 +62,27 @@ pub(crate) struct Overlay<'s> {
     layers: Layers,
     remote: Option<&'s dyn RemoteValues>,
     pub(crate) state: State,
-    /// What changes give their keys.
+    /// The revision assigned to changed keys.
     pub(crate) revision: u64,
     /// The order in which new hashes and sets start.
     pub(crate) order: Order,
     /// The cluster version of the entry that is being applied.
     pub(crate) cluster_version: u16,
     pending: AllEffects,
-    /// Range deletions, which precede `pending`. Reads need not look here: the versions in them are dropped for
-    /// good, and the list places in them are outside the list, or pending.
+    /// Range deletions, applied before `pending`. Apart from `holes`, reads can ignore them: they cover dropped
+    /// versions, or list positions that are out of bounds or rewritten in `pending`.
     ranges: Vec<RangeDeletion>,
-    /// Those of them in content that stays, where reads must look.
+    /// The range deletions inside live content, which reads must respect.
     holes: Vec<RangeDeletion>,
     /// Whether everything in the store is deleted before `pending` takes effect.
     cleared: bool,
     /// Whether data is being adopted.
     loading: bool,
-    /// Whether another server is followed.
+    /// Whether the cluster is replicating from an external server.
     pub(crate) following: Following,
-    /// What was done that others wait to hear of.
+    /// The events to deliver to listeners after the commit.
     pub(crate) gathered: Gathered,
-    /// Long arguments that are in the store already.
+    /// Long arguments that are already staged in the store.
     pub(crate) offered: Offered,
     /// Results that commands may adopt, by the address of the command's name.
     pub(crate) speculated: Vec<(usize, Speculated)>,
@@ -105,9 +105,9 @@ pub(crate) struct Overlay<'s> {
     bytes: usize,
     /// Effects are spilled when they take this many bytes.
     pub(crate) spill_bytes: usize,
-    /// What undoes the effects since the mark, if there is one.
+    /// The current savepoint, if any.
     mark: Option<Box<Mark>>,
-    /// The number of the last mark.
+    /// The sequence number of the latest savepoint.
     marks: u32,
 }
 
@@ -162,7 +162,7 @@ impl<'s> Overlay<'s> {
         }
     }
 
-    /// The record of a key by its place, even if expired.
+    /// The record under a meta key, even if expired.
     pub(crate) fn record(&self, place: &KeyBuf) -> Outcome<Option<Record>> {
         let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
         self.get(Family::Meta, place, decode)?.transpose()
@@ -192,7 +192,7 @@ impl<'s> Overlay<'s> {
         self.spill_effects()
     }
 
-    /// Puts an element of a list or a piece of a string.
+    /// Puts a list element or a string chunk.
     pub(crate) fn put_value(
         &mut self,
         family: Family,
@@ -284,9 +284,9 @@ impl<'s> Overlay<'s> {
         }
     }
 
-    /// The version of an argument that is staged. From the commit on it is content like any other.
+    /// Claims a staged argument and returns its version. After the commit it is ordinary content.
     pub(crate) fn take_offered(&mut self, argument: &[u8]) -> Option<u64> {
-        // The commit of a run that has removed everything also removes what is staged.
+        // Clearing the store also deletes staged content at commit.
         if self.cleared {
             return None;
         }
@@ -295,7 +295,7 @@ impl<'s> Overlay<'s> {
         Some(version)
     }
 
-    /// Whether the run has removed everything.
+    /// Whether the run has cleared the store.
     pub(crate) fn is_cleared(&self) -> bool {
         self.cleared
     }
@@ -324,7 +324,7 @@ impl<'s> Overlay<'s> {
 
     fn spill_now(&mut self) -> Outcome<()> {
         self.may_spill()?;
-        // What is older than the mark may be put back, and so stays here.
+        // Effects on versions older than the savepoint stay in memory, because a rollback may have to restore them.
         let new_from = self.mark.as_ref().map_or(self.new_from, |mark| mark.next_version());
         let new_from = RowKey::of(&version_start(new_from));
         let everything = self.spill == Spill::Everything;
@@ -370,7 +370,7 @@ impl<'s> Txn<'s> {
         )
     }
 
-    /// Begins to fill a store that nobody reads yet. The clock starts at 0.
+    /// Starts a bulk load into a store that has no readers yet. The clock starts at 0.
     pub(crate) fn load(store: &'s Store) -> Self {
         Self::over(Overlay::new(store, None, Spill::Everything, store.state(), store.layers()), 0)
     }

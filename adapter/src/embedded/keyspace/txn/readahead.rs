@@ -10,12 +10,12 @@ use crate::keyspace::{Direction, End, Flow};
 
 /// Reading ahead starts with this many pops in a row from one list.
 const STREAK: u64 = 4;
-/// The most elements of one scan.
+/// The maximum number of elements per scan.
 const MOST_ELEMENTS: u64 = 256;
-/// The most bytes of one scan, by the list's average.
+/// The maximum bytes per scan, estimated from the list's average element size.
 const MOST_BYTES: u64 = 64 * 1024;
 
-/// Committed elements. They stay valid for the whole run, under its own effects.
+/// Prefetched committed elements. They stay valid for the whole run, because its own effects are checked first.
 #[derive(Default)]
 pub(super) struct Readahead {
     version: u64,
@@ -33,7 +33,7 @@ impl Readahead {
 }
 
 impl Overlay<'_> {
-    /// Announces a pop from an end of a list.
+    /// Counts a pop, and prefetches elements at that end of the list once the pops form a streak.
     pub(crate) fn before_pop(&mut self, list: &Record, version: u64, end: End) -> Outcome<()> {
         let ahead = &mut self.readahead;
         if ahead.version != version {

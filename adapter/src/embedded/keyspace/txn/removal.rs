@@ -11,13 +11,12 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Kind};
 
-/// Up to so many entries are deleted one by one. Every range tombstone is looked at by later reads until the write
-/// buffers are flushed, so they are flushed for every hundred or so of these
-/// ([`tombstones`](crate::embedded::db::tombstones)): that must be worth while.
+/// Up to this many rows are deleted individually. Range tombstones slow down reads, so about every hundredth forces a
+/// memtable flush ([`tombstones`](crate::embedded::db::tombstones)). They pay off only for many rows.
 const FEW: u64 = 512;
 
 impl Overlay<'_> {
-    /// Removes the content of a record: what is small one by one, and what is large later.
+    /// Deletes the content of a record: row by row if it is small, otherwise with a range tombstone.
     pub(crate) fn drop_content(&mut self, record: &Record) -> Outcome<()> {
         let Some(version) = record.version else { return Ok(()) };
         let ranges = self.ranges.len();
@@ -35,7 +34,7 @@ impl Overlay<'_> {
                 let end = record.head.saturating_add(record.len);
                 return self.drop_places(Family::Elements, version, record.head, end);
             }
-            // How many records it has is not known. Where it has changed often, one range is cheaper than a look.
+            // A stream's row count is unknown, so its change count serves as the estimate.
             Kind::Stream => record.len.max(record.head.saturating_sub(MIDDLE)),
             Kind::Set | Kind::SortedSet | Kind::Hash | Kind::Json => record.len,
         };
@@ -45,7 +44,7 @@ impl Overlay<'_> {
         Ok(())
     }
 
-    /// Removes the places `from..to` of a version.
+    /// Deletes the positions `from..to` of a version.
     pub(crate) fn drop_places(&mut self, family: Family, version: u64, from: u64, to: u64) -> Outcome<()> {
         if to.saturating_sub(from) > FEW {
             self.delete_range(family, place_key(version, from), place_key(version, to));
@@ -54,8 +53,8 @@ impl Overlay<'_> {
         (from..to).try_for_each(|place| self.delete(family, place_key(version, place)))
     }
 
-    /// Removes the keys in `lower..upper`, of which there are about `count`, from content that stays. Returns their size
-    /// if they were few enough to be read.
+    /// Deletes the roughly `count` rows in `lower..upper` from a key that stays live. Returns their size if they were
+    /// few enough to be read.
     pub(crate) fn dig_hole(
         &mut self,
         family: Family,
@@ -86,7 +85,7 @@ impl Overlay<'_> {
             let flow = self.scan(family, &range, Direction::Forward, &mut |key, value| {
                 found.push(KeyBuf::from_slice(key));
                 bytes += (key.len() - size_of::<u64>() + value.len()) as u64 + ELEMENT_OVERHEAD;
-                // There may be more than was thought.
+                // `count` may be an underestimate.
                 Ok(if found.len() as u64 > FEW { Flow::Break(()) } else { Flow::Continue(()) })
             })?;
             if flow.is_continue() {
@@ -111,7 +110,7 @@ impl Overlay<'_> {
         }
     }
 
-    /// Removes everything; what was spilled goes with the rest, in the commit.
+    /// Clears the store. Spilled content is deleted with everything else at commit.
     pub(crate) fn clear(&mut self) {
         let removed = Removed {
             pending: std::mem::take(&mut self.pending),

@@ -1,7 +1,7 @@
 //! A run that executes one command on a snapshot and is never committed, and the adoption of its result by a real run.
 //!
 //! The speculative run writes new content to the store under reserved versions, and keeps its other effects in memory.
-//! It may read only records, which it notes, and the rows of their versions. Its result is valid in the command's turn
+//! It may read only records, which it notes, and the rows of their versions. Its result is valid at apply time
 //! if those records have the same bytes, and no row of those versions was written: neither by a commit ([`WriteSet`])
 //! nor by the adopting run. An equal record alone proves nothing about its rows.
 
@@ -28,14 +28,14 @@ use crate::keyspace::Keyspace;
 
 #[cfg(test)]
 thread_local! {
-    /// The results that this thread has adopted.
+    /// The number of results that this thread has adopted.
     pub(crate) static ADOPTED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
-/// The place of a record, and the record if there was one.
+/// An entry of the read set: a meta key, and its record if it existed.
 type Read = (KeyBuf, Option<Vec<u8>>);
 
-/// What a speculative run works on. It ends with [`Stop::Pending`] where it cannot go on.
+/// The snapshot and read set of a speculative run. The run aborts with [`Stop::Pending`] if it cannot continue.
 pub(crate) struct Speculation<'s> {
     snapshot: &'s Snapshot<'s>,
     /// Started before the snapshot was taken.

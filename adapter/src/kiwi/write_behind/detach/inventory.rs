@@ -1,4 +1,4 @@
-//! Sorting the content of the index into what Kiwi must have and what it cannot hold.
+//! Classifies the index's keys into those that Kiwi must hold and those that must be exported.
 
 use std::collections::HashMap;
 
@@ -26,9 +26,9 @@ struct OpenKey {
     has_infinite_score: bool,
 }
 
-/// What a scan of all content has found.
+/// The result of scanning the whole index.
 pub(super) struct Inventory {
-    /// Of the keys that Kiwi must have.
+    /// The fingerprint of the keys that Kiwi must hold.
     pub(super) fingerprint: Fingerprint,
     /// The deadlines of those keys.
     pub(super) deadlines: Vec<(Vec<u8>, u64)>,

@@ -86,7 +86,8 @@ impl Worker {
         }
     }
 
-    /// Takes the next step of a waiting request, when Kiwi is up to date. On success, the connection ends as refused.
+    /// Performs the next step of a pending detach once Kiwi is up to date. On success, the connection state becomes
+    /// `Refused`.
     pub(super) fn detach(&self, store: &Store) -> Result<(), FlushError> {
         let verified = if store.state().databases.id(0) == 0 {
             self.verify(store).map(Some)
@@ -108,7 +109,7 @@ impl Worker {
         Ok(())
     }
 
-    /// The lasting state of a detached Kiwi.
+    /// The permanent error for a detached Kiwi.
     pub(super) fn detached(&self, store: &Store) -> FlushError {
         let reason = "it was detached; to use this node again, stop it, delete index/ in its data directory, and give it \
             an empty Kiwi";

@@ -20,7 +20,7 @@ const NEW_CONTENT_BYTES: usize = 4 << 20;
 const INFINITE_SCORE: f64 = f64::MAX;
 
 impl Planner<'_, '_> {
-    /// Content that Kiwi has nothing of yet, or only up to a place.
+    /// Plans the transfer of a key's content, from the start or resuming after the row key `upto`.
     pub(super) fn add_content(
         &mut self,
         content: &Content<'_>,
@@ -73,7 +73,7 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// Dirty parts of content that Kiwi has.
+    /// Plans the dirty parts of content that is already on Kiwi.
     pub(super) fn add_parts(
         &mut self,
         content: &Content<'_>,
@@ -108,7 +108,7 @@ impl Planner<'_, '_> {
         }
     }
 
-    /// One part of the content in its stored form; none if it was removed.
+    /// Plans the write of one row, or its deletion if `stored` is `None`.
     fn put(
         &mut self,
         pipeline: &mut Pipeline<'_>,
@@ -132,7 +132,8 @@ impl Planner<'_, '_> {
                     Some(StoredValue::Remote) => {}
                     Some(StoredValue::Inline(value)) => {
                         pipeline.puts.push(&[&field, &value]);
-                        // Kiwi corrupts other values in its replies.
+                        // Kiwi truncates long values and corrupts non-UTF-8 values in its replies, so those stay
+                        // inline.
                         if value.len() <= self.inline.reply && std::str::from_utf8(&value).is_ok() {
                             let part = Part::Field(content.version, field.into());
                             self.mark_flushed(content.key, part, Family::Fields, place, value);

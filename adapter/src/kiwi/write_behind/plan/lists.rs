@@ -2,7 +2,7 @@
 //!
 //! Kiwi can only change a list at its ends, and such a request is not idempotent. So one flush either trims or
 //! pushes, never both; the operation is recorded first ([`ListOp`]), and the list's length afterwards tells how
-//! much of it was done.
+//! much of it was applied.
 
 use std::ops::ControlFlow;
 
@@ -40,7 +40,7 @@ impl Planner<'_, '_> {
         let Some(placement) = placement.filter(overlaps) else { return self.begin_list(content) };
         let (placed_first, placed_end) = (placement.head, placement.head + placement.len);
         let (low, high) = (placed_first.max(first), placed_end.min(past_end));
-        // Other elements are gone, or will be pushed as they are by then.
+        // Elements outside this range were removed, or will be pushed with their latest values.
         parts.retain(|(family, place)| {
             *family == Family::Elements
                 && split_place_key(place).is_ok_and(|number| (low..high).contains(&number))
@@ -64,7 +64,7 @@ impl Planner<'_, '_> {
         self.set_elements(content, &kept, parts)
     }
 
-    /// A list that Kiwi has nothing of yet.
+    /// Plans the first flush of a list, replacing whatever Kiwi has under its key.
     fn begin_list(&mut self, content: &Content<'_>) -> Result<(), StorageError> {
         let mut pushes = RequestPacker::new(&[b"RPUSH", content.key]);
         let end = content.head + content.len.min(MAX_ELEMENTS);
@@ -107,7 +107,7 @@ impl Planner<'_, '_> {
             self.plan.rewrites.push((content.key.to_vec(), placement.len * (ELEMENT_COST + average)));
         }
         let mut pipeline = Vec::new();
-        // One request per end; with more, the length could not tell what was done.
+        // One request per end. With more, the length could not show which were applied.
         let mut heads = RequestPacker::new(&[b"LPUSH", content.key]);
         let from = first.max(placed_first.saturating_sub(MAX_ELEMENTS));
         let headed = self.push_elements(content, (from..placed_first).rev(), &mut heads)?;
@@ -152,7 +152,7 @@ impl Planner<'_, '_> {
         Ok((count, bytes))
     }
 
-    /// Passes on, in chunks, the elements to evict of a list that Kiwi has in full.
+    /// Calls `evict` with batches of the evictable elements of a list that is entirely on Kiwi.
     pub(crate) fn placed_elements(
         batch: &FlushBatch<'_>,
         inline: InlineLimits,
@@ -260,8 +260,8 @@ fn trim(key: &[u8], start: u64, end: u64) -> Request {
     Request::new(&[b"LTRIM", key, start.to_string().as_bytes(), end.to_string().as_bytes()])
 }
 
-/// What Kiwi has of a list, by its length there, when a pending operation may or may not have been done. None if
-/// the length fits no outcome.
+/// Resolves a pending operation with unknown outcome from the list's length on Kiwi. Returns `None` if the length
+/// matches no outcome.
 pub(crate) fn resolve_pending_op(placement: Placement, found: u64) -> Option<Placement> {
     let settled = Placement { pending_op: None, ..placement };
     let (head, len) = (settled.head, settled.len);
@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_length_tells_what_was_done_to_a_list() {
+    fn the_list_length_resolves_a_pending_operation() {
         let placement = |head, len, pending_op| Placement {
             version: 1,
             kind: Kind::List,

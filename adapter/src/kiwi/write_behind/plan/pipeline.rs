@@ -15,11 +15,12 @@ pub(super) struct Pipeline<'a> {
     pub(super) requests: Vec<Request>,
     pub(super) puts: RequestPacker,
     pub(super) removes: RequestPacker,
-    /// Set members that look like an earlier one: the second of each kind, the third, and so on.
+    /// Separate `SADD`s for members that collide as lossy UTF-8: one for all second occurrences, one for all third, and
+    /// so on.
     lookalikes: Vec<RequestPacker>,
     /// How many set members have had each lossy text.
     texts: HashMap<String, usize>,
-    /// The pieces of a string, joined: their offset and their bytes.
+    /// The offset and concatenated chunks of a string.
     pending_write: Option<(u64, Vec<u8>)>,
 }
 
@@ -59,7 +60,7 @@ impl<'a> Pipeline<'a> {
         self.lookalikes[layer].push(&[member]);
     }
 
-    /// Adds the next piece of a whole string. Gaps are zeros.
+    /// Adds the next chunk of a whole string. Gaps are zeros.
     pub(super) fn write_piece(&mut self, offset: u64, value: &[u8]) {
         let (start, bytes) = self.pending_write.get_or_insert((offset, Vec::new()));
         bytes.resize((offset - *start) as usize, 0);

@@ -18,7 +18,7 @@ use crate::kiwi::write_behind::send::Job;
 const LONG_STRING: u64 = 16 << 20;
 
 impl Planner<'_, '_> {
-    /// Dirty pieces of a string that Kiwi has.
+    /// Plans the dirty chunks of a string that is already on Kiwi.
     pub(super) fn add_pieces(
         &mut self,
         content: &Content<'_>,
@@ -52,7 +52,7 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// The bytes of consecutive pieces. Remote ones are fetched, and gaps are zeros.
+    /// The bytes of consecutive chunks. Remote ones are fetched, and gaps are zeros.
     fn join_pieces(
         &mut self,
         content: &Content<'_>,
@@ -102,7 +102,7 @@ impl Planner<'_, '_> {
     }
 }
 
-/// The runs of dirty pieces, or one range over all of them if sending it costs less than the rewrites that it saves.
+/// The runs of dirty chunks, or one range over all of them if sending it costs less than the rewrites that it saves.
 fn ranges_to_write(dirty: &BTreeSet<u64>, string_len: u64) -> Vec<RangeInclusive<u64>> {
     let mut runs: Vec<RangeInclusive<u64>> = Vec::new();
     for &number in dirty {
