@@ -1,4 +1,4 @@
-//! What is noted, and the line that it becomes.
+//! Audit events and their JSON records.
 
 use std::net::SocketAddr;
 
@@ -7,48 +7,48 @@ use serde::Serialize;
 
 use crate::telemetry::utc::rfc3339;
 
-/// The longest text in a line, bytes. What is longer is cut.
+/// The maximum length of a text field, in bytes. Longer text is truncated.
 const MAX_TEXT: usize = 1024;
 
-/// What stands for a user that there is not: who has mistaken the fields has given a password there.
+/// Logged instead of an unknown user name, which may be a password typed into the wrong field.
 pub const UNKNOWN: &str = "(unknown)";
 
-/// What an event is about.
+/// The category of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// Somebody has given a password.
+    /// An authentication attempt.
     Login,
-    /// Somebody was refused a command, a request, or any service.
+    /// A command, request or connection was denied.
     Denied,
-    /// The cluster, its users or its configuration are changed, or a node is told to stop.
+    /// A change to the cluster, its users or its configuration, or a shutdown request.
     Change,
-    /// All data is copied, or put in the place of other data.
+    /// The whole data set is copied or replaced.
     Backup,
-    /// The cluster has other members.
+    /// A membership change.
     Members,
-    /// Somebody at the Raft port has not proved to be one of them.
+    /// A connection to the Raft port failed peer authentication.
     Peer,
-    /// A handshake of TLS has failed, as with a certificate of somebody else's.
+    /// A TLS handshake failed, for example because of an untrusted certificate.
     Tls,
     /// The node starts or stops.
     Node,
-    /// Lines are missing here.
+    /// Records were dropped at this point in the log.
     Lost,
 }
 
 impl Kind {
-    /// Whether the file must have it before anybody is told that it is done.
+    /// Whether the record must be written before the operation is acknowledged.
     pub(super) const fn is_change(self) -> bool {
         matches!(self, Self::Change | Self::Backup | Self::Members | Self::Node)
     }
 
-    /// Whether anybody can have it noted as often as he likes.
+    /// Whether any client can trigger this event at an unlimited rate.
     pub(super) const fn is_cheap(self) -> bool {
         matches!(self, Self::Login | Self::Denied | Self::Peer | Self::Tls)
     }
 
-    /// The word for it in metrics; the same as in the file.
+    /// The metric label, which equals the name in the file.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Login => "login",
@@ -64,33 +64,33 @@ impl Kind {
     }
 }
 
-/// What became of it.
+/// The outcome of an audited operation.
 #[derive(Clone, Copy, Debug)]
 pub enum Outcome<'a> {
-    /// It is about to be done.
+    /// The operation is about to start.
     Begun,
-    /// It is done.
+    /// The operation succeeded.
     Done,
-    /// It is not done, or nobody knows; why.
+    /// The operation failed or its outcome is unknown. Holds the reason.
     Failed(&'a str),
 }
 
-/// Something that an auditor wants to know.
+/// An audit event.
 #[derive(Clone, Copy, Debug)]
 pub struct Event<'a> {
-    /// What it is about.
+    /// The event's category.
     pub kind: Kind,
-    /// The user's name; empty where nobody has logged in.
+    /// The user name; empty if the client has not authenticated.
     pub user: &'a str,
-    /// Where it comes from; none for this process itself.
+    /// The client's address; `None` for events of this process itself.
     pub address: Option<SocketAddr>,
-    /// What was asked for, or has happened. Without secrets.
+    /// The request or occurrence, with secrets redacted.
     pub what: &'a str,
-    /// What became of it.
+    /// The operation's outcome.
     pub outcome: Outcome<'a>,
 }
 
-/// Which node notes it, and how far in the log that is.
+/// The node that records an event, with its term and applied index.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Place {
     pub(super) node: u64,
@@ -98,7 +98,7 @@ pub(super) struct Place {
     pub(super) index: u64,
 }
 
-/// One line.
+/// One line of the audit log.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Record {
     time: String,
@@ -140,7 +140,7 @@ impl Record {
         }
     }
 
-    /// That so many lines are missing.
+    /// A record that reports `times` dropped records.
     pub(super) fn lost(times: u64) -> Self {
         let event = Event {
             kind: Kind::Lost,
@@ -152,14 +152,14 @@ impl Record {
         Self::new(event, Place::default()).standing_for(times)
     }
 
-    /// The same, for so many that are like it.
+    /// Marks the record as a summary of `times` similar events.
     pub(super) fn standing_for(self, times: u64) -> Self {
         Self { times: Some(times), ..self }
     }
 
-    /// The line, with its end.
+    /// The JSON line, including the newline.
     pub(super) fn line(&self) -> Vec<u8> {
-        // Texts and numbers can always be written.
+        // Serializing strings and numbers cannot fail.
         let mut line = serde_json::to_vec(self).unwrap_or_default();
         line.push(b'\n');
         line
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_json_whatever_is_in_the_texts_and_is_bounded() {
+    fn a_record_is_one_bounded_json_line_for_any_text() {
         let what = format!("CONFIG SET x \"\n\u{1}{}", "ü".repeat(5000));
         let event = Event {
             kind: Kind::Change,

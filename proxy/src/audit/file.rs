@@ -1,4 +1,5 @@
-//! The file: bounded as the log's is, closed to others, and there again when somebody has moved or removed it.
+//! The audit file. It is rotated like the server log, inaccessible to other users, and recreated if it is moved or
+//! removed.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -9,10 +10,9 @@ use adapter::durable_file;
 
 use crate::telemetry::rotation::{Bounds, LogFile};
 
-/// What nobody but the owner may do. Its group may read it: that is how programs that collect logs come in.
+/// The permission bits to clear. The group keeps read access, for log collectors.
 const NOT_FOR_OTHERS: u32 = 0o037;
 
-/// See the module.
 pub(super) struct AuditFile {
     path: PathBuf,
     bounds: Bounds,
@@ -26,26 +26,26 @@ impl AuditFile {
         Ok(Self { path: path.to_owned(), bounds, syncs: config.fsync, file: open(path, config.fsync)? })
     }
 
-    /// Adds a line, in the file that has the name now.
+    /// Appends a line, first reopening the path if the file was moved or removed.
     pub(super) fn append(&mut self, line: &[u8]) -> io::Result<()> {
         if !self.file.is_in_place() {
             tracing::warn!(file = %self.path.display(), "the audit log was moved or removed: starting a new file");
             self.file = open(&self.path, self.syncs)?;
         }
         if let Err(error) = self.file.make_room(line.len() as u64, self.bounds) {
-            // Rather too long than lost.
+            // An oversized file is better than a lost record.
             tracing::warn!(%error, file = %self.path.display(), "the audit log cannot be rotated");
         }
         self.file.write(line)
     }
 
-    /// Syncs what was added to disk, if that was asked for.
+    /// Syncs the file if `audit.fsync` is set.
     pub(super) fn sync(&self) -> io::Result<()> {
         if !self.syncs {
             return Ok(());
         }
         match self.file.sync() {
-            // Pipes and devices keep nothing back.
+            // Pipes and devices do not support fsync.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
             synced => synced,
         }
@@ -55,7 +55,7 @@ impl AuditFile {
 fn open(path: &Path, syncs: bool) -> io::Result<LogFile> {
     let mut file = LogFile::open(path)?;
     let metadata = fs::metadata(path)?;
-    // Pipes and devices are whose they are.
+    // Leave the permissions of pipes and devices alone.
     if !metadata.is_file() {
         return Ok(file);
     }
@@ -66,14 +66,14 @@ fn open(path: &Path, syncs: bool) -> io::Result<LogFile> {
     if syncs && let Some(directory) = path.parent() {
         durable_file::sync_directory(directory)?;
     }
-    // A process that has died may have left half a line.
+    // A crash may have left a partial line.
     if metadata.len() > 0 && last_byte(path, metadata.len()).is_some_and(|last| last != b'\n') {
         file.write(b"\n")?;
     }
     Ok(file)
 }
 
-/// Takes from others what they may do with the file.
+/// Restricts the file's permissions.
 fn close(path: &Path, mode: u32) {
     let file = path.display();
     match fs::set_permissions(path, Permissions::from_mode(mode & !NOT_FOR_OTHERS)) {
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_line_that_a_crash_has_left_stands_alone_and_others_lose_their_rights() {
+    fn opening_terminates_a_partial_line_and_restricts_permissions() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("audit");
         fs::write(&path, "{\"ti").unwrap();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_moved_or_removed_is_there_again_with_the_next_line() {
+    fn a_moved_or_removed_file_is_recreated_by_the_next_append() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("audit");
         let mut file = open_in(directory.path());

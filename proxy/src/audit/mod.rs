@@ -1,19 +1,19 @@
-//! The audit log: who has come in, who was refused, and who has changed what, as lines of JSON in a file of their own.
+//! The audit log: logins, denials and administrative changes, as JSON lines in a separate file.
 //!
-//! | module | what it says |
+//! | module | subject |
 //! |---|---|
-//! | [`event`] | what is noted, and the line that it becomes |
-//! | [`repeats`] | who logs in or is refused again and again gets a line now and then, with how often it was |
-//! | [`writer`] | the thread that writes, so that nobody waits for a disk longer than he must |
-//! | [`file`](mod@file) | the file: bounded, closed to others, there again when somebody has removed it |
+//! | [`event`] | events and their JSON records |
+//! | [`repeats`] | aggregation of repeated logins and denials |
+//! | [`writer`] | the background writer thread |
+//! | [`file`](mod@file) | rotation, permissions and reopening of the file |
 //!
-//! There is one entry point, [`Audit::note`]. What is noted has no secrets in it: commands go through
+//! The entry point is [`Audit::note`]. Records contain no secrets: commands go through
 //! [`redacted`](crate::telemetry::redacted) first.
 //!
-//! A change has two lines: one before it begins, so that it is known also if the node dies in the middle, and one that
-//! says what came of it. With `audit.fsync` each of them is waited for, so a client that has its answer knows that both
-//! are on disk. A disk that does not take them holds nobody up for more than [`PATIENCE`], and once it is known to be
-//! broken, not at all: the lines wait in memory up to a bound, and the file says how many were lost beyond it.
+//! A change produces two records: one before it starts, in case the node crashes midway, and one with its outcome. With
+//! `audit.fsync`, both are on disk before the client gets its reply. A stalled disk delays the client by at most
+//! [`PATIENCE`] per record, and not at all once a write has failed. Records then wait in a bounded queue, and the file
+//! later reports how many were dropped.
 
 mod event;
 mod file;
@@ -33,15 +33,15 @@ use event::{Place, Record};
 use file::AuditFile;
 use writer::Writer;
 
-/// How long a change waits for its line.
+/// How long a change waits for its record to be written.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The audit log, or that there is none. Cheap to clone.
+/// A handle to the audit log, which may be disabled. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Audit(Option<Arc<Inner>>);
 
 struct Inner {
-    /// The id of this node, as far as the configuration says it.
+    /// This node's id, if the configuration determines it.
     node: u64,
     handle: OnceLock<Handle>,
     fsync: bool,
@@ -55,49 +55,50 @@ impl fmt::Debug for Audit {
 }
 
 impl Audit {
-    /// Opens the file that the configuration names, if it names one.
+    /// Opens `audit.file`, if it is set.
     pub fn open(loaded: &Loaded) -> Result<Self, ConfigError> {
         let config = &loaded.config.audit;
         let Some(path) = &config.file else { return Ok(Self::default()) };
         let cannot = |error| loaded.error("audit.file", format!("{}: {error}", path.display()));
         let writer = Writer::start(AuditFile::open(config, path).map_err(cannot)?).map_err(cannot)?;
-        // One that stands alone has no other.
+        // A standalone node has id 1.
         let node = loaded.config.own_id().max(u64::from(!loaded.config.cluster.enabled));
         let fsync = config.fsync;
         Ok(Self(Some(Arc::new(Inner { node, handle: OnceLock::new(), fsync, writer }))))
     }
 
-    /// From now on, lines say where this node is in the log. Only the first one counts.
+    /// Adds this node's term and applied index to later records. Only the first call has an effect.
     pub fn follow(&self, handle: &Handle) {
         if let Some(inner) = &self.0 {
             let _ = inner.handle.set(handle.clone());
         }
     }
 
-    /// Whether anything is noted: who would have to put a text together need not.
+    /// Whether auditing is enabled. Lets callers skip formatting an event.
     pub fn is_on(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Notes something. With `audit.fsync`, a change is on disk when this ends, unless the disk does not take it.
+    /// Records an event. With `audit.fsync`, a change is on disk when this returns, unless the disk is stalled or
+    /// failing.
     pub async fn note(&self, event: Event<'_>) {
         let Some(inner) = &self.0 else { return };
         let waits = inner.fsync && event.kind.is_change();
         let written = inner.add(event);
         if waits && let Some(written) = written.filter(|_| !inner.writer.fails()) {
-            // Neither a disk that is slow nor one that is full keeps a change from being answered.
+            // A slow or full disk must not block the reply indefinitely.
             let _ = timeout(PATIENCE, written).await;
         }
     }
 
-    /// Notes something, for who cannot wait.
+    /// Records an event without waiting for the write.
     pub fn tell(&self, event: Event<'_>) {
         if let Some(inner) = &self.0 {
             drop(inner.add(event));
         }
     }
 
-    /// Notes what somebody does with a node that does not run: who may do that is known to the system by a number.
+    /// Runs and records an offline operation on a stopped node. The operator is identified by Unix uid.
     pub fn by_hand<E: fmt::Display>(
         &self,
         kind: Kind,
@@ -115,7 +116,7 @@ impl Audit {
         done
     }
 
-    /// Waits until everything is written, for a moment: the process is about to end.
+    /// Waits, with a timeout, until all records are written. Called before the process exits.
     pub fn flush(&self) {
         if let Some(inner) = &self.0
             && !inner.writer.flush(PATIENCE)

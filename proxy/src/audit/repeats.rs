@@ -1,6 +1,6 @@
-//! What anybody can have noted as often as he likes, logins and refusals, gets a line at once, and then one now and then,
-//! which says how often it was. So applications that log in for each request do not push the changes out of the file, nor
-//! does somebody who wants to; and nobody fills a disk.
+//! Aggregates events that any client can trigger at will, such as logins and denials. The first is written immediately,
+//! and repeats become a periodic record with a count. Thus neither an application that logs in for each request nor an
+//! attacker can rotate changes out of the file or fill the disk.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -8,39 +8,38 @@ use std::time::{Duration, Instant};
 
 use super::event::{Kind, Record};
 
-/// For how long what is alike is gathered.
+/// The window within which similar events are aggregated.
 const TOGETHER: Duration = Duration::from_secs(10);
-/// How many kinds of events are told apart. Beyond it, neither address nor user makes a difference.
+/// The maximum number of distinct groups. Further events are grouped by kind and outcome only.
 const MAX_APART: usize = 1024;
 
-/// What makes two events alike.
+/// The key by which events are grouped.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Likeness {
     kind: Kind,
     who: Option<(IpAddr, String)>,
-    /// The first word of what was asked for.
+    /// The first word of the request.
     what: String,
     outcome: &'static str,
 }
 
-/// The events that are alike since the one that was written.
+/// The repeats since the group's first event was written.
 struct Gathered {
     until: Instant,
     times: u64,
     last: Option<Record>,
 }
 
-/// See the module.
+/// The open aggregation windows.
 #[derive(Default)]
 pub(super) struct Repeats(HashMap<Likeness, Gathered>);
 
 impl Repeats {
-    /// Whether there is anything that will have to be written.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Answers the record if it is to be written now; else it is gathered.
+    /// Returns the record if it should be written now. Otherwise counts it as a repeat.
     pub(super) fn pass(&mut self, record: Record, now: Instant) -> Option<Record> {
         if !record.event.is_cheap() {
             return Some(record);
@@ -64,12 +63,12 @@ impl Repeats {
         }
     }
 
-    /// What was gathered for long enough.
+    /// Closes the expired windows and returns their summaries.
     pub(super) fn due(&mut self, now: Instant) -> Vec<Record> {
         self.take(|gathered| gathered.until <= now)
     }
 
-    /// All that was gathered.
+    /// Closes all windows and returns their summaries.
     pub(super) fn all(&mut self) -> Vec<Record> {
         self.take(|_| true)
     }
@@ -94,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_one_is_told_at_once_and_the_others_are_counted() {
+    fn the_first_event_is_written_immediately_and_repeats_are_counted() {
         let (mut repeats, start) = (Repeats::default(), Instant::now());
         let wrong = |host| record(Kind::Login, host, "AUTH", Outcome::Failed("wrong"));
         assert!(repeats.pass(wrong(1), start).is_some());
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_never_gathered() {
+    fn changes_are_never_aggregated() {
         let mut repeats = Repeats::default();
         for _ in 0..3 {
             let change = record(Kind::Change, 1, "CONFIG SET", Outcome::Failed("no"));
@@ -119,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn however_many_addresses_there_are_what_is_remembered_is_bounded() {
+    fn the_number_of_groups_is_bounded() {
         let (mut repeats, start) = (Repeats::default(), Instant::now());
         let written = (0..10 * MAX_APART as u32)
             .filter(|host| {

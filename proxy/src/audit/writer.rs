@@ -1,4 +1,4 @@
-//! The thread that writes. Lines wait in memory, up to a bound, as long as the file does not take them.
+//! The audit writer thread. Records wait in a bounded queue while the file is not writable.
 
 use std::io;
 use std::sync::Arc;
@@ -12,23 +12,23 @@ use super::event::Record;
 use super::file::AuditFile;
 use super::repeats::Repeats;
 
-/// Lines that wait to be written; each has a few KiB at most.
+/// The maximum number of queued records, each of a few KiB at most.
 const MAX_WAITING: usize = 8192;
-/// Lines that are written, and synced, together.
+/// How many further queued jobs join the first in one write and sync.
 const TOGETHER: usize = 1024;
-/// How often is looked at events that are gathered.
+/// How often aggregation windows are checked for expiry.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How soon a file that has failed is tried again.
+/// The delay before a failed write is retried.
 const RETRY: Duration = Duration::from_millis(500);
-/// How often the log says that it fails.
+/// The minimum interval between log messages about write failures.
 const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Ends when a line is in the file.
+/// Resolves when a record has been written.
 pub(super) type Written = oneshot::Receiver<()>;
 
 enum Job {
     Record(Record, oneshot::Sender<()>),
-    /// Tells when everything before it is written.
+    /// Signals when all earlier records are written.
     Flush(Sender<()>),
 }
 
@@ -39,14 +39,14 @@ struct State {
     fails: AtomicBool,
 }
 
-/// The way to the thread.
+/// A handle to the writer thread.
 pub(super) struct Writer {
     jobs: Sender<Job>,
     state: Arc<State>,
 }
 
 impl Writer {
-    /// Starts the thread. It lives as long as this.
+    /// Starts the thread, which exits when the handle is dropped.
     pub(super) fn start(file: AuditFile) -> io::Result<Self> {
         let (jobs, queue) = channel();
         let state = Arc::<State>::default();
@@ -56,7 +56,7 @@ impl Writer {
         Ok(Self { jobs, state })
     }
 
-    /// Hands a line over; none if too many wait, and this one is lost.
+    /// Queues a record. Returns `None` and drops the record if the queue is full.
     pub(super) fn add(&self, record: Record) -> Option<Written> {
         let (done, written) = oneshot::channel();
         let waiting = self.state.waiting.fetch_add(1, Ordering::AcqRel);
@@ -69,12 +69,12 @@ impl Writer {
         Some(written)
     }
 
-    /// Whether the file has not taken the last line that it was given.
+    /// Whether the last write failed.
     pub(super) fn fails(&self) -> bool {
         self.state.fails.load(Ordering::Relaxed)
     }
 
-    /// Waits until everything before is written, for so long; whether it is.
+    /// Waits until all earlier records are written. Returns false on timeout.
     pub(super) fn flush(&self, patience: Duration) -> bool {
         let (done, wait) = channel();
         self.jobs.send(Job::Flush(done)).is_ok() && wait.recv_timeout(patience).is_ok()
@@ -111,7 +111,7 @@ impl Thread {
             records.extend((lost > 0).then(|| Record::lost(lost)));
             self.write(&records);
             self.state.waiting.fetch_sub(written.len(), Ordering::AcqRel);
-            // Whoever waited may have gone on.
+            // The receivers may have timed out.
             for done in written {
                 let _ = done.send(());
             }
@@ -121,7 +121,7 @@ impl Thread {
         }
     }
 
-    /// The next job, or nothing when it is time to look at what is gathered; none at the end.
+    /// Returns the next job, `Some(None)` when aggregation windows should be checked, or `None` at shutdown.
     fn next(&self) -> Option<Option<Job>> {
         use std::sync::mpsc::RecvTimeoutError::{Disconnected, Timeout};
         if self.repeats.is_empty() {
@@ -134,7 +134,7 @@ impl Thread {
         }
     }
 
-    /// Writes all of them, however long that takes: those behind them wait, up to the bound.
+    /// Writes the records, retrying indefinitely. Later records queue up meanwhile.
     fn write(&mut self, records: &[Record]) {
         let mut done = 0;
         while let Err(error) = self.try_write(records, &mut done) {
@@ -152,7 +152,7 @@ impl Thread {
         }
     }
 
-    /// Goes on behind the first `done` of them. What could not be synced may be gone, and is written once more.
+    /// Resumes after the first `done` records. A failed sync may have lost them, so it resets `done`.
     fn try_write(&mut self, records: &[Record], done: &mut usize) -> io::Result<()> {
         for record in records.iter().skip(*done) {
             self.file.append(&record.line())?;

@@ -1,4 +1,4 @@
-//! The destination with its passphrase: backups and log files go in and come out. All calls block.
+//! Stores and reads backups and log segments at the destination, with optional encryption. All calls block.
 
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read, Seek};
@@ -15,10 +15,10 @@ use super::segment::{self, Segment};
 use super::store::Store;
 use super::{Error, Result, timeline};
 
-/// More than the header of any backup, encrypted.
+/// An upper bound on the size of a backup's header, including encryption overhead.
 const START_BYTES: u64 = 5 << 18;
 
-/// See the module.
+/// A backup destination and its passphrase.
 pub(crate) struct Archive {
     store: Arc<Store>,
     pub(crate) passphrase: Option<Passphrase>,
@@ -79,7 +79,7 @@ impl Archive {
         upload.complete().map(|()| file)
     }
 
-    /// Whether a backup begins as its name says, and has this archive's passphrase.
+    /// Whether a backup decrypts with this archive's passphrase and its header matches its name.
     pub(super) fn can_open(&self, timeline: &str, file: &BackupFile) -> Result<bool> {
         let (download, mut start) = (self.store.download(&file.path(timeline))?, Vec::new());
         download.take(START_BYTES).read_to_end(&mut start).map_err(Error::of)?;
@@ -118,7 +118,7 @@ impl Archive {
         Segment::read(self.read(&path)?, file).map_err(Error::because(path))
     }
 
-    /// Deletes files of a timeline, and what crashes have left of unfinished ones.
+    /// Deletes files of a timeline, and partial uploads left by crashes.
     pub(super) fn delete(&self, timeline: &str, paths: &[String]) -> Result<()> {
         self.store
             .remove_abandoned(&format!("{timeline}/{BACKUPS}"), |name| BackupFile::parse(name).is_some());

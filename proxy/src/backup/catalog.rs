@@ -1,11 +1,11 @@
-//! What a timeline holds, known from the names of its files alone.
+//! The contents of a timeline, derived from file names alone.
 //!
 //! ```text
 //! TIMELINE/backups/INDEX-TIME-HASH.backup
 //! TIMELINE/log/FIRST-LAST-TIME-HASH.log
 //! ```
-//! `HASH` is the running hash of the log after the file's last entry, and no entry of it is later than `TIME`. A file
-//! with any other name is not ours, and is neither read nor deleted.
+//! `HASH` is the running hash of the log after the file's last entry, and no entry in the file is later than `TIME`.
+//! Files with any other name are neither read nor deleted.
 
 use std::time::Duration;
 
@@ -86,7 +86,7 @@ pub(crate) struct Span {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     pub(crate) timeline: String,
-    /// Each with its size.
+    /// The backups, with their sizes in bytes.
     pub(crate) backups: Vec<(BackupFile, u64)>,
     pub(crate) log: Vec<LogFile>,
 }
@@ -96,7 +96,7 @@ impl Catalog {
         self.backups.last().map(|(file, _)| *file)
     }
 
-    /// What can be restored, oldest first. There is a gap between any two spans.
+    /// The restorable ranges, oldest first. There is a gap between any two spans.
     pub(crate) fn spans(&self) -> Vec<Span> {
         let (mut spans, mut log) = (Vec::<Span>::new(), self.log.iter().peekable());
         for (from, _) in &self.backups {
@@ -118,7 +118,7 @@ impl Catalog {
     /// newest `min_backups` stay, one at least, with all log after them.
     pub(super) fn expired(&self, now_ms: u64, retention: Duration, min_backups: usize) -> Vec<String> {
         let horizon = now_ms.saturating_sub(retention.as_millis() as u64);
-        // The last one before the horizon is needed to reach it.
+        // A restore to the horizon needs the last backup before it.
         let old = self.backups.iter().take_while(|(file, _)| file.time_ms <= horizon).count();
         let count = old.saturating_sub(1).min(self.backups.len().saturating_sub(min_backups));
         let Some((kept, _)) = self.backups.get(count) else { return Vec::new() };

@@ -13,7 +13,7 @@ use super::{Error, Result};
 
 /// The destination is checked this often, even if no backup is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
-/// The least time between two checks.
+/// The minimum time between two checks.
 const LEAST_PAUSE: Duration = Duration::from_millis(250);
 
 /// Never returns.
@@ -72,7 +72,8 @@ impl FullBackups<'_> {
         self.time_left(&catalog).await
     }
 
-    /// The catalog of this cluster's timeline. One that holds another history is left as it is, for a new one.
+    /// Returns the catalog of this cluster's timeline. If that holds a diverged history, leaves it intact and starts a
+    /// new timeline.
     async fn own_catalog(&self) -> Result<Catalog> {
         let scheduler = self.scheduler;
         let current = scheduler.timelines.current().await?;

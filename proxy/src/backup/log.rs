@@ -59,7 +59,8 @@ async fn session(scheduler: &Scheduler, failures: &mut u32) -> Result<()> {
     Ok(())
 }
 
-/// The earliest end of the archived log that this node can continue. So it fills a gap if it has the entries.
+/// Returns the earliest end of the archived log from which this node can continue, so that it fills a gap if it has the
+/// entries.
 async fn resume(scheduler: &Scheduler, source: &Source, catalog: Catalog) -> Result<Point> {
     let spans = catalog.spans();
     for (gaps, span) in spans.iter().enumerate() {

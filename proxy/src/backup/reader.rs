@@ -1,4 +1,4 @@
-//! Reads the archived log in order. Each entry comes once, also where files overlap, and a gap is reported.
+//! Reads the archived log in order. Yields each entry once, even where files overlap, and reports gaps.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use super::archive::Archive;
 use super::catalog::{Catalog, LogFile};
 pub(crate) use super::segment::{Segment, unix_ms};
 
-/// What follows in the log.
+/// The next item in the archived log.
 pub(crate) enum Next {
     Entries(Segment),
     /// The archive lacks these entries, and has later ones or a later backup.
@@ -18,7 +18,7 @@ pub(crate) enum Next {
     End,
 }
 
-/// See the module.
+/// A cursor over the archived log of one timeline.
 pub(crate) struct LogReader<'a> {
     archive: &'a Archive,
     catalog: &'a Catalog,

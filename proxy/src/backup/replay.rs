@@ -40,7 +40,7 @@ impl Target {
     }
 }
 
-/// The newest backup from which the target lies ahead; if `index` is given, the backup at that index.
+/// Returns the newest backup at or before the target or, if `index` is given, the backup at that index.
 pub(crate) fn base(catalog: &Catalog, target: Target, index: Option<u64>) -> Result<BackupFile> {
     let wanted = |file: &BackupFile| index.is_none_or(|index| file.point.index == index);
     let mut files = catalog.backups.iter().map(|(file, _)| *file).filter(wanted);

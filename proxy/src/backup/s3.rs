@@ -8,7 +8,7 @@ use object_store::{ClientOptions, RetryConfig};
 
 use super::{Error, Result};
 
-/// How platforms tell a process its role.
+/// The environment variables through which a platform assigns an IAM role.
 const ROLE_VARIABLES: [(&str, Key); 6] = [
     ("AWS_WEB_IDENTITY_TOKEN_FILE", Key::WebIdentityTokenFile),
     ("AWS_ROLE_ARN", Key::RoleArn),
@@ -29,7 +29,7 @@ fn variable(name: &str) -> Option<String> {
 }
 
 impl Credentials {
-    /// Those that the configuration asks for. Contacts nothing.
+    /// Returns the configured credentials, without network access.
     pub(super) fn of(config: &Backup) -> Result<Self> {
         if config.s3_instance_credentials {
             return Ok(Self::Instance);
@@ -55,7 +55,7 @@ impl Credentials {
         Ok(keys)
     }
 
-    /// What must not appear in a message.
+    /// The strings to redact from error messages.
     pub(super) fn secrets(&self) -> Vec<String> {
         match self {
             Self::Keys { id, secret, token } => [id, secret].into_iter().chain(token).cloned().collect(),
@@ -64,7 +64,7 @@ impl Credentials {
     }
 }
 
-/// A client that gives up soon: the caller retries, and shows the error meanwhile.
+/// Builds a client with few retries: the caller retries, and reports the error meanwhile.
 pub(super) fn client(config: &Backup, bucket: &str, credentials: Credentials) -> Result<AmazonS3> {
     let is_plain = config.s3_endpoint.starts_with("http://");
     let options = ClientOptions::new()

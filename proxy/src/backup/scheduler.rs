@@ -46,12 +46,12 @@ impl Prepared {
         config.backup.destination().map(prepare).transpose()
     }
 
-    /// What keeps log entries until they are archived, if the log is archived.
+    /// The hold that prevents purging of unarchived log entries, if the log is archived.
     pub(crate) fn hold(&self) -> Option<Arc<LogHold>> {
         self.hold.clone()
     }
 
-    /// Starts the tasks. They end when the set is dropped.
+    /// Starts the tasks. Dropping the set aborts them.
     pub(crate) fn start(self, shared: &Shared) -> JoinSet<()> {
         let config = shared.config.load();
         let scheduler = Arc::new(Scheduler {
@@ -78,7 +78,7 @@ impl Prepared {
     }
 }
 
-/// See the module.
+/// State shared by the backup tasks.
 pub(super) struct Scheduler {
     pub(super) handle: Handle,
     pub(super) config: Backup,
@@ -89,7 +89,7 @@ pub(super) struct Scheduler {
     pub(super) timelines: Timelines,
     /// The last entry that this node's log was found to lack.
     missing: AtomicU64,
-    /// The log cannot be continued.
+    /// Notified when the archived log cannot be continued without a new backup.
     pub(super) backup_wanted: Notify,
     pub(super) backup_stored: Notify,
 }
@@ -112,7 +112,7 @@ impl Scheduler {
         }
     }
 
-    /// Waits for so long, or until this node no longer leads. Returns whether `wake` has ended the wait.
+    /// Waits for `duration`, or until this node loses leadership. Returns whether `wake` interrupted the wait.
     pub(super) async fn pause(&self, duration: Duration, wake: &Notify) -> bool {
         let end = Instant::now() + duration;
         while self.leads() && Instant::now() < end {
@@ -142,7 +142,7 @@ impl Scheduler {
         self.with_archive(move |archive| archive.catalog(&timeline)).await
     }
 
-    /// No entry that has been applied is later.
+    /// Returns the cluster's time, which is no earlier than that of any applied entry.
     pub(super) async fn clock(&self) -> Result<Clock> {
         let offset_ms = wall_clock::read_offset(self.handle.adapter()).await;
         let offset_ms = offset_ms.ok_or_else(|| Error::of("the storage cannot be read"))?;
@@ -164,7 +164,7 @@ impl Scheduler {
         self.hold.iter().for_each(|hold| hold.release(index));
     }
 
-    /// Shows a failure, and waits before the next attempt: longer after each, up to about the task's `interval`.
+    /// Reports a failure and backs off exponentially, up to about the task's `interval`.
     pub(super) async fn fail(
         &self,
         error: Error,

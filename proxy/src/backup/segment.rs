@@ -19,12 +19,12 @@ use super::{Error, Result};
 const MAGIC: &[u8; 8] = b"KIWILOG1";
 /// A segment ends with the entry that takes it to this size.
 pub(super) const TARGET_BYTES: usize = 16 << 20;
-/// More than that and the largest entry.
+/// The decompression limit, which exceeds `TARGET_BYTES` plus the largest entry.
 const MAX_BYTES: u64 = 2 << 30;
 
 /// Consecutive entries.
 pub(crate) struct Segment {
-    /// The point before the first.
+    /// The log position before the first entry.
     pub(super) before: Point,
     pub(crate) offset_ms: i64,
     pub(crate) entries: Vec<Entry>,

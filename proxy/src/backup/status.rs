@@ -20,7 +20,7 @@ pub(crate) struct Report {
     /// When the archive last had every applied entry.
     pub(super) caught_up_ms: u64,
     pub(crate) gaps: usize,
-    /// Why the last attempt has failed; empty after a success.
+    /// The error of the last attempt; empty after a success.
     pub(super) backup_error: String,
     pub(super) log_error: String,
 }
@@ -44,7 +44,7 @@ pub(super) fn archives_log(config: &ClusterConfig) -> bool {
     config.backup.destination().is_some() && config.cluster.enabled && !config.backup.log_interval.is_zero()
 }
 
-/// See the module.
+/// This node's copy of the backup report.
 pub(crate) struct Status {
     is_enabled: bool,
     report: Mutex<Report>,
@@ -73,7 +73,7 @@ impl Status {
         serde_json::to_vec(&self.report()).ok().filter(|_| self.is_enabled).map(Bytes::from)
     }
 
-    /// Takes the leader's answer.
+    /// Replaces the report with the one that the leader sent.
     pub(super) fn adopt(&self, answer: &[u8]) {
         match serde_json::from_slice(answer) {
             Ok(report) => *self.lock() = report,

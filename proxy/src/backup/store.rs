@@ -1,6 +1,6 @@
-//! Files in a directory or a bucket. A file has its name only once it is complete and durable.
+//! Files in a directory or a bucket. A file appears under its name only once it is complete and durable.
 //!
-//! All calls block. They run on a runtime of their own, so that a destination that hangs takes nothing from clients.
+//! All calls block. They run on a dedicated runtime, so that a hung destination does not affect clients.
 
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -29,20 +29,20 @@ const MAX_PARTS: u64 = 9_000;
 /// An unfinished file that has not been written to for this long was left by a crash.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 
-/// See the module.
+/// A blocking client for the backup destination.
 pub(super) struct Store {
     objects: Box<dyn ObjectStore>,
     prefix: Path,
     directory: Option<PathBuf>,
     secrets: Vec<String>,
-    /// None only while it is dropped.
+    /// `None` before `start`, and during drop.
     runtime: Option<Runtime>,
 }
 
 /// The entries of a directory.
 pub(super) struct Listing {
     pub(super) directories: Vec<String>,
-    /// Each with its size.
+    /// The file names, with their sizes in bytes.
     pub(super) files: Vec<(String, u64)>,
 }
 
@@ -68,7 +68,7 @@ impl Store {
         Ok(Self { objects, prefix, directory, secrets, runtime: None })
     }
 
-    /// Starts its threads.
+    /// Starts the runtime.
     pub(super) fn start(mut self) -> Result<Self> {
         let mut builder = Builder::new_multi_thread();
         builder.worker_threads(1).max_blocking_threads(4).thread_name("backup").enable_all();
@@ -91,7 +91,7 @@ impl Store {
         self.run(timeout_for(bytes.len()), self.objects.put(&path, bytes.into())).map(drop)
     }
 
-    /// Begins a file of about `length` bytes.
+    /// Starts a multipart upload of about `length` bytes.
     pub(super) fn upload(&self, name: &str, length: u64) -> Result<Upload<'_>> {
         let parts = self.run(TIMEOUT, self.objects.put_multipart(&self.path(name)?))?;
         let part_bytes = PART_BYTES.max((length / MAX_PARTS) as usize);
@@ -109,7 +109,7 @@ impl Store {
             let deleting = async {
                 let deleted = self.objects.delete_stream(stream::iter(paths).map(Ok).boxed());
                 let unless_gone = |deleted| match deleted {
-                    // The previous leader may have been faster.
+                    // The previous leader may already have deleted it.
                     Ok(_) | Err(object_store::Error::NotFound { .. }) => Ok(()),
                     Err(error) => Err(error),
                 };
@@ -154,7 +154,7 @@ impl Store {
 }
 
 impl Drop for Store {
-    /// It may be dropped by a task, which must not block.
+    /// The store may be dropped in an async task, which must not block.
     fn drop(&mut self) {
         self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
     }

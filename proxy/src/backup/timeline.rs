@@ -1,9 +1,9 @@
 //! A timeline is the directory of one history of one cluster, named `CLUSTER_ID-RANDOM`.
 //!
-//! The cluster id alone would not do: it is derived from the members' addresses, so a cluster that is formed again
-//! has the same one. A standalone node keeps the random part in its data directory. A cluster keeps it in a replicated
-//! sorted set, as the score of its id, or of the name of the timeline before. So the first of two leaders that begin
-//! one wins, and a restored cluster, which has another id, finds none.
+//! The cluster id alone is not unique: it is derived from the members' addresses, so a re-created cluster has the same
+//! one. A standalone node keeps the random part in its data directory. A cluster keeps it in a replicated sorted set,
+//! as the score of the cluster id or of the previous timeline's name. If two leaders start a timeline, the first wins.
+//! A restored cluster has another id, and so finds none.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use super::{Error, Result};
 
 const KEY: &[u8] = b"backup timelines";
 const FILE: &str = "backup-timeline";
-/// In hexadecimal; few enough for a score to be exact.
+/// The number of hex digits in the random part: few enough for a score to represent it exactly.
 const RANDOM_DIGITS: usize = 12;
 
 fn is_allowed(letter: char) -> bool {
@@ -35,7 +35,7 @@ fn name(owner: &str, random: u64) -> String {
     format!("{}-{random:0RANDOM_DIGITS$x}", owner.replace(|letter| !is_allowed(letter), "_"))
 }
 
-/// Where the name is kept.
+/// Persists the name of the current timeline.
 pub(super) struct Timelines {
     handle: Handle,
     /// For a standalone node.

@@ -1,8 +1,8 @@
-//! `raft-proxy backup`: a snapshot of a running cluster, read from one of its nodes into a file.
+//! `raft-proxy backup`: downloads a snapshot from a node of a running cluster.
 //!
-//! The file gets its name only when it was read back whole and is on disk. Until then it has a temporary name beside
-//! it, and is removed when anything goes wrong, Ctrl-C included. Standard output (`-`) cannot take anything back:
-//! what goes there is checked on the way, and the exit code says whether all of it was right.
+//! The snapshot goes to a temporary file in the target directory, which is renamed once it is synced and verified, and
+//! removed on any failure, including Ctrl-C. A snapshot written to standard output (`-`) is verified as it streams, and
+//! the exit code reports the result.
 
 mod checked;
 
@@ -27,7 +27,7 @@ use super::{private, stop, stream};
 use crate::backup::encryption;
 use checked::Checked;
 
-/// How long the node may take for one answer; it answers a piece that is not written yet after a second.
+/// The timeout for one reply. The node replies within a second even if the requested chunk is not written yet.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What standard output is called in errors.
@@ -65,7 +65,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     }
 }
 
-/// Writes a snapshot of the cluster to standard output; what there is to say of it goes to standard error.
+/// Writes a snapshot of the cluster to standard output, and the report to standard error.
 fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     if std::io::stdout().is_terminal() {
         let why = "refusing to write a backup to a terminal; give a file name, or a pipe";
@@ -101,7 +101,7 @@ pub(super) fn connect(args: &ArgMatches) -> Result<Client, Failure> {
     Ok(client)
 }
 
-/// Checks that a node has sent what it has announced.
+/// Checks that the snapshot has the index that the node announced.
 fn compare(survey: &Survey, announced: u64) -> Result<(), Failure> {
     let found = survey.header.applied.position.index;
     if found == announced {
@@ -118,14 +118,14 @@ pub(super) fn directory(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Makes a file beside the one that is wanted, which also goes when the process is asked to stop.
+/// Creates a temporary file next to `path`, which is also removed on a termination signal.
 pub(super) fn make_unfinished(path: &Path) -> Result<NamedTempFile, Failure> {
     let made = Arc::new(Mutex::new(None::<PathBuf>));
     let unfinished = Arc::clone(&made);
     stop::exit_after(move || {
-        // Held while the file is being made.
+        // The main thread holds this lock while it creates the file.
         if let Some(path) = unfinished.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // It is gone if it has just got its name.
+            // The file may just have been renamed.
             let _ = std::fs::remove_file(path);
         }
     })?;
@@ -135,7 +135,7 @@ pub(super) fn make_unfinished(path: &Path) -> Result<NamedTempFile, Failure> {
     Ok(file)
 }
 
-/// A file beside the one that is wanted, which is removed if it is not given its name. Only its owner can read it.
+/// Creates an owner-only temporary file next to `path`. It is removed on drop unless persisted.
 fn beside(path: &Path) -> Result<NamedTempFile, Failure> {
     let name =
         path.file_name().ok_or_else(|| Failure::Usage(format!("{} is not a file name", path.display())))?;
@@ -145,7 +145,7 @@ fn beside(path: &Path) -> Result<NamedTempFile, Failure> {
     file.map_err(Failure::because(format!("cannot write in the directory of {}", path.display())))
 }
 
-/// Reads a snapshot from the node; answers the index that the node said it is of.
+/// Downloads a snapshot, and returns the index that the node announced for it.
 pub(super) fn receive(
     client: &mut Client,
     output: &mut impl Write,
@@ -177,7 +177,7 @@ pub(super) fn receive(
         }
     }
     bar.finish_and_clear();
-    // Else it goes by itself a little later.
+    // If this fails, the node releases the snapshot after a timeout.
     drop(client.call(&["RAFT.SNAPSHOT", "END", &name]));
     Ok(index)
 }
@@ -197,7 +197,7 @@ fn strange() -> Failure {
     Failure::Failed("the node's reply has an unexpected format; does it run a different version?".to_owned())
 }
 
-/// Gives the file its name, durably.
+/// Durably renames the file to `path`.
 pub(super) fn name(file: NamedTempFile, path: &Path, force: bool) -> Result<(), Failure> {
     let named = if force { file.persist(path) } else { file.persist_noclobber(path) };
     match named {

@@ -1,4 +1,4 @@
-//! `raft-proxy cert`: an authority and certificates of one's own, for clusters without a public key infrastructure.
+//! `raft-proxy cert`: creates a private CA and certificates, for clusters without a public key infrastructure.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,11 +9,11 @@ use tls::issue::{Authority, Issued};
 use super::failure::Failure;
 use super::private;
 
-/// What the authority calls itself.
+/// The CA's common name.
 const NAME: &str = "raft-proxy";
-/// What the authority is called in its files.
+/// The stem of the CA's file names.
 pub(super) const AUTHORITY: &str = "ca";
-/// What the certificate for clients is called if nobody says another name.
+/// The default name of the client certificate.
 const CLIENT: &str = "client";
 
 /// The command and its arguments.
@@ -43,7 +43,7 @@ pub(super) fn command() -> Command {
         )
 }
 
-/// Makes what is asked for, and says how it is used.
+/// Creates the requested certificates, and prints how to use them.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     private::keep();
     let dir = args.get_one::<PathBuf>("dir").map(PathBuf::as_path).unwrap_or(Path::new("."));
@@ -81,7 +81,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The authority of a directory: the one that is there, or a new one.
+/// Loads the CA in `dir`, or creates one.
 pub(super) fn authority(dir: &Path) -> Result<Authority, Failure> {
     let failed = |error| Failure::because(format!("{AUTHORITY}.pem"))(error);
     let read = |name: String| fs::read_to_string(dir.join(name));
@@ -96,7 +96,7 @@ pub(super) fn authority(dir: &Path) -> Result<Authority, Failure> {
     }
 }
 
-/// Writes a certificate and its key, which nobody else reads. One that is there stays.
+/// Writes a certificate and its key as owner-only files. Fails if either exists.
 pub(super) fn write(dir: &Path, name: &str, issued: &Issued) -> Result<(), Failure> {
     let (certificate, key) = (dir.join(format!("{name}.pem")), dir.join(format!("{name}-key.pem")));
     if let Some(there) = [&certificate, &key].into_iter().find(|path| path.exists()) {

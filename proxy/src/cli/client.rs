@@ -15,7 +15,7 @@ use redis_protocol::resp2::types::BytesFrame;
 use super::exposed;
 use super::failure::Failure;
 
-/// How a client shows who it is, and knows who the node is.
+/// Credentials and TLS settings.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Login {
     user: Option<String>,
@@ -24,13 +24,13 @@ pub(super) struct Login {
 }
 
 impl Login {
-    /// One that knows the nodes by this authority.
+    /// TLS with this CA, and no credentials.
     pub(super) fn by(ca: &Path) -> Result<Self, Failure> {
         let tls = tls::client::Client::new(ca, None).map_err(Failure::because("cannot set up TLS"))?;
         Ok(Self { tls: Some(tls), ..Self::default() })
     }
 
-    /// What the command line says ([`login`](super::flags::login)).
+    /// Reads the [`login`](super::flags::login) flags.
     pub(super) fn of(args: &ArgMatches) -> Result<Self, Failure> {
         let file = |name: &str| args.get_one::<PathBuf>(name).map(PathBuf::as_path);
         let own = file("cert").zip(file("key"));

@@ -1,7 +1,7 @@
-//! `raft-proxy demo`: a whole cluster of child processes on this machine.
+//! `raft-proxy demo`: a cluster of child processes on this machine.
 //!
-//! Each node is the same `raft-proxy serve` that an operator would run, with its own `cluster.conf`, data and log
-//! under the demo's directory, so that what is seen here can be taken along.
+//! Each node is an ordinary `raft-proxy serve` with its own `cluster.conf`, data and log under the demo's directory, so
+//! the setup carries over to a real deployment.
 
 mod console;
 mod directory;
@@ -34,7 +34,7 @@ use super::{cert, private, status, stop};
 
 /// How long the first election may take.
 const ELECTION: Duration = Duration::from_secs(30);
-/// How long a node may take to stop by itself.
+/// How long a node may take to shut down before it is killed.
 const STOPPING: Duration = Duration::from_secs(10);
 /// How far above its client port a node's Raft port is, as in Redis Cluster.
 const RAFT_PORT_OFFSET: u16 = 10_000;
@@ -48,24 +48,24 @@ struct DemoNode {
     ended: bool,
 }
 
-/// What runs, and where.
+/// The running demo.
 struct Demo {
     dir: PathBuf,
     nodes: Vec<DemoNode>,
-    /// The Kiwi of each node, if that is the storage. They end behind the nodes.
+    /// Each node's Kiwi, with the Kiwi backend. They are stopped after the nodes.
     kiwis: Vec<Kiwi>,
     /// The HTTP port of each node.
     consoles: Vec<u16>,
-    /// How the nodes are asked how they are.
+    /// The connection settings for status queries.
     login: Login,
-    /// Where the certificates are, if there are any.
+    /// The certificate directory, with `--tls`.
     certificates: Option<PathBuf>,
 }
 
-/// Starts the nodes, shows how they are, stops them.
+/// Starts the nodes, shows their status until interrupted, and stops them.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     private::keep();
-    // Holds the directory until the nodes have ended.
+    // Locks the directory until the nodes have exited.
     let home = Directory::open(args.get_one::<String>("dir").map(PathBuf::from))?;
     let given = |name: &str| args.value_source(name) == Some(ValueSource::CommandLine);
     let nodes = args.get_one::<u16>("nodes").copied().filter(|_| given("nodes"));
@@ -134,7 +134,7 @@ impl Demo {
             std::thread::sleep(Duration::from_millis(500));
         }
         line.finish_and_clear();
-        // Whoever has read the start may have gone, as `head` does.
+        // Standard output may be closed by now, as when piped to `head`.
         let _ = writeln!(std::io::stdout(), "Stopping.");
         Ok(())
     }
@@ -242,7 +242,7 @@ fn authority_file(certificates: &Path) -> PathBuf {
     certificates.join(format!("{}.pem", cert::AUTHORITY))
 }
 
-/// Makes what is not there yet; answers where it is.
+/// Creates any missing certificates, and returns their directory.
 fn make_certificates(dir: &Path, count: u16) -> Result<PathBuf, Failure> {
     let dir = dir.join("tls");
     private::make_directory(&dir)?;
@@ -289,7 +289,7 @@ fn start(dir: &Path, id: u16, port: u16) -> Result<DemoNode, Failure> {
     Ok(DemoNode { id, port, config, log, child, ended: false })
 }
 
-/// The cluster's status once there is a leader; none if the demo is to stop.
+/// Returns the cluster's status once there is a leader, or `None` if interrupted.
 fn wait_for_leader(
     nodes: &mut [DemoNode],
     login: &Login,
@@ -358,7 +358,7 @@ fn summary(nodes: &[DemoNode], login: &Login) -> String {
     }
 }
 
-/// Says which nodes have ended, and how to start them again.
+/// Reports nodes that have exited, with the command to restart each.
 fn note_ended(nodes: &mut [DemoNode], line: &ProgressBar) -> Result<(), Failure> {
     for node in nodes.iter_mut().filter(|node| !node.ended) {
         let status = node.child.try_wait().map_err(Failure::because("cannot check a node's process"))?;
@@ -383,7 +383,7 @@ fn note_ended_kiwis(kiwis: &mut [Kiwi], line: &ProgressBar) -> Result<(), Failur
 fn stop_all(nodes: &mut [DemoNode]) {
     for node in nodes.iter_mut().filter(|node| !node.ended) {
         if let Ok(pid) = i32::try_from(node.child.id()) {
-            // A node that has just ended cannot be signalled, and need not be.
+            // This fails harmlessly if the node has just exited.
             let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
         }
     }
@@ -392,7 +392,7 @@ fn stop_all(nodes: &mut [DemoNode]) {
         while Instant::now() < deadline && matches!(node.child.try_wait(), Ok(None)) {
             std::thread::sleep(Duration::from_millis(20));
         }
-        // Both fail only if it has ended already.
+        // Both fail only if the process has already exited.
         let _ = node.child.kill();
         let _ = node.child.wait();
     }

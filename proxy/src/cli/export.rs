@@ -1,6 +1,6 @@
 //! `raft-proxy export`: an RDB file from a running cluster or from a backup.
 //!
-//! The conversion reads its snapshot twice, so a cluster's snapshot is first downloaded to a file without a name.
+//! The conversion reads its snapshot twice, so a cluster's snapshot is first downloaded to an unlinked temporary file.
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, Write};
@@ -125,7 +125,7 @@ impl Source {
         Ok(Self::Downloaded(file))
     }
 
-    /// Reads it from the start, with a progress bar.
+    /// Reads the snapshot from the start, with a progress bar.
     fn read<T>(
         &self,
         what: &'static str,

@@ -1,4 +1,4 @@
-//! Secrets that others on this machine can read: in files that are open to them, and on command lines.
+//! Warnings about secrets that other local users can read, in files or on command lines.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,17 +9,17 @@ use conf::options::OPTIONS;
 use conf::origin::Origin;
 use conf::{Loaded, TlsMode};
 
-/// Everybody may read it, or others than its owner may write it. That a group may read it is meant: a file of root's is
-/// given to a node that way.
+/// World-readable, or writable by group or world. Group read access is allowed, since that is how a root-owned file is
+/// shared with a node.
 const OPEN: u32 = 0o026;
 
-/// Whether more than the owner and his group can read a file, or more than the owner can change it.
+/// Whether a file is world-readable, or writable by anyone but its owner.
 pub(super) fn is_open(path: &Path) -> bool {
-    // One that is not there is told of by whoever needs it.
+    // A missing file is reported by the code that opens it.
     fs::metadata(path).is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & OPEN != 0)
 }
 
-/// A sentence for each secret of a configuration that others can read.
+/// Returns a warning for each exposed secret in a configuration.
 pub(super) fn secrets(loaded: &Loaded) -> Vec<String> {
     let (mut found, mut files) = (Vec::new(), BTreeSet::new());
     for option in OPTIONS.iter().filter(|option| option.secret) {
@@ -43,13 +43,13 @@ pub(super) fn secrets(loaded: &Loaded) -> Vec<String> {
     found
 }
 
-/// That a file with a secret is open to others.
+/// The warning for a secret in a file with loose permissions.
 pub(super) fn file(what: &str, path: &Path) -> String {
     let path = path.display();
     format!("{what} is in {path}, which other users on this machine can read or change: chmod 600 {path}")
 }
 
-/// That a secret was given as an argument.
+/// The warning for a secret on the command line.
 pub(super) fn argument(flag: &str, variable: &str) -> String {
     format!(
         "other users on this machine can read the value of {flag} in the process list: set {variable} instead"

@@ -1,12 +1,12 @@
-//! Why a command ended without success, and the exit code that says so.
+//! CLI errors and their exit codes.
 
 /// The exit code for a wrong command line or configuration (`EX_USAGE` of sysexits.h).
 pub const USAGE: u8 = 64;
 
-/// The exit code for what was looked at and is not well.
+/// The exit code for a failed health check.
 const UNHEALTHY: u8 = 2;
 
-/// Why a command ended without success.
+/// Why a CLI command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     /// The configuration is wrong.
@@ -18,10 +18,10 @@ pub enum Failure {
     /// The command line is wrong.
     #[error("{0}")]
     Usage(String),
-    /// It went wrong.
+    /// The operation failed.
     #[error("{0}")]
     Failed(String),
-    /// What was looked at is not well.
+    /// A health check found a problem.
     #[error("{0}")]
     Unhealthy(String),
 }
@@ -32,7 +32,6 @@ impl Failure {
         move |error| Self::Failed(format!("{what}: {error}"))
     }
 
-    /// The exit code that says so.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
             Self::Config(_) | Self::Source(_) | Self::Usage(_) => USAGE,

@@ -1,4 +1,4 @@
-//! Flags that more than one command has.
+//! Flags shared by several commands.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ pub(super) fn json() -> Arg {
     Arg::new("json").long("json").action(ArgAction::SetTrue).help("Print JSON")
 }
 
-/// `--user`, `--password`, and redis-cli's flags of TLS.
+/// `--user`, `--password`, and the same TLS flags as redis-cli.
 pub(super) fn login() -> [Arg; 6] {
     let file = |name: &'static str, help: &'static str| {
         Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help)
@@ -37,7 +37,7 @@ pub(super) fn passphrase() -> Arg {
         .help("The file with the backup's encryption passphrase (age format)")
 }
 
-/// The passphrase that the command line names a file of.
+/// Reads the passphrase from `--passphrase-file`, if given.
 pub(super) fn read_passphrase(args: &ArgMatches) -> Result<Option<Passphrase>, Failure> {
     let Some(path) = args.get_one::<PathBuf>("passphrase-file") else { return Ok(None) };
     if exposed::is_open(path) {

@@ -1,4 +1,4 @@
-//! `raft-proxy snapshot inspect`: what a snapshot file, which a backup is, holds, after all of it was checked.
+//! `raft-proxy snapshot inspect`: verifies a snapshot or backup file, and summarizes its contents.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,10 +19,10 @@ use crate::telemetry::utc;
 const KINDS: [Kind; 7] =
     [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream, Kind::Json];
 
-/// What is said of a backup that a node could not confirm to be up to date.
+/// The warning for a backup that the node could not confirm to be up to date.
 pub(super) const WITHOUT_QUORUM: &str = "taken without a quorum: acknowledged writes may be missing";
 
-/// All that is told of a file.
+/// The summary of a snapshot file.
 #[derive(Serialize)]
 pub(super) struct Report {
     file: String,
@@ -33,11 +33,11 @@ pub(super) struct Report {
     /// The time of the last write, Unix milliseconds.
     time_ms: u64,
     keys: u64,
-    /// Those that hold users, scripts, sessions and settings.
+    /// Keys that hold users, scripts, sessions and settings.
     internal_keys: u64,
-    /// By the names that `TYPE` answers.
+    /// Key counts by the name that `TYPE` returns.
     keys_by_type: BTreeMap<&'static str, u64>,
-    /// By the number of the database.
+    /// Key counts by database number.
     keys_by_database: BTreeMap<u8, u64>,
     items: u64,
     deadlines: u64,
@@ -66,7 +66,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
 }
 
 impl Report {
-    /// Tells of a file that was checked.
+    /// Builds the report for a verified file.
     pub(super) fn of(path: &Path, survey: &Survey, file_bytes: u64) -> Result<Self, Failure> {
         let Survey { header, keys, databases, deadlines, raw_bytes, trailer } = survey;
         let origin = Origin::of(&header.applied.position).map_err(Failure::because(path.display()))?;
@@ -91,18 +91,16 @@ impl Report {
         })
     }
 
-    /// Prints all of it.
     pub(super) fn print_json(&self) -> Result<(), Failure> {
         println!("{}", self.json()?);
         Ok(())
     }
 
-    /// All of it as JSON.
     pub(super) fn json(&self) -> Result<String, Failure> {
         serde_json::to_string_pretty(self).map_err(Failure::because("cannot write JSON"))
     }
 
-    /// The same for people.
+    /// The report as a human-readable table.
     pub(super) fn table(&self) -> String {
         let cluster = if self.cluster_id.is_empty() { "none" } else { &self.cluster_id };
         let by_type: Vec<String> =

@@ -1,10 +1,10 @@
 //! The command line: `serve`, `check`, `config reference`, `status`, `ctl`, `backup`, `restore`, `recover`,
 //! `reset-access`, `snapshot inspect`, `archive`, `cert`, `generate`, `demo`.
 //!
-//! Exit codes: 0 done; 1 it went wrong; 2 what was looked at is not well; 64 the command line or the configuration is
-//! wrong (`EX_USAGE`), and nothing was bound or written.
+//! Exit codes: 0 success; 1 failure; 2 a health check found a problem; 64 invalid command line or configuration
+//! (`EX_USAGE`), in which case nothing was bound or written.
 
-#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line speaks on its terminal")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "the CLI prints to the terminal")]
 
 mod archive;
 mod backup;
@@ -47,10 +47,10 @@ pub fn main() -> ExitCode {
     ExitCode::from(exit_code())
 }
 
-/// Runs the command line and ends the process. Unlike a return from `main`, that is safe while threads use RocksDB.
+/// Runs the command line and exits. Unlike a return from `main`, that is safe while threads use RocksDB.
 pub fn run_and_exit() -> ! {
     let code = exit_code();
-    // Only an unfinished line can be left, and its reader may be gone.
+    // At most a partial line is buffered, and the pipe may be closed.
     let _ = std::io::stdout().flush();
     stop::exit(code)
 }
@@ -65,7 +65,7 @@ fn exit_code() -> u8 {
         }
         Err(error) => {
             let code = if error.use_stderr() { USAGE } else { 0 };
-            // Nobody is left to tell if standard error is gone.
+            // A failure to print the error cannot be reported anywhere.
             let _ = error.print();
             return code;
         }
@@ -90,12 +90,12 @@ fn exit_quietly_on_closed_pipe() {
     }));
 }
 
-/// Whether whoever reads the answer is a program. The command line may be wrong, so it is looked at as it is.
+/// Whether `--json` was given. Scans the raw arguments, because parsing may have failed.
 fn wants_json() -> bool {
     std::env::args_os().any(|arg| arg == "--json")
 }
 
-/// Says on standard error what has gone wrong, as a line or as JSON.
+/// Prints an error to standard error, as text or JSON.
 fn print_error(text: &str, code: u8) {
     if wants_json() {
         eprintln!("{}", serde_json::json!({ "error": text.trim(), "exit_code": code }));

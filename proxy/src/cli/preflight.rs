@@ -1,5 +1,5 @@
-//! What `check` and `serve` verify beyond the configuration's values: the files that it names, and slips that would open
-//! or break a cluster. A slip stops a new cluster. An existing one starts with a warning.
+//! Startup checks shared by `check` and `serve`: the files that a configuration names, and mistakes that would expose
+//! or break a cluster. Such a mistake is an error for a new cluster, and a warning for an existing one.
 
 use std::io::ErrorKind;
 
@@ -14,11 +14,11 @@ use crate::users::file::{self, FileError};
 pub(super) struct Preflight {
     /// The node has no data yet.
     pub(super) is_new: bool,
-    /// It also forms a cluster, or stands alone, instead of joining one.
+    /// The node is new, and bootstraps a cluster or runs standalone instead of joining one.
     pub(super) is_founder: bool,
-    /// What makes the node unsafe.
+    /// Unsafe settings.
     pub(super) dangers: Vec<String>,
-    /// What may not be meant.
+    /// Settings that may be unintended.
     pub(super) warnings: Vec<String>,
     /// Certificates that load, but that peers would refuse.
     pub(super) certificates: Vec<ConfigError>,
@@ -49,7 +49,7 @@ impl Preflight {
             found.object(refuse, objection)?;
         }
         if !config.cluster.enabled && config.storage.kind == StorageKind::Memory {
-            // Its users are gone after every stop, so it takes them from the file again.
+            // In-memory storage loses its users on every restart, so they are loaded from the file again.
             found.is_founder = true;
         }
         found.read_acl_file(loaded)?;
@@ -108,7 +108,7 @@ fn is_open(user: &User) -> bool {
     user.is_on && user.has_no_password
 }
 
-/// Fails for files that cannot be loaded, and returns what is wrong with the others.
+/// Fails if a certificate cannot be loaded. Otherwise returns the certificates' defects.
 fn certificates(loaded: &Loaded) -> Result<Vec<ConfigError>, ConfigError> {
     let config = &loaded.config;
     let mut found = Vec::new();

@@ -1,5 +1,4 @@
-//! Files that nobody but their owner reads: data, logs, configurations and backups hold everything that a cluster has,
-//! and its secret.
+//! Owner-only files and directories. Data, logs, configurations and backups contain the cluster's data and secret.
 
 use std::fs::{self, DirEntry, Permissions};
 use std::io;
@@ -10,18 +9,17 @@ use nix::sys::stat::{Mode, umask};
 
 use super::failure::Failure;
 
-/// What others than the owner may do.
+/// The group and world permission bits.
 const OTHERS: u32 = 0o077;
-/// A directory that is everybody's, as `/tmp` is.
+/// The sticky bit, which marks a shared directory such as `/tmp`.
 const STICKY: u32 = 0o1000;
 
-/// From now on, what this process makes is its owner's alone: files 0600, directories 0700. To be called first, while
-/// there is one thread.
+/// Sets the umask so that new files get mode 0600 and new directories 0700. Call it before starting any thread.
 pub(super) fn keep() {
     umask(Mode::S_IRWXG | Mode::S_IRWXO);
 }
 
-/// Whether a directory is a node's alone: it has been one's before, or is empty. Others are for more than a node.
+/// Whether a directory is dedicated to a node: it is empty, or already holds a node's identity.
 pub(super) fn is_of_a_node(path: &Path) -> bool {
     let is_lost_and_found =
         |entry: &io::Result<DirEntry>| entry.as_ref().is_ok_and(|entry| entry.file_name() == "lost+found");
@@ -30,8 +28,7 @@ pub(super) fn is_of_a_node(path: &Path) -> bool {
     path.join("identity").exists() || is_empty()
 }
 
-/// Closes a data directory that was there already, or was made by an earlier version, to others. One that is somebody
-/// else's is told of.
+/// Restricts an existing data directory to its owner. A failure, as for another user's directory, is only logged.
 pub(super) fn close_directory(path: &Path) {
     match close(path) {
         Ok(true) => {
@@ -44,7 +41,7 @@ pub(super) fn close_directory(path: &Path) {
     }
 }
 
-/// Takes everything away from others; answers whether there was something. What is meant to be everybody's stays so.
+/// Clears the group and world permissions, unless the sticky bit is set. Returns whether the mode changed.
 pub(super) fn close(path: &Path) -> io::Result<bool> {
     let mode = fs::metadata(path)?.permissions().mode();
     if mode & OTHERS == 0 || mode & STICKY != 0 {
@@ -54,13 +51,13 @@ pub(super) fn close(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Makes a directory, if it is not there, that is its owner's alone.
+/// Creates a directory if needed, and restricts it to its owner.
 pub(super) fn make_directory(path: &Path) -> Result<(), Failure> {
     fs::create_dir_all(path).and_then(|()| close(path)).map_err(Failure::because(path.display()))?;
     Ok(())
 }
 
-/// Writes a file that is its owner's alone, also if it was there and was not.
+/// Writes an owner-only file, first restricting the permissions of an existing one.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let written = match close(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

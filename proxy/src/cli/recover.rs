@@ -1,4 +1,4 @@
-//! `raft-proxy recover`: a cluster of one, from a node of a cluster that has lost its majority for good.
+//! `raft-proxy recover`: turns a node into a single-node cluster after a permanent loss of the majority.
 
 use clap::ArgMatches;
 use conf::ClusterConfig;
@@ -14,7 +14,7 @@ const WARNING: &str = "recover makes this node the only member of a new cluster.
      if the majority is permanently lost, on the node with the longest log (see raft-proxy status). To \
      proceed, give --unsafe";
 
-/// Recovers the node that the configuration names, if that was confirmed.
+/// Recovers the configured node. Requires `--unsafe`.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     if !args.get_flag("unsafe") {
         return Err(Failure::Usage(WARNING.to_owned()));

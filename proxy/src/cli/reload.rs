@@ -1,5 +1,5 @@
-//! What has the configuration of a running node reloaded: SIGHUP, and a change of the file if that is watched. SIGUSR1
-//! only reopens the log file, as logrotate wants it.
+//! Triggers for configuration reloads: SIGHUP and, with `node.watch_config`, changes to the file. SIGUSR1 only reopens
+//! the log file, for logrotate.
 
 use std::ffi::OsString;
 use std::io;
@@ -17,15 +17,15 @@ use crate::config::reload::Reloader;
 use crate::config::sources;
 use crate::telemetry;
 
-/// A file that has not changed for this long is one that its editor has finished.
+/// The debounce interval: an edit counts as complete once the file is unchanged for this long.
 const QUIET: Duration = Duration::from_millis(300);
-/// A file that changes all the time is read anyway.
+/// The maximum debounce delay, for a file that keeps changing.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// How often an idle node checks its certificate files.
 const CERTIFICATES_EVERY: Duration = Duration::from_secs(10);
 
-/// The signals; from the making of this on, they do not end the process.
+/// Handlers for SIGHUP and SIGUSR1. Once they are installed, these signals no longer terminate the process.
 pub(super) struct Signals {
     hangup: Signal,
     reopen: Signal,
@@ -37,13 +37,13 @@ impl Signals {
         Ok(Self { hangup: signal(SignalKind::hangup())?, reopen: signal(SignalKind::user_defined1())? })
     }
 
-    /// Does what they ask for. For ever.
+    /// Handles the signals. Never returns.
     pub(super) async fn obey(mut self, reloader: Arc<Reloader>) {
         loop {
             tokio::select! {
                 _ = self.hangup.recv() => {
                     telemetry::reopen();
-                    // Only a panic fails it.
+                    // Fails only if the task panics.
                     let _ = tokio::task::spawn_blocking(tls::reload).await;
                     reload(&reloader, "SIGHUP").await;
                 }
@@ -53,11 +53,11 @@ impl Signals {
     }
 }
 
-/// Reloads, and has the audit log say what was changed. That it was about to is known by the file.
+/// Reloads, and records the result in the audit log. There is no `begun` record: the file itself shows the intent.
 async fn reload(reloader: &Arc<Reloader>, why: &str) {
     let log = reloader.audit().clone();
     let reloader = Arc::clone(reloader);
-    // Only a panic ends it early. What came of it is logged where it happened.
+    // Fails only if the task panics. The reloader logs its own result.
     let Ok(reloaded) = tokio::task::spawn_blocking(move || reloader.reload()).await else { return };
     let (what, reason) = match reloaded {
         Ok(changes) => (format!("configuration reloaded ({why}): {}", changes.made.join(", ")), None),
@@ -67,7 +67,7 @@ async fn reload(reloader: &Arc<Reloader>, why: &str) {
     log.note(audit::Event { kind: Kind::Change, user: "", address: None, what: &what, outcome }).await;
 }
 
-/// Reloads whenever the file has other content. For ever; ends at once if the file cannot be watched.
+/// Reloads whenever the file's content changes. Returns only if the file cannot be watched.
 pub(super) async fn watch(reloader: Arc<Reloader>) {
     let Some(path) = reloader.file().map(Path::to_path_buf) else {
         tracing::warn!("node.watch_config is set, but there is no file to watch");
@@ -86,7 +86,7 @@ pub(super) async fn watch(reloader: Arc<Reloader>) {
     loop {
         changed.notified().await;
         settled(&changed).await;
-        // Between the two renames of an editor there is no file: the second is another change.
+        // The file is missing between an editor's two renames. The second one triggers another event.
         let Some(now) = text(&path).await else { continue };
         if known.as_ref() != Some(&now) {
             known = Some(now);
@@ -95,16 +95,16 @@ pub(super) async fn watch(reloader: Arc<Reloader>) {
     }
 }
 
-/// Has renewed certificates loaded, and expiring ones reported, also without new connections. Never returns.
+/// Loads renewed certificates and reports expiring ones, even without new connections. Never returns.
 pub(super) async fn watch_certificates() {
     loop {
         tokio::time::sleep(CERTIFICATES_EVERY).await;
-        // Only a panic fails it.
+        // Fails only if the task panics.
         let _ = tokio::task::spawn_blocking(tls::refresh).await;
     }
 }
 
-/// Waits until nothing changes any more.
+/// Debounces change notifications.
 async fn settled(changed: &Notify) {
     let latest = Instant::now() + PATIENCE;
     loop {
@@ -126,7 +126,7 @@ async fn text(path: &Path) -> Option<Result<String, String>> {
     tokio::task::spawn_blocking(read).await.ok()?
 }
 
-/// Watches the directory and not the file: an editor puts another file in its place, and so does `CONFIG REWRITE`.
+/// Watches the parent directory, because editors and `CONFIG REWRITE` replace the file.
 fn watcher(path: &Path, changed: Arc<Notify>) -> notify::Result<RecommendedWatcher> {
     let target = std::fs::canonicalize(path).map_err(notify::Error::io)?;
     let names: Vec<OsString> =
@@ -134,7 +134,7 @@ fn watcher(path: &Path, changed: Arc<Notify>) -> notify::Result<RecommendedWatch
     let concerns = move |event: &Event| {
         let by_name = |path: &PathBuf| {
             path.file_name().is_some_and(|name| {
-                // Kubernetes changes a mounted file by a link beside it, `..data`.
+                // Kubernetes updates a mounted file by swapping the `..data` symlink next to it.
                 names.iter().any(|own| own == name) || name.as_encoded_bytes().starts_with(b"..")
             })
         };
@@ -142,7 +142,7 @@ fn watcher(path: &Path, changed: Arc<Notify>) -> notify::Result<RecommendedWatch
         !matches!(event.kind, EventKind::Access(_)) && event.paths.iter().any(by_name)
     };
     let mut watcher = notify::recommended_watcher(move |event: notify::Result<Event>| {
-        // After an error (events were lost, mostly) it is looked at.
+        // An error usually means that events were lost, so check the file.
         if event.is_err() || event.is_ok_and(|event| concerns(&event)) {
             changed.notify_one();
         }

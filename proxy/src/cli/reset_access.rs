@@ -1,4 +1,4 @@
-//! `raft-proxy reset-access`: the way back into a cluster whose administrators are locked out.
+//! `raft-proxy reset-access`: restores access to a cluster whose administrators are locked out.
 
 use adapter::acl::User;
 use clap::{ArgMatches, Command};

@@ -1,4 +1,4 @@
-//! `raft-proxy restore`: the data directory of a node of a new cluster, from a backup.
+//! `raft-proxy restore`: creates the data directory of a new cluster's node from a backup.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use super::{private, settings, stream};
 use crate::audit::{Audit, Kind};
 use crate::backup::encryption::Passphrase;
 
-/// Checks the backup whole, then makes the directory.
+/// Verifies the whole backup, then creates the directory.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let path = Path::new(args.get_one::<String>("file").map_or("", String::as_str));
     private::keep();
@@ -43,7 +43,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     audit.by_hand(Kind::Backup, &what, || restore(&config, (path, passphrase.as_ref()), &survey, length))
 }
 
-/// Makes the directory from a backup, which may be encrypted, that was checked.
+/// Creates the data directory from a verified, possibly encrypted backup.
 fn restore(
     config: &ClusterConfig,
     (path, passphrase): (&Path, Option<&Passphrase>),
@@ -82,7 +82,7 @@ fn failed(error: RestoreError) -> Failure {
     }
 }
 
-/// Fills the storage of a stand-alone node, which has no snapshots that it would fill itself from.
+/// Installs the backup directly into the storage, because a standalone node loads no snapshot at startup.
 fn fill(config: &ClusterConfig, backup: impl Read + Send + 'static) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(Failure::because("cannot start the runtime"))?;

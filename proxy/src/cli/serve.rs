@@ -1,9 +1,9 @@
 //! `raft-proxy serve`: one node, from configuration to exit.
 //!
-//! The order matters: the whole configuration is read and checked, then the listeners are bound, and only then is
-//! anything written. So a wrong configuration leaves everything as it was.
+//! The order matters: the configuration is validated, then the listeners are bound, and only then is data written. An
+//! invalid configuration therefore changes nothing.
 //!
-//! A node whose storage or log fails ends here too, with the exit code for what went wrong.
+//! A fatal storage or log error also exits through here, with the failure exit code.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -36,13 +36,13 @@ use crate::server::{DRAIN, Server};
 use crate::telemetry;
 use crate::users::Pending;
 
-/// How long what still runs has to end, when everything that matters has.
+/// How long background tasks may take to finish after the node has shut down.
 const LAST_TASKS: Duration = Duration::from_secs(1);
 
-/// How long a node whose standard input has ended may go on trying to come into its cluster.
+/// How long a node may keep trying to join its cluster after its standard input closes.
 const ARRIVAL: Duration = Duration::from_secs(10);
 
-/// How often a line tells of handshakes at a port that have failed.
+/// The minimum interval between log messages about failed TLS handshakes on one port.
 const REFUSALS_EVERY: Duration = Duration::from_secs(10);
 
 /// The bound listeners of a node.
@@ -53,7 +53,7 @@ struct Listeners {
     sentinel: Option<TcpListener>,
 }
 
-/// What is spoken on them.
+/// The TLS settings of the client and HTTP ports.
 struct Ports {
     resp: tls::Port,
     http: tls::Port,
@@ -73,17 +73,17 @@ impl Ports {
     }
 }
 
-/// What somebody is told who has said nothing of where the node's data shall be.
+/// The error when neither a configuration file nor a data directory is given.
 const NO_FILE: &str = "there is no configuration: give --config FILE (examples/ has some, and `raft-proxy config reference` \
      prints every option), or set options with flags or environment variables, including --node-data-dir. \
      `raft-proxy demo` runs a whole cluster on this machine, to try things out";
 
-/// Runs a node until it is told to stop.
+/// Runs a node until shutdown.
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     private::keep();
     let sources = settings::sources(args);
     let loaded = sources.load()?;
-    // A directory for data is not made wherever somebody happens to stand.
+    // Do not create a data directory in an arbitrary working directory.
     if sources.file.is_none() && *loaded.origin("node.data_dir") == Origin::Default {
         return Err(Failure::Usage(NO_FILE.to_owned()));
     }
@@ -119,7 +119,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         served
     });
     audit.flush();
-    // A snapshot that is being written is not waited for: what is there of it is removed at the next start.
+    // Do not wait for a snapshot in progress: the next start removes the partial file.
     runtime.shutdown_timeout(LAST_TASKS);
     served
 }
@@ -128,8 +128,8 @@ fn of_node<'a>(what: &'a str, outcome: Outcome<'a>) -> Event<'a> {
     Event { kind: Kind::Node, user: "", address: None, what, outcome }
 }
 
-/// Has the log tell of handshakes that fail, now and then, and the audit log of all who are refused before there is
-/// anything that they could ask for, and of the members.
+/// Installs observers that log failed TLS handshakes (rate-limited), and that audit those, rejected peers and
+/// membership changes.
 fn watch_strangers(audit: &Audit) {
     let (of_tls, of_raft) = (audit.clone(), audit.clone());
     let told = ["resp", "http", "raft"].map(|port| (port, Quiet::new(REFUSALS_EVERY)));
@@ -184,7 +184,7 @@ async fn serve(
     descriptors: Descriptors,
     until_stdin_closes: bool,
 ) -> Result<(), Failure> {
-    // From here on they do not end the process, also while it waits for the other members.
+    // Install the signal handlers early, so that they also apply while the node waits for the other members.
     let mut asked = stop::Signals::new().map_err(Failure::because("cannot watch for signals"))?;
     let signals = reload::Signals::new().map_err(Failure::because("cannot watch for signals"))?;
     let mut tasks = JoinSet::new();
@@ -213,7 +213,7 @@ async fn serve(
     if is_of_a_node {
         private::close_directory(&config.node.data_dir);
     }
-    // Whoever counts something asks the registry for it when it is made.
+    // Components register their metrics when they are constructed, so the registry must exist first.
     let registry = metrics::install();
     ports.resp.show();
     ports.http.show();
@@ -243,7 +243,7 @@ async fn serve(
     let interval = config.log.performance_interval;
     let tell = metrics::performance::tell(registry, handle.clone(), interval);
     let _telling = AbortOnDropHandle::new(tokio::spawn(tell));
-    // Clients are answered while the node is on its way into its cluster, if only with how it is.
+    // Clients are accepted while the node is joining its cluster, so that they can at least query its status.
     let mut arrived = Ok(());
     let (here, mut is_here) = watch::channel(false);
     let stop = async {
@@ -269,14 +269,14 @@ async fn serve(
             () = asked.any() => {}
             () = async {
                 stdin_closed().await;
-                // Whoever has nothing to say may still want to hear why the node cannot start.
+                // Even if standard input is empty, give startup time to report a failure.
                 let _ = timeout(ARRIVAL, is_here.wait_for(|here| *here)).await;
             }, if until_stdin_closes => {}
             () = serving => {}
         }
         supervisor::stopping();
     };
-    // A write in flight has until its deadline.
+    // Let in-flight writes run until their deadline.
     server.run_with_sentinel(resp, sentinel, stop, DRAIN.max(config.raft.request_timeout)).await;
     drop(backups);
     handle.shutdown().await;
@@ -284,7 +284,7 @@ async fn serve(
     arrived
 }
 
-/// Serves HTTP, if it has a listener, until the answer is dropped.
+/// Serves HTTP, if there is a listener, until the returned handle is dropped.
 fn serve_http(
     http: &Arc<Http>,
     listener: Option<TcpListener>,
@@ -294,11 +294,11 @@ fn serve_http(
     Ok(Some(AbortOnDropHandle::new(tokio::spawn(Arc::clone(http).run(listener)))))
 }
 
-/// Ends when standard input does. The thread that reads it is left behind: a read cannot be called off.
+/// Resolves at EOF on standard input. The reader thread is detached, because a blocking read cannot be cancelled.
 async fn stdin_closed() {
     let (closed, wait) = tokio::sync::oneshot::channel::<()>();
     std::thread::spawn(move || {
-        // What is read is of no matter: only the end is.
+        // Discard the input: only EOF matters.
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         drop(closed);
     });

@@ -1,4 +1,4 @@
-//! The flags of `serve` and `check`, made from the table of options, and the loading of the three sources.
+//! Generates flags from the option table, and loads the configuration from flags, environment and file.
 
 use std::path::PathBuf;
 
@@ -32,14 +32,14 @@ pub(super) fn add(command: Command) -> Command {
     })
 }
 
-/// Where the arguments say that the configuration comes from.
+/// The configuration file and option overrides given on the command line.
 pub(super) fn sources(args: &ArgMatches) -> Sources {
     let value = |name: &str| args.get_one::<String>(name).cloned();
     let flag = |option: &ConfigOption| value(&option.name()).map(|text| (option.name(), text));
     Sources { file: value("config").map(PathBuf::from), flags: OPTIONS.iter().filter_map(flag).collect() }
 }
 
-/// Loads and checks what the arguments, the environment and the file say.
+/// Loads and validates the configuration from flags, environment and file.
 pub(super) fn load(args: &ArgMatches) -> Result<Loaded, Failure> {
     Ok(sources(args).load()?)
 }

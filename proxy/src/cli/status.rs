@@ -24,10 +24,10 @@ struct Row {
     uptime: String,
 }
 
-/// How long a node may take to say how all are; it gives the others a second.
+/// The timeout for `RAFT.STATUS`. The node itself waits up to a second for its peers.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Asks a node how all are and prints it.
+/// Prints the status of all members.
 pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> {
     let address = args.get_one::<String>("addr").map_or("127.0.0.1:6400", String::as_str);
     let members = ask(address, &Login::of(args)?, patience)?;
@@ -42,7 +42,7 @@ pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> 
     why_leaderless(&members).map_or(Ok(()), |why| Err(Failure::Unhealthy(why)))
 }
 
-/// Why nobody can be served, if no node leads.
+/// Why the cluster is unavailable, if it has no leader with a majority.
 fn why_leaderless(members: &[MemberStatus]) -> Option<String> {
     let nodes = || members.iter().filter_map(|member| member.node.as_ref());
     if nodes().any(|node| node.role == Role::Standalone) {

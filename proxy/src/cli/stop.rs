@@ -1,4 +1,4 @@
-//! Ending the process, and being asked to: by SIGTERM or SIGINT (Ctrl-C).
+//! Process exit, and the termination signals SIGTERM and SIGINT (Ctrl-C).
 
 use std::io;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use super::failure::Failure;
 /// The exit code of a command that was interrupted, as shells give it (128 + SIGINT).
 const INTERRUPTED: u8 = 130;
 
-/// Ends the process without running exit handlers. Those destroy RocksDB's static objects, which aborts the process if
+/// Exits without running exit handlers. Those destroy RocksDB's static objects, which aborts the process if
 /// another thread is still using a database.
 pub(super) fn exit(code: u8) -> ! {
     signal_hook::low_level::exit(code.into())
 }
 
-/// The signals that ask the process to stop; from the making of this on, they do nothing else.
+/// Handlers for SIGTERM and SIGINT, which replace the signals' default action.
 pub(super) struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -29,13 +29,13 @@ impl Signals {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    /// Ends when the process is asked to stop, or was since this was made.
+    /// Resolves on either signal, including one received earlier since construction.
     pub(super) async fn any(&mut self) {
         tokio::select! { _ = self.terminate.recv() => {}, _ = self.interrupt.recv() => {} }
     }
 }
 
-/// A flag that is set when the process is asked to stop.
+/// Returns a flag that SIGTERM or SIGINT sets.
 pub(super) fn flag() -> Result<Arc<AtomicBool>, Failure> {
     let flag = Arc::new(AtomicBool::new(false));
     let set = Arc::clone(&flag);
@@ -43,7 +43,7 @@ pub(super) fn flag() -> Result<Arc<AtomicBool>, Failure> {
     Ok(flag)
 }
 
-/// From now on, being asked to stop ends the process after `clean_up`, wherever it is.
+/// On SIGTERM or SIGINT, runs `clean_up` on another thread and exits immediately.
 pub(super) fn exit_after(clean_up: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
     watch(move || {
         clean_up();

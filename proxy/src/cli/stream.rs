@@ -1,4 +1,4 @@
-//! A snapshot file, read to its end and checked, with a progress bar where there is a terminal.
+//! Opens and verifies snapshot files, with a progress bar.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::failure::Failure;
 use crate::backup::encryption::{self, Passphrase};
 
-/// A bar for bytes; none is drawn where standard error is no terminal. Without a length it only counts.
+/// A progress bar for bytes, hidden unless standard error is a terminal. Without a length it is a counter.
 pub(super) fn bar(what: &'static str, length: Option<u64>) -> ProgressBar {
     let (bar, form) = match length {
         Some(length) => (
@@ -25,14 +25,13 @@ pub(super) fn bar(what: &'static str, length: Option<u64>) -> ProgressBar {
     bar.with_message(what)
 }
 
-/// What a snapshot file holds, decrypted if it was encrypted with this.
+/// Opens a snapshot file, decrypting it if a passphrase is given.
 pub(super) fn open(path: &Path, passphrase: Option<&Passphrase>) -> Result<Box<dyn Read + Send>, Failure> {
     let file = File::open(path).map_err(Failure::because(path.display()))?;
     encryption::open(file, passphrase).map_err(Failure::because(path.display()))
 }
 
-/// A whole and undamaged snapshot file: what it holds, and how long it is. Anything else is an error that says what
-/// is wrong and where.
+/// Verifies a snapshot file, and returns its summary and size. An error includes the byte offset.
 pub(super) fn check(
     path: &Path,
     passphrase: Option<&Passphrase>,

@@ -24,7 +24,7 @@ const MAX_UNIT_BYTES: usize = 2 << 30;
 /// The length of the random text around a snapshot of unknown size.
 const MARK_BYTES: usize = 40;
 
-/// What the decoder passes on.
+/// A message from the decoder to the link task.
 pub(super) enum Piece {
     Steps(Steps),
     /// The snapshot is complete. The stream begins after this offset, in this database.
@@ -50,11 +50,11 @@ fn down(error: impl std::fmt::Display) -> Link {
 }
 
 impl Decoder {
-    /// Runs until the input fails or the link has gone.
+    /// Runs until the input fails or the link task exits.
     pub(super) fn run(mut self, mut input: spool::Reader, agreement: &Agreement) {
         let loaded = if agreement.is_full { self.load(&mut input, agreement.offset) } else { Ok(()) };
         let Err(link) = loaded.and_then(|()| self.stream(&mut input, agreement.offset));
-        // Nobody may be left to tell.
+        // The link task may already have exited.
         let _ = self.flush().and_then(|()| self.send(Piece::End(link)));
     }
 

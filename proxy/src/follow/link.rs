@@ -1,4 +1,4 @@
-//! The leader's link to one source: it connects, proposes what arrives, and records why it cannot.
+//! The leader's replication link to one source. It connects, proposes the received commands, and records failures.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -24,18 +24,18 @@ use crate::shared::Shared;
 
 /// Batches in flight.
 const WINDOW: usize = 2;
-/// The delay before a failed connection is retried, and between two looks at the replicated state.
+/// The reconnect delay, and the polling interval for the replicated state.
 const RECHECK: Duration = Duration::from_millis(500);
-/// The longest delay between two snapshots that fail.
+/// The maximum backoff after a failed full synchronization.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// The delay before a proposal without an outcome is retried.
+/// The delay before retrying a proposal whose outcome is unknown.
 const RETRY: Duration = Duration::from_millis(50);
-/// The characters of a reason that are stored.
+/// The maximum length of a stored failure reason, in characters.
 const REASON_CHARS: usize = 500;
 
 /// Why a connection has ended.
 enum Ended {
-    /// The replicated state is no longer the one that it began with.
+    /// The replicated state was changed outside this session.
     Stale,
     /// The link is down or stopped.
     Failed(Link),
@@ -149,7 +149,7 @@ impl Session<'_> {
         }
     }
 
-    /// The threads end when `committed` and the returned receiver are dropped.
+    /// The threads exit when `committed` and the returned receiver are dropped.
     fn start_threads(
         &self,
         connection: Connection,
@@ -221,7 +221,7 @@ impl Session<'_> {
         }
     }
 
-    /// Acknowledges a batch. Proposals may overtake each other or get lost: then all in flight are repeated in order.
+    /// Acknowledges a batch. Proposals may be reordered or lost, in which case the unapplied ones are retried in order.
     async fn settle(
         &self,
         first: Proposed,
@@ -246,7 +246,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Proposes until there is an outcome. A repeated op does nothing.
+    /// Retries a proposal until its outcome is known. The ops are idempotent.
     async fn commit(&self, commands: &CommandBuffer) -> Result<(), Ended> {
         loop {
             match self.shared.handle.propose(commands.clone()).await {
@@ -258,7 +258,7 @@ impl Session<'_> {
         }
     }
 
-    /// Fails if somebody else has changed the source.
+    /// Fails if the source's state was changed outside this session.
     async fn check_token(&self) -> Result<(), Ended> {
         let Ok(state) = follow::read(self.shared.handle.adapter()).await else { return Ok(()) };
         let token = state.and_then(|state| Some(state.sources.get(self.index)?.token));

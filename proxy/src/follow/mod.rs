@@ -10,7 +10,7 @@
 //! | [`link`] | connects, proposes, and reports failures |
 //! | [`connection`] | a blocking client, which `raft-proxy migrate` uses too |
 //! | [`receiver`] | the handshake; then reads the socket and acknowledges offsets |
-//! | [`spool`] | holds what is received, so that the source need not |
+//! | [`spool`] | buffers the stream, so that the source's output buffer does not overflow |
 //! | [`decoder`] | turns the snapshot and the stream into batches |
 //! | [`password`] | encrypts the password for the replicated state |
 
@@ -46,7 +46,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             false => 0,
         };
         if links.len() != wanted {
-            // Dropping the old set ends its links.
+            // Dropping the old set aborts its tasks.
             links = (0..wanted).map(|index| link::run(Arc::clone(&shared), index)).collect();
         }
         tokio::select! {

@@ -15,7 +15,7 @@ use super::spool;
 const SILENCE: Duration = Duration::from_secs(60);
 /// How soon a new offset is acknowledged.
 const TICK: Duration = Duration::from_millis(25);
-/// How often the same offset is.
+/// How often an unchanged offset is acknowledged again.
 const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The newest Valkey whose snapshots are read.
 const VALKEY_VERSION: &str = "9.1.0";

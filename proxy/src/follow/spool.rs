@@ -14,11 +14,11 @@ use bytes::{Buf, Bytes};
 
 use super::connection::closed;
 
-/// Bytes beyond these go to disk.
+/// Once this many bytes are queued, further bytes go to disk.
 const MEMORY_BYTES: u64 = 8 << 20;
 /// The smallest write to a file.
 const CHUNK_BYTES: usize = 256 << 10;
-/// A file is freed once all of it is read.
+/// The size at which a new file is started. A file is freed once all of it is read.
 const FILE_BYTES: u64 = 64 << 20;
 
 enum Chunk {
@@ -56,7 +56,7 @@ impl Writer {
         self.queued.load(Relaxed) < MEMORY_BYTES + self.disk_bytes
     }
 
-    /// Adds bytes. While none arrive, it must be called with none from time to time.
+    /// Appends bytes. While no input arrives, call it periodically with an empty slice to flush the tail.
     pub(super) fn push(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.tail.extend_from_slice(bytes);
         let len = self.tail.len();

@@ -1,4 +1,4 @@
-//! What is answered: JSON, text, errors.
+//! HTTP responses: JSON, text and errors.
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -10,12 +10,12 @@ use hyper::{Response, StatusCode};
 use serde::Serialize;
 use serde_json::json;
 
-/// A page from here runs only this node's scripts, talks only to this node, cannot turn text into markup, and cannot
-/// be framed.
+/// The content security policy: pages run only this node's scripts, connect only to this node, cannot turn text into
+/// markup, and cannot be framed.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) status: StatusCode,
@@ -24,7 +24,7 @@ pub(super) struct Answer {
     header: Option<(hyper::header::HeaderName, HeaderValue)>,
 }
 
-/// A request that is refused, or could not be served: the status and the sentence that goes with it.
+/// The status and message for a rejected or failed request.
 #[derive(Debug)]
 pub(super) struct Failure {
     status: StatusCode,
@@ -33,17 +33,16 @@ pub(super) struct Failure {
 }
 
 impl Answer {
-    /// Lines for people and probes.
+    /// A plain-text response.
     pub(super) fn text(status: StatusCode, text: String) -> Self {
         Self { status, media_type: "text/plain; charset=utf-8", body: text.into_bytes(), header: None }
     }
 
-    /// Text of another media type.
+    /// A 200 response with the given media type.
     pub(super) fn typed(media_type: &'static str, text: String) -> Self {
         Self { status: StatusCode::OK, media_type, body: text.into_bytes(), header: None }
     }
 
-    /// JSON.
     pub(super) fn json(value: &impl Serialize) -> Result<Self, Failure> {
         let mut body = serde_json::to_vec_pretty(value)
             .map_err(|error| Failure::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
@@ -71,19 +70,19 @@ impl Failure {
         Self { status, reason: reason.into(), header: None }
     }
 
-    /// 400: what is wrong with the request.
+    /// 400 Bad Request.
     pub(super) fn bad(reason: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, reason)
     }
 
-    /// 405, with what is allowed.
+    /// 405 Method Not Allowed, with an `Allow` header.
     pub(super) fn method(given: &str, path: &str, allowed: &str) -> Self {
         let header = HeaderValue::from_str(allowed).ok().map(|value| (ALLOW, value));
         let reason = format!("{path} allows {allowed}, not {given}");
         Self { status: StatusCode::METHOD_NOT_ALLOWED, reason, header }
     }
 
-    /// 401: a password is asked for.
+    /// 401 Unauthorized, with a Basic challenge.
     pub(super) fn unauthorized() -> Self {
         let header = (WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"raft-proxy\""));
         let reason =
@@ -91,12 +90,12 @@ impl Failure {
         Self { status: StatusCode::UNAUTHORIZED, reason, header: Some(header) }
     }
 
-    /// The same without `WWW-Authenticate`, at which a browser would open its own password dialog.
+    /// Removes `WWW-Authenticate`, which would make a browser open its own password dialog.
     pub(super) fn without_challenge(self) -> Self {
         Self { header: self.header.filter(|(name, _)| name != WWW_AUTHENTICATE), ..self }
     }
 
-    /// The status, and the sentence.
+    /// The status and the message.
     pub(super) fn why(&self) -> (StatusCode, &str) {
         (self.status, &self.reason)
     }

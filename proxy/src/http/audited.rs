@@ -1,4 +1,4 @@
-//! What the audit log tells of requests: changes, before and after, and who was refused one.
+//! Audit records for HTTP requests: the start and outcome of changes, denials and console logins.
 
 use hyper::StatusCode;
 
@@ -8,19 +8,19 @@ use super::credentials::Login;
 use crate::audit::{Event, Kind, Outcome, UNKNOWN};
 use crate::shared::Shared;
 
-/// Tells of a change that is about to be made.
+/// Records that a change is about to start.
 pub(super) async fn begun(shared: &Shared, call: &Call, user: &str) {
     note(shared, call, (Kind::Change, user), Outcome::Begun).await;
 }
 
-/// Tells what came of it.
+/// Records the outcome of a change.
 pub(super) async fn ended(shared: &Shared, call: &Call, user: &str, answered: &Result<Answer, Failure>) {
     let outcome =
         answered.as_ref().map_or_else(|failure| Outcome::Failed(failure.why().1), |_| Outcome::Done);
     note(shared, call, (Kind::Change, user), outcome).await;
 }
 
-/// Tells of somebody who may not make it.
+/// Records a denied request or a failed login.
 pub(super) async fn refused(shared: &Shared, call: &Call, login: &Login, failure: &Failure) {
     let (status, reason) = failure.why();
     let name = login.name();
@@ -32,7 +32,7 @@ pub(super) async fn refused(shared: &Shared, call: &Call, login: &Login, failure
     note(shared, call, kind, Outcome::Failed(reason)).await;
 }
 
-/// Records the credentials that the console has sent, if any.
+/// Records a console login attempt, if the request has credentials.
 pub(super) async fn signed_in(shared: &Shared, call: &Call, login: &Login) {
     let (user, outcome) = match login {
         Login::None => return,

@@ -1,4 +1,4 @@
-//! One request, as far as it matters here.
+//! A parsed HTTP request.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use serde::de::DeserializeOwned;
 
 use super::answer::Failure;
 
-/// The longest body that is read.
+/// The maximum size of a request body.
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Who has sent a request, as far as the connection says it.
+/// The client of a connection.
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
     pub(super) address: SocketAddr,
-    /// The users that its certificate may stand for.
+    /// Candidate user names from the client certificate.
     pub(super) certified: Vec<String>,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct Peer {
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) peer: Peer,
-    /// HEAD is taken for GET: who sends the answer leaves its body out.
+    /// HEAD is treated as GET; hyper omits the response body.
     pub(super) method: Method,
     pub(super) path: String,
     arguments: Vec<(String, String)>,
@@ -69,7 +69,7 @@ impl Call {
         self.headers.get(AUTHORIZATION)?.to_str().ok()
     }
 
-    /// The request as one line: the arguments, and the body, which has no secrets at any endpoint.
+    /// The request as one audit line, with its query and body. No endpoint takes secrets in them.
     pub(super) fn line(&self) -> String {
         let (method, path, body) = (&self.method, &self.path, String::from_utf8_lossy(&self.body));
         let arguments: Vec<String> =
@@ -77,33 +77,32 @@ impl Call {
         format!("{method} {path}{} {}", arguments.concat(), body.trim()).trim_end().to_owned()
     }
 
-    /// Whether anything was sent besides the head.
     pub(super) fn has_body(&self) -> bool {
         !self.body.is_empty()
     }
 
-    /// The body, which must be JSON of this form.
+    /// Deserializes the JSON body.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         serde_json::from_slice(&self.body)
             .map_err(|error| Failure::bad(format!("the body is invalid: {error}")))
     }
 
-    /// The names of the arguments behind the question mark.
+    /// The names of the query parameters.
     pub(super) fn argument_names(&self) -> impl Iterator<Item = &str> {
         self.arguments.iter().map(|(name, _)| &**name)
     }
 
-    /// The value of an argument, the last one if it is there several times.
+    /// The value of a query parameter; the last one if it is repeated.
     pub(super) fn argument(&self, name: &str) -> Option<&str> {
         self.arguments.iter().rev().find(|(other, _)| other == name).map(|(_, value)| &**value)
     }
 
-    /// All values of an argument.
+    /// All values of a query parameter.
     pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &str> {
         self.arguments.iter().filter(move |(other, _)| other == name).map(|(_, value)| &**value)
     }
 
-    /// Whether a switch is on: there without a value, or with `true` or `1`.
+    /// A boolean query parameter, which is on if its value is empty, `true` or `1`.
     pub(super) fn switch(&self, name: &str) -> Result<bool, Failure> {
         match self.argument(name) {
             None | Some("false" | "0") => Ok(false),

@@ -1,4 +1,5 @@
-//! `/cluster/…`: what `RAFT.STATUS` and the health monitor say, and `RAFT.NODE` and `RAFT.TRANSFER_LEADER`, as JSON.
+//! `/cluster/…`: JSON equivalents of `RAFT.STATUS`, `RAFT.NODE` and `RAFT.TRANSFER_LEADER`, and the health monitor's
+//! view.
 
 use hyper::StatusCode;
 use raft::handle::{Change, ChangeError};
@@ -28,18 +29,18 @@ struct Members {
     members: Vec<MemberStatus>,
 }
 
-/// What `POST /cluster/members` is given.
+/// The body of `POST /cluster/members`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct NewMember {
-    /// Its id; 0 or none to be given one.
+    /// The node's id. If it is 0 or absent, the cluster allocates one.
     #[serde(default)]
     id: u64,
     /// `host:port` of its Raft listener.
     raft: String,
-    /// The member that goes when this one votes.
+    /// The member to remove once the new one is a voter.
     replaces: Option<u64>,
-    /// Also if no node that knows the secret is there.
+    /// Proceed even if no node with the cluster secret responds at the address.
     #[serde(default)]
     force: bool,
 }
@@ -51,7 +52,7 @@ struct Target {
     id: u64,
 }
 
-/// What a change of the members answers.
+/// The response to a membership change or a leadership transfer.
 #[derive(Serialize)]
 struct Changed {
     id: u64,

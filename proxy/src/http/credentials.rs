@@ -1,6 +1,6 @@
-//! Who is served, and who may change something: whoever logs in as a user who may call the command that does the same,
-//! by Basic credentials, with the password of `default` as a Bearer token, or by a certificate that stands for the user.
-//! Where everybody is `default` without a password, only somebody on the node's own machine ([`crate::users::protection`]).
+//! HTTP authentication and authorization. A change requires a user with permission for the equivalent command. Clients
+//! authenticate with Basic credentials, with the password of `default` as a Bearer token, or with a certificate. While
+//! `default` needs no password, only local clients may make changes ([`crate::users::protection`]).
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use crate::resp::lookup::named;
 use crate::shared::Shared;
 use crate::users::protection;
 
-/// What a request says of who sends it.
+/// The result of authenticating a request.
 pub(super) enum Login {
-    /// Nothing.
+    /// No credentials.
     None,
-    /// What is not so.
+    /// Invalid credentials.
     Wrong,
-    /// A user, with a password.
+    /// Authenticated by password.
     User(Arc<User>),
-    /// A user, with a certificate. A browser shows that for every page that asks it to send something.
+    /// Authenticated by certificate. A browser presents its certificate even for requests that another site triggers.
     Certified(Arc<User>),
 }
 
 impl Login {
-    /// The name of the user; that of everybody where nobody has logged in.
+    /// The user name; `default` for an unauthenticated request.
     pub(super) fn name(&self) -> String {
         match self {
             Self::User(user) | Self::Certified(user) => String::from_utf8_lossy(&user.name).into_owned(),
@@ -41,14 +41,14 @@ impl Login {
     }
 }
 
-/// The sender of a change.
+/// Authenticates a request for a change.
 pub(super) async fn login(shared: &Shared, call: &Call) -> Login {
-    // Who may change something is asked of the others. If they do not answer, what is known here counts.
+    // Catch up with the cluster's ACL changes first. If that fails, use the local users.
     let _ = shared.users.learn().await;
     identify(shared, call).await
 }
 
-/// The sender of a request, by the users that this node knows. Recent wrong passwords from its address delay this.
+/// Authenticates a request against this node's users. Recent failed logins from the same address delay it.
 pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
     let (config, address) = (shared.config.load_full(), call.peer.address.ip());
     let Some(header) = call.authorization() else { return certified(shared, &config, call).await };
@@ -56,7 +56,7 @@ pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
     let Ok(users) = shared.users.now().await else { return Login::Wrong };
     let user = name_and_password(header).and_then(|(name, password)| {
         let user = users.find(&config, if name.is_empty() { DEFAULT } else { &name })?;
-        // Whoever needs no password has shown nothing by one.
+        // A `nopass` user accepts any password, so it proves nothing.
         (!user.has_no_password && user.is(&password)).then_some(user)
     });
     if user.is_none() && !shared.users.is_open(&config) {
@@ -65,7 +65,7 @@ pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
     user.map_or(Login::Wrong, Login::User)
 }
 
-/// Who sends a request without a password.
+/// Authenticates a request by its client certificate.
 async fn certified(shared: &Shared, config: &ClusterConfig, call: &Call) -> Login {
     let names = &call.peer.certified;
     if names.is_empty() {
@@ -76,10 +76,10 @@ async fn certified(shared: &Shared, config: &ClusterConfig, call: &Call) -> Logi
     user.map_or(Login::None, Login::Certified)
 }
 
-/// Refuses who is not served at all while no password is set.
+/// Enforces protected mode, which rejects remote clients while no password is set.
 pub(super) fn admit(state: &State, call: &Call) -> Result<(), Failure> {
     let config = state.config.load();
-    // While a node is starting it knows of no users.
+    // A starting node has not loaded its users yet.
     let is_open =
         state.node.get().map_or(config.listen.password.is_empty(), |shared| shared.users.is_open(&config));
     if protection::denies(&config, is_open, call.peer.address, at(&config)) {
@@ -88,13 +88,12 @@ pub(super) fn admit(state: &State, call: &Call) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The address that requests come to, as far as it is known: who listens everywhere takes the loopback interface alone
-/// for this machine.
+/// The listen address. With a wildcard address, only loopback clients count as local.
 fn at(config: &ClusterConfig) -> SocketAddr {
     config.listen.http.unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)))
 }
 
-/// Refuses who may not call the command that does the same.
+/// Rejects a client that may not run the equivalent command.
 pub(super) fn check(shared: &Shared, call: &Call, login: &Login, command: &[&str]) -> Result<(), Failure> {
     let config = shared.config.load();
     if protection::denies_changes(shared.users.is_open(&config), call.peer.address, at(&config)) {

@@ -1,4 +1,4 @@
-//! What can be asked: the table, and the way from a request to its answer.
+//! The endpoint table and request routing.
 
 use std::sync::Arc;
 
@@ -16,18 +16,16 @@ use super::{audited, cluster, console, credentials, history, origin, probes, set
 use crate::metrics;
 use crate::shared::Shared;
 
-/// One thing that can be asked.
 struct Endpoint {
     path: &'static str,
     method: &'static str,
-    /// The arguments that it knows; others are an error, so that one that is misspelt is noticed.
+    /// The accepted query parameters. Others are rejected, so that typos are noticed.
     arguments: &'static [&'static str],
-    /// The command that does the same, where something is changed: who may not call it may not ask for this.
+    /// For a mutating endpoint, the equivalent command, whose ACL permission it requires.
     command: &'static [&'static str],
     about: &'static str,
 }
 
-/// All of them.
 const ENDPOINTS: &[Endpoint] = &[
     Endpoint { path: "/", method: "GET", arguments: &[], command: &[], about: "the list of endpoints" },
     Endpoint {
@@ -152,10 +150,10 @@ const ENDPOINTS: &[Endpoint] = &[
     },
 ];
 
-/// Answers a request, whatever it is.
+/// Handles a request, turning any failure into an error response.
 pub(super) async fn answer(state: &State, peer: Peer, request: Request<Incoming>) -> Response<Full<Bytes>> {
     let answered = match Call::read(peer, request).await {
-        // A script that sends this header asks for the password itself.
+        // A script that sends this header prompts for the password itself.
         Ok(call) if call.headers.contains_key("x-requested-with") => {
             route(state, &call).await.map_err(Failure::without_challenge)
         }
@@ -167,7 +165,7 @@ pub(super) async fn answer(state: &State, peer: Peer, request: Request<Incoming>
 
 async fn route(state: &State, call: &Call) -> Result<Answer, Failure> {
     let endpoint = find(call)?;
-    // Probes say nothing of the data, and come from wherever the orchestrator is.
+    // Probes are exempt from protected mode: they reveal no data, and the orchestrator may be remote.
     if !matches!(endpoint.path, "/livez" | "/readyz") {
         let admitted = credentials::admit(state, call);
         if let (Err(failure), Some(node)) = (&admitted, state.node.get()) {
@@ -198,7 +196,7 @@ async fn route(state: &State, call: &Call) -> Result<Answer, Failure> {
     answered
 }
 
-/// Refuses who may not change anything, and what a web page may have sent.
+/// Rejects a change that is unauthorized, or may be a cross-site request.
 fn admit_change(shared: &Shared, endpoint: &Endpoint, call: &Call, login: &Login) -> Result<(), Failure> {
     origin::check(&shared.config.load(), call, matches!(login, Login::User(_)))?;
     let is_replacement = endpoint.command == ["RAFT.NODE", "ADD"] && cluster::is_replacement(call);
@@ -232,7 +230,7 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer
 }
 
 fn find(call: &Call) -> Result<&'static Endpoint, Failure> {
-    // With and without a slash at the end, as people type it.
+    // Ignore trailing slashes.
     let path = &call.path;
     let path = if path.len() > 1 { path.trim_end_matches('/') } else { path };
     let listed = if console::assets::contains(path) { "/ui" } else { path };
@@ -248,7 +246,7 @@ fn find(call: &Call) -> Result<&'static Endpoint, Failure> {
     })
 }
 
-/// The node, or that there is none yet.
+/// Returns the node, or 503 while it is starting.
 fn node(state: &State) -> Result<&Arc<Shared>, Failure> {
     state.node.get().ok_or_else(|| {
         Failure::new(

@@ -15,7 +15,7 @@ use crate::metrics::history::query::{Found, Query, QueryError};
 
 /// The default range, in milliseconds.
 const RANGE: u64 = 3_600_000;
-/// The default step divides the range into at most so many.
+/// The default step divides the range into at most this many intervals.
 const STEPS: u64 = 1000;
 /// The end of the year 9999 in Unix seconds. A larger number is probably in milliseconds.
 const LAST_SECOND: f64 = 253_402_300_799.0;
@@ -23,7 +23,7 @@ const LAST_SECOND: f64 = 253_402_300_799.0;
 /// Queries need no credentials, so they may occupy only one thread.
 static QUERIES: Semaphore = Semaphore::const_new(1);
 
-/// The answer. Times are in seconds.
+/// The response. Times are in seconds.
 #[derive(Serialize)]
 struct History {
     name: String,

@@ -1,25 +1,25 @@
-//! HTTP for operators, probes and Prometheus, on a listener of its own; off the Raft port.
+//! The HTTP server for operators, probes and Prometheus. It has its own listener, separate from the Raft port.
 //!
-//! | module | what it says |
+//! | module | subject |
 //! |---|---|
-//! | [`endpoints`] | what can be asked: the table, and the way from a request to its answer |
-//! | [`call`] | one request, as far as it matters here |
-//! | [`answer`] | what is answered: JSON, text, errors |
-//! | [`origin`] | no web page may change anything |
-//! | [`credentials`] | who may change something |
-//! | [`audited`] | what the audit log tells of it |
+//! | [`endpoints`] | the endpoint table and routing |
+//! | [`call`] | a parsed request |
+//! | [`answer`] | responses: JSON, text, errors |
+//! | [`origin`] | protection against CSRF and DNS rebinding |
+//! | [`credentials`] | authentication and authorization |
+//! | [`audited`] | audit records |
 //! | [`probes`] | `/livez`, `/readyz` |
 //! | [`cluster`] | `/cluster/…` |
 //! | [`timeline`] | `/cluster/events` |
 //! | [`console`] | `/ui` |
 //! | [`history`] | `/metrics/history` |
 //! | [`settings`] | `/config`, `/log-level` |
-//! | [`state`] | what the answers are made from |
+//! | [`state`] | state shared by the handlers |
 //!
-//! It listens before the node is in its cluster, so that whoever watches the process can tell one that waits for the
-//! others from one that hangs. Everything here is bounded: connections, the time for a request, its body.
+//! The server listens before the node has joined its cluster, so that a supervisor can tell a node that waits for its
+//! peers from one that hangs. The number of connections, the time to read a request and the body size are all bounded.
 //!
-//! A connection without a request makes room for the next one, so whoever only connects does not keep probes out.
+//! At the connection limit, idle connections are evicted, so they cannot lock out probes.
 
 mod answer;
 mod audited;
@@ -57,14 +57,14 @@ use call::Peer;
 use state::State;
 use timeline::Timeline;
 
-/// A request's head must be here in this time, and a connection may be idle as long.
+/// The timeout for reading a request's headers, which is also the idle timeout.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// Of all connections, one in so many is for this machine alone.
+/// One in this many connection slots is reserved for local clients.
 const RESERVED: usize = 16;
-/// Of all connections, one in so many may come from one other address.
+/// A single remote address may use one in this many connection slots.
 const PER_ADDRESS: usize = 4;
 
-/// The server. See the module.
+/// The HTTP server for probes, metrics, administration and the console.
 pub struct Http {
     state: State,
     tls: tls::Port,
@@ -73,27 +73,27 @@ pub struct Http {
 }
 
 impl Http {
-    /// A server without a node behind it, for so many connections at once.
+    /// Creates a server for up to `connections` concurrent connections, with no node attached yet.
     pub fn new(config: Live, registry: Arc<Registry>, connections: usize, tls: tls::Port) -> Arc<Self> {
         let reserved = connections / RESERVED;
         let limits = Limits {
             connections: connections - reserved,
             reserved,
             per_address: (connections / PER_ADDRESS).max(1),
-            // A client of HTTP connects anew where its connection is gone.
+            // Idle connections can be evicted immediately, because HTTP clients reconnect.
             patience: Duration::ZERO,
         };
         let state = State { config, registry, node: OnceLock::new(), timeline: Timeline::default() };
         Arc::new(Self { state, tls, limits, opened: Notify::new() })
     }
 
-    /// Puts the node behind it. Only the first one counts.
+    /// Attaches the node. Only the first call has an effect.
     pub fn open(&self, node: Arc<Shared>) {
         let _ = self.state.node.set(node);
         self.opened.notify_one();
     }
 
-    /// Serves until it is dropped; the connections end with it.
+    /// Serves requests until the future is dropped, which also closes the connections.
     pub async fn run(self: Arc<Self>, listener: TcpListener) {
         let record = async {
             self.opened.notified().await;
@@ -110,7 +110,7 @@ impl Http {
         loop {
             let accepted = listener.accept(|| self.limits).await;
             while serving.try_join_next().is_some() {}
-            // One without a place is closed by dropping it.
+            // A connection that got no slot is closed by dropping it.
             if let Accepted::Connection(stream, peer, slot) = accepted {
                 serving.spawn(Arc::clone(&self).serve(stream, peer, slot));
             }
@@ -138,7 +138,7 @@ impl Http {
         let peer = Peer { address, certified: stream.users(by).unwrap_or_default() };
         let service = service_fn(|request| async {
             if !slot.prove() {
-                // It is about to be closed.
+                // The connection has been evicted, and is about to be closed.
                 std::future::pending::<()>().await;
             }
             let answer = endpoints::answer(&self.state, peer.clone(), request).await;

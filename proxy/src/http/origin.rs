@@ -1,14 +1,13 @@
-//! Whether a request that changes something comes from a web page that somebody happens to look at.
+//! Protects mutating endpoints against cross-site request forgery and DNS rebinding.
 //!
-//! A browser sends requests for any page to any address that its user reaches, so to a node on the user's own
-//! machine, too, where no password is asked for. What tells them apart:
-//! * `Origin` and `Sec-Fetch-Site`, which a page cannot change: only a page of this very server is let through, and
-//!   programs, which send neither.
-//! * `Host`, which is the name in the page's own address: a page whose name was made to stand for this node's address
-//!   (DNS rebinding) is of the same origin for the browser. So the host must be an address, `localhost`, or a name
-//!   that the configuration gives a node. Who has the password may use any name: a browser has no password for a
-//!   page's own name.
-//! * `Content-Type`: JSON is what a page must ask for first, which is not answered; a form is sent without asking.
+//! Any web page can make a browser send requests to any address that the browser can reach, including a local node that
+//! requires no password. Three checks reject such requests:
+//! * `Origin` and `Sec-Fetch-Site`, which a page cannot forge, must show a page from this server. Non-browser clients
+//!   send neither, and pass.
+//! * `Host` must be an IP address, `localhost` or a configured node name, because after DNS rebinding the browser
+//!   treats an attacker's page as same-origin. A client with a valid password may use any name, since the browser has
+//!   no password for the attacker's.
+//! * `Content-Type` must be JSON. Unlike a form, that requires a CORS preflight, which this server does not grant.
 
 use conf::ClusterConfig;
 use hyper::StatusCode;
@@ -19,7 +18,7 @@ use super::call::Call;
 
 static FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Refuses a request that a web page may have sent. `trusted`: it has the password.
+/// Rejects a request that another site may have triggered. `trusted` means that it has a valid password.
 pub(super) fn check(config: &ClusterConfig, call: &Call, trusted: bool) -> Result<(), Failure> {
     let (headers, hosts) = (&call.headers, hosts(call));
     if let Some(site) = texts(headers, &FETCH_SITE).find(|site| !matches!(site, &"same-origin" | &"none")) {
@@ -50,12 +49,12 @@ fn forbidden(reason: String) -> Failure {
     Failure::new(StatusCode::FORBIDDEN, reason)
 }
 
-/// The values of a header; one that is no text stands for itself as nothing that is ever right.
+/// The values of a header. One that is not text becomes `?`, which is no valid origin, host or media type.
 fn texts<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> {
     headers.get_all(name).iter().map(|value| value.to_str().unwrap_or("?"))
 }
 
-/// All that the request says about where it was sent to.
+/// The hosts named by the `Host` headers and the request line.
 fn hosts(call: &Call) -> Vec<&str> {
     texts(&call.headers, &HOST).chain(call.authority.as_deref()).collect()
 }
@@ -100,7 +99,7 @@ mod tests {
     const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
 
     #[test]
-    fn programs_pass_under_any_name_that_is_known() {
+    fn non_browser_clients_are_accepted_under_any_known_host_name() {
         for host in [
             "127.0.0.1:9640",
             "[::1]:9640",
@@ -115,12 +114,12 @@ mod tests {
         ] {
             assert_eq!(status(&[("host", host), JSON], false), None, "{host}");
         }
-        // No browser: none sends a request without a host.
+        // Browsers always send `Host`, so this is not a browser.
         assert_eq!(status(&[JSON], false), None);
     }
 
     #[test]
-    fn a_name_that_was_made_to_stand_for_this_node_is_refused() {
+    fn a_dns_rebinding_host_is_rejected() {
         for host in [
             "evil.example",
             "evil.example:9640",
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_another_server_is_refused_even_with_the_password() {
+    fn a_cross_origin_request_is_rejected_even_with_the_password() {
         let host = ("host", "127.0.0.1:9640");
         for origin in [
             "https://evil.example",
@@ -160,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_form_can_send_is_no_json() {
+    fn form_content_types_are_rejected() {
         let host = ("host", "127.0.0.1:9640");
         assert_eq!(status(&[host], false), Some(415));
         for media in [

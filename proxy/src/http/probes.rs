@@ -1,13 +1,13 @@
-//! `/livez` and `/readyz`, in the form that etcd and Kubernetes use: one line for each check with `?verbose`, or if one
-//! failed.
+//! `/livez` and `/readyz`, in the format of etcd and Kubernetes: one line per check, with `?verbose` or if a check
+//! fails.
 //!
 //! | check | passes if |
 //! |---|---|
-//! | `started` | the node is in its cluster, or waits in none for being told to form one or to join one |
-//! | `leader` | it knows a leader |
-//! | `linearizable_read` | the leader has a quorum behind it that confirms it now, and this node has applied what it must |
+//! | `started` | the node has joined its cluster, or has none and awaits a command to form or join one |
+//! | `leader` | the node knows a leader |
+//! | `linearizable_read` | a quorum confirms the leader, and this node has applied up to the read index |
 //! | `storage` | the storage can read and write |
-//! | `applied_lag` | at most 1000 entries of the log are not applied yet |
+//! | `applied_lag` | at most 1000 log entries are unapplied |
 //! | `loading` | no data is being adopted |
 
 use std::sync::{Arc, OnceLock};
@@ -25,13 +25,13 @@ use crate::front::is_loading;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
-/// How long one try of a linearizable read may take.
+/// The timeout for one linearizable read.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
-/// The wait before everything is checked again.
+/// The interval between rounds of checks.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The longest `?timeout=`.
 const LONGEST: Duration = Duration::from_secs(600);
-/// Entries that may wait to be applied.
+/// The maximum number of unapplied entries on a ready node.
 const MAX_LAG: u64 = 1000;
 /// The names of the checks.
 const CHECKS: [&str; 6] = ["started", "leader", "linearizable_read", "storage", "applied_lag", "loading"];
@@ -42,7 +42,7 @@ struct Check {
     failure: Option<String>,
 }
 
-/// `/livez`: who can answer this lives. A node whose consensus has failed ends its process by itself.
+/// `/livez`: always passes, because a node exits by itself after a fatal Raft error.
 pub(super) fn live(call: &Call) -> Result<Answer, Failure> {
     let checks = [Check { name: "process", failure: None }];
     Ok(report("livez", &checks, call.switch("verbose")?))
@@ -62,7 +62,7 @@ pub(super) async fn ready(node: &OnceLock<Arc<Shared>>, call: &Call) -> Result<A
         let mut checks = match node.get() {
             Some(shared) => checks(shared, &excluded).await,
             None => {
-                // No check can pass yet. The first one stands for all.
+                // No check can pass yet, so report only the first.
                 let first = CHECKS.into_iter().filter(|name| !excluded.contains(name)).take(1);
                 first
                     .map(|name| Check::new(name, Some("it waits for the other members".to_owned())))

@@ -14,16 +14,16 @@ use crate::shared::Shared;
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct LogLevel {
-    /// As `log.level`.
+    /// In the syntax of `log.level`.
     level: String,
 }
 
-/// `/log-level`: what is logged.
+/// `GET /log-level`
 pub(super) fn log_level(state: &State) -> Result<Answer, Failure> {
     Answer::json(&LogLevel { level: state.config.load().log.level.clone() })
 }
 
-/// `/log-level`: changes what is logged, until the configuration is read again.
+/// `PUT /log-level`: changes the level until the configuration is reloaded.
 pub(super) fn set_log_level(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
     let LogLevel { level } = call.json()?;
     let option = by_name("log.level").ok_or_else(|| Failure::bad("there is no option log.level"))?;

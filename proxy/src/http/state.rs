@@ -1,4 +1,4 @@
-//! What the answers are made from.
+//! State shared by the HTTP handlers.
 
 use std::sync::{Arc, OnceLock};
 
@@ -8,14 +8,12 @@ use super::timeline::Timeline;
 use crate::metrics::Registry;
 use crate::shared::Shared;
 
-/// See the module.
 pub(super) struct State {
-    /// The configuration in force.
+    /// The current configuration.
     pub(super) config: Live,
-    /// What is measured.
     pub(super) registry: Arc<Registry>,
-    /// The node, once there is one.
+    /// The node, once it has started.
     pub(super) node: OnceLock<Arc<Shared>>,
-    /// What the node has observed.
+    /// The cluster events that the node has observed.
     pub(super) timeline: Timeline,
 }

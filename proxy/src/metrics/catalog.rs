@@ -1,57 +1,56 @@
-//! Every metric there is, declared once: from this table come the help texts, the buckets and `docs/metrics.md`.
+//! The table of all metrics, which is the source of the help texts, the buckets and `docs/metrics.md`.
 
-/// What kind of number a metric is.
+/// The Prometheus type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
-    /// It only grows while the process lives.
+    /// A value that only increases during the life of the process.
     Counter,
-    /// It goes up and down.
+    /// A value that can increase and decrease.
     Gauge,
     /// A distribution, with the upper bounds of its buckets.
     Histogram(&'static [f64]),
 }
 
-/// One metric.
+/// The definition of a metric.
 #[derive(Clone, Copy, Debug)]
 pub struct Metric {
-    /// Its name.
+    /// The Prometheus name.
     pub name: &'static str,
-    /// What kind of number it is.
+    /// The Prometheus type.
     pub kind: Kind,
     /// The names of its labels.
     pub labels: &'static [&'static str],
-    /// What it says, in one sentence.
+    /// The help text.
     pub help: &'static str,
-    /// Where it is found.
+    /// Which nodes report the metric.
     pub scope: Scope,
-    /// What has never been counted is not shown.
+    /// Whether a series is omitted until it has a sample or a non-zero value.
     pub sparse: bool,
 }
 
-/// Where a metric is found.
+/// Which nodes report a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// On every node.
     Every,
     /// On the nodes of a cluster.
     Cluster,
-    /// Where the storage is a Kiwi.
+    /// On nodes with Kiwi storage.
     Kiwi,
 }
 
-/// From 50 µs to 10 s: what a request may take.
+/// Buckets for request latency, from 50 µs to 10 s.
 pub const LATENCY: &[f64] = &[
     0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
     10.0,
 ];
-/// From 1 µs to 17 s: what a command may take. The bounds are those that Redis's `LATENCY HISTOGRAM` names, which
-/// `LATENCY HISTOGRAM` here names too.
+/// Buckets for command latency, from 1 µs to 17 s. `LATENCY HISTOGRAM` reports these bounds, so they match Redis's.
 const COMMAND_LATENCY: &[f64] = &[
     0.000001, 0.000002, 0.000004, 0.000008, 0.000016, 0.000033, 0.000066, 0.000132, 0.000264, 0.000528,
     0.001056, 0.002113, 0.004227, 0.008454, 0.016908, 0.033816, 0.067633, 0.135266, 0.270532, 0.541065,
     1.073741, 2.147483, 4.294967, 8.589934, 17.179869,
 ];
-/// From 10 ms to an hour: what a snapshot may take.
+/// Buckets for snapshot durations, from 10 ms to an hour.
 const LONG: &[f64] = &[0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 300.0, 1800.0, 3600.0];
 
 const fn every(name: &'static str, kind: Kind, help: &'static str) -> Metric {
@@ -71,7 +70,6 @@ impl Metric {
         Self { labels, ..self }
     }
 
-    /// Shown only once it was counted.
     const fn sparse(self) -> Self {
         Self { sparse: true, ..self }
     }
@@ -79,7 +77,7 @@ impl Metric {
 
 use Kind::{Counter, Gauge, Histogram};
 
-/// All of them.
+/// All metrics.
 pub static CATALOG: &[Metric] = &[
     every("raft_proxy_build_info", Gauge, "Always 1; the label holds the version.").by(&["version"]),
     // Consensus
@@ -214,7 +212,7 @@ pub fn find(name: &str) -> Option<&'static Metric> {
     CATALOG.iter().find(|metric| metric.name == name)
 }
 
-/// Whether a metric is shown only once it was counted.
+/// Whether a metric is omitted until it has a sample or a non-zero value.
 pub(super) fn is_sparse(name: &str) -> bool {
     find(name).is_some_and(|metric| metric.sparse)
 }

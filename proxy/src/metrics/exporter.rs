@@ -21,7 +21,7 @@ const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 
 static METADATA: Metadata<'static> = Metadata::new(module_path!(), Level::INFO, None);
 
-/// See the module.
+/// A wrapper around the Prometheus recorder.
 pub(super) struct Exporter {
     recorder: PrometheusRecorder,
     /// The series that the exporter is responsible for.

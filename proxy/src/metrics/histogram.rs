@@ -1,23 +1,23 @@
-//! One distribution: counts in fixed buckets, changed without a lock.
+//! Lock-free histograms.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics::HistogramFn;
 
-/// A distribution.
+/// A lock-free histogram with fixed buckets.
 #[derive(Debug)]
 pub struct Histogram {
     bounds: &'static [f64],
-    /// One for each bound, and one for what is above the last.
+    /// One bucket per bound, plus an overflow bucket.
     buckets: Box<[AtomicU64]>,
     /// The bits of a float.
     sum: AtomicU64,
 }
 
-/// A distribution at one moment.
+/// A point-in-time copy of a histogram.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counts {
-    /// The upper bounds of the buckets but the last, which has none.
+    /// The upper bounds of all buckets except the last, which is unbounded.
     pub bounds: &'static [f64],
     /// How many values each bucket has.
     pub buckets: Vec<u64>,
@@ -26,13 +26,13 @@ pub struct Counts {
 }
 
 impl Histogram {
-    /// An empty one.
+    /// Creates an empty histogram with these upper bounds.
     pub fn new(bounds: &'static [f64]) -> Self {
         let buckets = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
         Self { bounds, buckets, sum: AtomicU64::new(0f64.to_bits()) }
     }
 
-    /// What is in it now.
+    /// Returns a copy of the current counts.
     pub fn counts(&self) -> Counts {
         Counts {
             bounds: self.bounds,
@@ -53,18 +53,18 @@ impl HistogramFn for Histogram {
             bucket.fetch_add(count as u64, Ordering::Relaxed);
         }
         let more = |bits| Some((f64::from_bits(bits) + value * count as f64).to_bits());
-        // It is always some.
+        // The closure always returns `Some`, so this cannot fail.
         let _ = self.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
     }
 }
 
 impl Counts {
-    /// How many values there are.
+    /// The number of samples.
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
-    /// The buckets as Prometheus has them: each upper bound, and how many values are not above it.
+    /// Cumulative buckets, as in Prometheus: each upper bound with the number of samples at or below it.
     pub(super) fn cumulative(&self) -> impl Iterator<Item = (String, u64)> {
         self.buckets.iter().enumerate().scan(0, |below, (index, count)| {
             *below += count;
@@ -72,7 +72,7 @@ impl Counts {
         })
     }
 
-    /// What has come since an earlier moment.
+    /// The samples recorded since `earlier`.
     pub fn since(&self, earlier: &Self) -> Self {
         let before = |index| earlier.buckets.get(index).copied().unwrap_or(0);
         let more = |(index, count): (usize, &u64)| count.saturating_sub(before(index));
@@ -83,8 +83,8 @@ impl Counts {
         }
     }
 
-    /// The value that this part of all values is not above, as far as the buckets tell: values are taken to be spread
-    /// evenly in their bucket, and those above the last bound to be at it. None of none.
+    /// Estimates the quantile `part` (0 to 1) by linear interpolation within a bucket. Samples above the last bound
+    /// count as equal to it. Returns `None` if there are no samples.
     pub fn quantile(&self, part: f64) -> Option<f64> {
         let rank = part * self.count() as f64;
         let (mut below, mut low) = (0.0, 0.0);
@@ -107,7 +107,7 @@ mod tests {
     static BOUNDS: [f64; 3] = [1.0, 2.0, 4.0];
 
     #[test]
-    fn a_value_is_counted_in_the_first_bucket_that_it_is_not_above() {
+    fn bucket_upper_bounds_are_inclusive() {
         let histogram = Histogram::new(&BOUNDS);
         for value in [0.5, 1.0, 1.5, 4.0, 4.1] {
             histogram.record(value);

@@ -1,8 +1,8 @@
-//! Events that took long, for `LATENCY`.
+//! The latency monitor for the `LATENCY` command.
 //!
-//! What clients wait for is told by their connections. What the log and the storage do is measured where it happens,
-//! as a metric: the registry passes such values on to here. While `log.latency_threshold_ms` is 0, or nothing takes as
-//! long, that is all: a look at the configuration.
+//! Connections report command latency directly. Log and storage latencies are histogram metrics, whose samples the
+//! registry forwards here. A sample below `log.latency_threshold_ms`, or any sample while that is 0, costs only a
+//! configuration read.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -14,10 +14,10 @@ use metrics::HistogramFn;
 
 use super::histogram::Histogram;
 
-/// Samples that are kept of an event; the oldest go first.
+/// The maximum number of samples per event. The oldest are dropped first.
 const MOST_SAMPLES: usize = 160;
 
-/// The events by their names, with the metrics that say how long they take. `command` and `fast-command` have none.
+/// Event names, each with the metric that feeds it. `command` and `fast-command` have none.
 const EVENTS: [(&str, &str); 5] = [
     ("command", ""),
     ("fast-command", ""),
@@ -26,26 +26,25 @@ const EVENTS: [(&str, &str); 5] = [
     ("expire-cycle", "raft_proxy_expire_duration_seconds"),
 ];
 
-/// An event that took long: when that was, Unix seconds, and how many milliseconds. Of several in one second it is the
-/// longest.
+/// A latency spike. Only the longest in each second is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// When.
+    /// Unix time in seconds.
     pub at: u64,
-    /// How long.
+    /// The latency in milliseconds.
     pub ms: u64,
 }
 
-/// What is kept of one event.
+/// The latency history of one event.
 #[derive(Clone, Debug, Default)]
 pub struct Samples {
-    /// The newest ones, in the order in which they came.
+    /// The most recent samples, oldest first.
     pub recent: VecDeque<Sample>,
-    /// The longest of all.
+    /// The highest latency since the last reset.
     pub worst_ms: u64,
 }
 
-/// See the module.
+/// Records latency spikes by event, like Redis's latency monitor.
 #[derive(Debug, Default)]
 pub struct Latency {
     config: OnceLock<Live>,
@@ -53,13 +52,13 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Says where the threshold stands. Before that, nothing is kept.
+    /// Sets the configuration that supplies the threshold. Nothing is recorded before this call.
     pub fn follow(&self, config: &Live) {
-        // Another server of the same process has the same events.
+        // Servers in one process share the monitor, and the first configuration wins.
         let _ = self.config.set(config.clone());
     }
 
-    /// Clients have waited for a command, or for several that ran together.
+    /// Records the latency of a command, or of a group that ran together.
     pub fn waited(&self, is_fast: bool, took: Duration) {
         self.took(usize::from(is_fast), took);
     }
@@ -90,20 +89,20 @@ impl Latency {
         self.events[event].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The events that have taken long, with what is kept of them.
+    /// The events that have samples, with their histories.
     pub fn all(&self) -> Vec<(&'static str, Samples)> {
         let known = EVENTS.iter().enumerate().map(|(index, (name, _))| (*name, self.samples(index).clone()));
         known.filter(|(_, samples)| !samples.recent.is_empty()).collect()
     }
 
-    /// Forgets the events that are chosen; how many there were.
+    /// Clears the selected events, and returns how many of them had samples.
     pub fn reset(&self, is_chosen: impl Fn(&str) -> bool) -> usize {
         let chosen = EVENTS.iter().enumerate().filter(|(_, (name, _))| is_chosen(name));
         chosen.filter(|(index, _)| !std::mem::take(&mut *self.samples(*index)).recent.is_empty()).count()
     }
 }
 
-/// A metric that is an event too.
+/// A histogram that also feeds the latency monitor.
 pub(super) struct Watched {
     histogram: Arc<Histogram>,
     latency: Arc<Latency>,
@@ -111,7 +110,7 @@ pub(super) struct Watched {
 }
 
 impl Watched {
-    /// The histogram of this name as one that is watched; none if it is no event.
+    /// Wraps a histogram, if the metric `name` feeds a latency event.
     pub(super) fn of(name: &str, histogram: &Arc<Histogram>, latency: &Arc<Latency>) -> Option<Self> {
         let event = EVENTS.iter().position(|(_, metric)| *metric == name)?;
         Some(Self { histogram: Arc::clone(histogram), latency: Arc::clone(latency), event })
@@ -132,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_takes_long_is_kept_once_a_second_and_what_does_not_is_not() {
+    fn the_worst_spike_of_each_second_is_kept_if_it_reaches_the_threshold() {
         let latency = Latency::default();
         latency.waited(true, Duration::from_secs(1));
         assert!(latency.all().is_empty(), "there is no threshold yet");

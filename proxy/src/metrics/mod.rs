@@ -1,18 +1,18 @@
 //! Metrics for Prometheus.
 //!
-//! | module | what it says |
+//! | module | subject |
 //! |---|---|
-//! | [`catalog`] | every metric there is |
-//! | [`mod@registry`] | the numbers |
-//! | [`histogram`] | one distribution |
-//! | [`latency`] | what took long |
-//! | [`exporter`] | how they reach the Prometheus exporter |
-//! | [`history`] | their history on disk |
-//! | [`text`] | all of it in Prometheus's text format |
-//! | [`performance`] | the line in the log that says how fast the node is |
+//! | [`catalog`] | the definitions of all metrics |
+//! | [`mod@registry`] | their current values |
+//! | [`histogram`] | lock-free histograms |
+//! | [`latency`] | the latency monitor |
+//! | [`exporter`] | the bridge to the Prometheus exporter |
+//! | [`history`] | the history on disk |
+//! | [`text`] | Prometheus's text format |
+//! | [`performance`] | the periodic performance summary in the log |
 //!
-//! Whoever counts something uses the macros of the `metrics` crate; what is a state rather than a count is looked up
-//! when somebody asks ([`publish`]).
+//! Events are counted with the macros of the `metrics` crate. Metrics that reflect state are sampled on demand
+//! ([`publish`]).
 
 pub mod catalog;
 mod exporter;
@@ -39,7 +39,7 @@ pub fn registry() -> Arc<Registry> {
     Arc::clone(REGISTRY.get_or_init(Arc::default))
 }
 
-/// Begins to record. What has taken a counter before goes on counting nothing, so this comes first.
+/// Installs the global recorder. Call it early: metric handles created before it remain no-ops.
 pub fn install() -> Arc<Registry> {
     let registry = registry();
     if metrics::set_global_recorder(Arc::clone(&registry)).is_err() {
@@ -52,7 +52,7 @@ pub fn install() -> Arc<Registry> {
     registry
 }
 
-/// Updates every metric of a server that is looked up rather than counted.
+/// Updates all of a server's metrics that are sampled on demand.
 pub(crate) fn refresh(shared: &Shared) {
     publish(&shared.handle);
     shared.tracking.publish();
@@ -61,7 +61,7 @@ pub(crate) fn refresh(shared: &Shared) {
     shared.pubsub.here.publish_metrics(shared.clients.subscribers());
 }
 
-/// Sets what is looked up rather than counted.
+/// Updates the node, storage and process metrics that are sampled on demand.
 pub fn publish(node: &Handle) {
     node.publish_metrics();
     let storage = node.adapter().health();
@@ -75,7 +75,7 @@ pub fn publish(node: &Handle) {
     publish_process();
 }
 
-/// Publishes what there is to know of a storage as `raft_proxy_storage_<name>`, as far as it is a number.
+/// Publishes a storage's numeric statistics as `raft_proxy_storage_<name>`.
 fn publish_facts(facts: Vec<Fact>) {
     for Fact { name, value } in facts {
         match value {
@@ -90,7 +90,7 @@ fn publish_facts(facts: Vec<Fact>) {
     }
 }
 
-/// What the kernel says of the process, as far as it does.
+/// Publishes process statistics from `/proc`, where available.
 fn publish_process() {
     metrics::gauge!("process_resident_memory_bytes").set(resident_bytes() as f64);
     if let Ok(open) = std::fs::read_dir("/proc/self/fd") {
@@ -98,12 +98,12 @@ fn publish_process() {
     }
 }
 
-/// The memory that the process has; 0 where the kernel does not say.
+/// The resident set size of the process; 0 if it is unavailable.
 pub fn resident_bytes() -> u64 {
     resident_now_and_most().0
 }
 
-/// The memory that the process has, and the most that it has had.
+/// The current and the peak resident set size, in bytes.
 pub fn resident_now_and_most() -> (u64, u64) {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |name| {

@@ -1,4 +1,4 @@
-//! One line in the log, every `log.performance_interval`, that says how fast the node is.
+//! Logs a summary of throughput and latency every `log.performance_interval`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ const WRITES: &str = "raft_proxy_write_duration_seconds";
 const READS: &str = "raft_proxy_read_duration_seconds";
 const FSYNC: &str = "raft_proxy_disk_wal_fsync_duration_seconds";
 
-/// What was counted up to a moment.
+/// The counters at one point in time.
 struct Seen {
     at: Instant,
     commands: u64,
@@ -36,7 +36,7 @@ impl Seen {
     }
 }
 
-/// Writes the lines. For ever, or not at all if the interval is zero.
+/// Logs a summary at each interval, forever. Returns immediately if the interval is zero.
 pub async fn tell(registry: Arc<Registry>, node: Handle, interval: Duration) {
     if interval.is_zero() {
         return;
@@ -74,7 +74,7 @@ fn line(before: &Seen, now: &Seen, node: &Handle) {
     );
 }
 
-/// A quantile in milliseconds, to the microsecond; zero where nothing was counted.
+/// A quantile in milliseconds, rounded to the microsecond; zero without samples.
 fn ms(counts: &Counts, part: f64) -> f64 {
     (counts.quantile(part).unwrap_or(0.0) * 1e6).round() / 1e3
 }

@@ -1,7 +1,7 @@
-//! The numbers behind all metrics, by name and labels.
+//! The values of all metrics, by name and labels.
 //!
-//! Each is made once, by whoever registers it first, and lives as long as the process. Labels are nodes' ids, names of
-//! commands and words of our own, so there is a bound to how many there are.
+//! A series is created when it is first registered, and is never removed. Label values are node ids, command names and
+//! fixed strings, so cardinality is bounded.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -15,14 +15,14 @@ use super::exporter::Exporter;
 use super::histogram::{Counts, Histogram};
 use super::latency::{Latency, Watched};
 
-/// One number, or one distribution.
+/// The value of one series.
 #[derive(Clone, Debug)]
 pub enum Cell {
-    /// It only grows.
+    /// A monotonic counter.
     Counter(Arc<AtomicU64>),
-    /// It goes up and down; the bits of a float.
+    /// A gauge, stored as the bits of an `f64`.
     Gauge(Arc<AtomicU64>),
-    /// A distribution.
+    /// A histogram.
     Histogram(Arc<Histogram>),
 }
 
@@ -37,17 +37,17 @@ impl Cell {
     }
 }
 
-/// All of them.
+/// A metrics recorder whose values can be read back.
 #[derive(Debug, Default)]
 pub struct Registry {
     cells: RwLock<BTreeMap<Key, Cell>>,
-    /// What took long.
+    /// The latency monitor.
     pub latency: Arc<Latency>,
     pub(super) exporter: Arc<Exporter>,
 }
 
 impl Registry {
-    /// All of them, by name and labels.
+    /// Returns all series, ordered by name and labels.
     pub fn cells(&self) -> Vec<(Key, Cell)> {
         let cells = self.cells.read().unwrap_or_else(PoisonError::into_inner);
         cells.iter().map(|(key, cell)| (key.clone(), cell.clone())).collect()
@@ -74,7 +74,7 @@ impl Registry {
         }
     }
 
-    /// A counter, for who reads it too.
+    /// Registers a counter, and returns a handle that can also be read.
     pub fn counter(&self, key: &Key) -> Arc<AtomicU64> {
         match self.find_or_add(key, || Cell::Counter(Arc::default())) {
             Cell::Counter(counter) => counter,
@@ -110,7 +110,7 @@ impl Registry {
 }
 
 impl Recorder for Registry {
-    // What a metric is, the catalog says.
+    // Descriptions come from the catalog.
     fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
     fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
     fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
@@ -118,7 +118,7 @@ impl Recorder for Registry {
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
         match self.find_or_add(key, || Cell::Counter(Arc::default())) {
             Cell::Counter(counter) => Counter::from_arc(counter),
-            // Two uses of one name: the first one stands.
+            // The name is already registered with another type, which takes precedence.
             Cell::Gauge(_) | Cell::Histogram(_) => Counter::noop(),
         }
     }

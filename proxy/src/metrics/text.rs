@@ -13,7 +13,7 @@ use super::registry::{Cell, Registry};
 /// The format's media type.
 pub const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Writes all of them, ordered by name.
+/// Renders all metrics, ordered by name.
 pub fn render(registry: &Registry) -> String {
     // The exporter takes no ready-made buckets, so such histograms use only its formatting.
     let mut aggregated = BTreeMap::new();

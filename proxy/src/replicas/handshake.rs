@@ -12,7 +12,7 @@ use super::{Joined, Replica};
 use crate::front::Context;
 use crate::resp::errors::RespError;
 
-/// What a client has said with `REPLCONF`.
+/// The options that a client has sent with `REPLCONF`.
 #[derive(Default)]
 pub(crate) struct Handshake {
     port: u16,
@@ -24,14 +24,14 @@ pub(crate) struct Handshake {
     pub(crate) sync: Option<Box<FullSync>>,
 }
 
-/// A full synchronization that has begun.
+/// A full synchronization in progress.
 pub(crate) struct FullSync {
     pub(crate) snapshot: Begun,
     pub(crate) target: Target,
     pub(crate) scope: Scope,
     /// None if the client wants only the RDB file.
     pub(crate) joined: Option<Joined>,
-    /// It came by `PSYNC`, so it sends acknowledgements.
+    /// The replica used `PSYNC`, so it sends acknowledgements.
     pub(crate) acknowledges: bool,
 }
 

@@ -1,6 +1,6 @@
 //! Stock Redis and Valkey servers that replicate this node.
 //!
-//! A replica joins before its snapshot is taken, and from then on the [effects](adapter::effects) of every run are
+//! A replica joins before its snapshot is taken, and from then on the [effects](adapter::effects) of applied entries are
 //! queued for it. It skips those that the snapshot includes. There is no backlog, so every connection begins with a full
 //! synchronization, under a replication id of its own.
 //!
@@ -41,12 +41,12 @@ impl Replicas {
         Self { config, all: RwLock::default() }
     }
 
-    /// Those that are connected, oldest first.
+    /// The connected replicas, oldest first.
     pub(crate) fn all(&self) -> Vec<Arc<Replica>> {
         self.all.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Queues the effects of all runs that begin from now on.
+    /// Registers a replica, which receives the effects of every apply batch that starts from now on.
     fn join(self: &Arc<Self>, replica: Replica) -> Joined {
         let replica = Arc::new(replica);
         self.all.write().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(&replica));

@@ -1,4 +1,4 @@
-//! One replica: the effects that wait for it, and how much it has acknowledged.
+//! A replica's queue of effects, and its replication offsets.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::clients::{Client, Directive};
 
-/// See the module.
+/// A connected Redis or Valkey replica.
 pub(crate) struct Replica {
     client: Arc<Client>,
     /// The port on which it serves clients.
@@ -20,11 +20,11 @@ pub(crate) struct Replica {
 }
 
 struct State {
-    /// Effects, with the log index at which their run ends.
+    /// The effects of each apply batch, with the batch's last log index.
     queue: VecDeque<(u64, Arc<Encoded>)>,
     queued_bytes: usize,
     gap: Option<Gap>,
-    /// The log index of its snapshot, once all of that is on its way.
+    /// The snapshot's log index, once all of the snapshot has been handed to the connection.
     snapshot: Option<u64>,
     /// The bytes of the stream that follows the RDB file.
     offset: u64,
@@ -32,7 +32,7 @@ struct State {
     data_offset: u64,
     acknowledged: Option<u64>,
     last_acknowledgement: Instant,
-    /// Changes of field deadlines that it ignores if it is too old.
+    /// The number of field expiry commands sent that an old replica would ignore.
     unconfirmed_field_ttls: usize,
 }
 
@@ -71,7 +71,7 @@ impl Replica {
         }
     }
 
-    /// Why it must start over, if it must.
+    /// Why the replica needs a new full synchronization, if it does.
     pub(crate) fn gap(&self) -> Option<Gap> {
         self.state().gap
     }
@@ -98,7 +98,7 @@ impl Replica {
         }
     }
 
-    /// Counts commands that change data, and returns them in the form for this replica.
+    /// Advances the offsets for commands that change data, and returns them encoded for this replica.
     pub(crate) fn sending(&self, commands: &Encoded) -> Bytes {
         let is_guarded = !self.target.has_field_deadlines() && commands.field_commands() > 0;
         let bytes = if is_guarded { commands.guarded() } else { commands.bytes().clone() };
@@ -117,7 +117,7 @@ impl Replica {
         bytes
     }
 
-    /// Counts a command that changes nothing.
+    /// Advances the offset for a command that changes no data.
     pub(crate) fn sending_control(&self, command: &[u8]) {
         self.state().offset += command.len() as u64;
     }

@@ -18,11 +18,11 @@ const CHUNK: usize = 128 * 1024;
 /// A snapshot that is not read is dropped, so it is read this often while the replica is slow.
 const REFRESH: Duration = Duration::from_secs(10);
 
-/// What is sent, in this order.
+/// The parts of a transfer, in the order in which they are sent.
 pub(crate) enum Part {
     /// The size of the RDB file.
     Size(u64),
-    /// The next bytes of it.
+    /// The next chunk of the RDB file.
     File(Bytes),
     /// Field deadlines that the file could not hold.
     Commands(Encoded),

@@ -1,7 +1,7 @@
-//! What is logged: a level, or levels by target, changeable while the process runs.
+//! The log filter: a level, or levels by target, which can be changed at runtime.
 //!
-//! A target is a module's path, and what begins with it: `raft=warn` is about the crates `raft` and `raft_proxy`,
-//! `raft::node=warn` about one module. There is one log in a process, and so one set of levels.
+//! A target is a prefix of a module path: `raft=warn` matches the crates `raft` and `raft_proxy`, and `raft::node=warn`
+//! matches one module. The filter is global to the process.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
 
@@ -11,10 +11,10 @@ use tracing_subscriber::Registry;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::reload::{Handle, Layer};
 
-/// What levels must be.
+/// The expected syntax, for error messages.
 const WANTED: &str = "error, warn, info or off, also by target as in info,openraft=warn";
 
-/// The levels in force, and the way to change them.
+/// The current filter's text and its reload handle.
 struct Levels {
     text: Mutex<String>,
     handle: Handle<Targets, Registry>,
@@ -22,33 +22,33 @@ struct Levels {
 
 static LEVELS: OnceLock<Levels> = OnceLock::new();
 
-/// The levels in force, as they were given; empty as long as nothing is logged.
+/// The current filter as it was given; empty before logging starts.
 pub fn get() -> String {
     LEVELS
         .get()
         .map_or_else(String::new, |levels| levels.text.lock().unwrap_or_else(PoisonError::into_inner).clone())
 }
 
-/// Puts other levels in force. Where nothing is logged they are only checked.
+/// Replaces the filter. Before logging starts, only validates it.
 pub fn set(text: &str) -> Result<(), Expected> {
     let targets = parse(text)?;
     let Some(levels) = LEVELS.get() else { return Ok(()) };
-    // Held until both are changed, so that two who change them do not leave the text of one and the levels of another.
+    // Hold the lock across both updates, so that concurrent calls keep the text and the filter consistent.
     let mut known = levels.text.lock().unwrap_or_else(PoisonError::into_inner);
     levels.handle.reload(targets).map_err(|error| Expected::from(format!("changeable ({error})")))?;
     text.clone_into(&mut known);
     Ok(())
 }
 
-/// Whether these are levels.
+/// Validates a filter.
 pub fn check(text: &str) -> Result<(), Expected> {
     parse(text).map(drop)
 }
 
-/// The filter in front of the log, with these levels.
+/// Builds the reloadable filter layer.
 pub(super) fn filter(text: &str) -> Result<Layer<Targets, Registry>, Expected> {
     let (filter, handle) = Layer::new(parse(text)?);
-    // Where a log has been started already, starting another fails, and this filter is used by nobody.
+    // If logging has already started, the second start fails and this filter is unused.
     let _ = LEVELS.set(Levels { text: Mutex::new(text.to_owned()), handle });
     Ok(filter)
 }
@@ -68,7 +68,7 @@ fn parse(text: &str) -> Result<Targets, Expected> {
 }
 
 fn level(name: &str) -> Result<LevelFilter, Expected> {
-    // An empty one would be read as `error`.
+    // An empty name would parse as `error`.
     let level: LevelFilter = if name.is_empty() { None } else { name.parse().ok() }.ok_or_else(wanted)?;
     if level > STATIC_MAX_LEVEL {
         let below = format!("{WANTED}; levels below {STATIC_MAX_LEVEL} are compiled out of this binary");
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_are_read_for_all_and_by_target() {
+    fn default_and_per_target_levels_are_parsed() {
         let targets = parse("warn, openraft=error,raft::node=info").unwrap();
         assert!(targets.would_enable("adapter", &Level::WARN));
         assert!(!targets.would_enable("adapter", &Level::INFO));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_level_is_refused_and_not_taken_for_a_target() {
+    fn an_invalid_level_is_rejected_and_not_parsed_as_a_target() {
         for bad in ["", " , ", "inof", "info,raft=loud", "raft=", "info;warn"] {
             assert!(parse(bad).is_err(), "{bad:?}");
         }

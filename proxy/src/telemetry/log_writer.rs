@@ -1,7 +1,7 @@
-//! Where log lines go: a thread of their own writes them, so that nobody who logs waits for a disk or a terminal.
+//! Writes log lines on a dedicated thread, so that logging does not block on a disk or a terminal.
 //!
-//! Lines wait in memory up to a bound; beyond it they are lost, and the log says how many were. An error is written
-//! before whoever logs it goes on, because the process may be about to end.
+//! Lines wait in a bounded queue. When it is full they are dropped, and the log reports how many. Error lines are
+//! flushed before the logging call returns, because the process may be about to exit.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
@@ -15,25 +15,23 @@ use tracing_subscriber::fmt::MakeWriter;
 
 use super::rotation::{Bounds, LogFile};
 
-/// Bytes of lines that wait to be written.
+/// The maximum total size of queued lines.
 const MAX_WAITING_BYTES: usize = 16 * 1024 * 1024;
-/// How long an error may take to be written before whoever logs it goes on.
+/// How long a logging call waits for an error line to be written.
 const ERROR_PATIENCE: Duration = Duration::from_millis(200);
-/// How often it is said, on standard error, that the log cannot be written.
+/// The minimum interval between reports of write failures on standard error.
 const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Where lines end up.
+/// The log's destination.
 pub(super) enum Sink {
-    /// Standard error.
     Stderr,
-    /// A file.
     File(LogFile),
 }
 
 enum Job {
     Line(Vec<u8>),
     Reopen,
-    /// Tells when everything before it is written.
+    /// Signals when all earlier lines are written.
     Flush(Sender<()>),
 }
 
@@ -45,7 +43,7 @@ struct Counts {
     max_files: AtomicU32,
 }
 
-/// The way to the thread. Cheap to clone.
+/// A handle to the writer thread. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct LogWriter {
     jobs: Sender<Job>,
@@ -63,23 +61,23 @@ impl LogWriter {
         Ok(writer)
     }
 
-    /// Changes how much is kept of a file.
+    /// Updates the rotation limits.
     pub(super) fn bound(&self, bounds: Bounds) {
         self.shared.max_bytes.store(bounds.max_bytes, Ordering::Relaxed);
         self.shared.max_files.store(bounds.max_files, Ordering::Relaxed);
     }
 
-    /// Goes on in the file that has the name now.
+    /// Reopens the log file by its path.
     pub(super) fn reopen(&self) {
-        // The thread ends with the process.
+        // The thread runs until the process exits.
         let _ = self.jobs.send(Job::Reopen);
     }
 
-    /// Waits until everything that was logged before is written, or `patience` is over.
+    /// Waits until all earlier lines are written, for at most `patience`.
     pub(super) fn flush(&self, patience: Duration) {
         let (done, wait) = channel();
         if self.jobs.send(Job::Flush(done)).is_ok() {
-            // Whoever waits goes on either way.
+            // The caller continues after a timeout too.
             let _ = wait.recv_timeout(patience);
         }
     }
@@ -93,14 +91,14 @@ impl LogWriter {
     }
 }
 
-/// Takes one line.
+/// The writer for a single log event.
 pub(super) struct LineWriter {
     writer: LogWriter,
     is_error: bool,
 }
 
 impl Write for LineWriter {
-    /// Called once for each line, with the whole of it.
+    /// Called once per event, with the complete line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.writer.add(line);
         if self.is_error {
@@ -145,7 +143,7 @@ impl Thread {
                     }
                 }
                 Job::Flush(done) => {
-                    // Whoever waited may have gone on.
+                    // The receiver may have timed out.
                     let _ = done.send(());
                 }
             }
@@ -169,12 +167,12 @@ impl Thread {
         }
     }
 
-    /// A log that cannot be written can be told of in one place only.
+    /// Reports a write failure on standard error, rate-limited.
     fn judge(&mut self, result: io::Result<()>) {
         let Err(error) = result else { return };
         if self.complained.is_none_or(|at| at.elapsed() >= COMPLAINT_INTERVAL) {
             self.complained = Some(Instant::now());
-            // Nobody is left to tell if standard error is gone too.
+            // If standard error fails too, there is nowhere to report it.
             let _ = writeln!(io::stderr(), "raft-proxy: the log cannot be written or rotated: {error}");
         }
     }
@@ -208,7 +206,7 @@ mod tests {
     const NO_BOUNDS: Bounds = Bounds { max_bytes: 0, max_files: 1 };
 
     #[test]
-    fn lines_of_many_threads_arrive_whole_and_each_threads_in_order() {
+    fn concurrent_lines_are_intact_and_ordered_per_thread() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log");
         let writer = LogWriter::start(Sink::File(LogFile::open(&path).unwrap()), NO_BOUNDS).unwrap();
@@ -232,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_the_bound_is_lost_and_counted() {
+    fn lines_over_the_queue_limit_are_dropped_and_counted() {
         let (jobs, queue) = channel();
         let writer = LogWriter { jobs, shared: Arc::default() };
         let line = vec![b'x'; MAX_WAITING_BYTES / 2];

@@ -1,15 +1,15 @@
-//! What the process tells of itself while it runs: its log.
+//! Logging.
 //!
-//! | module | what it says |
+//! | module | subject |
 //! |---|---|
-//! | [`log_level`] | what is logged, changeable at any time |
-//! | [`log_writer`] | the thread that writes, so that nobody who logs waits |
-//! | [`repeated`] | what others say again and again is written a few times |
-//! | [`rotation`] | a log file that is bounded |
-//! | [`redacted`] | hides the secrets in commands that are logged or shown |
-//! | [`utc`] | formats times |
+//! | [`log_level`] | the reloadable log filter |
+//! | [`log_writer`] | the background writer thread |
+//! | [`repeated`] | suppression of repeated openraft messages |
+//! | [`rotation`] | size-based file rotation |
+//! | [`redacted`] | redaction of secrets in logged or displayed commands |
+//! | [`utc`] | time formatting |
 //!
-//! There is one log in a process, and so it is the one thing here that is global.
+//! A process has one log, so its state is global.
 
 pub mod log_level;
 mod log_writer;
@@ -31,12 +31,12 @@ use log_writer::{LogWriter, Sink};
 use repeated::Repeated;
 use rotation::{Bounds, LogFile};
 
-/// How long the last lines may take to be written.
+/// The timeout for the final flush.
 const LAST_LINES: Duration = Duration::from_secs(2);
 
 static WRITER: OnceLock<LogWriter> = OnceLock::new();
 
-/// Starts logging for the whole process, as the configuration says.
+/// Starts logging for the whole process.
 pub fn start(loaded: &Loaded) -> Result<(), ConfigError> {
     let log = &loaded.config.log;
     let filter = log_level::filter(&log.level);
@@ -61,7 +61,7 @@ pub fn start(loaded: &Loaded) -> Result<(), ConfigError> {
     };
     let started = Registry::default().with(filter).with(Repeated::default()).with(lines).try_init();
     started.map_err(|error| cannot(error.to_string()))?;
-    // It was the first: otherwise the subscriber would have been refused.
+    // Cannot fail: on a second call, `try_init` would already have failed.
     let _ = WRITER.set(writer);
     if to_file {
         log_panics();
@@ -69,21 +69,21 @@ pub fn start(loaded: &Loaded) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Puts in force what of `[log]` can be changed while the process runs, but for the levels.
+/// Applies the reloadable rotation limits of `[log]`. Levels are set separately.
 pub fn apply(log: &Log) {
     if let Some(writer) = WRITER.get() {
         writer.bound(bounds(log));
     }
 }
 
-/// Goes on in the log file that has the name now.
+/// Reopens the log file by its path, for external rotation.
 pub fn reopen() {
     if let Some(writer) = WRITER.get() {
         writer.reopen();
     }
 }
 
-/// Waits until what was logged is written.
+/// Waits, with a timeout, until all queued lines are written.
 pub fn flush() {
     if let Some(writer) = WRITER.get() {
         writer.flush(LAST_LINES);
@@ -94,7 +94,7 @@ fn bounds(log: &Log) -> Bounds {
     Bounds { max_bytes: log.max_file_bytes, max_files: log.max_files }
 }
 
-/// A panic ends the process; with a log file, standard error may be nowhere.
+/// Logs panics too: they abort the process, and with a log file, standard error may be discarded.
 fn log_panics() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

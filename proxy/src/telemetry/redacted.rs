@@ -1,4 +1,4 @@
-//! Commands as others may see them, in `MONITOR`, in `SLOWLOG` and in the audit log: secrets are not shown.
+//! Redacts secrets from commands for `MONITOR`, `SLOWLOG` and the audit log.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -7,7 +7,7 @@ use adapter::command::{self, Group, Handler, arg, server};
 
 const REDACTED: &[u8] = b"(redacted)";
 
-/// What the names of options have that hold secrets.
+/// Substrings that mark an option's name as that of a secret.
 const SECRETS: &[&str] = &["pass", "auth", "secret", "access_key"];
 
 /// The ACL rules that are single words.
@@ -28,9 +28,9 @@ const ACL_KEYWORDS: &[&str] = &[
     "skip-sanitize-payload",
 ];
 
-/// Words of a call that are shown in one line.
+/// The maximum number of arguments shown in a line.
 const MAX_WORDS: usize = 32;
-/// Bytes of each of them.
+/// The maximum number of bytes shown of each argument.
 const MAX_WORD_BYTES: usize = 128;
 
 /// The arguments of a call, without secrets.
@@ -50,7 +50,7 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
         return hide(args, values);
     }
     if arg::is(name, "acl") && args.get(1).is_some_and(|sub| arg::is(sub, "setuser")) {
-        // If the name was left out, a rule stands in its place.
+        // If the user name was omitted, this argument is a rule.
         let is_rule =
             |name: &[u8]| name.iter().any(|byte| matches!(byte, b'>' | b'<')) || name.starts_with(b"#");
         let name = args.get(2).is_some_and(|name| is_rule(name)).then_some(2);
@@ -59,7 +59,7 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
     }
     if arg::is(name, "migrate") {
         let keys = args.iter().position(|word| arg::is(word, "keys")).unwrap_or(args.len());
-        // Behind the host, the port, a key, the database and the timeout.
+        // Options follow the host, port, key, database and timeout.
         let options = args.iter().enumerate().take(keys).skip(6);
         if let Some((auth, _)) =
             options.into_iter().find(|(_, word)| arg::is(word, "auth") || arg::is(word, "auth2"))
@@ -82,10 +82,10 @@ pub(crate) fn without_values<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]
     hide(args, (first..args.len()).filter(|index| !keys.contains(index)))
 }
 
-/// A call as one line, without secrets and with what cannot be printed written out.
+/// Formats a command as one line, with secrets redacted and unprintable bytes escaped.
 pub(crate) fn line(args: &[&[u8]]) -> String {
     let shown = redacted(args);
-    // No more than anybody reads: who is let in may call something with a million arguments.
+    // Truncate, because an authenticated client may send a million arguments.
     let words = shown.iter().take(MAX_WORDS).map(|word| {
         word.get(..MAX_WORD_BYTES).map_or_else(
             || word.escape_ascii().to_string(),
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_short_and_can_be_printed() {
+    fn a_line_is_truncated_and_escaped() {
         let long = vec![b'x'; 1000];
         let mut args: Vec<&[u8]> = vec![b"CONFIG", b"SET", b"requirepass", b"pw", b"a\r\n\xff", &long];
         assert_eq!(

@@ -1,6 +1,5 @@
-//! Lines that are not ours and come again and again: openraft tells of every try to reach a member that is down,
-//! several times a second, for as long as that is down. The first ones are enough; that the member is down, and when
-//! it is back, is told by our own lines.
+//! Suppresses repeated openraft messages. openraft logs every attempt to reach a member that is down, several times a
+//! second. The first few are enough, because this project logs when a member goes down and when it recovers.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -10,19 +9,19 @@ use tracing::callsite::Identifier;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-/// Whose lines are counted: the beginning of the target.
+/// The target prefix to which suppression applies.
 const WHOSE: &str = "openraft";
-/// Lines from one place of the code that are written at first; there may be several members.
+/// How many messages per call site are logged before suppression starts. They may concern different members.
 const AT_FIRST: u32 = 3;
-/// For how long the others are left out; twice as long each time, if they go on.
+/// The initial suppression window. It doubles while the messages continue.
 const SHORTEST: Duration = Duration::from_secs(60);
 const LONGEST: Duration = Duration::from_secs(3600);
 
-/// See the module.
+/// A tracing layer that rate-limits messages per call site.
 #[derive(Default)]
 pub(super) struct Repeated(Mutex<HashMap<Identifier, Seen>>);
 
-/// Lines from one place of the code.
+/// The suppression state of one call site.
 struct Seen {
     since: Instant,
     window: Duration,
@@ -35,7 +34,7 @@ impl Seen {
         Self { since: now, window: SHORTEST, written: 0, left_out: 0 }
     }
 
-    /// Whether the next line is written, and how many before it were not.
+    /// Returns `None` to suppress the next message, or else the number of messages suppressed before it.
     fn next(&mut self, now: Instant) -> Option<u64> {
         let age = now.saturating_duration_since(self.since);
         let mut left_out = 0;
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_lines_are_written_and_then_one_after_longer_and_longer_waits() {
+    fn repeated_messages_are_suppressed_with_exponential_backoff() {
         let began = Instant::now();
         let mut seen = Seen::new(began);
         let mut written = Vec::new();
@@ -87,7 +86,7 @@ mod tests {
             }
         }
         assert_eq!(written, [(0, 0), (1, 0), (2, 0), (60, 57), (180, 119), (420, 239)]);
-        // It has ended, and begins anew hours later.
+        // The messages stop, and resume hours later.
         let later = began + Duration::from_secs(20_000);
         assert_eq!(seen.next(later), Some(179));
         assert_eq!(seen.next(later), Some(0));

@@ -1,7 +1,7 @@
-//! A log file that is bounded: when it is full it is put aside, and the oldest one that was put aside goes.
+//! A log file with size-based rotation and a limited number of archives.
 //!
-//! `log`, `log.1`, `log.2` …: the higher the number, the older. Whoever moves the file away by other means (logrotate)
-//! has it [reopened](LogFile::reopen).
+//! The files are `log`, `log.1`, `log.2` …, from newest to oldest. After an external tool such as logrotate moves the
+//! file, it must be [reopened](LogFile::reopen).
 //!
 //! `tracing-rolling-file` rotates the files. Lines are written here, because the audit log must sync them and must not
 //! keep a partial line on a full disk.
@@ -13,16 +13,16 @@ use std::path::{Path, PathBuf};
 
 use tracing_rolling_file::{RollingConditionBase, RollingFileAppender};
 
-/// How much is kept.
+/// The rotation limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bounds {
-    /// The size at which a file is put aside, bytes; zero for never.
+    /// The size in bytes at which the file is rotated; zero disables rotation.
     pub(crate) max_bytes: u64,
-    /// How many files there are at most, the one that is written among them.
+    /// The maximum number of files, including the active one.
     pub(crate) max_files: u32,
 }
 
-/// The file that is written.
+/// The active log file.
 pub(crate) struct LogFile {
     path: PathBuf,
     file: File,
@@ -37,21 +37,20 @@ impl LogFile {
         Ok(Self { path: path.to_owned(), file, bytes })
     }
 
-    /// Goes on in the file that has the name now.
+    /// Reopens the file by its path.
     pub(crate) fn reopen(&mut self) -> io::Result<()> {
         *self = Self::open(&self.path)?;
         Ok(())
     }
 
-    /// Appends a line, and puts the file aside before it if it does not fit. A file that cannot be put aside is written
-    /// on: rather too long than lost.
+    /// Appends a line, rotating first if it does not fit. The line is written even if the rotation fails.
     pub(crate) fn append(&mut self, line: &[u8], bounds: Bounds) -> io::Result<()> {
         let made_room = self.make_room(line.len() as u64, bounds);
         self.write(line)?;
         made_room
     }
 
-    /// Adds a line, all of it or nothing.
+    /// Appends a line, and undoes a partial write on failure.
     pub(crate) fn write(&mut self, line: &[u8]) -> io::Result<()> {
         let mut rest = line;
         while !rest.is_empty() {
@@ -68,16 +67,16 @@ impl LogFile {
         Ok(())
     }
 
-    /// Removes the beginning of a line that the disk had no room for: the next one would be glued to it.
+    /// Truncates a partially written line, which would otherwise merge with the next one.
     fn take_back(&self, written: u64) {
         if written > 0 {
             let length = self.file.metadata().map(|metadata| metadata.len());
-            // It stays where the file cannot be cut, as a pipe cannot.
+            // Best effort: a pipe, for example, cannot be truncated.
             let _ = length.and_then(|length| self.file.set_len(length.saturating_sub(written)));
         }
     }
 
-    /// Whether the file still has its name: nobody has moved or removed it.
+    /// Whether the path still refers to the open file.
     pub(crate) fn is_in_place(&self) -> bool {
         let place = |metadata: &fs::Metadata| (metadata.dev(), metadata.ino());
         match (self.file.metadata(), fs::metadata(&self.path)) {
@@ -86,17 +85,16 @@ impl LogFile {
         }
     }
 
-    /// Syncs it to disk.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }
 
-    /// Puts the file aside if a line of this length does not fit.
+    /// Rotates the file if `more` bytes would exceed the limit.
     pub(crate) fn make_room(&mut self, more: u64, bounds: Bounds) -> io::Result<()> {
         if bounds.max_bytes == 0 || self.bytes == 0 || self.bytes + more <= bounds.max_bytes {
             return Ok(());
         }
-        // Somebody may have cut it off meanwhile (logrotate's copytruncate).
+        // The file may have been truncated externally, as by logrotate's `copytruncate`.
         self.bytes = self.file.metadata()?.len();
         if self.bytes == 0 || self.bytes + more <= bounds.max_bytes {
             return Ok(());
@@ -111,13 +109,13 @@ impl LogFile {
             self.rotate(max_files.saturating_sub(1))?;
         }
         self.reopen()?;
-        // Who may read the one may read the next.
+        // The new file inherits the old one's permissions.
         self.file.set_permissions(rights)
     }
 
     /// Moves the file out of the way, and leaves at most `kept` archives.
     fn rotate(&self, kept: u32) -> io::Result<()> {
-        // Whatever the bound was before, nothing beyond it stays.
+        // Remove the archives left over from a higher limit.
         for number in kept + 1.. {
             if !remove(&self.numbered(number))? {
                 break;
@@ -140,7 +138,7 @@ impl LogFile {
     }
 }
 
-/// Answers whether there was one.
+/// Removes a file, and returns whether it existed.
 fn remove(path: &Path) -> io::Result<bool> {
     match fs::remove_file(path) {
         Ok(()) => Ok(true),
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_file_is_put_aside_and_the_oldest_goes() {
+    fn a_full_file_is_rotated_and_the_oldest_archive_is_removed() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log");
         let mut log = LogFile::open(&path).unwrap();
@@ -175,7 +173,7 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), "line 8\n");
         assert_eq!(fs::read_to_string(directory.path().join("log.1")).unwrap(), "line 6\nline 7\n");
         assert_eq!(fs::read_to_string(directory.path().join("log.2")).unwrap(), "line 4\nline 5\n");
-        // A lower bound takes what is too much at the next change of files.
+        // After the limit is lowered, the next rotation removes the excess archives.
         for number in 0..3 {
             log.append(format!("more {number}\n").as_bytes(), Bounds { max_bytes: 14, max_files: 2 })
                 .unwrap();
@@ -184,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn with_one_file_it_begins_anew_and_without_a_bound_it_grows() {
+    fn a_single_file_is_replaced_and_an_unlimited_file_grows() {
         let directory = tempfile::tempdir().unwrap();
         let mut log = LogFile::open(&directory.path().join("log")).unwrap();
         for bounds in [Bounds { max_bytes: 10, max_files: 1 }, Bounds { max_bytes: 0, max_files: 1 }] {
@@ -196,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_there_counts_and_one_that_was_cut_off_does_not() {
+    fn the_size_accounts_for_existing_content_and_external_truncation() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log");
         fs::write(&path, "12345678\n").unwrap();
@@ -210,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_move_it_goes_on_under_the_name() {
+    fn reopening_after_a_move_writes_to_the_original_path() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log");
         let bounds = Bounds { max_bytes: 0, max_files: 5 };

@@ -1,4 +1,4 @@
-//! Times as texts, in UTC.
+//! Formatting and parsing of UTC timestamps.
 
 use chrono::{DateTime, NaiveDateTime, Utc};
 
@@ -9,12 +9,12 @@ pub(crate) fn readable(ms: u64) -> String {
     format(ms, "%F %T%.3f UTC")
 }
 
-/// Unix milliseconds as RFC 3339 has it: `2026-01-31T23:59:59.123Z`.
+/// Unix milliseconds in RFC 3339 format: `2026-01-31T23:59:59.123Z`.
 pub(crate) fn rfc3339(ms: u64) -> String {
     format(ms, "%FT%T%.3fZ")
 }
 
-/// The same without separators, for file names: `20260131T235959.123Z`.
+/// Unix milliseconds without separators, for file names: `20260131T235959.123Z`.
 pub(crate) fn compact(ms: u64) -> String {
     format(ms, COMPACT)
 }

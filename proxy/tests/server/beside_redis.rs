@@ -1,4 +1,4 @@
-//! The same bytes sent to a real `redis-server` give the same bytes back.
+//! Compares replies with those of a real `redis-server`, byte for byte.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::support::{Client, TestServer};
 use tokio::net::TcpStream;
 
-/// A `redis-server` that ends with the test.
+/// A `redis-server` that is killed on drop.
 struct Redis(Child, SocketAddr);
 
 impl Redis {
@@ -40,7 +40,7 @@ impl Drop for Redis {
     }
 }
 
-/// Conversations, each on a connection of its own.
+/// Request sequences, each sent on its own connection.
 const INPUTS: &[&str] = &[
     // The protocol.
     "*abc\r\n",
@@ -68,7 +68,7 @@ const INPUTS: &[&str] = &[
     "\"\"\r\n",
     "GET / HTTP/1.1\r\nHost: here\r\nPING\r\n",
     "POST / HTTP/1.1\r\nPING\r\n",
-    // Errors of the table.
+    // Unknown commands and wrong arity.
     "GET\r\nfoo bar\r\nCLIENT foo\r\nCLIENT\r\nCONFIG GET\r\nping a b\r\necho\r\nreset x\r\nclient|id\r\n",
     "foo \"a\\r\\nb\"\r\n",
     // The connection.
@@ -110,7 +110,8 @@ const INPUTS: &[&str] = &[
     "multi\r\nsubscribe a b\r\nping\r\nssubscribe x\r\npsubscribe q\r\nexec\r\nping\r\nget a\r\nreset\r\nget a\r\n",
     "multi\r\nunsubscribe\r\npunsubscribe x\r\nsunsubscribe\r\nsubscribe a\r\nexec\r\nget x\r\n",
     "multi\r\npublish a b\r\nspublish a b\r\npubsub numsub a\r\nexec\r\n",
-    // What a subscriber publishes to itself comes behind the reply since 7.2: see `tests/tests/commands/pubsub`.
+    // Since Redis 7.2, a message that a client publishes to itself follows the reply: see
+    // `tests/tests/commands/pubsub`.
     "HELLO 3\r\nsubscribe a\r\npublish b 1\r\nping\r\nget a\r\nunsubscribe a\r\nping\r\n",
     "HELLO 3\r\nsubscribe a\r\npsubscribe a*\r\nssubscribe a\r\nclient reply off\r\npublish a 1\r\nclient reply on\r\n\
      client reply skip\r\npublish a 2\r\nspublish b 3\r\nping\r\nreset\r\npublish a 3\r\nquit\r\n",
@@ -141,17 +142,17 @@ const INPUTS: &[&str] = &[
     "COMMAND LIST FILTERBY ACLCAT foo\r\ncommand list foo\r\nCOMMAND LIST FILTERBY x y\r\nCOMMAND DOCS foo\r\n",
     "COMMAND INFO get\r\nHELLO 2\r\nCOMMAND INFO incr select zunionstore\r\nCOMMAND HELP\r\n",
     "info foo\r\ndbsize\r\nset a b\r\ninfo keyspace\r\ndbsize\r\n",
-    // With a password, which is taken away at the end.
+    // With a password, which is removed at the end.
     "config set requirepass pw\r\nping\r\n",
     "ping\r\nfoo\r\nget\r\nauth x\r\nhello\r\nhello 3\r\nhello 3 auth default x\r\n*11\r\n",
     "*2\r\n$16385\r\n",
     "client id\r\nclient foo\r\nreset\r\nauth default pw\r\nping\r\nreset\r\nping\r\n",
-    // What Redis shows here, the password, is not shown.
+    // Clear the password before `CONFIG GET`: Redis would show it, and the proxy does not.
     "auth pw\r\nconfig set requirepass \"\"\r\nconfig get requirepass\r\nping\r\n",
 ];
 
 #[tokio::test]
-async fn the_same_bytes_give_the_same_bytes() {
+async fn replies_match_redis_byte_for_byte() {
     let (redis, ours) = (Redis::start().await, TestServer::start().await);
     let mut differences = Vec::new();
     for input in INPUTS {
@@ -164,7 +165,7 @@ async fn the_same_bytes_give_the_same_bytes() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// Takes out what must differ: the version and the connection's ids.
+/// Normalizes the version and the connection ids, which necessarily differ.
 fn version_free(text: &str) -> String {
     const ID: &str = "$2\r\nid\r\n:";
     let text = text.replace("$6\r\n7.0.15", "$5\r\n7.4.0");

@@ -1,4 +1,4 @@
-//! Connections byte by byte, on real sockets.
+//! Byte-level tests of connection handling, on real sockets.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -11,7 +11,7 @@ use crate::support::TestServer;
 use tokio::io::AsyncReadExt;
 
 #[tokio::test]
-async fn input_in_single_bytes_is_answered_like_input_at_once() {
+async fn byte_by_byte_input_gets_the_same_replies() {
     let server = TestServer::start().await;
     let input = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\n\r\n\r\nGET k\r\n*1\r\n$4\r\nPING\r\nECHO \"a b\"\r\n";
     let expected = "+OK\r\n$2\r\n\r\n\r\n+PONG\r\n$3\r\na b\r\n";
@@ -51,7 +51,7 @@ async fn replies_come_in_the_order_of_the_requests_and_reads_see_the_writes_befo
 }
 
 #[tokio::test]
-async fn an_unknown_outcome_is_told_for_every_write_of_the_group_and_reads_say_why_they_failed() {
+async fn failures_are_reported_for_every_write_and_read_of_a_group() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     *server.service.fails.lock().unwrap() = Some(ProposeError::Unknown);
@@ -65,7 +65,7 @@ async fn an_unknown_outcome_is_told_for_every_write_of_the_group_and_reads_say_w
 }
 
 #[tokio::test]
-async fn a_read_that_meets_a_due_key_has_the_log_remove_it_first() {
+async fn a_read_of_an_expired_key_first_removes_it_through_the_log() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("SET a 1 PX 20\r\nSET b 2 PX 20\r\nSET c 3\r\n", "+OK\r\n".repeat(3)).await;
@@ -73,12 +73,12 @@ async fn a_read_that_meets_a_due_key_has_the_log_remove_it_first() {
     client
         .ask("GET c\r\nGET a\r\nGET b\r\nGET c\r\nDBSIZE\r\n", "$1\r\n3\r\n$-1\r\n$-1\r\n$1\r\n3\r\n:1\r\n")
         .await;
-    // One removal for both.
+    // One proposal removes both expired keys.
     assert_eq!(server.service.proposals.load(Ordering::Relaxed), 2);
 }
 
 #[tokio::test]
-async fn a_due_key_that_cannot_be_removed_is_not_answered_as_missing() {
+async fn an_expired_key_that_cannot_be_removed_is_not_reported_as_missing() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("SET a 1 PX 20\r\nSET c 3\r\n", "+OK\r\n".repeat(2)).await;
@@ -99,7 +99,7 @@ async fn internal_commands_are_unknown_to_clients() {
 }
 
 #[tokio::test]
-async fn a_client_that_reads_nothing_is_waited_for_and_costs_bounded_memory() {
+async fn a_client_that_does_not_read_gets_backpressure_and_uses_bounded_memory() {
     const LIMIT: usize = 1024 * 1024;
     let server = TestServer::with(|config| config.limits.reply_buffer_bytes = LIMIT).await;
     let mut greedy = server.client().await;
@@ -133,7 +133,7 @@ async fn a_client_may_send_a_long_pipeline_before_it_reads_the_first_reply() {
 }
 
 #[tokio::test]
-async fn values_of_many_megabytes_go_in_and_out() {
+async fn multi_megabyte_values_round_trip() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let value = vec![b'v'; 20 << 20];
@@ -149,7 +149,7 @@ async fn values_of_many_megabytes_go_in_and_out() {
 }
 
 #[tokio::test]
-async fn one_client_too_many_is_told_so() {
+async fn a_client_over_maxclients_gets_an_error() {
     let server = TestServer::with(|config| config.limits.max_clients = 1).await;
     let mut first = server.client().await;
     first.ask("PING\r\n", "+PONG\r\n").await;
@@ -188,7 +188,7 @@ async fn a_shutdown_lets_the_pipeline_that_runs_finish_and_closes_idle_connectio
 }
 
 #[tokio::test]
-async fn a_shutdown_does_not_wait_for_ever() {
+async fn shutdown_times_out_on_a_stuck_command() {
     let server = TestServer::start().await;
     server.service.gate.forget_permits(usize::MAX >> 3);
     let mut stuck = server.client().await;

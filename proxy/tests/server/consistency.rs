@@ -1,4 +1,4 @@
-//! Naming a level of consistency, tokens and waiting: every reply and every error, byte by byte.
+//! Byte-level tests of consistency levels, tokens and the wait commands.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -16,14 +16,15 @@ fn levels(server: &TestServer) -> Vec<Consistency> {
     server.service.barriers.lock().unwrap().drain(..).map(|(level, _)| level).collect()
 }
 
-/// Has the node say that it leads a cluster. At its start one of a cluster catches up, by a barrier of its own.
+/// Makes the node report that it is the leader. Waits for startup first, where a cluster node would issue a read
+/// barrier of its own.
 async fn lead(server: &TestServer, client: &mut Client) {
     client.ask("PING\r\n", "+PONG\r\n").await;
     server.service.leads.store(true, Ordering::Relaxed);
 }
 
 #[tokio::test]
-async fn a_connection_has_the_level_that_it_was_given_until_it_is_given_another() {
+async fn a_connection_keeps_its_consistency_level_until_it_is_changed() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     lead(&server, &mut client).await;
@@ -40,7 +41,7 @@ async fn a_connection_has_the_level_that_it_was_given_until_it_is_given_another(
     client.ask("READONLY\r\nGET k\r\nRAFT.CONSISTENCY\r\n", "+OK\r\n$-1\r\n$8\r\neventual\r\n").await;
     client.ask("READWRITE\r\nGET k\r\n", "+OK\r\n$-1\r\n").await;
     client.ask("READONLY\r\nRESET\r\nGET k\r\n", "+OK\r\n+RESET\r\n$-1\r\n").await;
-    // Another connection has its own.
+    // The level is per connection.
     server.client().await.ask("GET k\r\n", "$-1\r\n").await;
     use Consistency::{Eventual, Lease, Linearizable, Session};
     assert_eq!(
@@ -69,7 +70,7 @@ async fn a_node_without_a_cluster_has_no_replicas_to_read_from() {
 }
 
 #[tokio::test]
-async fn what_is_no_level_changes_nothing_and_is_told() {
+async fn an_invalid_consistency_level_is_rejected_without_effect() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("RAFT.CONSISTENCY session\r\n", "+OK\r\n").await;
@@ -135,12 +136,12 @@ async fn reads_of_one_level_share_a_barrier_and_those_of_another_have_their_own(
         .await;
     use Consistency::{Eventual, Linearizable, Session};
     assert_eq!(levels(&server), [Linearizable, Eventual, Session, BOUNDED, Linearizable]);
-    // The level of a single read is not the connection's.
+    // `RAFT.READ` does not change the connection's level.
     client.ask("RAFT.CONSISTENCY\r\n", "$12\r\nlinearizable\r\n").await;
 }
 
 #[tokio::test]
-async fn the_configuration_says_the_level_of_reads_that_name_none() {
+async fn the_configuration_sets_the_default_consistency_level() {
     let server = TestServer::with(|config| config.raft.consistency = Consistency::Session).await;
     server.client().await.ask("RAFT.CONSISTENCY\r\n", "$7\r\nsession\r\n").await;
     let server = TestServer::with(|config| {
@@ -156,7 +157,7 @@ async fn the_configuration_says_the_level_of_reads_that_name_none() {
 }
 
 #[tokio::test]
-async fn only_linearizable_and_lease_reads_have_the_log_remove_what_is_due() {
+async fn only_linearizable_and_lease_reads_propose_the_removal_of_expired_keys() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("SET k v PX 10\r\n", "+OK\r\n").await;
@@ -181,13 +182,13 @@ async fn a_token_is_the_position_that_a_connection_has_written_or_read() {
             "+OK\r\n+OK\r\n+PONG\r\n+OK\r\n:2\r\n",
         )
         .await;
-    // One that has only read has seen what was there.
+    // A read advances the token to the applied index.
     reader.ask("RAFT.TOKEN\r\nRAFT.READ eventual GET a\r\nRAFT.TOKEN\r\n", ":0\r\n$1\r\n1\r\n:2\r\n").await;
     reader.ask("RESET\r\nRAFT.TOKEN\r\n", "+RESET\r\n:0\r\n").await;
 }
 
 #[tokio::test]
-async fn a_token_that_was_waited_for_is_the_sessions_own() {
+async fn raft_wait_advances_the_session_token() {
     let server = TestServer::start().await;
     let (mut writer, mut reader) = (server.client().await, server.client().await);
     writer.ask("SET a 1\r\n", "+OK\r\n").await;
@@ -205,7 +206,7 @@ async fn a_token_that_was_waited_for_is_the_sessions_own() {
 }
 
 #[tokio::test]
-async fn wait_and_waitaof_tell_how_far_the_last_write_is_with_the_errors_of_redis() {
+async fn wait_and_waitaof_report_replication_and_match_redis_errors() {
     let server = TestServer::start().await;
     let (mut client, mut other) = (server.client().await, server.client().await);
     client.ask("SET a 1\r\nWAIT 1 0\r\nWAIT 2 20\r\n", "+OK\r\n:1\r\n:1\r\n").await;
@@ -235,7 +236,7 @@ async fn wait_and_waitaof_tell_how_far_the_last_write_is_with_the_errors_of_redi
 }
 
 #[tokio::test]
-async fn where_nobody_syncs_waitaof_says_so_at_once() {
+async fn waitaof_returns_zero_immediately_without_fsync() {
     let server = TestServer::with(|config| config.raft.durability = conf::Durability::OsCache).await;
     let mut client = server.client().await;
     client
@@ -255,7 +256,7 @@ async fn a_connection_that_waits_is_closed_when_it_is_killed() {
 }
 
 #[tokio::test]
-async fn the_keys_of_a_command_at_a_level_are_those_of_the_command() {
+async fn getkeys_of_raft_read_returns_the_keys_of_the_wrapped_command() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("COMMAND GETKEYS RAFT.READ eventual MGET a b\r\n", "*2\r\n$1\r\na\r\n$1\r\nb\r\n").await;
@@ -268,7 +269,7 @@ async fn the_keys_of_a_command_at_a_level_are_those_of_the_command() {
     assert_eq!(docs.matches("summary").count(), 6, "{docs}");
 }
 
-/// A node that was let into its cluster a moment ago.
+/// A node that has just joined, and has not applied the cluster version yet.
 async fn newcomer() -> TestServer {
     let server = TestServer::start().await;
     server.service.version.store(raft::version::FIRST, Ordering::Relaxed);
@@ -276,7 +277,7 @@ async fn newcomer() -> TestServer {
 }
 
 #[tokio::test]
-async fn a_node_that_has_not_applied_the_cluster_version_yet_waits_for_it_and_does_not_deny_it() {
+async fn a_lagging_node_catches_up_before_it_checks_the_cluster_version() {
     for (commands, replies) in [
         ("SELECT 1\r\n", "+OK\r\n"),
         ("WATCH k\r\n", "+OK\r\n"),
@@ -293,13 +294,13 @@ async fn a_node_that_has_not_applied_the_cluster_version_yet_waits_for_it_and_do
 }
 
 #[tokio::test]
-async fn where_the_cluster_version_cannot_be_learned_nothing_is_done_that_rests_on_it() {
+async fn version_gated_commands_fail_if_the_cluster_version_is_unavailable() {
     let server = newcomer().await;
     server.service.no_quorum.store(true, Ordering::Relaxed);
     let mut client = server.client().await;
     let refused = client.say("RAFT.ONCE none 1 INCR n\r\n").await;
     assert!(refused.starts_with("-TIMEOUT"), "{refused}");
-    // It must not be done in another database than the client has asked for.
+    // The write must not run in the wrong database.
     let said = client.say("MULTI\r\nSELECT 1\r\nSET k v\r\nEXEC\r\n").await;
     assert!(said.contains("-TIMEOUT") && said.contains("-EXECABORT"), "{said}");
     assert_eq!(server.service.proposals.load(Ordering::Relaxed), 0);

@@ -1,4 +1,4 @@
-//! The commands that the proxy answers itself.
+//! Commands that the proxy handles locally.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -18,7 +18,7 @@ async fn a_password_is_required_once_it_is_set() {
     bomb.expect_closed().await;
     let mut bomb = server.client().await;
     bomb.ask("*2\r\n$16385\r\n", "-ERR Protocol error: unauthenticated bulk length\r\n").await;
-    // AUTH lifts the limits for what stands right behind it in the same packet.
+    // AUTH lifts the limits for the commands that follow it in the same packet.
     let large = "x".repeat(20_000);
     server
         .client()
@@ -53,7 +53,7 @@ async fn replies_are_resp3_after_hello_3() {
 }
 
 #[tokio::test]
-async fn client_reply_silences_what_it_says() {
+async fn client_reply_skip_and_off_suppress_replies() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("CLIENT REPLY SKIP\r\nSET a 1\r\nSET b 2\r\n", "+OK\r\n").await;
@@ -66,7 +66,7 @@ async fn client_reply_silences_what_it_says() {
 }
 
 #[tokio::test]
-async fn a_killed_client_is_closed_and_the_killer_is_told() {
+async fn client_kill_closes_the_target_and_replies_to_the_caller() {
     let server = TestServer::start().await;
     let (mut killer, mut victim) = (server.client().await, server.client().await);
     killer.ask("CLIENT ID\r\n", ":1\r\n").await;
@@ -83,7 +83,7 @@ async fn a_killed_client_is_closed_and_the_killer_is_told() {
 }
 
 #[tokio::test]
-async fn client_list_shows_what_a_connection_said_of_itself() {
+async fn client_list_shows_the_name_and_library_info() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client
@@ -99,7 +99,7 @@ async fn client_list_shows_what_a_connection_said_of_itself() {
 }
 
 #[tokio::test]
-async fn info_names_the_process_and_its_part_in_the_cluster() {
+async fn info_reports_the_process_and_its_raft_role() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("SET a 1\r\nSET b 1 EX 100\r\n", "+OK\r\n+OK\r\n").await;
@@ -119,7 +119,7 @@ async fn info_names_the_process_and_its_part_in_the_cluster() {
 }
 
 #[tokio::test]
-async fn what_config_sets_it_gets() {
+async fn config_get_returns_the_values_of_config_set() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("CONFIG SET timeout 100 maxclients 50\r\n", "+OK\r\n").await;
@@ -141,7 +141,7 @@ async fn what_config_sets_it_gets() {
 }
 
 #[tokio::test]
-async fn options_are_set_all_or_none_under_their_names_and_under_those_of_redis() {
+async fn config_set_is_atomic_and_accepts_native_and_redis_names() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let failed = |name: &str, reason: &str| {
@@ -207,7 +207,7 @@ async fn options_are_set_all_or_none_under_their_names_and_under_those_of_redis(
 }
 
 #[tokio::test]
-async fn every_command_of_the_cluster_is_in_its_help_and_in_the_docs() {
+async fn every_raft_command_is_in_raft_help_and_command_docs() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let (help, docs) = (client.say("RAFT.HELP\r\n").await, client.say("COMMAND DOCS\r\n").await);
@@ -224,7 +224,7 @@ async fn every_command_of_the_cluster_is_in_its_help_and_in_the_docs() {
 }
 
 #[tokio::test]
-async fn the_cluster_describes_itself() {
+async fn raft_status_and_raft_digest_report_the_node_state() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let status = client.say("RAFT.STATUS\r\n").await;
@@ -267,7 +267,7 @@ async fn a_digest_at_an_index_is_of_exactly_that_index() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_read_in_pieces_and_stays_as_it_was() {
+async fn a_snapshot_is_read_in_chunks_despite_later_writes() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("SET a 1\r\n", "+OK\r\n").await;
@@ -298,7 +298,7 @@ async fn a_snapshot_is_read_in_pieces_and_stays_as_it_was() {
 }
 
 #[tokio::test]
-async fn a_great_many_keys_are_watched_in_a_time_that_does_not_grow_with_their_square() {
+async fn watching_many_keys_does_not_take_quadratic_time() {
     const KEYS: usize = 300_000;
     let server = TestServer::start().await;
     let mut client = server.client().await;

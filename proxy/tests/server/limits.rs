@@ -1,4 +1,4 @@
-//! Who is idle, who has to prove itself, and who makes room, on real sockets.
+//! Idle timeouts, authentication deadlines and connection eviction, on real sockets.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -12,7 +12,7 @@ use tokio::time::sleep;
 const IDLE: Duration = Duration::from_millis(300);
 const VALUE: usize = 32 << 20;
 
-/// A server with a value that is longer than what the kernel keeps of it on its way.
+/// A server with a value that is larger than the kernel's socket buffers.
 async fn with_long_value(idle: Duration) -> TestServer {
     let server = TestServer::with(|config| config.limits.reply_buffer_bytes = 2 * VALUE).await;
     let mut client = server.client().await;
@@ -52,10 +52,10 @@ async fn a_client_that_reads_a_long_reply_steadily_is_not_idle() {
 }
 
 #[tokio::test]
-async fn a_client_that_reads_nothing_is_idle_also_in_the_middle_of_its_pipeline() {
+async fn a_client_that_does_not_read_times_out_in_mid_pipeline() {
     let server = with_long_value(IDLE).await;
     let mut client = server.client().await;
-    // More than may wait for it: the third is made when there is room.
+    // The replies exceed the reply buffer, so the third GET waits for space.
     client.send("GET k\r\n".repeat(4)).await;
     let deadline = Instant::now() + Duration::from_secs(5);
     while server.client().await.say("CLIENT LIST\r\n").await.contains(" cmd=get ") {
@@ -64,7 +64,7 @@ async fn a_client_that_reads_nothing_is_idle_also_in_the_middle_of_its_pipeline(
 }
 
 #[tokio::test]
-async fn a_client_that_has_said_nothing_makes_room_for_one_that_has_something_to_say() {
+async fn a_silent_connection_is_evicted_for_a_new_client() {
     let server = TestServer::with(|config| {
         config.limits.max_clients = 2;
         config.limits.handshake_timeout = Duration::from_millis(100);
@@ -76,7 +76,7 @@ async fn a_client_that_has_said_nothing_makes_room_for_one_that_has_something_to
     let deadline = Instant::now() + Duration::from_secs(5);
     let mut second = loop {
         let mut client = server.client().await;
-        // One of those for administration, as long as the silent one is young.
+        // Until the silent connection is old enough to evict, this client gets a slot reserved for administration.
         if client.say("GET a\r\n").await == "$-1\r\n" {
             break client;
         }
@@ -86,14 +86,14 @@ async fn a_client_that_has_said_nothing_makes_room_for_one_that_has_something_to
     for client in [&mut first, &mut second] {
         client.ask("GET a\r\n", "$-1\r\n").await;
     }
-    // Those who have spoken stay, however long they are silent.
+    // Clients that have sent a command are not evicted, however long they are idle.
     sleep(Duration::from_millis(150)).await;
     server.client().await.ask("GET a\r\n", "-ERR max number of clients reached\r\n").await;
     first.ask("GET a\r\n", "$-1\r\n").await;
 }
 
 #[tokio::test]
-async fn whoever_does_not_give_the_password_in_time_is_closed() {
+async fn a_client_that_does_not_authenticate_in_time_is_closed() {
     let server = TestServer::with(|config| {
         config.listen.password = "secret".to_owned();
         config.limits.handshake_timeout = Duration::from_millis(200);
@@ -105,7 +105,7 @@ async fn whoever_does_not_give_the_password_in_time_is_closed() {
     let began = Instant::now();
     let mut got = [0; 64];
     loop {
-        // Who goes on talking is not idle, and is closed all the same.
+        // An unauthenticated client is closed even if it keeps sending commands.
         if tokio::io::AsyncWriteExt::write_all(&mut stranger.0, b"PING\r\n").await.is_err() {
             break;
         }
@@ -139,7 +139,7 @@ async fn client_list_shows_the_command_that_runs_and_not_the_one_before() {
 }
 
 #[tokio::test]
-async fn one_address_may_have_a_bound_and_this_machine_has_none() {
+async fn local_clients_are_exempt_from_the_per_address_limit() {
     let server = TestServer::with(|config| config.limits.max_clients_per_address = 1).await;
     let mut clients = [server.client().await, server.client().await];
     for client in &mut clients {

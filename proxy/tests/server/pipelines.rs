@@ -1,4 +1,4 @@
-//! Pipelines that mix reads and writes: what is one proposal, what waits for what, and every reply, byte by byte.
+//! Pipelines that mix reads and writes: their proposals, read barriers and exact replies.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -16,13 +16,13 @@ fn costs(server: &TestServer) -> (usize, Vec<(Consistency, u64)>) {
     (proposals, server.service.barriers.lock().unwrap().drain(..).collect())
 }
 
-/// The reply that is this text.
+/// Encodes a bulk string.
 fn bulk(text: &str) -> String {
     format!("${}\r\n{text}\r\n", text.len())
 }
 
 #[tokio::test]
-async fn set_and_get_in_turn_are_one_proposal_and_the_last_read_waits_for_it() {
+async fn alternating_set_and_get_are_one_proposal_and_the_last_read_waits_for_it() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let pairs: String = (0..16).map(|n| format!("SET k {n}\r\nGET k\r\n")).collect();
@@ -37,7 +37,7 @@ async fn set_and_get_in_turn_are_one_proposal_and_the_last_read_waits_for_it() {
 }
 
 #[tokio::test]
-async fn reads_before_the_first_write_have_a_barrier_of_their_level_and_no_read_behind_a_write_has() {
+async fn only_reads_before_the_first_write_need_a_barrier_of_their_level() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let asked = "GET a\r\nGET b\r\nSET a 1\r\nKEYS *\r\nPING\r\nGET a\r\nRAFT.READ lease GET a\r\nSET a 2\r\nGET a\r\n";
@@ -48,7 +48,7 @@ async fn reads_before_the_first_write_have_a_barrier_of_their_level_and_no_read_
         costs(&server),
         (2, vec![(Linearizable, 0), behind_first, behind_first, behind_first, (Session, 2)])
     );
-    // What was committed for an earlier pipeline confirms nothing now.
+    // A commit from an earlier pipeline cannot replace the read barrier.
     client.ask("GET a\r\n", bulk("2")).await;
     assert_eq!(costs(&server), (0, vec![(Linearizable, 2)]));
     client
@@ -75,7 +75,7 @@ async fn reads_of_other_levels_stay_out_of_the_log() {
 }
 
 #[tokio::test]
-async fn what_may_be_large_or_slow_or_is_too_much_does_not_ride_and_sees_the_same() {
+async fn large_slow_or_numerous_reads_are_not_inlined_and_give_the_same_replies() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     let large = "x".repeat(20_000);
@@ -102,7 +102,7 @@ async fn what_may_be_large_or_slow_or_is_too_much_does_not_ride_and_sees_the_sam
             .await;
         assert_eq!(costs(&server).0, proposals, "{read}");
     }
-    // A value that is large only by the write before it.
+    // A value that becomes large only through the preceding write.
     let grown = bulk(&"\0".repeat(20_001));
     client
         .ask(
@@ -119,7 +119,7 @@ async fn what_may_be_large_or_slow_or_is_too_much_does_not_ride_and_sees_the_sam
 }
 
 #[tokio::test]
-async fn errors_of_reads_that_ride_stand_in_their_place() {
+async fn errors_of_inlined_reads_keep_their_position() {
     let server = TestServer::start().await;
     let wrong_type = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
     let asked = "RPUSH l 1\r\nGET l\r\nHGET l f\r\nMGET l\r\nSET a 1\r\nGET l\r\nINCR l\r\nGET a\r\nSET a 2\r\nGET\r\nGET a\r\nSET b 1\r\n";
@@ -128,23 +128,23 @@ async fn errors_of_reads_that_ride_stand_in_their_place() {
          -ERR wrong number of arguments for 'get' command\r\n$1\r\n2\r\n+OK\r\n"
     );
     server.client().await.ask(asked, replies).await;
-    // The call that is none ends the entry.
+    // The malformed command ends the log entry.
     assert_eq!(costs(&server).0, 2);
 }
 
 #[tokio::test]
-async fn a_read_that_rides_is_answered_as_the_writes_around_it() {
+async fn an_inlined_read_fails_with_the_writes_around_it() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     *server.service.fails.lock().unwrap() = Some(ProposeError::Unknown);
     let unknown = "-TIMEOUT not committed yet\r\n".repeat(3);
     client.ask("SET a 1\r\nGET a\r\nSET a 2\r\nGET a\r\n", unknown + "$-1\r\n").await;
-    // Nothing was committed that could stand for the round of the last read.
+    // Nothing was committed, so the last read needs its own linearizable barrier.
     assert_eq!(costs(&server), (1, vec![(Linearizable, 0)]));
 }
 
 #[tokio::test]
-async fn a_reply_that_is_skipped_is_that_of_the_one_command() {
+async fn client_reply_skip_drops_exactly_one_reply() {
     let server = TestServer::start().await;
     let asked = "SET a 1\r\nGET a\r\nSET a 2\r\nCLIENT REPLY SKIP\r\nGET a\r\nSET a 3\r\nGET a\r\n\
                  CLIENT REPLY SKIP\r\nSET a 4\r\nGET a\r\nSET a 5\r\nGET a\r\n";
@@ -153,7 +153,7 @@ async fn a_reply_that_is_skipped_is_that_of_the_one_command() {
 }
 
 #[tokio::test]
-async fn a_key_that_is_due_is_gone_for_reads_in_the_entry_and_behind_it() {
+async fn an_expired_key_is_missing_for_reads_in_and_after_the_entry() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
     client.ask("SET k v PX 10\r\nSET l v PX 10\r\n", "+OK\r\n".repeat(2)).await;
@@ -161,7 +161,7 @@ async fn a_key_that_is_due_is_gone_for_reads_in_the_entry_and_behind_it() {
     costs(&server);
     client.ask("SET a 1\r\nGET k\r\nSET a 2\r\n", "+OK\r\n$-1\r\n+OK\r\n").await;
     assert_eq!(costs(&server).0, 1);
-    // This one has the log remove it, as any linearizable read does.
+    // This read proposes the key's removal, as any linearizable read does.
     client.ask("SET a 1\r\nGET l\r\n", "+OK\r\n$-1\r\n").await;
     assert_eq!(costs(&server).0, 2);
 }

@@ -12,7 +12,7 @@ use raft_proxy::resp::{Output, Protocol};
 use redis_protocol::resp2::decode::decode as decode2;
 use redis_protocol::resp3::decode::complete::decode as decode3;
 
-/// Takes everything out, `step` bytes at a time as a socket might.
+/// Drains the output `step` bytes at a time, as a socket might.
 fn drain(mut output: Output, step: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     while !output.is_empty() {
@@ -34,7 +34,7 @@ fn written(reply: &Reply, protocol: Protocol) -> String {
 }
 
 #[test]
-fn every_type_has_its_form_in_each_protocol() {
+fn every_reply_type_is_encoded_in_both_protocols() {
     let one = || Reply::Integer(1);
     let cases = [
         (Reply::OK, "+OK\r\n", "+OK\r\n"),
@@ -75,7 +75,7 @@ fn every_type_has_its_form_in_each_protocol() {
 }
 
 #[test]
-fn large_strings_are_sent_from_where_they_lie_and_in_their_place() {
+fn large_strings_are_sent_in_order_without_copying() {
     let (large, small) = (Bytes::from(vec![b'L'; 100_000]), Reply::bulk(b"s"));
     let reply =
         Reply::Array(vec![small.clone(), Reply::Bulk(large.clone()), small, Reply::Bulk(large.clone())]);
@@ -90,7 +90,7 @@ fn large_strings_are_sent_from_where_they_lie_and_in_their_place() {
 }
 
 #[test]
-fn a_long_list_is_whole_after_many_small_writes() {
+fn a_long_reply_is_intact_after_many_partial_writes() {
     let reply = Reply::Map((0..20_000).map(|n| (Reply::Integer(n), Reply::bulk(b"value"))).collect());
     let mut output = Output::default();
     encode(&reply, Protocol::Resp3, &mut output);

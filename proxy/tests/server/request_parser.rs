@@ -12,7 +12,7 @@ type Command = Vec<Vec<u8>>;
 const LIMITS: RequestLimits =
     RequestLimits { bulk_bytes: 1 << 20, args: 1 << 16, request_bytes: 1 << 24, authenticated: true };
 
-/// Feeds the pieces one after the other, as reads from a socket would bring them.
+/// Feeds the chunks one at a time, like reads from a socket.
 fn parse<'a>(
     pieces: impl IntoIterator<Item = &'a [u8]>,
     most: usize,
@@ -54,7 +54,7 @@ fn encode(commands: &[Command]) -> Vec<u8> {
     bytes
 }
 
-/// What redis-protocol makes of the same bytes.
+/// Parses the bytes with redis-protocol.
 fn oracle(mut bytes: &[u8]) -> Vec<Command> {
     let mut commands = Vec::new();
     while let Some((OwnedFrame::Array(items), used)) = decode(bytes).unwrap() {
@@ -77,7 +77,7 @@ fn commands() -> impl Strategy<Value = Vec<Command>> {
     proptest::collection::vec(proptest::collection::vec(arg, 1..6), 0..12)
 }
 
-/// Cuts the bytes at the given places.
+/// Splits the bytes at the given positions.
 fn cut<'a>(bytes: &'a [u8], places: &[prop::sample::Index]) -> Vec<&'a [u8]> {
     let mut places: Vec<_> = places.iter().map(|place| place.index(bytes.len() + 1)).collect();
     places.extend([0, bytes.len()]);
@@ -120,7 +120,7 @@ proptest! {
 }
 
 #[test]
-fn an_announcement_alone_reserves_little_memory() {
+fn a_declared_length_alone_reserves_little_memory() {
     let mut parser = RequestParser::default();
     let limits = RequestLimits { bulk_bytes: 512 << 20, args: 1 << 20, request_bytes: 1 << 30, ..LIMITS };
     parser.buffer().extend_from_slice(b"*1048576\r\n$536870912\r\n");
@@ -144,7 +144,7 @@ fn a_large_request_leaves_no_large_buffer_behind() {
 }
 
 #[test]
-fn what_breaks_a_limit_is_an_error_before_it_is_kept() {
+fn a_request_over_a_limit_is_rejected_before_it_is_buffered() {
     let long = b"x".repeat(64 * 1024 + 1);
     let cases: [(&[u8], ProtocolError); 6] = [
         (b"*65537\r\n", ProtocolError::BadCount),

@@ -1,4 +1,4 @@
-//! When a client hears that a key has changed: behind the older value, and exactly where the log has the change.
+//! The order of tracking invalidations: each follows the reply with the old value, and matches the log order.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -19,7 +19,7 @@ async fn tracking(server: &TestServer) -> Client {
     client
 }
 
-/// Another node's client has written: this node applies it, whatever its own clients wait for.
+/// Applies a write as if it came through another node, bypassing this node's pending proposals.
 async fn written_elsewhere(server: &TestServer, value: &str) {
     let mut commands = CommandBuffer::default();
     commands.push_in(Some(0), &[b"SET", b"k", value.as_bytes()]);
@@ -28,7 +28,7 @@ async fn written_elsewhere(server: &TestServer, value: &str) {
     server.service.adapter.apply(run).await.unwrap();
 }
 
-/// Sends commands of which one is proposed, has somebody else write before it is in the log, and lets it go on.
+/// Sends `request`, and applies another client's write while the request's proposal is held back.
 async fn overtaken(server: &TestServer, client: &mut Client, request: &str) {
     let proposals = server.service.proposals.load(Ordering::Relaxed);
     server.service.gate.forget_permits(usize::MAX >> 3);
@@ -41,19 +41,19 @@ async fn overtaken(server: &TestServer, client: &mut Client, request: &str) {
 }
 
 #[tokio::test]
-async fn a_change_is_told_behind_the_older_value() {
+async fn an_invalidation_follows_the_reply_with_the_old_value() {
     let server = TestServer::start().await;
     let mut client = tracking(&server).await;
     written_elsewhere(&server, "old").await;
     overtaken(&server, &mut client, "GET k\r\nSET x 1\r\nPING\r\n").await;
     client.expect(format!("$3\r\nold\r\n+OK\r\n{TOLD}+PONG\r\n")).await;
-    // It has not read it since.
+    // The client has not read the key again, so it gets no second invalidation.
     written_elsewhere(&server, "newer").await;
     client.ask("PING\r\n", "+PONG\r\n").await;
 }
 
 #[tokio::test]
-async fn a_change_before_a_read_in_the_log_is_not_told_and_one_behind_it_is() {
+async fn only_a_change_after_a_logged_read_invalidates_it() {
     for (request, reply) in [
         ("SET x 1\r\nGET k\r\nSET y 1\r\n", "+OK\r\n$3\r\nnew\r\n+OK\r\n"),
         ("MULTI\r\nGET k\r\nSET y 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$3\r\nnew\r\n+OK\r\n"),
@@ -71,7 +71,7 @@ async fn a_change_before_a_read_in_the_log_is_not_told_and_one_behind_it_is() {
 }
 
 #[tokio::test]
-async fn at_the_bound_of_the_table_a_key_makes_room_and_is_told() {
+async fn a_full_tracking_table_evicts_and_invalidates_a_key() {
     let server = TestServer::with(|config| config.limits.tracking_table_max_keys = 1).await;
     let mut client = tracking(&server).await;
     client.ask("GET k\r\n", "_\r\n").await;
@@ -79,7 +79,7 @@ async fn at_the_bound_of_the_table_a_key_makes_room_and_is_told() {
 }
 
 #[tokio::test]
-async fn who_goes_back_to_the_older_protocol_is_sent_replies_only() {
+async fn a_client_that_returns_to_resp2_gets_no_invalidations() {
     let server = TestServer::start().await;
     let mut client = tracking(&server).await;
     client.ask("GET k\r\n", "_\r\n").await;

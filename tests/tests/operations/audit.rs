@@ -1,4 +1,4 @@
-//! The audit log: what is in it, what never is, and what becomes of it when its disk or its file is not there.
+//! The audit log: its records, redaction, and its behaviour with a full disk or a missing file.
 
 use std::fs::{self, Permissions};
 use std::io::{Read, Write};
@@ -17,7 +17,7 @@ use tests::http;
 
 const PASSWORD: &str = "hunter2-of-the-audit";
 
-/// Lays out nodes that keep an audit log and have a password.
+/// Prepares nodes with an audit log and a password.
 fn prepare(nodes: usize, settings: &[(&str, &str)]) -> Cluster {
     let mut cluster = Cluster::prepare(&vec![Embedded; nodes], settings).with_http();
     for index in 0..nodes {
@@ -32,7 +32,7 @@ fn file(cluster: &Cluster, index: usize) -> PathBuf {
     cluster.nodes[index].dir.join("audit.log")
 }
 
-/// All lines of a file. Every one is JSON.
+/// Parses every line of a file as JSON.
 fn lines(path: &Path) -> Vec<Value> {
     let text = fs::read_to_string(path).unwrap_or_default();
     text.lines()
@@ -40,7 +40,7 @@ fn lines(path: &Path) -> Vec<Value> {
         .collect()
 }
 
-/// The outcomes of the lines of a kind whose text begins like this.
+/// The outcomes of the `event` records whose text starts with `what`.
 fn outcomes(path: &Path, event: &str, what: &str) -> Vec<String> {
     let is_meant = |line: &&Value| {
         line["event"] == event && line["what"].as_str().is_some_and(|text| text.starts_with(what))
@@ -48,7 +48,7 @@ fn outcomes(path: &Path, event: &str, what: &str) -> Vec<String> {
     lines(path).iter().filter(is_meant).map(|line| line["outcome"].as_str().unwrap().to_owned()).collect()
 }
 
-/// Says lines on a new connection, and answers what comes back until the node closes it.
+/// Sends commands and QUIT on a new connection, and returns all replies.
 fn say(port: u16, lines: &[&str]) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.write_all(format!("{}\r\nQUIT\r\n", lines.join("\r\n")).as_bytes()).unwrap();
@@ -82,16 +82,16 @@ fn a_denied_command_is_recorded_without_its_values() {
 }
 
 #[test]
-fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
+fn logins_changes_backups_and_rejected_peers_are_recorded_without_secrets() {
     let mut cluster = prepare(2, &[("audit.fsync", "true")]);
     cluster.launch_all();
     let (audit, port) = (file(&cluster, 0), cluster.nodes[0].port);
     let mut connection = cluster.connect(0);
     let () = ask(&mut connection, "CONFIG SET maxclients 500").unwrap();
-    // The answer is here, so the lines are on disk.
+    // With `audit.fsync`, the records are on disk before the reply.
     assert_eq!(outcomes(&audit, "change", "CONFIG SET maxclients 500"), ["begun", "done"]);
     let refused = ask::<()>(&mut connection, "CONFIG SET maxclients none").unwrap_err();
-    // The members may be told of at any time.
+    // Membership records may be interleaved at any time.
     let last = lines(&audit).into_iter().rfind(|line| line["event"] == "change").unwrap();
     assert_eq!((&last["outcome"], &last["reason"]), (&"failed".into(), &text_of(&refused).into()));
     assert_eq!((&last["user"], &last["node"]), (&"default".into(), &1.into()));
@@ -100,7 +100,7 @@ fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
     let () = ask(&mut connection, &format!("CONFIG SET requirepass {PASSWORD}-2")).unwrap();
     let () = ask(&mut connection, &format!("CONFIG SET requirepass {PASSWORD}")).unwrap();
 
-    // Who guesses gets one line at once, and then one that says how often he has.
+    // Failed logins produce one record immediately, and later one with the number of repeats.
     for _ in 0..5 {
         assert!(say(port, &[&format!("AUTH {PASSWORD}-wrong")]).starts_with("-WRONGPASS"));
     }
@@ -118,7 +118,7 @@ fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
     assert_eq!(http::call(cluster.http(0), "PUT", "/log-level", &right, level).status, 200);
     let foreign = [("Authorization", &*bearer), ("Origin", "http://elsewhere.example")];
     assert_eq!(http::call(cluster.http(0), "PUT", "/log-level", &foreign, level).status, 403);
-    // A refusal does not wait for its line.
+    // A denial does not wait for its record to be written.
     wait_for("the refusal to be written", || !outcomes(&audit, "denied", "PUT /log-level").is_empty());
     assert_eq!(outcomes(&audit, "login", "PUT /log-level"), ["failed"]);
     assert_eq!(outcomes(&audit, "change", "PUT /log-level {\"level\":\"info\"}"), ["begun", "done"]);
@@ -134,7 +134,7 @@ fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
     assert_eq!(outcomes(&audit, "backup", "RAFT.SNAPSHOT BEGIN"), ["begun", "done"]);
     assert_eq!(outcomes(&audit, "members", "voters [1, 2]").first().map(String::as_str), Some("done"));
 
-    // Somebody who does not know the secret, and somebody who is no node at all.
+    // A connection to the Raft port that fails peer authentication.
     let mut stranger = TcpStream::connect(("127.0.0.1", cluster.nodes[0].raft_port)).unwrap();
     stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     wait_for("the stranger to be told of", || outcomes(&audit, "peer", "raft: proof") == ["failed"]);
@@ -142,7 +142,7 @@ fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
     wait_for("the reload to be told of", || {
         outcomes(&audit, "change", "configuration reloaded (SIGHUP)") == ["done"]
     });
-    // It closes the connection.
+    // SHUTDOWN closes the connection.
     let _ = words("SHUTDOWN").query::<()>(&mut connection);
     assert_eq!(cluster.wait_for_end(0), Some(0));
     assert_eq!(outcomes(&audit, "change", "SHUTDOWN"), ["begun", "done"]);
@@ -161,7 +161,7 @@ fn logins_changes_backups_and_strangers_are_in_it_and_no_secret_is() {
 }
 
 #[test]
-fn a_full_disk_holds_nobody_up_and_what_waited_is_written_when_there_is_room() {
+fn a_full_disk_blocks_no_client_and_queued_records_are_written_later() {
     let mut cluster = prepare(1, &[("audit.fsync", "true")]);
     let audit = file(&cluster, 0);
     fs::create_dir_all(audit.parent().unwrap()).unwrap();
@@ -185,7 +185,7 @@ fn a_full_disk_holds_nobody_up_and_what_waited_is_written_when_there_is_room() {
 }
 
 #[test]
-fn a_file_that_is_moved_removed_or_open_to_others_is_put_right() {
+fn the_audit_file_is_recreated_restricted_and_rotated() {
     let mut cluster = prepare(1, &[("audit.max_file_bytes", "4KiB"), ("audit.max_files", "3")]);
     let audit = file(&cluster, 0);
     fs::create_dir_all(audit.parent().unwrap()).unwrap();
@@ -197,7 +197,7 @@ fn a_file_that_is_moved_removed_or_open_to_others_is_put_right() {
         let () = ask(&mut connection, &format!("CONFIG SET maxclients {number}")).unwrap();
     };
     let has = |number: u64| {
-        // The line before it may be in the file before.
+        // The `begun` record may be in the previous file.
         outcomes(&audit, "change", &format!("CONFIG SET maxclients {number}")).contains(&"done".to_owned())
     };
     assert_eq!(fs::metadata(&audit).unwrap().permissions().mode() & 0o777, 0o640);
@@ -212,7 +212,7 @@ fn a_file_that_is_moved_removed_or_open_to_others_is_put_right() {
     fs::remove_file(&audit).unwrap();
     set(103);
     wait_for("another one", || has(103));
-    // It is bounded, by size and by number.
+    // The files are limited in size and number.
     (200..300).for_each(&mut set);
     wait_for("the last lines", || has(299));
     let numbered = |number: u32| PathBuf::from(format!("{}.{number}", audit.display()));
@@ -221,6 +221,6 @@ fn a_file_that_is_moved_removed_or_open_to_others_is_put_right() {
         assert!(fs::metadata(path).unwrap().len() <= 4096);
         assert!(!lines(path).is_empty());
     }
-    // Nobody who is watched by it can switch it off.
+    // Clients cannot reconfigure the audit file.
     assert!(ask::<()>(&mut connection, "CONFIG SET audit.file x").is_err());
 }

@@ -1,4 +1,4 @@
-//! The memory of all clients together, and what CLIENT LIST says of each.
+//! The limit on total client memory, and the per-client fields of CLIENT LIST.
 
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -24,7 +24,7 @@ fn fields(list: &str, id: &str) -> Vec<(String, String)> {
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// What CLIENT LIST says of one connection, to another one.
+/// A connection's CLIENT LIST fields, as seen by `observer`.
 fn shown(observer: &mut Client, id: &str) -> HashMap<String, String> {
     fields(&observer.ask("CLIENT LIST"), id).into_iter().collect()
 }
@@ -37,13 +37,13 @@ fn number(fields: &HashMap<String, String>, name: &str) -> usize {
     fields[name].parse().unwrap_or_else(|_| panic!("{name} is {}", fields[name]))
 }
 
-/// The head of a SET of so many bytes, and none of them.
+/// The start of a SET request, up to the length header of its value.
 fn announce(key: &str, bytes: usize) -> Vec<u8> {
     format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${bytes}\r\n", key.len()).into_bytes()
 }
 
 #[test]
-fn half_of_a_large_value_from_each_of_many_clients_stays_within_the_bound() {
+fn partial_large_values_from_many_clients_stay_within_the_limit() {
     // Freed pages go back to the kernel at once, so the resident size is what is in use.
     let grown = growth_from_partial_values(|node| node.env("MIMALLOC_PURGE_DELAY", "0"));
     // A growing buffer is copied, and evicted clients take a moment to close.
@@ -72,7 +72,7 @@ fn growth_from_partial_values(configure: fn(Solo) -> Solo) -> usize {
         let mut client = node.client();
         let id = id(&mut client);
         client.stream.write_all(&announce(&format!("key{n:02}"), 2 * half.len())).unwrap();
-        // Who is closed may find out before all is sent.
+        // An evicted client may get a write error.
         let _ = client.stream.write_all(&half);
         let mut seen = 0;
         wait_for("half of the value is shown, or the client is closed", || {
@@ -99,7 +99,7 @@ fn growth_from_partial_values(configure: fn(Solo) -> Solo) -> usize {
     assert_eq!(node.info("evicted_clients").parse::<usize>().unwrap(), gone.len());
     assert!(node.log().contains("client memory exceeds limits.max_client_memory"), "{}", node.log());
     drop(gone);
-    // One of those that stayed goes on as if nothing had been.
+    // A client that was not evicted completes its command normally.
     let (_, client) = &mut stayed[0];
     client.stream.write_all(&half).unwrap();
     client.stream.write_all(b"\r\n").unwrap();
@@ -109,7 +109,7 @@ fn growth_from_partial_values(configure: fn(Solo) -> Solo) -> usize {
 }
 
 #[test]
-fn ten_thousand_clients_that_wait_take_12_kb_each() {
+fn ten_thousand_idle_clients_take_12_kb_each() {
     const CLIENTS: usize = 10_000;
     let node = Solo::start(&[("limits.max_clients", "10100")]);
     node.client().check(&[("SET k v", "+OK")]);
@@ -126,7 +126,7 @@ fn ten_thousand_clients_that_wait_take_12_kb_each() {
 }
 
 #[test]
-fn replies_that_nobody_reads_stay_within_the_bound_and_those_who_read_get_all() {
+fn unread_replies_stay_within_the_limit_and_reading_clients_get_all_replies() {
     let node = Solo::start(&[("limits.max_client_memory", "32MiB")]);
     let mut client = node.client();
     let value = vec![b'v'; MIB];
@@ -141,13 +141,13 @@ fn replies_that_nobody_reads_stay_within_the_bound_and_those_who_read_get_all() 
             client
         })
         .collect();
-    // 800 MiB are asked for by those, and as much by one that reads.
+    // The four stalled clients have requested 800 MiB. This one requests 200 MiB, and reads it.
     ask_for(&mut client, 200);
     for _ in 0..200 {
         assert!(matches!(client.receive(), tests::differential::resp::Frame::Bulk(bytes) if bytes == value));
     }
     let held = node.info("mem_clients_normal").parse::<usize>().unwrap();
-    // Each of the five may go one reply beyond it.
+    // Each of the five clients may exceed the limit by one reply.
     assert!(held <= 32 * MIB + 5 * 2 * MIB, "{held}");
     drop(deaf);
     wait_for("the replies are forgotten", || node.info("mem_clients_normal").parse::<usize>().unwrap() < MIB);
@@ -195,11 +195,11 @@ impl Drop for Redis {
     }
 }
 
-/// A connection in some state: how it gets there, and the fields that are the same there on both servers.
+/// A connection state: the bytes that produce it, and the fields that must match on both servers.
 struct State {
     name: &'static str,
     sends: Vec<u8>,
-    /// What is to be read before it is looked at.
+    /// The number of replies to read before inspecting the connection.
     replies: usize,
     same: &'static [&'static str],
 }
@@ -222,7 +222,7 @@ fn states() -> Vec<State> {
 
 fn look(port: u16, state: &State) -> HashMap<String, String> {
     let (mut client, mut observer) = (Client::connect(port), Client::connect(port));
-    // It came just before the observer.
+    // The client connected just before the observer.
     let id = id(&mut observer).parse::<u64>().unwrap() - 1;
     client.stream.write_all(&state.sends).unwrap();
     for _ in 0..state.replies {
@@ -230,7 +230,7 @@ fn look(port: u16, state: &State) -> HashMap<String, String> {
     }
     let mut found = HashMap::new();
     let mut last = HashMap::new();
-    // What was sent may not be there yet.
+    // The server may not have received everything yet.
     wait_for("the connection is as it will be", || {
         found = shown(&mut observer, &id.to_string());
         found.remove("age");
@@ -243,7 +243,7 @@ fn look(port: u16, state: &State) -> HashMap<String, String> {
 }
 
 #[test]
-fn client_list_says_of_a_connection_what_redis_says_of_it() {
+fn client_list_fields_match_redis() {
     let redis = Redis::start();
     let node = Solo::start(&[]);
     for state in states() {
@@ -256,7 +256,7 @@ fn client_list_says_of_a_connection_what_redis_says_of_it() {
             );
         }
     }
-    // What it says of the connection that asks.
+    // The fields of the calling connection itself.
     let (mut at_redis, mut at_node) = (Client::connect(redis.1), node.client());
     let (redis_id, node_id) = (id(&mut at_redis), id(&mut at_node));
     let theirs = fields(&at_redis.ask("CLIENT LIST"), &redis_id);
@@ -279,7 +279,7 @@ fn client_list_says_of_a_connection_what_redis_says_of_it() {
 }
 
 #[test]
-fn client_list_shows_what_a_client_does_not_read_and_forgets_it_when_it_does() {
+fn client_list_shows_pending_output_until_it_is_read() {
     let redis = Redis::start();
     let node = Solo::start(&[]);
     for port in [redis.1, node.port] {
@@ -290,7 +290,7 @@ fn client_list_shows_what_a_client_does_not_read_and_forgets_it_when_it_does() {
         let mut holds = HashMap::new();
         wait_for("replies wait for the client", || {
             holds = shown(&mut observer, &id);
-            // Its socket has taken what it can: until then a server waits for nothing.
+            // The server waits for writability only once the socket buffer is full.
             number(&holds, "omem") > 1_000_000 && holds["events"] == "rw"
         });
         assert_eq!(&*holds["cmd"], "get");

@@ -1,5 +1,5 @@
-//! What the console asks of a node: its files, its view for each user, the timeline and the changes. The page itself is
-//! tested in a browser by `make test-console`.
+//! The console's server side: assets, per-user state, the timeline and changes. The page itself is tested in a browser
+//! by `make test-console`.
 
 use std::fs;
 use std::path::Path;

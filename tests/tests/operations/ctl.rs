@@ -1,4 +1,4 @@
-//! `raft-proxy ctl`: what it shows, what it changes, and the codes that it exits with.
+//! `raft-proxy ctl`: output, changes and exit codes.
 
 use std::process::{Command, Output, Stdio};
 use std::thread::sleep;
@@ -20,7 +20,7 @@ fn text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// What it prints when it succeeds.
+/// Runs `ctl`, which must succeed, and returns its output.
 fn shows(port: u16, args: &[&str]) -> String {
     let output = ctl(port, args);
     assert_eq!(output.status.code(), Some(0), "{args:?}: {}", text(&output));
@@ -31,7 +31,7 @@ fn json(port: u16, args: &[&str]) -> Value {
     serde_json::from_str(&shows(port, &[args, &["--json"]].concat())).unwrap()
 }
 
-/// Its exit code, and what it prints.
+/// Asserts that `ctl` exits with `code` and prints `reason`.
 fn fails(port: u16, args: &[&str], code: i32, reason: &str) {
     let output = ctl(port, args);
     assert_eq!(output.status.code(), Some(code), "{args:?}: {}", text(&output));
@@ -39,7 +39,7 @@ fn fails(port: u16, args: &[&str], code: i32, reason: &str) {
 }
 
 #[test]
-fn it_shows_the_nodes_the_members_and_that_all_are_well() {
+fn status_members_and_health_show_a_healthy_cluster() {
     let cluster = Cluster::start(&[Embedded; 3]);
     let leader = cluster.leader() as u64 + 1;
     let port = cluster.nodes[0].port;
@@ -67,7 +67,7 @@ fn it_shows_the_nodes_the_members_and_that_all_are_well() {
 }
 
 #[test]
-fn it_says_when_a_node_or_the_cluster_is_not_well() {
+fn health_reports_an_unhealthy_node_or_cluster() {
     let mut cluster = Cluster::start(&[Embedded; 3]);
     let leader = cluster.leader();
     let port = cluster.nodes[leader].port;
@@ -110,7 +110,7 @@ fn finalizing_fails_until_the_leader_is_upgraded() {
 }
 
 #[test]
-fn it_compares_all_nodes_while_writes_go_on() {
+fn digest_compares_all_nodes_during_writes() {
     let cluster = Cluster::start(&[Embedded; 3]);
     let port = cluster.nodes[1].port;
     let still = json(port, &["digest", "--all"]);
@@ -124,7 +124,7 @@ fn it_compares_all_nodes_while_writes_go_on() {
         moving["nodes"].as_array().unwrap().iter().map(|node| &node["digest"]).collect();
     assert!(digests.len() == 3 && digests.iter().all(|digest| *digest == digests[0]), "{moving}");
     drop(writers.finish());
-    // The last entry is everywhere.
+    // Wait until every node has applied the last entry.
     cluster.assert_equal_digests();
     let (index, digest): (u64, String) = redis::cmd("RAFT.DIGEST").query(&mut cluster.connect(1)).unwrap();
     assert_eq!(shows(port, &["digest"]), format!("{digest} at index {index}\n"));
@@ -133,7 +133,7 @@ fn it_compares_all_nodes_while_writes_go_on() {
 }
 
 #[test]
-fn it_has_a_snapshot_made_and_changes_what_is_logged() {
+fn ctl_takes_a_snapshot_and_changes_the_log_level() {
     let cluster = Cluster::start(&[Embedded]);
     let port = cluster.nodes[0].port;
     let mut connection = cluster.connect(0);
@@ -152,7 +152,7 @@ fn it_has_a_snapshot_made_and_changes_what_is_logged() {
 }
 
 #[test]
-fn it_changes_the_members_and_who_leads() {
+fn ctl_changes_membership_and_transfers_leadership() {
     let mut cluster = Cluster::prepare(&[], &[]);
     for index in 0..3 {
         cluster.add(Embedded);

@@ -19,8 +19,7 @@ fn kiwi_bin(engine: Engine) -> PathBuf {
     }
 }
 
-/// The client port of a demo of three, all of whose ports are free. None of them is in the range from which the system
-/// gives ports to connections.
+/// A base port for a three-node demo. All the ports derived from it are free, and outside the ephemeral range.
 fn free_port() -> u16 {
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let spread = std::process::id() as u16 % 1000;
@@ -70,7 +69,7 @@ fn run_demo(engine: Engine) {
 }
 
 #[test]
-fn a_demo_says_what_it_needs_and_why_a_kiwi_has_not_started() {
+fn a_demo_reports_missing_options_and_kiwi_startup_failures() {
     let run = |args: &[&str]| {
         let mut command = Command::new(binary());
         command.args(["demo", "--port", &free_port().to_string()]).args(args).env("PATH", "/nowhere");
@@ -83,7 +82,7 @@ fn a_demo_says_what_it_needs_and_why_a_kiwi_has_not_started() {
     assert!(code == Some(64) && said.contains("/nowhere/kiwi"), "{code:?} {said}");
     let (code, said) = run(&["--kiwi-bin", "/bin/true"]);
     assert!(code == Some(64) && said.contains("--backend kiwi"), "{code:?} {said}");
-    // Something that ends at once and says why.
+    // A program that exits immediately with an error message.
     let (code, said) = run(&["--backend", "kiwi", "--kiwi-bin", "/bin/cat"]);
     assert!(
         code == Some(1) && said.contains("exited with code") && said.contains("--config"),

@@ -1,4 +1,4 @@
-//! What runs out first: file descriptors, and places for connections.
+//! Exhaustion of file descriptors and connection slots.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -11,13 +11,13 @@ use tests::http;
 use tests::raw::Client;
 use tests::solo::{Solo, is_closed};
 
-/// A small write buffer: files of the storage come and go all the time.
+/// A small write buffer, so that the storage keeps creating and deleting files.
 const MANY_FILES: (&str, &str) = ("storage.write_buffer_bytes", "1MiB");
-/// A node of a cluster of one, which has a Raft log beside its storage.
+/// A single-node cluster, which has a Raft log in addition to its storage.
 const CLUSTER_OF_ONE: [(&str, &str); 3] =
     [MANY_FILES, ("cluster.enabled", "true"), ("cluster.members", "1=127.0.0.1:1")];
 
-/// Writes values of 100 kB; answers how many were acknowledged before something went wrong, or all.
+/// Writes `count` values of 100 kB. Returns how many were acknowledged before the first failure.
 fn write(client: &mut Client, from: usize, count: usize) -> usize {
     use std::io::{Read as _, Write as _};
     let value = vec![b'v'; 100_000];
@@ -32,14 +32,14 @@ fn write(client: &mut Client, from: usize, count: usize) -> usize {
     count
 }
 
-/// The only client of a node: those that have waited for its start are gone.
+/// Connects, and waits until the startup probes' connections are gone.
 fn only_client(node: &Solo) -> Client {
     let mut client = node.client();
     wait_for("the others are gone", || client.ask("INFO clients").contains("connected_clients:1\\r"));
     client
 }
 
-/// So many clients, which have all places, and keep them.
+/// Fills `count` connection slots with clients that have sent a command, and so cannot be evicted.
 fn take_all_places(node: &Solo, count: usize) -> Vec<Client> {
     let mut clients = vec![only_client(node)];
     clients.resize_with(count, || node.client());
@@ -50,7 +50,7 @@ fn take_all_places(node: &Solo, count: usize) -> Vec<Client> {
 }
 
 #[test]
-fn clients_beyond_the_limit_of_open_files_do_not_end_the_node() {
+fn clients_beyond_the_open_file_limit_do_not_crash_the_node() {
     let mut node = Solo::prepare(&[MANY_FILES]).open_files(512);
     node.launch();
     node.wait();
@@ -60,7 +60,7 @@ fn clients_beyond_the_limit_of_open_files_do_not_end_the_node() {
     let mut held = take_all_places(&node, most);
     let mut refused = node.client();
     assert_eq!(format!("{:?}", refused.receive()), "-ERR max number of clients reached");
-    // Far more come than there are descriptors, and the storage can still open files.
+    // Far more clients connect than there are descriptors, and the storage can still open files.
     let _more: Vec<TcpStream> =
         (0..600).map(|_| TcpStream::connect(("127.0.0.1", node.port)).unwrap()).collect();
     let client = &mut held[0];
@@ -78,7 +78,7 @@ fn clients_beyond_the_limit_of_open_files_do_not_end_the_node() {
 }
 
 #[test]
-fn without_descriptors_accept_pauses_and_tells_of_it_once_a_second() {
+fn without_descriptors_accept_pauses_and_logs_once_a_second() {
     let node = Solo::start(&[]);
     let mut client = node.client();
     client.check(&[("SET a 1", "+OK")]);
@@ -87,7 +87,7 @@ fn without_descriptors_accept_pauses_and_tells_of_it_once_a_second() {
     let waiting: Vec<Client> = (0..20).map(|_| node.client()).collect();
     wait_for("the first line", || told(&node) > 0);
     let (lines, ticks, began) = (told(&node), node.ticks(), Instant::now());
-    // What is looked at is what happens in a while in which nothing can be accepted.
+    // Measure logging and CPU use while no connection can be accepted.
     sleep(Duration::from_secs(2));
     let seconds = began.elapsed().as_secs_f64();
     let (lines, ticks) = (told(&node) - lines, node.ticks() - ticks);
@@ -101,7 +101,7 @@ fn without_descriptors_accept_pauses_and_tells_of_it_once_a_second() {
 }
 
 #[test]
-fn a_storage_that_fails_ends_the_process_with_the_exit_code_for_what_went_wrong() {
+fn a_storage_failure_exits_with_code_1() {
     for settings in [&[MANY_FILES][..], &CLUSTER_OF_ONE] {
         let raft = format!("127.0.0.1:{}", tests::ports::free());
         let mut settings = settings.to_vec();
@@ -112,7 +112,7 @@ fn a_storage_that_fails_ends_the_process_with_the_exit_code_for_what_went_wrong(
         let mut client = node.client();
         let before = write(&mut client, 0, 5);
         assert_eq!(before, 5);
-        // It cannot open another file from here on.
+        // From now on, the node cannot open another file.
         node.set_open_files(8);
         let acknowledged = before + write(&mut client, before, 400);
         assert!(acknowledged < 405, "it does not need files at all");
@@ -129,7 +129,7 @@ fn a_storage_that_fails_ends_the_process_with_the_exit_code_for_what_went_wrong(
 }
 
 #[test]
-fn a_limit_of_open_files_that_is_too_low_is_said_at_the_start() {
+fn a_low_open_file_limit_is_reported_at_startup() {
     let mut node = Solo::prepare(&[]).open_files(100);
     node.launch();
     let status = node.wait_for_exit();
@@ -151,12 +151,12 @@ fn silent_connections_over_http_do_not_shut_out_probes() {
     let count: u64 =
         metrics.lines().find_map(|line| line.strip_prefix(closed)).unwrap().trim().parse().unwrap();
     assert!(count >= 100, "{count}");
-    // One line, whatever comes.
+    // The log message is rate-limited.
     assert_eq!(node.log().matches("a connection was closed").count(), 1, "{}", node.log());
 }
 
 #[test]
-fn clients_that_take_all_places_do_not_lock_out_whoever_administers_the_node() {
+fn an_administrator_can_connect_when_all_client_slots_are_taken() {
     let settings = [("limits.max_clients", "40"), ("limits.handshake_timeout", "0s")];
     let node = Solo::start(&settings);
     let _held = take_all_places(&node, 40);
@@ -168,7 +168,7 @@ fn clients_that_take_all_places_do_not_lock_out_whoever_administers_the_node() {
     let mut application = node.client();
     assert_eq!(application.ask("GET ready"), "-ERR max number of clients reached");
     assert!(is_closed(&application, Duration::from_secs(5)));
-    // An administrator makes room, and is no client of data for that.
+    // The administrator can raise the limit, but its reserved slot still permits no data commands.
     assert_eq!(administrator.ask("CLIENT KILL ADDR 127.0.0.1:1"), ":0");
     assert_eq!(administrator.ask("CONFIG SET maxclients 60"), "+OK");
     assert_eq!(node.client().ask("GET ready"), "\"1\"");

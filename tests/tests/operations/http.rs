@@ -1,4 +1,4 @@
-//! HTTP on real processes: probes, the cluster's state, metrics under load, and everything that is asked wrongly.
+//! HTTP on real processes: probes, the cluster's state, metrics under load, and invalid requests.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -31,7 +31,7 @@ fn lines(answer: &Answer) -> Vec<&str> {
 }
 
 #[test]
-fn probes_tell_a_node_that_serves_from_one_without_a_majority() {
+fn probes_distinguish_a_serving_node_from_one_without_a_majority() {
     let mut cluster = start(&[Engine::Embedded; 3], &[]);
     for index in 0..3 {
         let ready = http::get(cluster.http(index), "/readyz?timeout=20s");
@@ -60,10 +60,10 @@ fn probes_tell_a_node_that_serves_from_one_without_a_majority() {
     assert_eq!(lines(&unready).iter().filter(failed).count(), 1, "{unready:?}");
     assert_eq!(lines(&unready).last(), Some(&"readyz check failed"));
     assert_eq!(http::get(cluster.http(2), "/livez").status, 200);
-    // Who asks only for what still works is told so.
+    // The probe passes if the failing checks are excluded.
     let partly = http::get(cluster.http(2), "/readyz?exclude=leader&exclude=linearizable_read");
     assert_eq!(partly.status, 200, "{partly:?}");
-    // Waiting for it ends when it is ready, and not before.
+    // A probe with a timeout blocks until the node is ready.
     let address = cluster.http(2).to_owned();
     let waiting = std::thread::spawn(move || http::get(&address, "/readyz?timeout=30s"));
     std::thread::sleep(Duration::from_millis(300));
@@ -73,7 +73,7 @@ fn probes_tell_a_node_that_serves_from_one_without_a_majority() {
 }
 
 #[test]
-fn a_node_that_waits_for_the_others_lives_and_is_not_ready() {
+fn a_node_that_waits_for_its_peers_is_live_but_not_ready() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_http();
     cluster.launch(0);
     let deadline = Instant::now() + PATIENCE;
@@ -91,7 +91,7 @@ fn a_node_that_waits_for_the_others_lives_and_is_not_ready() {
 }
 
 #[test]
-fn the_state_of_the_cluster_is_told_as_json() {
+fn the_cluster_state_is_served_as_json() {
     let cluster = start(&[Engine::Embedded; 3], &[]);
     let leader = cluster.leader();
     let status = http::get(cluster.http(1), "/cluster/status");
@@ -116,7 +116,7 @@ fn the_state_of_the_cluster_is_told_as_json() {
 }
 
 #[test]
-fn what_is_asked_wrongly_is_answered_with_what_is_wrong() {
+fn invalid_requests_get_descriptive_errors() {
     let cluster = start(&[Engine::Embedded], &[]);
     let address = cluster.http(0);
     for (method, path, status, error) in [
@@ -164,12 +164,12 @@ fn what_is_asked_wrongly_is_answered_with_what_is_wrong() {
     assert_eq!((answer.status, answer.json()["error"].is_string()), (413, true));
     let head = http::call(address, "HEAD", "/livez", &[], "");
     assert_eq!((head.status, &*head.body), (200, ""));
-    // With a slash at the end as without.
+    // A trailing slash is ignored.
     assert_eq!(http::get(address, "/livez/").status, 200);
 }
 
 #[test]
-fn members_and_what_is_logged_are_changed_by_who_may() {
+fn authorized_users_change_membership_and_the_log_level() {
     let settings = [("listen.password", "pw")];
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 2], &settings);
     let new = cluster.add(Engine::Embedded);
@@ -195,7 +195,7 @@ fn members_and_what_is_logged_are_changed_by_who_may() {
     }
     let added = http::call(address, "POST", "/cluster/members", &token, &body);
     assert_eq!((added.status, &added.json()["id"]), (200, &json!(3)), "{added:?}");
-    // Once more is the same; somebody else cannot have the id.
+    // The request is idempotent, but another address cannot reuse the id.
     assert_eq!(http::call(address, "POST", "/cluster/members", &token, &body).status, 200);
     let other = json!({ "id": 3, "raft": "127.0.0.1:1" }).to_string();
     let used = http::call(address, "POST", "/cluster/members", &token, &other);
@@ -205,7 +205,7 @@ fn members_and_what_is_logged_are_changed_by_who_may() {
         members["members"].as_array().unwrap().iter().map(|member| member["id"].as_u64().unwrap()).collect()
     };
     assert_eq!(ids(1), [1, 2, 3]);
-    // It has not come: it can be called off.
+    // A member that has not joined yet can be removed.
     let removed = http::call(address, "DELETE", "/cluster/members?id=3", &token, "");
     assert_eq!((removed.status, &removed.json()["id"]), (200, &json!(3)), "{removed:?}");
     assert_eq!(http::call(address, "DELETE", "/cluster/members?id=3", &token, "").status, 404);
@@ -238,7 +238,7 @@ fn no_secret_is_shown() {
 }
 
 #[test]
-fn connections_without_a_request_make_room_for_one_with_a_request() {
+fn idle_connections_are_evicted_for_a_new_request() {
     let cluster = start(&[Engine::Embedded], &[]);
     let address = cluster.http(0);
     let idle: Vec<TcpStream> = (0..256).map(|_| TcpStream::connect(address).unwrap()).collect();
@@ -250,7 +250,7 @@ fn connections_without_a_request_make_room_for_one_with_a_request() {
     assert_eq!(http::get(address, "/livez").status, 200);
 }
 
-/// What a scrape says: the types by name, and the values by name and labels.
+/// A parsed scrape: the types by name, and the values by name and labels.
 struct Scrape {
     types: BTreeMap<String, String>,
     values: BTreeMap<String, f64>,
@@ -280,7 +280,7 @@ impl Scrape {
 }
 
 #[test]
-fn every_metric_of_the_table_is_there_with_its_type_and_no_other() {
+fn a_scrape_has_exactly_the_metrics_and_types_of_the_catalog() {
     for engine in [Engine::Embedded, Engine::StandIn] {
         check_catalog(engine);
     }
@@ -321,7 +321,7 @@ fn check_catalog(engine: Engine) {
         if metric.scope == Scope::Kiwi && !engine.is_kiwi() {
             continue;
         }
-        // Nothing fails here, no stranger calls, nobody speaks TLS, and there is no audit log.
+        // This test has no snapshot failure, rejected connection, TLS or audit log.
         let uncounted = [
             "raft_proxy_snapshot_make_failures_total",
             "raft_proxy_network_refused_connections_total",
@@ -378,7 +378,7 @@ fn metrics_move_under_load() {
     let unknown: redis::RedisResult<()> = redis::cmd("NOSUCHCOMMAND").query(&mut client);
     assert!(unknown.is_err());
     let after = [leader, follower].map(|index| Scrape::of(cluster.http(index)));
-    // A series that is not there yet has counted nothing.
+    // An absent series counts as zero.
     let moved = |at: usize, series: &str| {
         after[at].value(series) - before[at].values.get(series).copied().unwrap_or(0.0)
     };
@@ -444,7 +444,7 @@ fn metrics_move_under_load() {
 }
 
 #[test]
-fn a_line_in_the_log_says_how_fast_the_node_is() {
+fn a_performance_summary_is_logged_periodically() {
     let settings = [("log.performance_interval", "1s"), ("log.format", "json")];
     let cluster = start(&[Engine::Embedded; 3], &settings);
     let leader = cluster.leader();
@@ -459,7 +459,7 @@ fn a_line_in_the_log_says_how_fast_the_node_is() {
         log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     let told: Vec<_> = lines.iter().filter(|line| line["message"] == json!("performance")).collect();
     assert!(told.len() >= 2, "{log}");
-    // Before the first write there were questions about the cluster.
+    // Early reports may count only status queries, and no writes.
     let is_busy = |name: &str, line: &serde_json::Value| line[name].as_f64() > Some(0.0);
     let busy = told.iter().find(|line| is_busy("ops_per_second", line) && is_busy("write_p50_ms", line));
     let busy = busy.unwrap_or_else(|| panic!("{told:#?}"));

@@ -1,4 +1,4 @@
-//! What the log says, and that nothing of it is lost, nor in it that must not be.
+//! The server log: Raft events, levels, rotation without loss, and the absence of secrets.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use tests::cluster::{Cluster, SECRET};
 use tests::engine::Engine::Embedded;
 use tests::history::Writers;
 
-/// The events in a log of JSON lines. Every line is one.
+/// Parses every line of a log as JSON.
 fn lines(text: &str) -> Vec<Value> {
     text.lines()
         .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error} in {line}")))
@@ -33,7 +33,7 @@ fn config_set(connection: &mut Connection, name: &str, value: &str) {
     let () = redis::cmd("CONFIG").arg("SET").arg(name).arg(value).query(connection).unwrap();
 }
 
-/// The text of a log with everything that was put aside of it, the oldest first.
+/// The text of a log and all its rotated files, oldest first.
 fn whole(path: &Path) -> String {
     let mut files: Vec<String> = vec![fs::read_to_string(path).unwrap()];
     for number in 1.. {
@@ -47,7 +47,7 @@ fn whole(path: &Path) -> String {
 }
 
 #[test]
-fn a_failover_leaves_its_events_as_one_line_each() {
+fn a_failover_logs_one_line_per_event() {
     let mut cluster = Cluster::start_with(&[Embedded; 3], &[("log.format", "json")]);
     let first = cluster.leader();
     let term = cluster.status(first).unwrap().term;
@@ -87,7 +87,7 @@ fn a_failover_leaves_its_events_as_one_line_each() {
 }
 
 #[test]
-fn snapshots_purges_and_followers_that_lag_are_told() {
+fn snapshots_purges_and_lagging_followers_are_logged() {
     let settings = [
         ("log.format", "json"),
         ("log.lagging_entries", "100"),
@@ -179,7 +179,7 @@ fn rotation_under_load_loses_no_line_and_the_last_ones_are_there() {
 }
 
 #[test]
-fn the_bound_on_files_holds_and_can_be_changed() {
+fn the_log_file_limit_is_enforced_and_reloadable() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]);
     let path = cluster.dir().join("log");
     cluster.nodes[0].set("log.file", path.to_str().unwrap());
@@ -203,7 +203,7 @@ fn the_bound_on_files_holds_and_can_be_changed() {
 }
 
 #[test]
-fn a_log_that_was_moved_away_goes_on_under_its_name_when_asked() {
+fn a_moved_log_is_reopened_on_a_signal() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]);
     let path = cluster.dir().join("node.log");
     cluster.nodes[0].set("log.file", path.to_str().unwrap());
@@ -248,7 +248,7 @@ fn no_log_has_a_secret_in_it() {
         .collect();
     assert!(with.is_empty(), "{with:?}");
     config_set(&mut connection, "requirepass", "");
-    // Somebody who does not know the secret of the cluster.
+    // The error for an invalid cluster secret must not quote it.
     let mut stranger = cluster.command((leader + 1) % 3);
     stranger.env("RAFT_PROXY_CLUSTER_SECRET", "short");
     let refused = stranger.output().unwrap();

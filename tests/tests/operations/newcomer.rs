@@ -1,5 +1,4 @@
-//! What somebody meets who is new to it: nodes that are started one by one, wrong addresses, commands that go wrong,
-//! and a demo that is started twice.
+//! First-use scenarios: nodes started one by one, wrong addresses, failing commands, and a demo started twice.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -29,7 +28,7 @@ fn error_of<T: std::fmt::Debug>(result: RedisResult<T>) -> String {
     text_of(&result.unwrap_err())
 }
 
-/// What it says under a name in INFO.
+/// The value of an INFO field.
 fn info(cluster: &Cluster, index: usize, name: &str) -> String {
     let text: String = ask(&mut cluster.connect(index), "INFO").unwrap();
     let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -37,14 +36,14 @@ fn info(cluster: &Cluster, index: usize, name: &str) -> String {
 }
 
 #[test]
-fn a_node_that_is_started_alone_answers_and_says_at_once_that_it_cannot_serve() {
+fn a_node_started_without_its_peers_responds_and_fails_fast() {
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
     cluster.launch(0);
     let mut connection = cluster.connect(0);
     assert_eq!(ask::<String>(&mut connection, "PING").unwrap(), "PONG");
     assert_eq!(info(&cluster, 0, "raft_state"), "loading");
     assert_eq!(info(&cluster, 0, "loading"), "1");
-    // A node that is started again needs a moment, and has clients wait for so long.
+    // The first command may wait out the node's startup grace period.
     assert_eq!(error_of(ask::<()>(&mut connection, "SET k v")), "CLUSTERDOWN No raft leader");
     for line in ["SET k v", "GET k", "RAFT.READ EVENTUAL GET k", "RAFT.NODE REMOVE 3", "RAFT.TRANSFER_LEADER"]
     {
@@ -62,7 +61,7 @@ fn a_node_that_is_started_alone_answers_and_says_at_once_that_it_cannot_serve() 
     let table = String::from_utf8_lossy(&status.stdout).into_owned();
     assert!(table.contains("starting") && table.contains("unreachable"), "{table}");
     assert!(began.elapsed() < Duration::from_secs(3));
-    // It ends as one that serves does.
+    // A starting node shuts down as promptly as a serving one.
     let began = Instant::now();
     cluster.stop(0);
     assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
@@ -73,7 +72,7 @@ fn a_node_that_is_started_alone_answers_and_says_at_once_that_it_cannot_serve() 
 }
 
 #[test]
-fn a_node_that_was_removed_while_it_was_down_says_what_it_is_and_openraft_is_quiet_about_it() {
+fn a_node_removed_while_down_reports_it_and_openraft_logs_are_suppressed() {
     let mut cluster = Cluster::start(&[Embedded; 3]);
     let leader = cluster.leader();
     let gone = (leader + 1) % 3;
@@ -101,7 +100,7 @@ fn a_node_that_was_removed_while_it_was_down_says_what_it_is_and_openraft_is_qui
 }
 
 #[test]
-fn nodes_that_came_in_by_init_and_join_redirect_without_a_restart() {
+fn nodes_added_by_init_and_join_redirect_without_a_restart() {
     let mut cluster = Cluster::prepare(&[], &[("cluster.routing", "redirect")]);
     for index in 0..2 {
         cluster.add(Embedded);
@@ -118,14 +117,14 @@ fn nodes_that_came_in_by_init_and_join_redirect_without_a_restart() {
             ask::<()>(&mut follower, "SET k1 v").map_or_else(|error| text_of(&error), |()| "OK".to_owned());
         answer == moved
     });
-    // And the leader is told apart from the others at once.
+    // CLUSTER SLOTS lists the leader immediately.
     let slots: String =
         ask::<redis::Value>(&mut follower, "CLUSTER SLOTS").map(|v| format!("{v:?}")).unwrap();
     assert!(slots.contains(&cluster.nodes[0].port.to_string()), "{slots}");
 }
 
 #[test]
-fn a_kiwi_that_knows_a_user_is_logged_in_to() {
+fn a_node_authenticates_to_kiwi_with_a_user_name() {
     let mut cluster = Cluster::prepare(&[StandIn], &[]);
     cluster.kiwi_mut(0).settings.push(("requirepass", "secret".to_owned()));
     cluster.nodes[0].set("storage.username", "default");
@@ -138,7 +137,7 @@ fn a_kiwi_that_knows_a_user_is_logged_in_to() {
 }
 
 #[test]
-fn serve_without_a_file_says_what_to_do_and_makes_nothing() {
+fn serve_without_a_configuration_prints_a_hint_and_creates_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(binary());
     let output = command.arg("serve").current_dir(dir.path()).stdin(Stdio::null()).output().unwrap();
@@ -160,8 +159,8 @@ fn a_misspelt_variable_is_refused_as_a_misspelt_key_is() {
 }
 
 #[test]
-fn what_takes_too_long_is_called_so_and_errors_are_json_if_that_is_asked_for() {
-    // Somebody who takes connections and never answers.
+fn timeouts_are_reported_clearly_and_errors_honour_the_json_flag() {
+    // A server that accepts connections and never replies.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap().to_string();
     for command in [&["members"][..], &["status"], &["transfer"]] {
@@ -190,7 +189,7 @@ fn what_takes_too_long_is_called_so_and_errors_are_json_if_that_is_asked_for() {
 }
 
 #[test]
-fn a_backup_to_standard_output_is_the_whole_of_it_and_nothing_else() {
+fn a_backup_to_standard_output_contains_exactly_the_snapshot() {
     let cluster = Cluster::start(&[Embedded]);
     let mut connection = cluster.connect(0);
     for number in 0..100 {
@@ -208,9 +207,9 @@ fn a_backup_to_standard_output_is_the_whole_of_it_and_nothing_else() {
     let inspected: Value = serde_json::from_slice(&inspected.stdout).unwrap();
     assert_eq!([&inspected["keys"], &inspected["internal_keys"], &inspected["deadlines"]], [100, 1, 0]);
     assert_eq!(inspected["keys_by_database"], serde_json::json!({ "0": 100 }));
-    // Nothing was made that is named so.
+    // No file named `-` was created.
     assert!(!Path::new("-").exists());
-    // Who reads no further is told of.
+    // A closed pipe makes the backup fail.
     let mut cut = Command::new(binary());
     cut.args(["backup", "--from", &address, "-"]).stdin(Stdio::null()).stdout(Stdio::piped());
     let mut cut = cut.stderr(Stdio::null()).spawn().unwrap();
@@ -239,17 +238,17 @@ fn corrupt_storage_is_moved_aside_and_rebuilt_at_start() {
     assert!(names.iter().any(|name| name.starts_with("corrupt-") && name.ends_with("-data")), "{names:?}");
 }
 
-/// A demo that runs.
+/// A running demo.
 struct Demo(Parent);
 
 impl Demo {
-    /// Starts one and waits until it says that it runs; what it has said.
+    /// Starts a demo, waits for its startup banner, and returns the banner's lines.
     fn start(args: &[&str]) -> (Self, Vec<String>) {
         let mut command = Command::new(binary());
         command.arg("demo").args(args).stdout(Stdio::piped()).stdin(Stdio::null());
         let mut child = command.spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-        // What comes behind that is read by nobody.
+        // Later output is not read.
         let said = lines.take_while(|line| !line.contains("Ctrl-C")).collect();
         (Self(Parent(child)), said)
     }
@@ -266,7 +265,7 @@ fn demo_port() -> String {
 }
 
 #[test]
-fn a_second_demo_in_a_directory_changes_nothing_there_and_claims_nothing() {
+fn a_conflicting_demo_is_rejected_and_leaves_the_directory_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     let (first, port) = (demo_port(), demo_port());
@@ -289,7 +288,7 @@ fn a_second_demo_in_a_directory_changes_nothing_there_and_claims_nothing() {
     let by_hand = TcpListener::bind(raft).unwrap();
     fails(&[], "node 1 of");
     drop(by_hand);
-    // It goes on with what is there.
+    // The demo resumes the existing cluster.
     let (demo, text) = Demo::start(&["--port", &port, "--dir", path]);
     assert!(text.iter().any(|line| line.starts_with("A cluster of 1 runs in")), "{text:?}");
     demo.stop();

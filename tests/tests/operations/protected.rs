@@ -1,4 +1,4 @@
-//! Who gets in and who reads what: protected mode, placeholders, files that are their owner's alone.
+//! Protected mode, placeholder secrets, authentication throttling and owner-only files.
 
 use std::fs::Permissions;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -25,7 +25,7 @@ fn text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// A node in a namespace, and the tests on another machine.
+/// A node in its own network namespace, so that the test is a remote client.
 struct Elsewhere {
     cluster: Cluster,
     network: Network,
@@ -58,7 +58,7 @@ impl Elsewhere {
         command.stdin(Stdio::null()).output().unwrap()
     }
 
-    /// Sends lines on the node's own machine, and answers what comes back for a second.
+    /// Sends commands and QUIT from inside the node's namespace, and returns the replies.
     fn say_inside(&self, lines: &str) -> String {
         let script = r#"exec 3<>"/dev/tcp/$1/$2"; printf "%s\r\nQUIT\r\n" "$3" >&3; timeout 5 cat <&3"#;
         let mut command = Command::new("ip");
@@ -67,11 +67,11 @@ impl Elsewhere {
         text(&command.stdin(Stdio::null()).output().unwrap())
     }
 
-    /// Sends lines from here, and answers what comes back until the node closes the connection.
+    /// Sends commands and QUIT as a remote client, and returns the reply lines.
     fn say(&self, lines: &[&str]) -> Vec<String> {
         let mut stream = TcpStream::connect(self.address()).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        // Who refuses may have closed already.
+        // The node may already have rejected and closed the connection.
         let _ = stream.write_all(format!("{}\r\nQUIT\r\n", lines.join("\r\n")).as_bytes());
         let mut answer = Vec::new();
         let _ = stream.read_to_end(&mut answer);
@@ -95,11 +95,11 @@ fn a_node_without_a_password_serves_its_own_machine_only() {
         let said = answer.json()["error"].as_str().unwrap().to_owned();
         assert!(format!("-{said}").starts_with(denied), "{said}");
     }
-    // An orchestrator may ask from anywhere.
+    // Probes are exempt from protected mode.
     assert_eq!(http::get(&http, "/livez").status, 200);
     assert_eq!(http::get(&http, "/readyz").status, 200);
     assert!(node.inside(&["logs-level", "warn"]).status.success());
-    // With the mode off, everybody is served, and nobody else changes the cluster.
+    // With protected mode off, remote clients are served, but still cannot change the cluster.
     let said = node.say_inside("CONFIG SET protected-mode no");
     assert!(said.starts_with("+OK"), "{said}");
     let changes = [
@@ -121,7 +121,7 @@ fn a_node_without_a_password_serves_its_own_machine_only() {
     assert_eq!(node.say(&["SET k v", "CONFIG GET protected-mode"])[..2], ["+OK", "*2"]);
     assert_eq!(http::get(&http, "/config").status, 200);
     assert_eq!(http::call(&http, "PUT", "/log-level", &[], "{\"level\":\"info\"}").status, 403);
-    // With a password, whoever has it may, wherever he is, and protected mode is of no matter.
+    // With a password, protected mode does not apply, and authenticated remote clients may make changes.
     let said = node.say_inside("CONFIG SET requirepass pw protected-mode yes");
     assert!(said.starts_with("+OK"), "{said}");
     assert!(node.say(&["PING"])[0].starts_with("-NOAUTH"));
@@ -131,7 +131,7 @@ fn a_node_without_a_password_serves_its_own_machine_only() {
 }
 
 #[test]
-fn check_and_serve_name_the_danger_of_listening_everywhere_without_a_password() {
+fn check_and_serve_warn_about_wildcard_addresses_without_a_password() {
     let everywhere =
         ["--listen-resp", "0.0.0.0:0", "--listen-raft", "0.0.0.0:0", "--listen-http", "0.0.0.0:0"];
     let output = run(&[&["check"], &everywhere[..]].concat());
@@ -155,7 +155,7 @@ fn check_and_serve_name_the_danger_of_listening_everywhere_without_a_password() 
 }
 
 #[test]
-fn the_placeholders_of_the_examples_are_refused_with_what_to_do() {
+fn example_placeholders_are_rejected_with_a_hint() {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/three-nodes/node1.conf");
     for command in ["check", "serve"] {
         let output = run(&[command, "--config", example.to_str().unwrap()]);
@@ -171,7 +171,7 @@ fn the_placeholders_of_the_examples_are_refused_with_what_to_do() {
     assert!(said.contains("listen.password: is the placeholder of an example"), "{said}");
 }
 
-/// Runs a program as somebody whose files are open to others.
+/// A command that runs the binary with umask 022.
 fn openly(args: &[&str]) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", "umask 022; exec \"$@\"", "sh"]).arg(binary()).args(args);
@@ -179,7 +179,7 @@ fn openly(args: &[&str]) -> Command {
     command
 }
 
-/// Everything below a directory that others than its owner may do something with.
+/// All paths below a directory that have any group or world permission.
 fn open_to_others(dir: &Path) -> Vec<String> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).unwrap() {
@@ -196,12 +196,12 @@ fn open_to_others(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn data_logs_and_backups_are_their_owners_alone() {
+fn data_logs_and_backups_are_owner_only() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name).display().to_string();
     let (port, raft) = (ports::free(), ports::free());
     let (resp, raft) = (format!("127.0.0.1:{port}"), format!("127.0.0.1:{raft}"));
-    // It was there before, and open.
+    // The data directory already exists, with loose permissions.
     std::fs::create_dir(at("data")).unwrap();
     std::fs::set_permissions(at("data"), Permissions::from_mode(0o755)).unwrap();
     let (data, log) = (at("data"), at("log"));
@@ -238,7 +238,7 @@ fn data_logs_and_backups_are_their_owners_alone() {
 }
 
 #[test]
-fn a_demos_secret_and_configuration_are_their_owners_alone_also_those_of_an_earlier_one() {
+fn new_and_existing_demo_files_are_owner_only() {
     let dir = tempfile::tempdir().unwrap();
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let port = (0..).map(|_| ports::free()).find(|port| is_free(port + 10_000)).unwrap();
@@ -252,7 +252,7 @@ fn a_demos_secret_and_configuration_are_their_owners_alone_also_those_of_an_earl
         assert!(running.wait().unwrap().success());
         assert!(last.is_some());
         assert_eq!(open_to_others(dir.path()), Vec::<String>::new());
-        // As an earlier version has left them.
+        // Simulate the loose permissions of an older release.
         for name in ["secret", "node1/cluster.conf", "node1", "node1/data"] {
             let mode = if dir.path().join(name).is_dir() { 0o755 } else { 0o644 };
             std::fs::set_permissions(dir.path().join(name), Permissions::from_mode(mode)).unwrap();
@@ -261,7 +261,7 @@ fn a_demos_secret_and_configuration_are_their_owners_alone_also_those_of_an_earl
 }
 
 #[test]
-fn secrets_that_others_can_read_are_named_with_what_to_do() {
+fn exposed_secrets_are_reported_with_a_hint() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cluster.conf");
     std::fs::write(&path, format!("[cluster]\nsecret = \"{SECRET}\"\n")).unwrap();
@@ -280,7 +280,7 @@ fn secrets_that_others_can_read_are_named_with_what_to_do() {
 }
 
 #[test]
-fn wrong_passwords_slow_down_whoever_gives_them_and_nobody_who_is_in() {
+fn failed_logins_are_throttled_without_slowing_authenticated_clients() {
     let cluster = Cluster::start_with(&[Embedded], &[]);
     let mut inside = cluster.connect(0);
     let () = redis::cmd("CONFIG").arg(&["SET", "requirepass", "hunter2"]).query(&mut inside).unwrap();
@@ -302,14 +302,14 @@ fn wrong_passwords_slow_down_whoever_gives_them_and_nobody_who_is_in() {
         }
         assert!(answered > 200, "{answered}");
     });
-    // The first of them is looked at once, the eleventh and all behind it after a quarter of a second.
+    // The first attempt is checked immediately. From the eleventh on, each is delayed by 250 ms.
     assert!(began.elapsed() > Duration::from_secs(2), "{:?}", began.elapsed());
-    // Who knows the password comes in all the same.
+    // The correct password is still accepted.
     let () = redis::cmd("AUTH").arg("hunter2").query(&mut cluster.connect(0)).unwrap();
 }
 
 #[test]
-fn config_get_does_not_show_the_password_and_what_it_shows_is_no_password() {
+fn config_get_masks_the_password_and_config_set_rejects_the_mask() {
     let cluster = Cluster::start(&[Embedded]);
     let mut connection = cluster.connect(0);
     connection.set_read_timeout(Some(Duration::from_secs(10))).unwrap();

@@ -1,4 +1,4 @@
-//! What must not start, or must not be let in: a clear error each, and nothing written over.
+//! Rejected startups and rejected peers: each gives a clear error, and overwrites nothing.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -53,7 +53,7 @@ fn a_bad_configuration_names_file_line_and_key_and_exits_with_64() {
 }
 
 #[test]
-fn a_listen_address_in_use_is_told_before_anything_is_written() {
+fn a_listen_address_in_use_is_reported_before_anything_is_written() {
     let dir = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
@@ -93,7 +93,7 @@ fn swap_data_directories(engine: Engine) {
 }
 
 #[test]
-fn the_data_of_a_cluster_is_not_served_stand_alone_nor_the_other_way_round() {
+fn standalone_data_is_rejected_in_cluster_mode() {
     engine::on_each(serve_alone_and_then_in_a_cluster);
 }
 
@@ -118,17 +118,17 @@ fn serve_alone_and_then_in_a_cluster(engine: Engine) {
 }
 
 #[test]
-fn a_stranger_is_told_nothing() {
+fn an_unauthenticated_connection_to_the_raft_port_gets_no_reply() {
     engine::on_each(knock_without_the_secret);
 }
 
 fn knock_without_the_secret(engine: Engine) {
     let cluster = Cluster::start(&[engine; 3]);
-    // The secret itself in a header proves nothing: it is never to be sent.
+    // Sending the secret in a header does not authenticate: the peer protocol never transmits it.
     for (path, secret) in [("/status", "a-wrong-secret-of-a-test"), ("/raft/vote", SECRET), ("/", "")] {
         let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].raft_port)).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-        // It may be closed before all of it is sent.
+        // The node may close the connection before the whole request is sent.
         let _ = write!(
             stream,
             "POST {path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {secret}\r\ncontent-length: 0\r\n\r\n"
@@ -160,16 +160,16 @@ fn serve_with_a_wrong_secret(engine: Engine) {
     let output = child.wait_with_output().unwrap();
     let said = stderr(&output) + &String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("secret"), "{said}");
-    // The others went on without it.
+    // The other nodes still serve.
     let leader = cluster.leader();
     let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(leader)).unwrap();
 }
 
 #[test]
-fn a_full_disk_at_start_is_told_and_nothing_is_written_over() {
+fn a_full_disk_at_start_is_reported_and_nothing_is_overwritten() {
     let namespace = ["--map-root-user", "--mount"];
     let dir = tempfile::tempdir().unwrap();
-    // A file system of its own, filled to the last byte, in a mount namespace of its own.
+    // A completely full tmpfs, in a private mount namespace.
     let script = r#"
         mount -t tmpfs -o size=128k tmpfs "$1" || exit 99
         echo precious >"$1/precious"
@@ -196,7 +196,7 @@ fn a_full_disk_at_start_is_told_and_nothing_is_written_over() {
 }
 
 #[test]
-fn the_examples_are_valid_with_a_secret_and_a_password_of_ones_own() {
+fn the_examples_are_valid_once_their_placeholders_are_replaced() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples");
     let own = tempfile::tempdir().unwrap();
     for id in 1..=3 {

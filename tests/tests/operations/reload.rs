@@ -11,7 +11,7 @@ use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::engine::Engine::Embedded;
 
-/// Lays out nodes that read a file with this text, besides the flags that make them a cluster.
+/// Prepares nodes with `text` as their configuration file, in addition to the cluster's flags.
 fn prepare(nodes: usize, text: &str) -> Cluster {
     let mut cluster = Cluster::prepare(&vec![Embedded; nodes], &[]);
     for index in 0..nodes {
@@ -52,7 +52,7 @@ fn assert_about(took: Duration, wanted: Duration) {
 }
 
 #[test]
-fn a_request_timeout_that_is_changed_shows_in_the_time_of_a_refusal() {
+fn a_changed_request_timeout_takes_effect() {
     let mut cluster = prepare(3, "[raft]\nrequest_timeout = \"3s\"\n");
     cluster.launch_all();
     let mut connection = cluster.connect(0);
@@ -72,7 +72,7 @@ fn a_request_timeout_that_is_changed_shows_in_the_time_of_a_refusal() {
 }
 
 #[test]
-fn a_wrong_file_changes_nothing_and_what_needs_a_restart_is_named() {
+fn an_invalid_file_changes_nothing_and_restart_only_options_are_logged() {
     let mut cluster = prepare(1, "[limits]\nmax_clients = 50\n");
     cluster.launch_all();
     let mut connection = cluster.connect(0);
@@ -86,7 +86,7 @@ fn a_wrong_file_changes_nothing_and_what_needs_a_restart_is_named() {
     assert_eq!(get(&mut connection, "limits.max_clients"), "50");
 
     let text = "[limits]\nmax_clients = 60\n[storage]\nblock_cache_bytes = \"10MiB\"\n";
-    // A flag is stronger than the file, also when it is read again.
+    // A flag overrides the file on a reload too.
     fs::write(&path, format!("{text}[node]\nid = 9\n")).unwrap();
     cluster.signal(0, Signal::SIGHUP);
     wait_for("the file is not reloaded", || get(&mut connection, "limits.max_clients") == "60");
@@ -105,7 +105,7 @@ fn a_wrong_file_changes_nothing_and_what_needs_a_restart_is_named() {
 }
 
 #[test]
-fn what_was_set_is_undone_by_a_reload_unless_it_was_rewritten() {
+fn a_reload_reverts_config_set_unless_the_file_was_rewritten() {
     let before =
         "# The bounds of this node.\n[limits]\n# few\nmax_clients = 50 # really\n\n[log]\nlevel = \"warn\"\n";
     let mut cluster = prepare(1, before);
@@ -130,7 +130,7 @@ fn what_was_set_is_undone_by_a_reload_unless_it_was_rewritten() {
 }
 
 #[test]
-fn without_a_file_config_rewrite_says_so() {
+fn config_rewrite_fails_without_a_file() {
     let cluster = Cluster::start(&[Embedded]);
     let error = redis::cmd("CONFIG").arg("REWRITE").query::<()>(&mut cluster.connect(0)).unwrap_err();
     assert!(error.to_string().contains("The server is running without a config file"), "{error}");
@@ -148,7 +148,7 @@ fn a_watched_file_is_reloaded_however_it_is_edited() {
     // In place.
     fs::write(&path, "[limits]\nmax_clients = 51\n").unwrap();
     wait_for("the file is not reloaded", || get(&mut connection, "maxclients") == "51");
-    // As an editor does: another file takes its place.
+    // By renaming another file into place, as an editor does.
     for (number, name) in [(52, "swap"), (53, "4913")] {
         let beside = path.with_file_name(name);
         fs::write(&beside, format!("[limits]\nmax_clients = {number}\n")).unwrap();
@@ -157,12 +157,12 @@ fn a_watched_file_is_reloaded_however_it_is_edited() {
         fs::rename(&beside, &path).unwrap();
         wait_for("the file is not reloaded", || get(&mut connection, "maxclients") == number.to_string());
     }
-    // A wrong one changes nothing, and the next right one is read.
+    // An invalid file changes nothing, and the next valid one is loaded.
     fs::write(&path, "[limits]\nmax_clients = none\n").unwrap();
     wait_for("nothing is said of the wrong file", || cluster.log(0).contains("was not reloaded"));
     fs::write(&path, "[limits]\nmax_clients = 54\n").unwrap();
     wait_for("the file is not reloaded", || get(&mut connection, "maxclients") == "54");
-    // Many changes in a row are few reloads.
+    // Rapid changes are debounced.
     let reloads = cluster.log(0).matches("was reloaded").count();
     for number in 100..200 {
         fs::write(&path, format!("[limits]\nmax_clients = {number}\n")).unwrap();
@@ -174,7 +174,7 @@ fn a_watched_file_is_reloaded_however_it_is_edited() {
 }
 
 #[test]
-fn the_bounds_of_clients_and_of_the_log_hold_as_they_are_set() {
+fn client_and_log_limits_take_effect_when_set() {
     let mut cluster = prepare(1, "");
     cluster.launch_all();
     let mut connection = cluster.connect(0);
@@ -216,7 +216,7 @@ fn the_bounds_of_clients_and_of_the_log_hold_as_they_are_set() {
 }
 
 #[test]
-fn a_node_that_waits_for_the_others_is_not_ended_by_a_reload() {
+fn reload_signals_do_not_terminate_a_starting_node() {
     let mut cluster = prepare(3, "");
     cluster.launch(0);
     wait_for("it does not start", || cluster.log_path(0).exists());

@@ -1,4 +1,5 @@
-//! Those who are no nodes of the cluster: at addresses that somebody names, at the Raft port, and behind a web page.
+//! Untrusted parties: non-members at addresses given by an operator, unauthenticated connections to the Raft port, and
+//! cross-site requests.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -15,13 +16,13 @@ use tests::cluster::{Cluster, PATIENCE, SECRET, binary};
 use tests::engine::Engine::Embedded;
 use tests::http;
 
-/// What a node may say to whom it does not know: `KIWI-RAFT PEER\r\n`, two numbers, a nonce.
+/// All that a node sends to an unauthenticated peer: `KIWI-RAFT PEER\r\n`, two version numbers and a nonce.
 const HELLO: &[u8] = b"KIWI-RAFT PEER\r\n";
 const HELLO_BYTES: usize = 52;
-/// How soon an operator is told that an address is wrong.
+/// The time within which a wrong address must be reported.
 const SOON: Duration = Duration::from_secs(3);
 
-/// A listener that is no node, and everything that is ever said to it, one text for each connection. Over UDP, too.
+/// A fake peer that records the bytes of each TCP connection, and also listens on UDP.
 struct Stranger {
     port: u16,
     said: Arc<Mutex<Vec<Vec<u8>>>>,
@@ -29,7 +30,7 @@ struct Stranger {
 }
 
 impl Stranger {
-    /// One that answers each connection's first words like this; with nothing it waits for more.
+    /// Starts a listener that replies to each read with `answer`, which may be empty.
     fn start(answer: &'static [u8]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -74,7 +75,7 @@ fn contains(text: &[u8], part: &str) -> bool {
     text.windows(part.len()).any(|window| window == part.as_bytes())
 }
 
-/// The error of a command, and that it came soon.
+/// Asserts that a command fails within `SOON`, and returns the error.
 fn refused(cluster: &Cluster, index: usize, command: &str) -> String {
     let mut connection = cluster.connect(index);
     let began = Instant::now();
@@ -86,13 +87,13 @@ fn refused(cluster: &Cluster, index: usize, command: &str) -> String {
 }
 
 #[test]
-fn whoever_is_named_as_a_nodes_address_is_told_a_nonce_and_nothing_else() {
+fn an_unauthenticated_peer_address_receives_only_the_hello() {
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]).with_http();
     cluster.launch_all();
     let leader = cluster.leader();
     let value = "a-value-that-a-client-has-written";
     let () = words(&format!("SET k {value}")).query(&mut cluster.connect(leader)).unwrap();
-    // It answers as somebody who takes whatever comes for a request, or not at all.
+    // The fake peer replies like an HTTP server, or not at all.
     for answer in [&b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"[..], b""] {
         let stranger = Stranger::start(answer);
         let (address, port) = (stranger.address(), stranger.port);
@@ -116,7 +117,7 @@ fn whoever_is_named_as_a_nodes_address_is_told_a_nonce_and_nothing_else() {
         assert!(posted.status == 502 && posted.body.contains(&address), "{posted:?}");
         assert_eq!(cluster.members(leader).unwrap().len(), 3);
 
-        // By force it is a member, which the leader goes on to look for.
+        // With FORCE it becomes a member, which the leader keeps trying to reach.
         let added: Vec<Value> =
             words(&format!("RAFT.NODE ADD 0 {address} FORCE")).query(&mut cluster.connect(node)).unwrap();
         let Value::Int(id) = added[0] else { panic!("{added:?}") };
@@ -142,11 +143,11 @@ fn whoever_is_named_as_a_nodes_address_is_told_a_nonce_and_nothing_else() {
     }
 }
 
-/// A node's process that is no part of the cluster in the test. It ends with this.
+/// A node process outside the test's cluster, killed on drop.
 struct Alone(Child);
 
 impl Alone {
-    /// Starts a node that waits to join, with this in its environment.
+    /// Starts a node that waits to join, with an extra environment variable.
     fn start(cluster: &mut Cluster, name: &str, value: &str) -> (usize, Self) {
         let index = cluster.add(Embedded);
         std::fs::create_dir_all(&cluster.nodes[index].dir).unwrap();
@@ -160,14 +161,14 @@ impl Alone {
 
 impl Drop for Alone {
     fn drop(&mut self) {
-        // Both fail only if it has ended already.
+        // Both fail only if the process has already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
 #[test]
-fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
+fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
     cluster.launch_all();
     let mut other = Cluster::prepare_beside_others(&[Embedded], &[]);
@@ -202,7 +203,7 @@ fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
         let said = refused(&cluster, 0, &format!("RAFT.NODE ADD 0 {address}"));
         assert!(said.contains(address) && said.contains(reason), "{address}: {reason}: {said}");
     }
-    // Several are named one after the other.
+    // With several seeds, the error lists each.
     let said = refused(&cluster, waits, &format!("RAFT.CLUSTER JOIN {} {}", wrong[0].0, wrong[1].0));
     assert!(
         said.contains(&wrong[0].0) && said.contains(&wrong[1].0) && said.contains("does not respond"),
@@ -215,7 +216,7 @@ fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
     let said = refused(&cluster, 0, &format!("RAFT.NODE ADD 0 {elsewhere}"));
     assert!(said.contains(&elsewhere) && said.contains("belongs to the cluster"), "{said}");
     assert_eq!(cluster.members(0).unwrap().len(), 1);
-    // The other side of a secret that differs: it is counted and told there, too.
+    // The accepting node also counts and logs a secret mismatch.
     let said = refused(&cluster, guesses, &format!("RAFT.CLUSTER JOIN {}", raft(&cluster, 0)));
     assert!(said.contains("its cluster.secret differs"), "{said}");
     let metrics = http::get(cluster.http(0), "/metrics").body;
@@ -228,7 +229,7 @@ fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
         "{}",
         cluster.log(0)
     );
-    // And a right address is right.
+    // A correct address works.
     let joined: String = words(&format!("RAFT.CLUSTER JOIN {}", raft(&cluster, 0)))
         .query(&mut cluster.connect(waits))
         .unwrap();
@@ -243,7 +244,7 @@ fn an_address_that_is_wrong_is_named_with_the_reason_within_three_seconds() {
     });
 }
 
-/// Holds connections to a port without a word, and opens a new one for each that is closed.
+/// Holds silent connections to a port, and replaces each one that is closed.
 struct Flood {
     ends: Arc<AtomicBool>,
     opened: Arc<Mutex<usize>>,
@@ -282,7 +283,7 @@ impl Drop for Flood {
 }
 
 #[test]
-fn five_hundred_silent_strangers_do_not_keep_a_restarting_node_from_serving() {
+fn five_hundred_silent_connections_do_not_keep_a_restarting_node_from_serving() {
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]).with_http();
     cluster.launch_all();
     let victim = (cluster.leader() + 1) % 3;
@@ -297,7 +298,7 @@ fn five_hundred_silent_strangers_do_not_keep_a_restarting_node_from_serving() {
     });
     let took = began.elapsed();
     assert!(took < Duration::from_secs(6), "it serves after {took:?}\n{}", cluster.log(victim));
-    // They are there all the time, and a write that has its majority by this node only is committed.
+    // During the flood, a write commits that needs this node for its majority.
     wait_for("all strangers", || *flood.opened.lock().unwrap() >= 512);
     let leader = cluster.leader();
     cluster.kill((0..3).find(|index| *index != leader && *index != victim).unwrap());
@@ -312,13 +313,13 @@ fn five_hundred_silent_strangers_do_not_keep_a_restarting_node_from_serving() {
 }
 
 #[test]
-fn a_wrong_word_on_the_raft_port_costs_the_connection_at_once_and_one_line_in_the_log() {
+fn garbage_on_the_raft_port_closes_the_connection_with_rate_limited_logging() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
     cluster.launch_all();
     for _ in 0..12 {
         let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].raft_port)).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        // Shorter than a hello: it is not waited for more.
+        // The input is shorter than a hello, and the node rejects it without waiting for more.
         stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
         let mut answer = Vec::new();
         let began = Instant::now();
@@ -335,7 +336,7 @@ fn a_wrong_word_on_the_raft_port_costs_the_connection_at_once_and_one_line_in_th
 }
 
 #[test]
-fn a_web_page_changes_nothing_where_no_password_is_set() {
+fn cross_site_requests_change_nothing_on_a_node_without_a_password() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
     cluster.launch_all();
     let address = cluster.http(0).to_owned();
@@ -367,7 +368,7 @@ fn a_web_page_changes_nothing_where_no_password_is_set() {
             assert!(answer.json()["error"].is_string());
         }
     }
-    // What a browser asks before it sends JSON is not granted.
+    // The CORS preflight is not granted.
     let asked = http::call(
         &address,
         "OPTIONS",
@@ -382,7 +383,7 @@ fn a_web_page_changes_nothing_where_no_password_is_set() {
     assert!(asked.status == 405 && asked.header("access-control-allow-origin").is_none(), "{asked:?}");
     assert_eq!(cluster.members(0).unwrap().len(), 1);
     assert!(stranger.heard().is_empty());
-    // To the port for clients, where a line of the body would be a command.
+    // An HTTP request to the client port, where a line of the body would be an inline command.
     let mut resp = TcpStream::connect(("127.0.0.1", cluster.nodes[0].port)).unwrap();
     resp.set_read_timeout(Some(PATIENCE)).unwrap();
     let _ = resp.write_all(
@@ -395,7 +396,7 @@ fn a_web_page_changes_nothing_where_no_password_is_set() {
     let _ = resp.read_to_end(&mut Vec::new());
     let there: i64 = words("EXISTS from-a-page").query(&mut cluster.connect(0)).unwrap();
     assert_eq!(there, 0);
-    // A program on the same machine may.
+    // A local non-browser client is allowed.
     let changed =
         http::call(&address, "PUT", "/log-level", &[("Host", "localhost:1")], r#"{"level": "warn"}"#);
     assert_eq!(changed.status, 200, "{changed:?}");

@@ -23,11 +23,11 @@ pub(crate) use shared_key::SharedKey;
 const VERSION: &[u8] = b"age-encryption.org/v1\n";
 /// The start of the header's last line.
 const HEADER_END: &[u8] = b"\n---";
-/// The longest header. The crate's parser has no limit.
+/// The maximum header length. The `age` crate's parser has no limit.
 const MAX_HEADER: u64 = 16 * 1024;
 /// Bytes of content in a full chunk.
 const CHUNK: usize = 64 * 1024;
-/// Bytes that are read at once.
+/// The size of the read buffer.
 const BUFFER: usize = 256 * 1024;
 
 /// Why a file cannot be decrypted.

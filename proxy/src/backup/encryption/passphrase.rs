@@ -29,7 +29,7 @@ const SALT_LABEL: &[u8] = b"age-encryption.org/v1/scrypt";
 
 type Salt = [u8; 16];
 
-/// See the module.
+/// A passphrase, with a cache of the last derived key.
 #[derive(Clone)]
 pub(crate) struct Passphrase {
     bytes: Vec<u8>,

@@ -20,7 +20,7 @@ use super::{CHUNK, Passphrase, encryptor};
 /// The length of the nonce between the header and the payload.
 const NONCE_BYTES: usize = 16;
 
-/// See the module.
+/// An age header and its file key, reused for many files.
 pub(crate) struct SharedKey {
     header: Vec<u8>,
     file_key: [u8; FILE_KEY_BYTES],

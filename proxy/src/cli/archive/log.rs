@@ -15,7 +15,7 @@ use crate::telemetry::utc;
 pub(super) fn run(archive: &Archive, catalog: &Catalog, args: &ArgMatches) -> Result<(), Failure> {
     let since = args.get_one::<u64>("since").copied().unwrap_or(0);
     let wanted = args.get_one::<String>("grep").map_or(&[][..], |text| text.as_bytes());
-    // From the file before, which may have the first chunks of a large write, or be followed by a gap.
+    // Start one file earlier: it may hold the first chunks of a large write, or be followed by a gap.
     let earlier = catalog.log.iter().take_while(|file| file.time_ms < since).last();
     let Some(first) = earlier.or(catalog.log.first()) else { return Ok(()) };
     let (mut log, mut commands) =

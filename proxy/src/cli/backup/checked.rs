@@ -1,4 +1,4 @@
-//! A snapshot that is checked while it is passed on: a thread reads what goes by.
+//! Verifies a snapshot on a background thread while it is streamed to an output.
 
 use std::io::{self, Read, Write};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -7,12 +7,12 @@ use std::thread::JoinHandle;
 use adapter::StorageError;
 use adapter::snapshot::{Survey, survey};
 
-/// Pieces that may wait for the check.
+/// The number of chunks that may be queued for verification.
 const WAITING: usize = 4;
 
 type Checking = JoinHandle<Result<Survey, StorageError>>;
 
-/// What was passed on is no snapshot, or could not be checked.
+/// The stream is not a valid snapshot, or could not be verified.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CheckError {
     #[error("the verification was interrupted")]
@@ -21,7 +21,7 @@ pub(super) enum CheckError {
     Damaged(#[from] StorageError),
 }
 
-/// Passes on what is written to it, and checks it.
+/// A writer that forwards and verifies a snapshot.
 pub(super) struct Checked<W> {
     output: W,
     bytes: u64,
@@ -36,7 +36,7 @@ impl<W: Write> Checked<W> {
         Self { output, bytes: 0, pieces: Some(pieces), checking: Some(checking) }
     }
 
-    /// What all of it holds, and how many bytes it is; an error if it is not whole or not right.
+    /// Returns the snapshot's summary and size, or an error if it is truncated or corrupt.
     pub(super) fn finish(mut self) -> Result<(Survey, u64), CheckError> {
         drop(self.pieces.take());
         let ended = self.checking.take().and_then(|checking| checking.join().ok());
@@ -49,7 +49,7 @@ impl<W: Write> Write for Checked<W> {
     fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
         self.output.write_all(piece)?;
         self.bytes += piece.len() as u64;
-        // A check that has failed takes nothing more; what it has found is told at the end.
+        // The verifier exits on the first error, which `finish` reports.
         if self.pieces.as_ref().is_some_and(|pieces| pieces.send(piece.to_owned()).is_err()) {
             self.pieces = None;
         }
@@ -61,7 +61,7 @@ impl<W: Write> Write for Checked<W> {
     }
 }
 
-/// The pieces as one stream, which ends when no more can come.
+/// Reads chunks from a channel, with EOF when the sender is dropped.
 struct Pieces {
     received: Receiver<Vec<u8>>,
     piece: Vec<u8>,
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_snapshot_is_passed_on_and_called_damaged() {
+    fn an_invalid_snapshot_is_forwarded_and_reported_as_corrupt() {
         let mut output = Vec::new();
         let mut checked = Checked::new(&mut output);
         for _ in 0..100 {

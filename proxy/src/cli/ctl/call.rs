@@ -1,4 +1,4 @@
-//! One call of `ctl`: where it goes, what it sends, and how the reply is shown.
+//! Connection and output helpers for `ctl` subcommands.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::cli::client::{Client, Login};
 use crate::cli::failure::Failure;
 
-/// One call of `ctl`.
+/// One invocation of `ctl`.
 pub(super) struct Call<'a> {
     pub(super) args: &'a ArgMatches,
     pub(super) address: &'a str,
@@ -28,7 +28,7 @@ impl Call<'_> {
         self.client()?.call(command)
     }
 
-    /// Sends one command that changes something, and says what was done.
+    /// Sends a mutating command, and prints `done` if it succeeds.
     pub(super) fn change(&self, command: &[&str], done: impl std::fmt::Display) -> Result<(), Failure> {
         self.show_change(&self.ask(command)?, done)
     }
@@ -42,7 +42,7 @@ impl Call<'_> {
         self.show(&done.to_string(), json!({ "done": done.to_string(), "reply": plain(reply) }))
     }
 
-    /// As [`Self::change`], with FORCE where that is asked for.
+    /// Like [`Self::change`], but honours `--force`.
     pub(super) fn change_by_force(
         &self,
         command: &[&str],
@@ -51,7 +51,7 @@ impl Call<'_> {
         self.change(&self.forced(command), done)
     }
 
-    /// The command, with FORCE where that is asked for.
+    /// Appends `FORCE` to the command if `--force` was given.
     pub(super) fn forced<'a>(&self, command: &[&'a str]) -> Vec<&'a str> {
         let force: &[&str] = if self.args.get_flag("force") { &["FORCE"] } else { &[] };
         [command, force].concat()
@@ -67,7 +67,7 @@ impl Call<'_> {
         self.args.get_one::<String>(name).map_or("", String::as_str)
     }
 
-    /// The node that the subcommand is about; empty for none.
+    /// The subcommand's node id argument; empty if there is none.
     pub(super) fn id(&self) -> String {
         // Not every subcommand has this argument.
         self.args.try_get_one::<u64>("id").ok().flatten().map(u64::to_string).unwrap_or_default()

@@ -10,9 +10,9 @@ use super::super::failure::Failure;
 use super::super::status;
 use super::call::{Call, plain, print_json};
 
-/// How far ahead of the newest log entry the index lies that nodes are compared at: nothing where nobody writes, and
-/// more with each try, until the writes that come meanwhile do not overtake it before all are asked.
-/// The second 0 is for a single write that overtakes the first attempt: an idle cluster reaches no later index.
+/// For each attempt, how far past the newest log entry the nodes are compared. An idle cluster needs 0. The offset then
+/// grows until concurrent writes no longer pass the index before all nodes have the request. The second 0 is for a
+/// single write that overtakes the first attempt: an idle cluster reaches no later index.
 const AHEAD: [u64; 7] = [0, 10, 0, 100, 1_000, 10_000, 100_000];
 
 #[derive(Tabled)]
@@ -23,7 +23,7 @@ struct Row {
     digest: String,
 }
 
-/// Asks one node or all.
+/// Prints one node's digest or, with `--all`, compares all nodes.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     if call.args.get_flag("all") {
         return compare(call);
@@ -38,7 +38,6 @@ pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     call.show(&format!("{digest} at index {index}"), json!({ "index": index, "digest": digest }))
 }
 
-/// A node to be asked.
 struct Node {
     id: u64,
     address: String,
@@ -67,7 +66,7 @@ fn nodes(call: &Call<'_>) -> Result<Vec<Node>, Failure> {
     members.into_iter().map(node).collect()
 }
 
-/// Asks all at once, because each waits until it is there.
+/// Queries the nodes concurrently, because each blocks until it has applied `index`.
 fn ask_all(call: &Call<'_>, nodes: &[Node], index: u64) -> Result<Vec<Row>, Failure> {
     std::thread::scope(|scope| {
         let asked: Vec<_> =

@@ -1,4 +1,4 @@
-//! `raft-proxy ctl health`: whether every node is well, and the cluster can serve.
+//! `raft-proxy ctl health`: checks that every node is healthy and the cluster is available.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ struct Row {
     error: String,
 }
 
-/// Asks a node how all are; fails if one is not well.
+/// Prints the health of all members, and fails if any is unhealthy.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     let members = status::ask(call.address, &call.login, call.patience)?;
     let rows: Vec<Row> = members.iter().map(row).collect();

@@ -1,4 +1,4 @@
-//! `raft-proxy ctl members`: who belongs to the cluster.
+//! `raft-proxy ctl members`: lists the cluster's members.
 
 use serde_json::json;
 use tabled::Tabled;
@@ -19,7 +19,6 @@ struct Row {
     resp: String,
 }
 
-/// Asks a node and prints the table.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     let members = status::ask(call.address, &call.login, call.patience)?;
     let rows = members.iter().map(|member| Row {

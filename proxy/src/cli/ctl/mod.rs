@@ -1,8 +1,7 @@
-//! `raft-proxy ctl`: what an operator asks of a cluster, from the shell.
+//! `raft-proxy ctl`: cluster administration from the shell.
 //!
-//! Every subcommand is one or a few commands on a node's client port (`RAFT.HELP` lists them), shown as a table or a
-//! line, or as JSON. Exit codes: 0 done; 1 it failed or was refused; 2 what was looked at is not well (`status`,
-//! `health`, `digest --all`); 64 the command line is wrong.
+//! Every subcommand sends one or a few commands to a node's client port (`RAFT.HELP` lists them), and prints text or
+//! JSON. Exit codes: 0 success; 1 failed or rejected; 2 unhealthy (`status`, `health`, `digest --all`); 64 usage error.
 
 mod call;
 mod detach;
@@ -24,7 +23,7 @@ use super::flags::{json as json_flag, login};
 use super::status;
 use call::{Call, plain};
 
-/// How often is looked whether a snapshot is there.
+/// The polling interval while waiting for a snapshot.
 const POLL: Duration = Duration::from_millis(100);
 
 /// The subcommands.
@@ -216,7 +215,7 @@ fn add(call: &Call<'_>, command: &[&str]) -> Result<(), Failure> {
     call.show(&format!("node {id} was added to the cluster {cluster_id}"), value)
 }
 
-/// `snapshot`: asks for one, and waits until the node has one that is as new.
+/// `snapshot`: requests a snapshot, and waits until the node has one at or after the returned index.
 fn snapshot(call: &Call<'_>) -> Result<(), Failure> {
     let deadline = Instant::now() + call.patience;
     let mut client = call.client()?;
@@ -243,7 +242,6 @@ fn snapshot(call: &Call<'_>) -> Result<(), Failure> {
     }
 }
 
-/// `logs-level`
 fn logs_level(call: &Call<'_>) -> Result<(), Failure> {
     if let Some(level) = call.args.get_one::<String>("level") {
         return call.change(&["CONFIG", "SET", "log.level", level], format_args!("the log level is {level}"));

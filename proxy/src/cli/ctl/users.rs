@@ -1,4 +1,4 @@
-//! `raft-proxy ctl user`: users with the rights that most need.
+//! `raft-proxy ctl user`: manages users with common permission presets.
 
 use clap::{Arg, ArgMatches, Command};
 use serde_json::json;
@@ -6,8 +6,8 @@ use serde_json::json;
 use super::super::failure::Failure;
 use super::call::{Call, plain};
 
-/// What an application may do that keeps data: everything but what administers the cluster, or endangers the data of
-/// others. INFO, KEYS, ROLE and SORT are among that for Redis, and clients and their libraries call them.
+/// The permissions of an application user: everything except administrative and dangerous commands. Redis classes INFO,
+/// KEYS, ROLE and SORT as such, but applications and client libraries need them.
 const APPLICATION: &[&str] =
     &["+@all", "-@admin", "-@dangerous", "+info", "+keys", "+sort", "+sort_ro", "+role"];
 /// What a read-only user may do. Client libraries wrap pipelines in transactions, and ask for the topology.
@@ -33,7 +33,6 @@ const READER: &[&str] = &[
 /// Discovery through Sentinel. Rules can name it from cluster version 5.
 const SENTINEL: &[&str] = &["+sentinel", "-sentinel|failover"];
 
-/// The subcommand as the command line knows it.
 pub(super) fn command() -> Command {
     let name = || Arg::new("name").value_name("NAME").required(true).help("The user's name");
     let pattern = Arg::new("keys").long("keys").value_name("PATTERN").num_args(1..);
@@ -61,7 +60,7 @@ pub(super) fn run(call: &Call<'_>, args: &ArgMatches) -> Result<(), Failure> {
     let Some((what, args)) = args.subcommand() else {
         return Err(Failure::Usage("no command; see raft-proxy ctl user --help".to_owned()));
     };
-    // Its flags are where the last subcommand is.
+    // clap stores the flags with the innermost subcommand.
     let call = Call { args, address: call.address, login: call.login.clone(), patience: call.patience };
     let name = || call.text("name");
     match what {

@@ -1,4 +1,4 @@
-//! `raft-proxy ctl version`: the cluster version, and which programs the members run.
+//! `raft-proxy ctl version`: the cluster version, and each member's software version.
 
 use serde_json::json;
 use tabled::Tabled;
@@ -18,7 +18,7 @@ struct Row {
     newest: String,
 }
 
-/// Shows the versions, or has the cluster's raised.
+/// Prints the versions or, with `--finalize`, raises the cluster version.
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     if call.args.get_flag("finalize") {
         return finalize(call);

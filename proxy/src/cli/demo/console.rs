@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use crate::cli::failure::Failure;
 
-/// The consoles are on the ports from here that end in the same three digits as the client ports.
+/// The first console port is this plus the last three digits of the client port.
 const BASE: u16 = 9000;
 
 /// One port for each node. Ports that are in use, or `reserved` for the demo's other listeners, are skipped.

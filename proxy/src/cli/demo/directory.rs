@@ -1,4 +1,4 @@
-//! The demo's directory: one demo at a time uses it, and what an earlier one has left in it is gone on with.
+//! The demo's directory. One demo uses it at a time, and resumes any cluster that an earlier run left in it.
 
 use std::fs::{self, File, TryLockError};
 use std::net::TcpListener;
@@ -8,10 +8,10 @@ use conf::ClusterConfig;
 
 use crate::cli::failure::Failure;
 
-/// How many nodes a demo has that was told nothing.
+/// The default number of nodes.
 const NODES: u16 = 3;
 
-/// See the module. Locked as long as this lives; a temporary one goes with it.
+/// A locked demo directory. Dropping it releases the lock, and deletes the directory if it is temporary.
 pub(super) struct Directory {
     path: PathBuf,
     _lock: File,
@@ -19,11 +19,11 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    /// Makes the directory, if there is none, and locks it.
+    /// Creates the directory if needed, and locks it.
     pub(super) fn open(wanted: Option<PathBuf>) -> Result<Self, Failure> {
         let (path, temporary) = match wanted {
             Some(path) => {
-                // One that is there already may be for more than this; what is made in it is closed.
+                // An existing directory may have other uses, so only the files created in it are made private.
                 fs::create_dir_all(&path).map_err(Failure::because(path.display()))?;
                 (path.canonicalize().map_err(Failure::because(path.display()))?, None)
             }
@@ -50,7 +50,7 @@ impl Directory {
         &self.path
     }
 
-    /// How many nodes there are to be, and on what: what was asked for, or what is there.
+    /// Returns the node count and backend: those of the existing cluster, or else the requested ones.
     pub(super) fn shape(&self, nodes: Option<u16>, backend: Option<&str>) -> Result<(u16, String), Failure> {
         let earlier = self.earlier()?;
         let Some(first) = earlier.first() else {
@@ -95,7 +95,7 @@ impl Directory {
     }
 }
 
-/// The directory of one node in that of the demo.
+/// A node's subdirectory.
 pub(super) fn node_dir(dir: &Path, id: u16) -> PathBuf {
     dir.join(format!("node{id}"))
 }

@@ -18,12 +18,12 @@ use crate::cli::private;
 
 /// How far above its node's client port a Kiwi's port is.
 pub(super) const PORT_OFFSET: u16 = 1_000;
-/// How long a Kiwi may take to listen. One whose port is taken lives on without listening.
+/// How long a Kiwi may take to start listening. If its port is in use, it keeps running without listening.
 const LISTENING: Duration = Duration::from_secs(20);
-/// How long it may take to stop.
+/// How long a Kiwi may take to shut down before it is killed.
 const STOPPING: Duration = Duration::from_secs(5);
 
-/// One Kiwi process. It is ended when this is dropped.
+/// A Kiwi process, which is terminated on drop.
 pub(super) struct Kiwi {
     pub(super) port: u16,
     program: PathBuf,
@@ -33,7 +33,7 @@ pub(super) struct Kiwi {
     ended: bool,
 }
 
-/// The Kiwi that was named, or the one that a shell would find.
+/// Finds the Kiwi executable: `named`, or else `kiwi` in `PATH`.
 pub(super) fn find(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let runs = |path: &Path| path.is_file() && access(path, AccessFlags::X_OK).is_ok();
     if let Some(path) = named {
@@ -53,7 +53,7 @@ pub(super) fn find(named: Option<&Path>) -> Result<PathBuf, Failure> {
 }
 
 impl Kiwi {
-    /// Starts one; it does not listen yet.
+    /// Spawns a Kiwi without waiting for it to listen.
     pub(super) fn start(program: &Path, dir: &Path, port: u16) -> Result<Self, Failure> {
         let (dir, config) = (dir.join("kiwi"), dir.join("kiwi").join("kiwi.conf"));
         let (data, log) = (dir.join("data"), dir.join("kiwi.log"));
@@ -81,7 +81,7 @@ impl Kiwi {
         Ok(Self { port, program: program.to_owned(), config, log, child, ended: false })
     }
 
-    /// Waits until it listens; less if the demo is to stop.
+    /// Waits until the Kiwi listens, or `stop` is set.
     pub(super) fn wait(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
         let deadline = Instant::now() + LISTENING;
         let what = loop {
@@ -101,7 +101,7 @@ impl Kiwi {
         Err(Failure::Failed(format!("the Kiwi of port {port} ({config}) {what}\n{log}")))
     }
 
-    /// How it has ended, if it has since this was asked last.
+    /// Returns the exit status if the process has exited since the last call.
     pub(super) fn look(&mut self) -> Result<Option<ExitStatus>, Failure> {
         if self.ended {
             return Ok(None);
@@ -111,7 +111,7 @@ impl Kiwi {
         Ok(status)
     }
 
-    /// What a person starts it with.
+    /// The shell command that restarts this Kiwi.
     pub(super) fn command(&self) -> String {
         format!("{} --config {}", self.program.display(), self.config.display())
     }
@@ -127,14 +127,14 @@ impl Drop for Kiwi {
             return;
         }
         if let Ok(pid) = i32::try_from(self.child.id()) {
-            // One that has just ended cannot be signalled, and need not be.
+            // This fails harmlessly if the process has just exited.
             let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
         }
         let deadline = Instant::now() + STOPPING;
         while Instant::now() < deadline && matches!(self.child.try_wait(), Ok(None)) {
             std::thread::sleep(Duration::from_millis(20));
         }
-        // Both fail only if it has ended already.
+        // Both fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,11 +1,11 @@
-//! How a child process has ended, and what it has logged last.
+//! Diagnostics for a child process that has exited.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
 
-/// How it has ended; follows its name.
+/// Describes an exit status, as a phrase to follow the process's name.
 pub(super) fn ending(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exited with code {code}"),
@@ -14,7 +14,7 @@ pub(super) fn ending(status: ExitStatus) -> String {
     }
 }
 
-/// The end of its log.
+/// The last lines of a log file.
 pub(super) fn last_lines(log: &Path) -> String {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();

@@ -14,16 +14,16 @@ use super::survey::describe;
 
 /// A batch is full at this many commands, so that a session can keep their replies.
 const COMMANDS: usize = 768;
-/// Or at this many arguments, so that it is applied in milliseconds.
+/// A batch is full at this many arguments, so that it is applied in milliseconds.
 const ARGUMENTS: usize = 8192;
-/// Or at this many bytes.
+/// A batch is full at this many bytes.
 const BYTES: usize = 384 << 10;
 
 /// The keys that a batch uses, as hashes.
 #[derive(Debug, Default)]
 pub(super) struct Footprint {
     keys: HashSet<u64>,
-    /// It may use any key, as `FLUSHALL` and scripts do.
+    /// The batch may use any key, as `FLUSHALL` and scripts do.
     is_everything: bool,
 }
 
@@ -68,14 +68,14 @@ pub(super) struct Builder {
 }
 
 impl Builder {
-    /// Adds a command. Returns the batch before it, if that is full.
+    /// Adds a command. If the current batch is full, returns it and starts a new one with the command.
     pub(super) fn push(&mut self, database: u8, args: &[&[u8]]) -> Option<(Batch, Footprint)> {
         let is_plain_set = args.len() == 3 && is(args[0], "set");
         let spec = command::resolve(args).ok().filter(|spec| !has_hidden_keys(spec));
         let keys = spec.map(|spec| spec.key_indices(args)).unwrap_or_default();
         let keys: SmallVec<[u64; 2]> = keys.into_iter().map(|at| xxh3_64(args[at])).collect();
         let first_key = keys.first().copied();
-        // Batches that share no key can be in flight together, so a batch rather ends between keys.
+        // Batches that share no key can be in flight together, so prefer to split where the key changes.
         let slack = if first_key == self.last_key { 2 } else { 1 };
         let is_full = self.pipeline.count >= COMMANDS * slack
             || self.arguments >= ARGUMENTS * slack

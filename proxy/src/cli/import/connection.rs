@@ -73,7 +73,7 @@ pub(super) struct Cluster {
     addresses: Vec<String>,
     login: Login,
     timeout: Duration,
-    /// None if the user may not ask for it.
+    /// The cluster id; `None` if the user lacks permission to read it.
     id: Option<String>,
 }
 
@@ -113,7 +113,7 @@ fn id(members: &[MemberStatus]) -> Option<String> {
     ids.find(|id| !id.is_empty()).cloned()
 }
 
-/// See the module.
+/// A connection to the cluster that fails over between members.
 pub(super) struct Connection<'a> {
     cluster: &'a Cluster,
     client: Option<Client>,
@@ -138,7 +138,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// The same, but error replies that are not transient are returned.
+    /// Like `ask`, but returns non-transient error replies to the caller.
     pub(super) fn exchange(&mut self, pipeline: &Pipeline) -> Result<Vec<BytesFrame>, Failure> {
         self.retry(pipeline.count, |client| client.send(&pipeline.bytes))
     }

@@ -140,7 +140,7 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    /// The commands that stand for RDB data are not `is_logged`: they give the same result whenever they run.
+    /// `is_logged` is false for commands generated from RDB data, which give the same result whenever they run.
     pub(super) fn observe(&mut self, spec: &Spec, args: &[&[u8]], keys: &[&[u8]], is_logged: bool) {
         let (owner, times) = times(args);
         let sets_deadline = !times.is_empty();

@@ -1,4 +1,4 @@
-//! Finds the files that a path stands for, and explains why a path cannot be imported.
+//! Resolves a path to the files to import, or explains why it cannot be imported.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -10,12 +10,12 @@ use adapter::aof::Manifest;
 
 use super::super::failure::Failure;
 
-/// How much of a file is looked at to recognize its format.
+/// How many leading bytes are read to detect a file's format.
 const SAMPLE: u64 = 512;
-/// A larger file is not a manifest.
+/// A file of this size or more is rejected as a manifest.
 const MOST_MANIFEST_BYTES: u64 = 1 << 20;
 
-/// Signatures of other formats: the offset, the bytes, and what to say.
+/// Signatures of other formats: the offset, the bytes, and the error message.
 const OTHER_FORMATS: &[(usize, &[u8], &str)] = &[
     (0, b"\x1f\x8b", "it is compressed with gzip; decompress it first"),
     (0, b"\x28\xb5\x2f\xfd", "it is compressed with zstd; decompress it first"),

@@ -32,7 +32,7 @@ pub(super) struct Origin<'a> {
 }
 
 impl Origin<'_> {
-    /// Whether a server has logged the command, as opposed to it standing for RDB data.
+    /// Whether the command comes from an AOF, rather than being generated from RDB data.
     pub(super) fn is_logged(&self) -> bool {
         self.position.is_some()
     }
@@ -65,12 +65,12 @@ pub(super) fn borrowed(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
 
 type Visitor<'v> = dyn FnMut(Record<'_>) -> Result<(), Failure> + 'v;
 
-/// What a pass has found.
+/// The statistics of one pass over the files.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
     pub(super) rdb_keys: u64,
     pub(super) aof_commands: u64,
-    /// What has no equivalent here, and was skipped.
+    /// Unsupported items that were skipped.
     pub(super) ignored: BTreeSet<String>,
 }
 
@@ -146,7 +146,7 @@ fn visit_rdb(
 
 /// Returns the number of commands on data.
 ///
-/// Transactions are dissolved: the first pass has seen that each is complete, and no client uses the cluster yet.
+/// MULTI and EXEC are dropped: the first pass has verified that they pair up, and no client uses the cluster yet.
 fn visit_aof(
     commands: &mut aof::Commands<impl BufRead>,
     file: Origin<'_>,

@@ -12,7 +12,7 @@ use super::deadlines::{Deferred, Watcher};
 use super::source::{Contents, Record, Source, borrowed};
 use super::target::Limits;
 
-/// What the files hold.
+/// A summary of the files to import.
 #[derive(Debug)]
 pub(super) struct Survey {
     pub(super) contents: Contents,

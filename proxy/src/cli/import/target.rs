@@ -32,7 +32,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Settings that the user may not read are taken to be no obstacle.
+    /// Reads the cluster's limits. Those that the user lacks permission to read are assumed to be at their maximum.
     pub(super) fn inspect(cluster: Cluster) -> Result<Self, Failure> {
         let mut connection = Connection::new(&cluster);
         let mut limits = Limits { databases: 1, ..Limits::default() };

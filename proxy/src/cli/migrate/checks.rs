@@ -1,4 +1,4 @@
-//! What could make the move fail or surprise, found before anything changes.
+//! Preflight checks for a migration, which run before anything changes.
 
 use std::fmt::Display;
 
@@ -20,7 +20,7 @@ const ADVISED_BACKLOG: u64 = 64 * MIB;
 const ADVISED_OUTPUT_BUFFER: u64 = 256 * MIB;
 const ADVISED_SKEW_MS: i64 = 1000;
 
-/// How the move is done.
+/// The migration strategy that the checks selected.
 pub(super) struct Plan {
     pub(super) uses_psync: bool,
     /// The target follows these sources already.

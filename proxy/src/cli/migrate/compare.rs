@@ -28,7 +28,7 @@ pub(super) struct Suspect {
     source: usize,
     database: u64,
     key: Bytes,
-    /// What its source had last.
+    /// The key's latest fingerprint on its source.
     print: Fingerprint,
     has_changed: bool,
 }
@@ -82,7 +82,7 @@ pub(super) fn all(migration: &mut Migration, is_following: bool) -> Result<Vec<S
         suspects.append(&mut busy);
     }
     fail_on(&suspects.iter().collect::<Vec<_>>())?;
-    // While following, they may change too: the cut-over compares them.
+    // While the target follows, libraries may change too, so the cut-over compares them.
     if !is_following {
         libraries(migration)?;
     }
@@ -164,7 +164,7 @@ fn read_sources(
     Ok(())
 }
 
-/// The keys for which the target does not have what their source had last.
+/// The keys whose fingerprint on the target differs from their latest one on the source.
 fn unmatched(
     migration: &mut Migration,
     suspects: Vec<Suspect>,

@@ -43,7 +43,7 @@ pub(super) fn run(
             began.elapsed().as_millis()
         );
         if plan.can_pause && plan.fence != Fence::Pause {
-            // The pause also ends by itself.
+            // If this fails, the pause times out.
             let _ = unpause(migration);
         }
         if !busy.is_empty() {
@@ -63,7 +63,7 @@ fn verify(
     began: Instant,
     max_pause: Duration,
 ) -> Result<Option<usize>, Failure> {
-    // It ends by itself if this process dies.
+    // The pause times out if this process dies.
     let pause = max_pause.as_millis().to_string();
     for source in &mut migration.sources.servers {
         source.call(&["CLIENT", "PAUSE", &pause, "WRITE"])?;
@@ -93,7 +93,7 @@ fn take_over(migration: &mut Migration, plan: &Plan) -> Result<(), Failure> {
         return Err(Failure::Failed("the source has become a replica; name its new primary".to_owned()));
     }
     migration.target.call(&["REPLICAOF", "NO", "ONE"])?;
-    // Taking over discards a copy that has been restarted since the last look.
+    // Taking over discards the data if a full resync has started since the last poll.
     if sources::lasting_keys(&infos) > 0 && migration.target.info(&["keyspace"])?.counts("keys").is_empty() {
         return Err(Failure::Failed(
             "a full synchronization began during the cut-over; the target is empty".to_owned(),

@@ -1,4 +1,4 @@
-//! Keeps writes from a source after the cut-over: nobody would ever read them.
+//! Blocks writes to a source after the cut-over, since they would never reach the cluster.
 
 use super::sources::Sources;
 use crate::cli::Failure;
@@ -11,7 +11,7 @@ const LAG: &str = "min-replicas-max-lag";
 const UNREACHABLE: &str = "2147483647";
 const DAY_MS: &str = "86400000";
 
-/// The strongest means that all sources permit.
+/// The strongest fencing method that all sources permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fence {
     /// Writes fail for lack of replicas.
@@ -63,7 +63,7 @@ impl Fence {
         Ok(())
     }
 
-    /// What it does, and how it is undone.
+    /// Describes the fence's effect and how to undo it.
     pub(super) fn description(self) -> String {
         match self {
             Self::Refuse => format!(

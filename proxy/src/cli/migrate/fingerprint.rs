@@ -1,4 +1,4 @@
-//! What a key holds, read in pages by ordinary commands, so that servers with different encodings agree.
+//! Fingerprints of keys. Values are read in pages with ordinary commands, so servers with different encodings agree.
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -25,16 +25,16 @@ pub(super) struct Fingerprint {
     sum: u64,
 }
 
-/// What is asked next about a key.
+/// The next read for a key.
 enum Page {
     Head,
-    /// Of a string or a list, from this index.
+    /// A range of a string or list, from this index.
     Range(usize),
-    /// Of a hash, set or sorted set, at this cursor.
+    /// A scan of a hash, set or sorted set, from this cursor.
     Scan(String),
-    /// The deadlines of these fields, before the scan goes on at this cursor.
+    /// The deadlines of these fields, before the scan continues at this cursor.
     Deadlines(Vec<Bytes>, String),
-    /// Of a stream, from this id.
+    /// Stream entries, from this id.
     Entries(String),
     Groups,
     Json,

@@ -4,11 +4,11 @@
 //! |---|---|
 //! | [`server`] | a connection that survives failovers |
 //! | [`sources`] | the primaries that hold the data |
-//! | [`checks`] | what could make the move fail |
-//! | [`replication`] | has the cluster follow, and measures the lag |
+//! | [`checks`] | preflight checks |
+//! | [`replication`] | starts replication, and measures the lag |
 //! | [`scan`] | copies with `SCAN` and `DUMP` instead |
 //! | [`compare`], [`fingerprint`] | compare the contents |
-//! | [`cutover`], [`fence`] | switch over, and keep later writes from the source |
+//! | [`cutover`], [`fence`] | switch over, and block later writes to the source |
 
 mod checks;
 mod compare;
@@ -99,11 +99,11 @@ pub(super) fn command() -> Command {
         .args(flags::login())
 }
 
-/// Both sides of a move.
+/// The sources and the target of a migration.
 struct Migration {
     sources: Sources,
     target: Server,
-    /// How long something may be unavailable.
+    /// How long a server or a replication link may be unavailable.
     timeout: Duration,
 }
 
@@ -161,7 +161,7 @@ fn confirm(args: &ArgMatches, question: &str) -> Result<(), Failure> {
     }
 }
 
-/// The login that the flags with a prefix describe.
+/// Builds a login from the flags that start with `prefix`.
 fn login(args: &ArgMatches, prefix: &str, variable: &str) -> Result<Login, Failure> {
     let text = |name: &str| args.get_one::<String>(&format!("{prefix}{name}")).cloned().unwrap_or_default();
     let file = |name: &str| args.get_one::<PathBuf>(&format!("{prefix}{name}")).map(PathBuf::as_path);

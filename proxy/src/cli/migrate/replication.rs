@@ -1,4 +1,4 @@
-//! Has the cluster follow the sources, and finds out how far behind it is.
+//! Makes the cluster replicate from the sources, and measures its lag.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::cli::Failure;
 
 /// The time between two lines of progress.
 const REPORT: Duration = Duration::from_secs(2);
-/// The first and the longest delay between two looks at the target.
+/// The minimum and maximum interval for polling the target.
 const POLL: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(100)];
 
 /// Whether a target with this `INFO` follows exactly these sources.
@@ -35,12 +35,12 @@ pub(super) fn start(migration: &mut Migration) -> Result<(), Failure> {
     Ok(())
 }
 
-/// How the target stands to what the sources had at some moment.
+/// The target's progress towards given source offsets.
 enum Progress {
     /// A link does not work, for this reason.
     Down(String),
     Loading,
-    /// By this many bytes; 0 if it has everything.
+    /// The lag in bytes; 0 if the target has caught up.
     Behind(u64),
 }
 
@@ -52,7 +52,7 @@ fn progress(target: &Info, wanted: &[Info], sources: &Sources) -> Result<Progres
     if is_cut_off(target) {
         return Ok(Progress::Down("the target's node has no majority".to_owned()));
     }
-    // A node that has just started may not know it yet.
+    // A node that has just started may not have applied `RAFT.FOLLOW` yet.
     if !follows(target, sources) {
         return Ok(Progress::Down("the cluster does not follow the source".to_owned()));
     }
@@ -67,7 +67,7 @@ fn progress(target: &Info, wanted: &[Info], sources: &Sources) -> Result<Progres
                 )));
             }
             "loading" => is_loading = true,
-            // Offsets of different histories say nothing about each other.
+            // Offsets are comparable only under the same replication id.
             "streaming" if target.part(&name, "replid") == info.text("master_replid") => {
                 lag += info.number("master_repl_offset").saturating_sub(offset.parse().unwrap_or(0));
             }
@@ -78,8 +78,7 @@ fn progress(target: &Info, wanted: &[Info], sources: &Sources) -> Result<Progres
     Ok(down.map_or(if is_loading { Progress::Loading } else { Progress::Behind(lag) }, Progress::Down))
 }
 
-/// Waits until the target has what the sources had when they wrote `wanted`. Returns its `INFO` then, or none at the
-/// deadline.
+/// Waits until the target reaches the source offsets in `wanted`. Returns its `INFO`, or `None` at the deadline.
 pub(super) fn drain(
     migration: &mut Migration,
     wanted: &[Info],
@@ -98,7 +97,7 @@ pub(super) fn drain(
     }
 }
 
-/// Waits until the target has what the sources have now, and reports the progress.
+/// Waits until the target reaches the sources' current offsets, and prints the progress.
 pub(super) fn catch_up(migration: &mut Migration) -> Result<(), Failure> {
     let (mut wanted, mut working) = (migration.sources.infos(&["replication"])?, Instant::now());
     while drain(migration, &wanted, Instant::now() + REPORT)?.is_none() {
@@ -122,7 +121,7 @@ pub(super) fn catch_up(migration: &mut Migration) -> Result<(), Failure> {
         if !matches!(progress, Progress::Down(_)) {
             working = Instant::now();
         }
-        // A source begins a new history with its first replica, and when it restarts.
+        // A source gets a new replication id with its first replica, and when it restarts.
         if wanted.iter().zip(&now).any(|(old, new)| old.text("master_replid") != new.text("master_replid")) {
             wanted = now;
         }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::cli::Failure;
 use crate::follow::connection::{Connection, Login, Value};
 
-/// The codes of errors that pass by themselves.
+/// The codes of transient errors.
 const TRANSIENT: [&str; 5] = ["CLUSTERDOWN ", "TIMEOUT ", "TRYAGAIN ", "BUSY ", "LOADING "];
 /// Bytes of commands that are sent before their replies are read. More could fill the buffers in both directions.
 const ROUND_BYTES: usize = 128 * 1024;
@@ -18,7 +18,7 @@ const RETRY: Duration = Duration::from_millis(100);
 /// A command.
 pub(super) type Call = Vec<Bytes>;
 
-/// A command of some words and, after the first, a key.
+/// Builds the command `name key rest...`.
 pub(super) fn keyed(name: &'static str, key: &Bytes, rest: &[&str]) -> Call {
     let rest = rest.iter().map(|word| Bytes::from((*word).to_owned()));
     [Bytes::from(name), key.clone()].into_iter().chain(rest).collect()

@@ -1,6 +1,6 @@
 //! The web console at `/ui`. Its page is in `proxy/console`.
 //!
-//! | module | what it says |
+//! | module | subject |
 //! |---|---|
 //! | [`assets`] | the embedded files |
 //! | [`view`] | `/ui/state`: what one user may see and do |

@@ -1,7 +1,6 @@
-//! `/ui/state`: all that the console polls, as far as its user may see it.
+//! `/ui/state`: the state that the console polls, filtered by the user's permissions.
 //!
-//! The status is 200 for every user. Each part needs the permission for the command that shows the same, and is null
-//! without it.
+//! The status is 200 for every user. Each part requires permission for the equivalent command, and is null without it.
 
 use std::fmt::Write as _;
 
@@ -18,7 +17,7 @@ use crate::http::{audited, origin};
 use crate::shared::Shared;
 use crate::stats::slow_log::Entry;
 
-/// The most entries of the slow log in an answer.
+/// The maximum number of slow log entries in a response.
 const SLOW_ENTRIES: usize = 128;
 
 const INFO: &[&str] = &["INFO"];

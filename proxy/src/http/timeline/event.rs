@@ -89,7 +89,7 @@ impl Observer {
                 (Some(true), false) => events.push(Event::MemberDemoted { member }),
                 _ => {}
             }
-            // A member is taken to be up until something else is known.
+            // A member is assumed to be up until observed otherwise.
             let (state, alarms) =
                 before.map_or((MemberState::Up, Vec::new()), |before| (before.state, before.alarms));
             if now.state == MemberState::Unknown {
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_start_is_no_outage_and_an_outage_is_recorded_once() {
+    fn startup_is_not_an_outage_and_an_outage_is_recorded_once() {
         let mut observer = Observer::default();
         let mut observe = |leader, quorum, other| {
             observer.observe(leader, view(quorum, &[(1, true, Up), (2, true, other)]))

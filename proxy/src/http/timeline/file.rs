@@ -9,7 +9,7 @@ use super::Entry;
 const NAME: &str = "events.jsonl";
 const PARTIAL: &str = "events.jsonl.partial";
 
-/// The stored entries, without lines that are damaged or from a later version.
+/// The stored entries, without lines that are corrupt or from a later version.
 pub(super) fn read(directory: &Path) -> Vec<Entry> {
     let bytes = fs::read(directory.join(NAME)).unwrap_or_default();
     bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
@@ -22,7 +22,7 @@ pub(super) fn write(directory: &Path, entries: &[Entry]) -> io::Result<()> {
         serde_json::to_writer(&mut bytes, entry)?;
         bytes.push(b'\n');
     }
-    // Not its parents: a data directory that was removed stays removed.
+    // Do not create the parents, which would recreate a removed data directory.
     match fs::create_dir(directory) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
         _ => {}

@@ -1,6 +1,6 @@
-//! `/cluster/events`: the elections, alarms and changes of members that this node has observed.
+//! `/cluster/events`: the elections, alarms and membership changes that this node has observed.
 //!
-//! | module | what it says |
+//! | module | subject |
 //! |---|---|
 //! | [`event`] | the events, and how they are detected |
 //! | [`mod@file`] | how they survive a restart |
@@ -23,7 +23,7 @@ use crate::metrics::history;
 use crate::shared::Shared;
 use event::{Event, Observer};
 
-/// The most entries that are kept.
+/// The maximum number of entries kept.
 const MAX_ENTRIES: usize = 1000;
 /// How often the health view is observed. A change of the leader is observed at once.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_or_unknown_line_costs_only_itself() {
+    fn corrupt_and_unknown_lines_are_skipped() {
         let directory = tempfile::tempdir().unwrap();
         let written = [Event::Started, Event::Leader { member: 2, term: 7 }];
         file::write(directory.path(), &written.clone().map(|event| Entry { time_ms: 5, event })).unwrap();

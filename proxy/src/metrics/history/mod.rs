@@ -1,6 +1,6 @@
 //! A bounded history of this node's metrics, in its data directory.
 //!
-//! | module | what it says |
+//! | module | subject |
 //! |---|---|
 //! | [`segment`] | the file format |
 //! | [`store`] | appends samples, and deletes old files |

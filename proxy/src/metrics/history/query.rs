@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::{segment, store};
 
-/// The most values in a result.
+/// The maximum number of values in a result.
 const MAX_VALUES: usize = 250_000;
 
 type Labels = BTreeMap<String, String>;
@@ -35,7 +35,6 @@ pub(crate) struct Found {
 /// Why a query has no result.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum QueryError {
-    /// It asks for too much.
     #[error("the result has more than {MAX_VALUES} values; use a longer step or a shorter range")]
     TooLarge,
     /// The files cannot be opened.

@@ -1,7 +1,7 @@
 //! One file of the history: a sequence of frames, one for each sample.
 //!
 //! A frame is its length (u32), its XXH3 checksum (u64), both little-endian, and a [`Frame`] in postcard's encoding. It holds
-//! only the values that changed since the frame before it. Files are not synced; a reader stops at the first damaged frame.
+//! only the values that changed since the frame before it. Files are not synced; a reader stops at the first corrupt frame.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, BufReader, Read};

@@ -12,7 +12,7 @@ use super::segment::{Encoder, Series};
 const EXTENSION: &str = ".v1";
 /// The time that one file covers at most, in milliseconds.
 pub(super) const SPAN: u64 = 3_600_000;
-/// A file takes at most one in so many bytes of the whole history.
+/// A new file is started once the current one reaches `history_max_bytes` divided by this.
 const SHARES: u64 = 8;
 
 /// Appends samples.
@@ -56,7 +56,7 @@ impl Store {
     }
 
     fn create(&self, start: u64) -> io::Result<Open> {
-        // Not its parents: a data directory that was removed stays removed.
+        // Do not create the parents, which would recreate a removed data directory.
         match fs::create_dir(&self.directory) {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
             _ => {}
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_loses_only_the_rest_of_one_file() {
+    fn corruption_loses_only_the_rest_of_one_file() {
         let directory = tempfile::tempdir().unwrap();
         let (config, mut store) = open(directory.path());
         (1..=3).for_each(|second| store.append(second * 1000, &[(series("a"), second as f64)]).unwrap());

@@ -1,4 +1,4 @@
-//! A server on a free port over a storage in memory, and a client that sees every byte.
+//! A test server with in-memory storage on a free port, and a raw byte-level client.
 
 #![allow(dead_code, clippy::unwrap_used, reason = "shared by several tests, which fail by panicking")]
 
@@ -30,19 +30,19 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// A storage without a cluster, which counts what it is asked and can be told to fail or to wait.
+/// A fake Raft service that records proposals and barriers, and can fail or delay them.
 pub(crate) struct TestService {
     pub(crate) adapter: Arc<dyn Adapter>,
     pub(crate) proposals: AtomicUsize,
     /// The level and the position of each barrier.
     pub(crate) barriers: Mutex<Vec<(Consistency, u64)>>,
-    /// What the next proposals answer instead of being applied.
+    /// If set, proposals fail with this error instead of being applied.
     pub(crate) fails: Mutex<Option<ProposeError>>,
     /// Whether barriers fail.
     pub(crate) no_quorum: AtomicBool,
-    /// Whether it says that it leads a cluster.
+    /// Whether the node reports itself as a cluster's leader.
     pub(crate) leads: AtomicBool,
-    /// The cluster version, as far as this node has applied the log. A linearizable barrier brings the newest.
+    /// The applied cluster version. A linearizable barrier raises it to the newest.
     pub(crate) version: AtomicU16,
     /// Proposals wait for a permit each.
     pub(crate) gate: Semaphore,
@@ -116,7 +116,7 @@ impl Service for TestService {
         })
     }
 
-    /// There are two others, and the last of them is one entry behind.
+    /// Simulates two followers, one of which lags by one entry.
     fn wait_replicated(&self, index: u64, wanted: usize, timeout: Duration) -> Boxed<'_, usize> {
         Box::pin(async move {
             let known = if index < self.seen_upto() { 2 } else { 1 };
@@ -283,7 +283,7 @@ impl TestServer {
     }
 }
 
-/// A connection that sees every byte.
+/// A raw client connection.
 pub(crate) struct Client(pub(crate) TcpStream);
 
 impl Client {
@@ -291,7 +291,7 @@ impl Client {
         self.0.write_all(bytes.as_ref()).await.unwrap();
     }
 
-    /// Reads as many bytes as are expected, and checks that they are these.
+    /// Asserts that the next bytes received are `expected`.
     pub(crate) async fn expect(&mut self, expected: impl AsRef<[u8]>) {
         let expected = expected.as_ref();
         let mut got = vec![0; expected.len()];
@@ -313,7 +313,7 @@ impl Client {
         self.expect(expected).await;
     }
 
-    /// Sends, and reads what comes until there is silence.
+    /// Sends, and reads until nothing arrives for 100 ms.
     pub(crate) async fn say(&mut self, bytes: impl AsRef<[u8]>) -> String {
         self.send(bytes).await;
         let (mut got, mut patience) = (Vec::new(), Duration::from_secs(5));
@@ -323,10 +323,10 @@ impl Client {
         String::from_utf8_lossy(&got).into_owned()
     }
 
-    /// Sends all there is to say, and reads what comes until the server closes.
+    /// Sends, half-closes the connection, and reads until EOF.
     pub(crate) async fn converse(mut self, bytes: impl AsRef<[u8]>) -> String {
         self.send(bytes).await;
-        // Fails where the server has closed already.
+        // Fails if the server has already closed the connection.
         let _ = self.0.shutdown().await;
         let mut got = Vec::new();
         while let Ok(1..) =

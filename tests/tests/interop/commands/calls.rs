@@ -137,7 +137,7 @@ pub(super) fn after<'c>(call: &'c Call, option: &str) -> Option<&'c [u8]> {
     call.windows(2).find(|pair| pair[0] == option.as_bytes()).map(|pair| &pair[1][..])
 }
 
-/// Whether Redis gives one reply to a call, whatever its clock says.
+/// Whether Redis's reply to a call is independent of its clock.
 fn is_predictable(call: &Call) -> bool {
     let has = |word: &str| call.iter().any(|arg| arg == word.as_bytes());
     let digest = after(call, "ifdeq").or(after(call, "ifdne"));

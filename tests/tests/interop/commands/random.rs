@@ -1,4 +1,4 @@
-//! Seeded random calls beside Redis 8 and Valkey 9. `DIFFERENTIAL_CASES` sets the number of cases of each test.
+//! Seeded differential tests against Redis 8 and Valkey 9. `DIFFERENTIAL_CASES` sets the number of cases of each test.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,4 @@
-//! `maxmemory-policy`: which keys go, and what clients see meanwhile.
+//! `maxmemory-policy`: which keys are evicted, and what clients see meanwhile.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use tests::raw::Client;
 use tests::solo::Solo;
 
 const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
-/// What a key of [`fill`] counts for: its overhead, its name and its value.
+/// The accounted size of a key from [`fill`]: its overhead, name and value.
 const KEY_BYTES: usize = 32 + 5 + 1000;
 
 fn names(numbers: Range<usize>) -> Vec<String> {
@@ -40,7 +40,7 @@ fn count(client: &mut Client) -> usize {
     client.call(&[b"DBSIZE"]).integer().unwrap() as usize
 }
 
-/// Lowers the limit to so many keys, with room for the hidden ones, and waits for the eviction.
+/// Lowers `maxmemory` to fit `keys` keys plus the internal ones, and waits for the eviction.
 fn shrink_to(client: &mut Client, keys: usize) {
     client.check(&[(&format!("CONFIG SET maxmemory {}", keys * KEY_BYTES + 900), "+OK")]);
     wait_for("the eviction", || count(client) <= keys);
@@ -83,7 +83,7 @@ fn writes_at_the_limit_succeed_on_a_follower_and_all_nodes_evict_the_same_keys()
         assert!(left > ROOM - 10, "{left} keys are left");
         assert!(keys(&mut client).contains(&format!("k{:04}", WRITTEN - 1)));
 
-        // Without room for anything, the rest goes too, except what is the proxy's own.
+        // With a limit of one byte, everything except the proxy's internal keys is evicted.
         client.check(&[("CONFIG SET maxmemory 1", "+OK")]);
         for node in 0..3 {
             connect(node).await_info("stats", &format!("evicted_keys:{}", WRITTEN + 3));
@@ -110,7 +110,7 @@ fn reads_on_a_follower_decide_what_stays_even_under_a_new_leader() {
         let mut client = Client::connect(cluster.nodes[(leader + 1) % 3].port);
         fill(&mut client, 0..200, no_options);
         client.check(&[(&format!("CONFIG SET maxmemory 1gb maxmemory-policy {policy}"), "+OK")]);
-        // Repeats a command until all nodes know of so many keys.
+        // Repeats a command until all nodes track `known` keys.
         let mut report = |line: &str, known: usize| {
             let gauge = format!("\nraft_proxy_eviction_tracked_keys {known}\n");
             wait_for(&gauge, || {

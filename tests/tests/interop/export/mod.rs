@@ -17,7 +17,7 @@ use tests::engine::{ALL_ON_KIWI, Engine};
 use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
 
-/// A cluster of one node. On Kiwi, values must be fetched.
+/// A single-node cluster. With Kiwi storage, it is configured to fetch values from Kiwi.
 fn node(engine: Engine) -> Cluster {
     let cluster = Cluster::start_with(&[engine], if engine.is_kiwi() { &ALL_ON_KIWI } else { &[] });
     cluster.wait_for_newest_version();
@@ -36,7 +36,7 @@ fn call(client: &mut Client, args: &[&[u8]]) -> Frame {
     reply
 }
 
-/// Runs commands of words that must succeed.
+/// Runs space-separated commands, which must succeed.
 #[track_caller]
 fn run(client: &mut Client, lines: &[&str]) {
     for line in lines {

@@ -82,7 +82,7 @@ fn lagging_replicas_expire_exactly_what_the_cluster_expired() {
         catch_up(port, &replicas);
         signal(&replicas, Signal::SIGSTOP);
         let mut client = Client::connect(port);
-        // Time stands still in a transaction, so these are saved before they expire.
+        // Time is frozen in a transaction, so these TTLs are changed before they expire.
         run(&mut client, &["MULTI", "SET saved 1 PX 50", "PERSIST saved", "HSET fields a 1 b 2 c 3 d 4"]);
         run(&mut client, &["HPEXPIRE fields 50 FIELDS 3 a b c", "HPERSIST fields FIELDS 1 a"]);
         run(&mut client, &["HEXPIRE fields 100000 FIELDS 1 b", "SET gone 1 PX 50", "EXEC"]);
@@ -99,7 +99,7 @@ fn lagging_replicas_expire_exactly_what_the_cluster_expired() {
         }
         wait_for("the key and the field to expire", || client.ask("EXISTS gone") == ":0");
         signal(&replicas, Signal::SIGCONT);
-        // A replica counts expired keys and fields until it is told to remove them.
+        // A replica counts expired keys and fields until its primary deletes them.
         catch_up(port, &replicas);
         for replica in &replicas {
             let mut client = replica.client();
@@ -211,7 +211,7 @@ fn expiry_times_follow_a_step_of_the_wall_clock() {
     clocks[0].set_ahead(3_600_000);
     wait_for("the clock offset", || client.ask("PEXPIRETIME key") != before);
     assert_replicated(port, &replicas);
-    // `FLUSHALL` writes the offset again, which is no step.
+    // `FLUSHALL` rewrites the clock offset, which must not count as a clock step.
     let syncs = info(port, "stats", "sync_full");
     run(&mut client, &["FLUSHALL", "SET key 1 EX 100000", "HSETEX hash EX 100000 FIELDS 1 a 1"]);
     assert_replicated(port, &replicas);
@@ -239,7 +239,7 @@ fn a_slow_replica_is_disconnected_and_starts_over() {
     signal(&replicas, Signal::SIGCONT);
     assert_replicated(port, &replicas);
 
-    // One write that exceeds the limit is not even gathered.
+    // The effects of a single write that exceeds the limit are not even buffered.
     call(&mut client, &[b"SET", b"key", &vec![b'y'; 3 << 20]]);
     assert_replicated(port, &replicas);
     wait_for("the log line", || cluster.log(0).contains("the changes of one write exceed"));

@@ -8,7 +8,7 @@ pub(super) fn library(name: &str, result: u32) -> Vec<u8> {
     format!("#!lua name={name}\nredis.register_function('{name}', function() return {result} end)").into()
 }
 
-/// What every server can hold in the same form.
+/// Writes data that every supported server stores in the same format.
 pub(super) fn write_portable(client: &mut Client) {
     run(
         client,

@@ -11,7 +11,7 @@ use tests::stock::Flavor;
 
 use super::{assert_replicated, info, node, replica_of, sample};
 
-/// What the differential test lacks, or has too seldom.
+/// Commands that the differential test's grammar lacks, or generates too rarely.
 const MORE_RULES: &[&str] = &[
     "hpexpire $h $ms fields 1 $f",
     "hexpire $h 0 fields 1 $f",

@@ -14,14 +14,14 @@ const DATABASES: [u8; 3] = [0, 1, 9];
 /// Longer than any test.
 const DAY: &str = "86400";
 
-/// Sends commands of words at once, and returns their replies.
+/// Pipelines space-separated commands, and returns their replies.
 pub(super) fn pipeline(client: &mut Client, lines: &[String]) -> Vec<Frame> {
     let encoded = lines.iter().map(|line| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>()));
     client.stream.write_all(&encoded.collect::<Vec<_>>().concat()).unwrap();
     lines.iter().map(|_| client.receive()).collect()
 }
 
-/// The same, where none may fail.
+/// Pipelines commands, which must all succeed.
 pub(super) fn run(client: &mut Client, lines: &[String]) {
     for (line, reply) in lines.iter().zip(pipeline(client, lines)) {
         assert!(!matches!(reply, Frame::Error(_)), "{line:.100}: {reply:?}");
@@ -106,7 +106,7 @@ pub(super) fn round(flavor: Flavor, n: u64) -> Vec<String> {
         format!("PUBLISH news {n}"),
     ];
     if flavor == Flavor::Redis7 {
-        // It does not tell its replicas how many entries a group has read.
+        // Redis 7.0 does not replicate a group's `entries-read` counter.
         lines.push(format!("XGROUP SETID w:stream g{k} 0 ENTRIESREAD 0"));
     } else {
         lines.push(format!("HEXPIRE w:hash {DAY} FIELDS 1 f{k}"));

@@ -29,7 +29,7 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn a_redis_moves_here_under_load_and_leader_kills_and_back() {
+fn redis_is_migrated_in_and_back_under_load_and_leader_kills() {
     engine::on_each(drill);
 }
 

@@ -9,7 +9,7 @@ use tests::{contents, ports};
 
 use super::{Migrate, READONLY, assert_has, data, info};
 
-/// Runs it with a pause that a slow machine can keep, and returns its output.
+/// Runs `migrate` with a `--max-pause` that suits a slow machine, and returns its output.
 fn migrate(from: &Stock, to: &Solo, flags: &[&str], code: i32) -> String {
     Migrate::start(from.port, &[to.port], &[flags, &["--max-pause", "20s"]].concat()).finish(code, PATIENCE)
 }
@@ -102,7 +102,7 @@ fn the_primaries_of_a_redis_cluster_are_merged() {
 
     migrate(seed, &solo, &["--replace", "--yes", "--no-cutover"], 0);
     node.check(&[("DBSIZE", ":100")]);
-    // It must not take the keys of the other primaries with it.
+    // One primary's FLUSHALL must not remove the keys of the others.
     clients[2].check(&[("FLUSHALL", "+OK")]);
     write(&mut clients, "new");
     assert_has(&migrate(seed, &solo, &["--yes"], 0), &["writes paused for"]);

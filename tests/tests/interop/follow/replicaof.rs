@@ -15,7 +15,7 @@ use tests::{contents, ports};
 
 use super::{READONLY, assert_has, await_drained, await_state, data, info};
 
-/// Sends a command until the cluster has an answer: the leader may change at any time.
+/// Retries a command after transient errors, since the leader may change at any time.
 fn settled(node: &mut Client, line: &str) -> String {
     let mut reply = String::new();
     wait_for(line, || {
@@ -142,7 +142,7 @@ fn an_interrupted_snapshot_starts_again_and_mistakes_lose_nothing() {
 }
 
 #[test]
-fn what_cannot_be_applied_stops_at_its_offset_with_an_alarm() {
+fn an_inapplicable_command_stops_replication_at_its_offset_with_an_alarm() {
     let cluster = Cluster::start_shipped(&[StandIn], &[]);
     let mut node = Client::connect(cluster.nodes[0].port);
     let stock = Stock::start(Flavor::Redis7, &["--repl-ping-replica-period", "3600", "--databases", "32"]);

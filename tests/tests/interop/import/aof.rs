@@ -24,7 +24,7 @@ const OPTIONS: [&str; 8] = [
     "my data.aof",
 ];
 
-/// Sets deadlines in a transaction, where the server's clock stands still, and goes on using the keys.
+/// Sets deadlines in a transaction, where the server's clock is frozen, and then keeps using the keys.
 fn outlive_deadlines(client: &mut Client, flavor: Flavor, prefix: &str) {
     let mut lines = format!(
         "SET @persisted v PX 200; PERSIST @persisted;
@@ -129,7 +129,7 @@ fn an_aof_loads_as_on_valkey_9() {
     directory_loads_as_on(Flavor::Valkey9);
 }
 
-/// The import merges and reorders commands, and runs batches together. None of that may show.
+/// The import merges and reorders commands, and runs batches concurrently. None of that may affect the result.
 #[test]
 fn random_commands_on_few_keys_give_what_they_gave_on_the_source() {
     const LINES: [&str; 14] = [

@@ -101,7 +101,7 @@ fn streams(client: &mut Client, flavor: Flavor) {
     }
 }
 
-/// Checks that two servers which were filled as Redis 8 behave alike in what their contents do not show.
+/// Checks that two servers filled as Redis 8 agree on the stream state that a content comparison cannot see.
 pub(super) fn assert_same_stream_state(mut servers: [&mut Client; 2]) {
     for line in [
         "SELECT 0",

@@ -81,7 +81,7 @@ fn killing_the_leader_loses_and_repeats_nothing() {
     let mut import = command_to(&counting_aof(cluster.dir()), relay(cluster.nodes[leader].port, sender));
     let import = import.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
 
-    // A transaction is committed, and its result is lost with the only node that the importer was told of.
+    // A transaction is committed, and its reply is lost along with the only node on the importer's command line.
     let socket = withheld.recv_timeout(PATIENCE).unwrap();
     cluster.kill(leader);
     socket.shutdown(Shutdown::Both).unwrap();

@@ -51,7 +51,7 @@ fn call(client: &mut Client, args: &[&[u8]]) -> Frame {
     reply
 }
 
-/// Sends commands of words, separated by semicolons, that must succeed.
+/// Sends semicolon-separated commands, which must succeed.
 #[track_caller]
 fn run(client: &mut Client, lines: &str) {
     for line in lines.split(';') {
@@ -71,7 +71,7 @@ fn empty_node(settings: &[(&str, &str)]) -> Solo {
     node
 }
 
-/// Has a server write its RDB file.
+/// Runs `SAVE`, and returns the RDB file's path.
 fn save(server: &Stock) -> PathBuf {
     run(&mut server.client(), "SAVE");
     server.dir().join("dump.rdb")

@@ -1,4 +1,4 @@
-//! Encodings that no server here still writes. They are built by hand, and Redis 7.0 says what they mean.
+//! Legacy encodings that none of the test servers writes. The test constructs them, with Redis 7.0 as the reference.
 
 use std::fs;
 

@@ -51,7 +51,7 @@ fn a_payload_and_its_commands_give_the_same_value() {
 }
 
 #[test]
-fn a_cut_or_changed_rdb_file_is_never_accepted() {
+fn a_truncated_or_corrupt_rdb_file_is_never_accepted() {
     let mut rng = rng();
     for flavor in Flavor::ALL {
         let server = Stock::start(flavor, &[]);
@@ -126,7 +126,7 @@ fn a_huge_value_is_read_in_bounded_commands() {
 }
 
 #[test]
-fn an_aof_gives_its_whole_commands_wherever_it_is_cut() {
+fn a_truncated_aof_yields_its_complete_commands() {
     let mut rng = rng();
     for _ in 0..20 {
         let (mut file, mut written, mut ends) = (Vec::new(), Vec::new(), vec![0]);

@@ -108,7 +108,7 @@ fn the_target_must_be_an_empty_cluster() {
     refusal(command_to(&path, node.port), "not empty: it has function libraries");
     assert_eq!(contents::of(node.port).keys(), 0);
 
-    // Only executing it shows that this AOF does not fit together.
+    // This AOF's type conflict is detected only when it is executed.
     empty(ours);
     fs::write(&path, aof(&["LPUSH good x"])).unwrap();
     refusal(command_to(&path, node.port), "LPUSH of key \"good\": WRONGTYPE");

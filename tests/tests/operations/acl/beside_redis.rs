@@ -1,4 +1,4 @@
-//! Users made of the same rules here and at a real Redis: what each may do, and what those are told who may not.
+//! Differential ACL tests: the same rules must give the same permissions and errors as on a real Redis.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use tests::raw::Client;
 use tests::solo::Solo;
 use tests::talk::Talk;
 
-/// What a user is made of.
+/// The ACL rules from which random users are built.
 const WORDS: &[&str] = &[
     "on",
     "off",
@@ -77,7 +77,7 @@ const WORDS: &[&str] = &[
     "",
 ];
 
-/// Calls of no keys, and of channels.
+/// Further commands: keyless, Pub/Sub, scripting and malformed ones.
 const OTHERS: &[&str] = &[
     "PING",
     "SELECT 0",
@@ -125,20 +125,20 @@ impl Pair {
     }
 }
 
-/// What is compared of what somebody is told: all of it with a Redis of 7.2; one of 7.0 had other words for who may not do
-/// something, so then it is only that he may not.
+/// Normalizes a reply for comparison. Redis 7.0 words permission errors differently from 7.2, so with 7.0 only the fact
+/// of the denial is compared.
 fn as_old(text: &str, is_7_2: bool) -> String {
     let is_refusal = !is_7_2 && ["ermission", "ACL failure"].iter().any(|words| text.contains(words));
     if is_refusal { "refused".to_owned() } else { text.to_owned() }
 }
 
-/// Whether Redis looks at other keys than are looked at here.
+/// Whether the proxy deliberately checks different keys than Redis does.
 fn is_meant(call: &Call) -> bool {
     let args: Vec<&[u8]> = call.iter().map(Vec::as_slice).collect();
     let Ok(spec) = command::resolve(&args) else { return false };
-    // It does not look at the key that is written if no other is named.
+    // Redis does not check the destination key if no source key is given.
     let has_no_source = spec.name == "pfmerge" && args.len() == 2;
-    // The command will say that the number of its keys is none.
+    // The command will fail anyway, because its key count is invalid.
     has_no_source || spec.has_keys() && spec.keys_and_uses(&args).is_empty()
 }
 
@@ -147,7 +147,7 @@ fn words(line: &[&str]) -> Call {
 }
 
 #[test]
-fn users_of_any_rules_may_do_what_they_may_with_redis() {
+fn random_acl_rules_give_the_same_permissions_as_on_redis() {
     let mut pair = Pair::start();
     let mut rng = SmallRng::seed_from_u64(7);
     let known: BTreeSet<&str> = ["acl", "raft"].into();
@@ -169,7 +169,7 @@ fn users_of_any_rules_may_do_what_they_may_with_redis() {
         let others = (0..3).map(|_| words(&OTHERS.choose(&mut rng).unwrap().split(' ').collect::<Vec<_>>()));
         for call in generated.into_iter().chain(others) {
             let (ours, theirs) = pair.both(&[&user[..], &call].concat());
-            // Commands of other versions.
+            // Skip commands that this version of Redis lacks.
             let is_unknown = |frame: &Frame| format!("{frame:?}").contains("not found");
             let is_known = !is_unknown(&theirs) || call[0].eq_ignore_ascii_case(b"nothing");
             if is_meant(&call) {
@@ -185,7 +185,7 @@ fn users_of_any_rules_may_do_what_they_may_with_redis() {
 }
 
 #[test]
-fn who_logs_in_is_told_what_redis_tells_him() {
+fn authentication_and_permission_replies_match_redis() {
     let (redis, node) = (RedisServer::start_with_port(), Solo::start(&[]));
     let (mut ours, mut theirs) = (Talk::with(node.port), Talk::with(redis.port()));
     for step in [
@@ -230,7 +230,7 @@ fn who_logs_in_is_told_what_redis_tells_him() {
     }
 }
 
-/// What `ACL LOG` says: how often, why, where, what, and to whom.
+/// The count, reason, context, object and user name of each `ACL LOG` entry.
 fn denials(port: u16) -> Vec<String> {
     let log = Client::connect(port).call(&[b"ACL", b"LOG"]);
     let entry = |entry: &Frame| [1, 3, 5, 7, 9].map(|at| format!("{:?}", entry.items()[at])).join(" ");
@@ -238,7 +238,7 @@ fn denials(port: u16) -> Vec<String> {
 }
 
 #[test]
-fn what_is_refused_in_transactions_and_scripts_is_noted_with_its_place() {
+fn denials_in_transactions_and_scripts_are_logged_with_their_context() {
     let (redis, node) = (RedisServer::start_with_port(), Solo::start(&[]));
     let (mut ours, mut theirs) = (Talk::with(node.port), Talk::with(redis.port()));
     for step in [
@@ -248,7 +248,7 @@ fn what_is_refused_in_transactions_and_scripts_is_noted_with_its_place() {
         "ann: EVAL redis.call('DEL','a') 0",
         "ann: EVAL redis.pcall('GET','b')redis.pcall('GET','b') 0",
         "ann: MULTI | DEL a | DISCARD",
-        // What was queued is looked at again, also if it only reads, or is no matter of the data.
+        // EXEC checks the queued commands again, including reads and non-data commands.
         "ann: MULTI | SET a 1 | GET a | CONFIG GET maxmemory",
         "admin: ACL SETUSER ann -set -config",
         "ann: EXEC",
@@ -264,7 +264,7 @@ fn what_is_refused_in_transactions_and_scripts_is_noted_with_its_place() {
 }
 
 #[test]
-fn a_script_is_told_what_its_user_may_do_and_what_was_refused_in_it_is_counted_so() {
+fn a_script_can_check_permissions_and_its_denials_count_as_rejected_calls() {
     let node = Solo::start(&[]);
     let mut client = node.client();
     client.check(&[
@@ -287,7 +287,7 @@ fn a_script_is_told_what_its_user_may_do_and_what_was_refused_in_it_is_counted_s
 const REFUSED: &str = "-ERR ACL failure in script: User ann has no permissions to run the 'wait' command";
 
 #[test]
-fn a_call_that_waits_when_its_user_loses_the_right_to_it_is_counted_as_refused() {
+fn a_blocked_command_that_loses_its_permission_counts_as_rejected() {
     let node = Solo::start(&[]);
     let (mut admin, mut ann) = (node.client(), node.client());
     admin.check(&[("ACL SETUSER ann on nopass ~* +@all", "+OK"), ("CONFIG RESETSTAT", "+OK")]);

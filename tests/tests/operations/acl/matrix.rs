@@ -1,9 +1,9 @@
-//! Who may do what: every command of the table, every request over HTTP and every verb of `ctl`, for somebody unknown, a
-//! user who reads, an application and an administrator; without TLS, with it, and by certificate; on a leader and on a
-//! follower.
+//! The permission matrix: every command, HTTP endpoint and `ctl` subcommand, for an unauthenticated client, a read-only
+//! user, an application user and an administrator; over plaintext, TLS and certificate authentication; on a leader and
+//! on a follower.
 //!
-//! What somebody may not do is asked for as it is. What an application or an administrator may do is queued and
-//! forgotten. So nothing happens to the nodes, unless they do for somebody what he may not ask for.
+//! Forbidden commands are sent directly. Permitted ones are queued in a transaction and discarded. The nodes therefore
+//! change only if they run a forbidden command.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -17,12 +17,12 @@ use tests::engine::Engine::Embedded;
 use tests::http;
 use tests::raw::{Client, Wire};
 
-/// What belongs to transactions, and can be called outside of them without harm, in this order.
+/// Transaction commands, which are harmless outside a transaction when called in this order.
 const OF_TRANSACTIONS: &[&str] = &["watch", "unwatch", "multi", "discard", "exec"];
-/// What ends a login or a connection.
+/// Commands that end a login or a connection.
 const LAST: &[&str] = &["reset", "quit"];
 
-/// The verbs of `ctl`, with arguments that change nothing for who may call them, and the command that each stands on.
+/// The `ctl` subcommands, with arguments that are harmless if permitted, and the command that each one sends.
 const VERBS: &[(&str, &str)] = &[
     ("status", "RAFT.STATUS"),
     ("members", "RAFT.STATUS"),
@@ -46,10 +46,10 @@ const VERBS: &[(&str, &str)] = &[
     ("user remove unknown", "ACL DELUSER"),
     (LEAVE, "RAFT.CLUSTER LEAVE"),
 ];
-/// The one verb that changes something whatever is said with it. Who may call it is not asked to.
+/// The only subcommand without a harmless variant. It is skipped for users with permission to run it.
 const LEAVE: &str = "leave";
 
-/// Somebody who connects.
+/// The kind of user that connects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Who {
     Nobody,
@@ -60,7 +60,7 @@ enum Who {
 
 const EVERYBODY: [Who; 4] = [Who::Nobody, Who::Reader, Who::Application, Who::Administrator];
 
-/// How he connects, and how he says who he is.
+/// The transport and the authentication method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     Plain,
@@ -71,7 +71,7 @@ enum Way {
 const WAYS: [Way; 3] = [Way::Plain, Way::Tls, Way::Certificate];
 
 impl Who {
-    /// His name, which is that of his certificate, too.
+    /// The user name, which is also the name in the user's certificate.
     fn name(self) -> &'static str {
         match self {
             Self::Nobody => "nobody",
@@ -81,7 +81,7 @@ impl Who {
         }
     }
 
-    /// Whether he may call a command, by what the table says of it.
+    /// Whether the user may run a command, according to the command table.
     fn may(self, (spec, parent): Named) -> bool {
         let is = |category: &str| spec.categories().contains(&category);
         let is_one_of = |names: &[&str]| parent.is_none() && names.contains(&spec.name);
@@ -116,13 +116,13 @@ impl Who {
             }
     }
 
-    /// The same, of a command by its name.
+    /// Like `may`, for a command given by name.
     fn may_call(self, command: &str) -> bool {
         let name = command.replace(' ', "|").to_ascii_lowercase();
         self.may(command::by_full_name(name.as_bytes()).unwrap_or_else(|| panic!("there is no {command}")))
     }
 
-    /// What he is told of a command that he may not call.
+    /// The expected error for a forbidden command.
     fn refusal(self, (spec, parent): Named) -> String {
         match self {
             Self::Nobody => "NOAUTH Authentication required.".to_owned(),
@@ -135,7 +135,7 @@ impl Who {
     }
 }
 
-/// Two nodes that know the users.
+/// A two-node cluster with the test users.
 struct House {
     cluster: Cluster,
     leader: usize,
@@ -191,7 +191,7 @@ impl House {
         Client::over(stream)
     }
 
-    /// The same, and he has said who he is.
+    /// Connects and authenticates.
     fn log_in(&self, port: u16, who: Who, way: Way) -> Client<Box<dyn Wire>> {
         let mut client = self.connect(port, who, way);
         if way != Way::Certificate && who != Who::Nobody {
@@ -201,16 +201,16 @@ impl House {
     }
 }
 
-/// A command of the table, and a call of it with no more arguments than it needs.
+/// A command, and an invocation of it with the minimum number of arguments.
 type Call = (Named, Vec<&'static str>);
 
-/// All that clients can call, but for `AUTH` and `HELLO`, by which they come in.
+/// All public commands except `AUTH` and `HELLO`.
 fn calls() -> Vec<Call> {
     let visible = command::all().filter(|spec| !spec.flags.has(Flags::INTERNAL));
     let visible = visible.filter(|spec| !["auth", "hello"].contains(&spec.name));
     let with_parts = visible.flat_map(|spec| {
         let parts = spec.subcommands.iter().map(move |part| (part, Some(spec)));
-        // What has parts has no meaning alone, but for COMMAND.
+        // A container command needs a subcommand, except for COMMAND.
         let alone = spec.subcommands.is_empty() || spec.arity_allows(1);
         alone.then_some((spec, None)).into_iter().chain(parts)
     });
@@ -224,7 +224,7 @@ fn call_of((spec, parent): Named) -> Vec<&'static str> {
     call
 }
 
-/// Sends calls together, and answers what each is told.
+/// Pipelines commands, and returns their replies.
 fn ask_all(client: &mut Client<Box<dyn Wire>>, calls: &[&Call]) -> Vec<String> {
     for (_, call) in calls {
         client.send(&call.iter().map(|word| word.as_bytes()).collect::<Vec<_>>());
@@ -236,7 +236,7 @@ fn is_refused(answer: &str) -> bool {
     answer.contains("NOPERM") || answer.contains("NOAUTH")
 }
 
-/// Asks for everything that the table has, on one connection.
+/// Checks every command on one connection.
 fn check_commands(house: &House, port: u16, who: Who, way: Way) {
     let (all, mut client) = (calls(), house.log_in(port, who, way));
     let (allowed, refused): (Vec<&Call>, Vec<&Call>) = all.iter().partition(|(named, _)| who.may(*named));
@@ -250,7 +250,7 @@ fn check_commands(house: &House, port: u16, who: Who, way: Way) {
     let (mut alone, others): (Vec<&Call>, Vec<&Call>) =
         allowed.into_iter().partition(|(named, _)| place(*named).is_some());
     alone.sort_by_key(|(named, _)| place(*named));
-    // Who may not queue may only look.
+    // A user without MULTI has only harmless commands, which are run directly.
     let queues = who.may_call("MULTI");
     if queues {
         assert_eq!(client.ask("MULTI"), "+OK");
@@ -267,7 +267,7 @@ fn check_commands(house: &House, port: u16, who: Who, way: Way) {
     }
 }
 
-/// What an application may not do, no script does for it, nor `RAFT.ONCE`.
+/// Checks that neither a script nor `RAFT.ONCE` bypasses an application user's permissions.
 fn check_inside(house: &House, port: u16) {
     let (all, mut client) = (calls(), house.log_in(port, Who::Application, Way::Plain));
     let session = client.ask("RAFT.SESSION OPEN").replace(['"', ':'], "");
@@ -286,7 +286,7 @@ fn check_inside(house: &House, port: u16) {
     assert_eq!(client.ask("GET key"), "\"2\"");
 }
 
-/// Asks for everything that there is over HTTP. What changes something is sent without what it needs.
+/// Checks every HTTP endpoint. Mutating requests omit required fields, so that they have no effect.
 fn check_http(house: &House, address: &str, who: Who, way: Way) {
     let index = http::get(address, "/").json();
     let login = format!("Basic {}", STANDARD.encode(format!("{}:{}", who.name(), house.password)));
@@ -309,7 +309,7 @@ fn check_http(house: &House, address: &str, who: Who, way: Way) {
     }
 }
 
-/// Calls every verb of `ctl`.
+/// Checks every `ctl` subcommand.
 fn check_verbs(house: &House, port: u16, who: Who, way: Way) {
     for (verb, command) in VERBS {
         let is_allowed = who.may_call(command);
@@ -334,7 +334,7 @@ fn check_verbs(house: &House, port: u16, who: Who, way: Way) {
 }
 
 #[test]
-fn everybody_may_do_what_the_table_says_however_he_comes_and_wherever() {
+fn permissions_match_the_command_table_for_every_user_transport_and_node() {
     let house = House::start();
     for index in [house.leader, 1 - house.leader] {
         let (port, address) = (house.cluster.nodes[index].port, house.cluster.http(index));
@@ -358,7 +358,7 @@ fn everybody_may_do_what_the_table_says_however_he_comes_and_wherever() {
 }
 
 #[test]
-fn every_verb_of_ctl_is_in_the_matrix() {
+fn every_ctl_subcommand_is_in_the_matrix() {
     let help = Command::new(binary()).args(["ctl", "--help"]).output().unwrap();
     let help = String::from_utf8(help.stdout).unwrap();
     let verbs =

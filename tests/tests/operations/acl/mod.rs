@@ -1,4 +1,4 @@
-//! ACL: users and their rights.
+//! ACL users and their permissions.
 
 mod beside_redis;
 mod matrix;

@@ -1,4 +1,4 @@
-//! Users are the cluster's: what is changed at one node is in force at all of them.
+//! ACL users are replicated: a change made through one node applies on all of them.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -29,7 +29,7 @@ fn closes(client: &mut Client) -> bool {
 }
 
 #[test]
-fn a_change_of_rights_is_in_force_on_every_node_when_it_is_answered() {
+fn an_acl_change_applies_on_every_node_once_it_is_acknowledged() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine; 3]);
         let ports = cluster.ports();
@@ -62,7 +62,7 @@ fn a_change_of_rights_is_in_force_on_every_node_when_it_is_answered() {
 }
 
 #[test]
-fn users_outlive_restarts_and_flushall_and_a_new_password_interrupts_nobody() {
+fn users_survive_restarts_and_flushall_and_a_new_password_keeps_connections() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
     let mut admin = Client::connect(ports[1]);
@@ -93,7 +93,7 @@ fn users_outlive_restarts_and_flushall_and_a_new_password_interrupts_nobody() {
 }
 
 #[test]
-fn who_waits_or_listens_may_do_no_more_than_others() {
+fn acl_changes_apply_to_blocked_and_subscribed_clients() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
     let mut admin = Client::connect(ports[0]);
@@ -144,7 +144,7 @@ fn the_default_user_can_be_given_a_password_and_be_switched_off() {
 }
 
 #[test]
-fn a_transaction_does_what_the_user_may_when_it_takes_effect() {
+fn a_transaction_is_checked_against_the_permissions_at_exec() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
     let mut admin = Client::connect(ports[0]);
@@ -184,7 +184,7 @@ fn a_node_that_gets_a_snapshot_knows_the_users() {
 }
 
 #[test]
-fn users_are_made_by_ctl_and_taken_over_from_a_file() {
+fn users_are_created_by_ctl_and_loaded_from_a_file() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
     let file = cluster.dir().join("users.acl");
     cluster.nodes[0].set("listen.acl_file", file.to_str().unwrap());
@@ -219,7 +219,7 @@ fn users_are_made_by_ctl_and_taken_over_from_a_file() {
 }
 
 #[test]
-fn who_comes_before_a_node_has_caught_up_is_asked_for_the_password_then() {
+fn an_early_connection_must_authenticate_once_the_node_catches_up() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
     cluster.wait_for_newest_version();
@@ -241,7 +241,7 @@ fn who_comes_before_a_node_has_caught_up_is_asked_for_the_password_then() {
 }
 
 #[test]
-fn http_asks_for_the_rights_of_the_command_that_does_the_same() {
+fn http_requires_permission_for_the_equivalent_command() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[("listen.password", "pw")]).with_http();
     cluster.launch_each();
     wait_for("the node to lead", || {
@@ -271,7 +271,7 @@ fn http_asks_for_the_rights_of_the_command_that_does_the_same() {
 }
 
 #[test]
-fn a_node_that_has_just_started_lets_in_who_got_his_password_while_it_was_away() {
+fn a_restarted_node_accepts_a_user_created_while_it_was_down() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
     cluster.wait_for_newest_version();
@@ -286,7 +286,7 @@ fn a_node_that_has_just_started_lets_in_who_got_his_password_while_it_was_away()
 }
 
 #[test]
-fn a_node_that_has_just_started_serves_nobody_by_rights_that_he_has_lost_while_it_was_away() {
+fn a_restarted_node_enforces_revocations_made_while_it_was_down() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let ports = cluster.ports();
     cluster.wait_for_newest_version();
@@ -307,7 +307,7 @@ fn a_node_that_has_just_started_serves_nobody_by_rights_that_he_has_lost_while_i
     cluster.launch(late);
     wait_for("the node to listen", || TcpStream::connect(("127.0.0.1", ports[late])).is_ok());
     let [mut ann, mut default, mut writer] = [(); 3].map(|()| Client::connect(ports[late]));
-    // The node can tell how it is, and cannot ask anybody.
+    // The node serves local commands, but cannot reach its peers.
     ann.check(&[("AUTH ann old", "+OK"), ("PING", "+PONG")]);
     let began = Instant::now();
     default.check(&[("RAFT.READ EVENTUAL GET key", "\"value\"")]);

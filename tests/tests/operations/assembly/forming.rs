@@ -1,4 +1,4 @@
-//! A cluster forms once, whatever crashes or is lost.
+//! A cluster bootstraps exactly once, despite crashes and lost volumes.
 
 use std::fs;
 use std::process::{Command, Output, Stdio};
@@ -43,7 +43,7 @@ fn a_cluster_forms_when_all_are_there_despite_crashes_during_the_bootstrap() {
     let refused = call::<()>(&cluster, 1, "RAFT.CLUSTER INIT").unwrap_err();
     assert!(refused.contains("cluster.size is set"), "{refused}");
 
-    // The first node loses its volume before anybody has seen its cluster id.
+    // The first node loses its volume before any other node has seen its cluster id.
     launch_until(&mut cluster, 0, "founder-enrolled");
     lose_volume(&mut cluster, 0);
     // Then it crashes at the same step, while another node is down.
@@ -82,7 +82,7 @@ fn lost_volumes_never_make_a_second_cluster() {
     for index in [0, 1] {
         assert_waits(&cluster, index, NEEDS_ALL);
     }
-    // The survivor answers, but cannot admit anybody.
+    // The survivor is reachable, but has no quorum to admit new members.
     cluster.launch(2);
     assert_waits(&cluster, 0, "the cluster has not admitted it");
     assert!(call::<()>(&cluster, 0, "SET kept 2").is_err());
@@ -143,7 +143,7 @@ fn a_sample_secret_does_not_keep_a_wiped_static_member_out() {
     cluster.kill(0);
     cluster.kill(1);
     cluster.nodes.iter_mut().for_each(|node| node.set("cluster.secret", "the-same-random-text-on-all-nodes"));
-    // Without a cluster in sight, it could be about to form one.
+    // With no cluster reachable, the node might bootstrap one, so it rejects the sample secret.
     cluster.launch(2);
     assert_eq!(cluster.wait_for_end(2), Some(64));
     cluster.launch(0);

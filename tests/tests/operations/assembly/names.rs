@@ -1,4 +1,4 @@
-//! One DNS name for all nodes. Each node has a network namespace, and a hosts file that plays its name server.
+//! One DNS name for all nodes. Each node has a network namespace, and a hosts file in place of a name server.
 
 use std::fs;
 use std::io::Write;
@@ -17,14 +17,14 @@ impl Answers<'_> {
         Path::new("/etc/netns").join(self.0.name(asker))
     }
 
-    /// From now on, the name stands for these nodes when `asker` looks it up.
+    /// Makes the name resolve to these nodes for `asker`.
     fn set(&self, asker: usize, nodes: &[usize]) {
         let lines: String = nodes.iter().map(|node| format!("{} nodes.test\n", self.0.host(*node))).collect();
         if !self.directory(asker).exists() {
             fs::create_dir_all(self.directory(asker)).unwrap();
             fs::write(self.directory(asker).join("nsswitch.conf"), "hosts: files\n").unwrap();
         }
-        // Of one length, so that overwriting it in place never shows a shorter answer.
+        // The content is padded to a fixed length, so that overwriting it in place never exposes a partial list.
         let mut file = fs::File::options();
         let mut file =
             file.create(true).write(true).truncate(false).open(self.directory(asker).join("hosts")).unwrap();

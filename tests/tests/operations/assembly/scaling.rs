@@ -61,7 +61,7 @@ fn a_listed_member_stays_however_long_it_is_down() {
     wait_for_members(&cluster, &[0, 1, 2]);
     cluster.stop(2);
     write(&cluster, 0, "SET k v");
-    // Several looks at the silent member.
+    // Long enough for several dead-member checks.
     sleep(Duration::from_secs(4));
     cluster.launch(2);
     assert_eq!(wait_for_members(&cluster, &[0, 1, 2]), [1, 2, 3]);
@@ -83,7 +83,7 @@ fn a_listed_member_that_is_removed_while_it_runs_exits_and_comes_back() {
     assert_eq!(cluster.wait_for_end(2), Some(1));
     assert!(cluster.log(2).contains("node 3 was removed; start it again"), "{}", cluster.log(2));
 
-    // It keeps its data, and founds nothing, while its cluster does not answer.
+    // While its cluster is unreachable, the node keeps its data and does not bootstrap a new one.
     cluster.kill(0);
     cluster.kill(1);
     cluster.launch(2);

@@ -58,7 +58,7 @@ fn the_history_survives_a_crash_and_is_queried_by_range_and_step() {
 }
 
 #[test]
-fn a_wrong_query_says_what_is_wrong() {
+fn an_invalid_query_gets_a_descriptive_error() {
     let node = Solo::start(&[]);
     for (query, status, part) in [
         ("", 200, "raft_proxy_term"),
@@ -82,7 +82,7 @@ fn a_wrong_query_says_what_is_wrong() {
 }
 
 #[test]
-fn a_history_that_cannot_be_written_costs_one_warning_and_resumes() {
+fn an_unwritable_history_logs_one_warning_and_resumes() {
     let mut cluster = Cluster::prepare(&[Embedded], &[OFTEN]).with_http();
     let directory = cluster.nodes[0].dir.join("data/metrics");
     fs::create_dir_all(directory.parent().unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! Slips with certificates.
+//! Certificate mistakes.
 
 use std::fs;
 use std::process::Command;
@@ -16,7 +16,7 @@ use super::{assert_says, connect, outcome, run, wait_for_log};
 /// The first of January 2044, when the certificates of [`Authority`] expire.
 const EXPIRY: u64 = 2_335_219_200;
 
-/// Has `openssl` issue a certificate for this machine that is valid for a month.
+/// Uses `openssl` to issue a certificate for this machine that is valid for a month.
 fn issue_with_openssl(certificates: &Certificates, name: &str) {
     let script = format!(
         "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout {name}-key.pem -subj /CN={name} \

@@ -1,4 +1,4 @@
-//! Slips in the configuration file.
+//! Mistakes in the configuration file.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -12,7 +12,7 @@ use super::{assert_says, connect, outcome, run, wait_for_log, with_file};
 const SAMPLE: &str = "the-same-random-text-on-all-nodes";
 
 #[test]
-fn slips_in_secrets_stop_a_new_cluster_and_only_warn_an_existing_one() {
+fn mistakes_in_secrets_stop_a_new_cluster_and_only_warn_an_existing_one() {
     let cluster = "[cluster]\nmembers = [\"1=127.0.0.1:1\"]\n";
     for (slip, cause) in [
         (&*format!("secret = \"{SAMPLE}\""), "cluster.secret: is a sample from the manual"),
@@ -131,7 +131,7 @@ fn a_password_that_is_not_utf_8_is_not_dropped() {
 }
 
 #[test]
-fn output_to_a_closed_pipe_is_no_crash() {
+fn output_to_a_closed_pipe_does_not_panic() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     assert_eq!(outcome(Command::new(binary()).arg("check").stdout(writer)), (141, String::new()));

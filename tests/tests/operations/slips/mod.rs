@@ -1,4 +1,4 @@
-//! An operator's slip must not open or break a cluster.
+//! An operator's mistake must not expose or break a cluster.
 
 mod access;
 mod certificates;
@@ -66,7 +66,7 @@ fn connect(cluster: &Cluster, index: usize) -> Client {
     Client::connect(port)
 }
 
-/// A connection that has logged in and that the node serves data on.
+/// Connects, authenticates, and waits until the node serves data.
 fn log_in(cluster: &Cluster, index: usize, login: &str) -> Client {
     let mut client = connect(cluster, index);
     client.check(&[(&format!("AUTH {login}"), "+OK")]);

@@ -1,4 +1,4 @@
-//! What clients send stays text and stays secret, and what they are offered works.
+//! Escaping and redaction of client input in logs, HELP subcommands, and the read-only user preset.
 
 use std::fs;
 use std::process::Command;
@@ -46,7 +46,7 @@ fn a_script_cannot_forge_a_log_line() {
 }
 
 #[test]
-fn every_command_with_subcommands_has_help_that_names_its_own() {
+fn every_container_command_has_a_help_subcommand() {
     let cluster = Cluster::start(&[Embedded]);
     cluster.wait_for_newest_version();
     let mut client = super::connect(&cluster, 0);

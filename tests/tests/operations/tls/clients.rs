@@ -1,4 +1,4 @@
-//! TLS on every port: who is let in, with which certificates, and how a cluster comes there without a break.
+//! Client certificate verification, with TLS required on every port.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -15,7 +15,7 @@ fn answer(output: &Output) -> String {
 }
 
 #[test]
-fn clients_are_let_in_with_a_certificate_of_the_authority_and_nobody_else_is() {
+fn only_clients_with_a_certificate_from_the_ca_are_accepted() {
     let certificates = Certificates::new();
     certificates.issue("client", None);
     let strangers = Authority::new("somebody else").unwrap();
@@ -36,7 +36,7 @@ fn clients_are_let_in_with_a_certificate_of_the_authority_and_nobody_else_is() {
     let read = certificates.redis_cli(cluster.nodes[2].port, ("ca", Some("client")), &["GET", "key"]);
     assert_eq!(answer(&read), "value");
 
-    // Without a certificate, with a stranger's, or believing a stranger's authority, nobody hears anything.
+    // A client gets no data if it has no certificate, has an untrusted one, or trusts another CA.
     for (ca, client) in [("ca", None), ("ca", Some("stranger")), ("other-ca", Some("client"))] {
         let refused = certificates.redis_cli(port, (ca, client), &["GET", "key"]);
         assert!(!answer(&refused).contains("value"), "{ca} {client:?}: {refused:?}");
@@ -44,11 +44,11 @@ fn clients_are_let_in_with_a_certificate_of_the_authority_and_nobody_else_is() {
     wait_for("the audit log to tell of them", || {
         std::fs::read_to_string(&audit).is_ok_and(|text| text.contains("\"event\":\"tls\""))
     });
-    // Nor does who speaks without TLS.
+    // A plaintext client gets no reply.
     let mut plain = TcpStream::connect(("127.0.0.1", port)).unwrap();
     plain.write_all(b"GET key\r\n").unwrap();
     let mut heard = Vec::new();
-    // A reset is as good as an end.
+    // A reset is as acceptable as EOF.
     let _ = plain.read_to_end(&mut heard);
     assert!(heard.is_empty(), "{heard:?}");
 

@@ -1,4 +1,4 @@
-//! Those who speak TLS, and mean no good.
+//! Misbehaving and malicious TLS clients.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -15,14 +15,14 @@ use tests::http;
 use tests::solo::Solo;
 use tls::issue::Authority;
 
-/// What a node says first to another one: its name, the versions that it speaks, and a nonce.
+/// The peer protocol's hello: the magic, the supported versions, and a nonce.
 const HELLO: &[u8] = b"KIWI-RAFT PEER\r\n\x01\0\x02\0................................";
-/// The record that tells why there is no handshake.
+/// The content type of a TLS alert record.
 const ALERT: u8 = 0x15;
-/// How much more memory a node may take for connections that come to nothing.
+/// The memory growth allowed for abusive connections.
 const MOST_MEMORY: u64 = 512 << 20;
 
-/// Certificates that nobody should believe.
+/// An expired certificate, and one from an untrusted CA.
 fn bad_certificates() -> Certificates {
     let certificates = Certificates::new();
     let strangers = Authority::new("somebody else").unwrap();
@@ -32,7 +32,7 @@ fn bad_certificates() -> Certificates {
     certificates
 }
 
-/// A node by itself that speaks TLS with whoever wants it, and takes clients without certificates.
+/// A standalone node with optional TLS on the client port, which requires no client certificates.
 fn start(certificates: &Certificates, more: &[(&str, &str)]) -> Solo {
     certificates.issue("node", None);
     let (certificate, key) = (certificates.path("node"), certificates.path("node-key"));
@@ -47,7 +47,7 @@ fn start(certificates: &Certificates, more: &[(&str, &str)]) -> Solo {
     Solo::start(&[&settings, more].concat())
 }
 
-/// The first record of a client.
+/// An encoded ClientHello.
 fn client_hello(certificates: &Certificates, port: u16) -> Vec<u8> {
     let mut hello = Vec::new();
     certificates.connect(port, None).conn.write_tls(&mut hello).unwrap();
@@ -55,7 +55,7 @@ fn client_hello(certificates: &Certificates, port: u16) -> Vec<u8> {
 }
 
 #[test]
-fn no_port_answers_who_has_no_certificate_an_expired_one_or_one_of_another_authority() {
+fn every_port_rejects_missing_expired_and_untrusted_certificates() {
     let certificates = bad_certificates();
     certificates.issue("client", None);
     let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
@@ -88,8 +88,8 @@ fn no_port_answers_who_has_no_certificate_an_expired_one_or_one_of_another_autho
 }
 
 #[test]
-fn a_node_whose_certificate_is_anothers_has_expired_or_is_a_strangers_is_none_of_the_cluster() {
-    // Each has the secret.
+fn a_node_with_a_mismatched_expired_or_untrusted_certificate_cannot_join() {
+    // In each case the node has the correct cluster secret.
     for (name, reason) in [
         ("node-2", "its certificate is for"),
         ("expired", "a TLS handshake failed port=\"raft\""),
@@ -104,14 +104,14 @@ fn a_node_whose_certificate_is_anothers_has_expired_or_is_a_strangers_is_none_of
         wait_for("a word of the wrong certificate", || {
             (0..3).any(|index| cluster.log(index).contains(reason))
         });
-        // A new cluster begins when all of its members are there.
+        // A new cluster forms only once all its members are connected.
         let leader = cluster.status(0).and_then(|status| status.leader);
         assert_eq!(leader, None, "{name}");
     }
 }
 
 #[test]
-fn nobody_is_spoken_to_in_a_version_that_is_too_old() {
+fn tls_versions_below_the_minimum_are_rejected() {
     let certificates = Certificates::new();
     let node = start(&certificates, &[("tls.min_version", "1.3"), ("tls_http.min_version", "1.3")]);
     let http = node.http.rsplit(':').next().unwrap().parse().unwrap();
@@ -144,7 +144,7 @@ fn nobody_is_spoken_to_in_a_version_that_is_too_old() {
     }
 }
 
-/// The first record of a client that knows nothing newer than SSL 3.0, TLS 1.0 or TLS 1.1.
+/// A ClientHello that offers at most SSL 3.0, TLS 1.0 or TLS 1.1.
 fn old_hello(minor: u8) -> Vec<u8> {
     let mut hello = vec![3, minor];
     hello.extend([7; 32]);
@@ -154,7 +154,7 @@ fn old_hello(minor: u8) -> Vec<u8> {
     [&[0x16, 3, minor, 0, length + 4, 1, 0, 0, length], &hello[..]].concat()
 }
 
-/// Passes one connection on to a port, and answers what its two ends have said.
+/// Relays one connection to `port`, and records the bytes in both directions.
 fn record(port: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let here = listener.local_addr().unwrap().port();
@@ -162,7 +162,7 @@ fn record(port: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
         let (mut said, mut buffer) = (Vec::new(), [0; 4096]);
         while let Ok(count @ 1..) = from.read(&mut buffer) {
             said.extend_from_slice(&buffer[..count]);
-            // Who has gone hears it no more.
+            // The receiver may have closed its connection.
             let _ = to.write_all(&buffer[..count]);
         }
         let _ = to.shutdown(Shutdown::Write);
@@ -178,7 +178,7 @@ fn record(port: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
 }
 
 #[test]
-fn what_is_cut_off_sent_again_or_sent_back_does_nothing() {
+fn truncated_replayed_and_reflected_traffic_has_no_effect() {
     let certificates = Certificates::new();
     let node = start(&certificates, &[]);
     let (mut client, port) = (node.client(), node.port);
@@ -205,7 +205,7 @@ fn what_is_cut_off_sent_again_or_sent_back_does_nothing() {
             stream.set_read_timeout(Some(PATIENCE)).unwrap();
             let _ = stream.write_all(&said);
             let mut answer = Vec::new();
-            // It ends, in whichever way.
+            // The node closes or resets the connection.
             let ended = stream.read_to_end(&mut answer);
             assert!(
                 !ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock),
@@ -217,7 +217,7 @@ fn what_is_cut_off_sent_again_or_sent_back_does_nothing() {
 }
 
 #[test]
-fn who_asks_for_new_keys_all_the_time_and_reads_nothing_costs_others_nothing() {
+fn a_key_update_flood_does_not_affect_other_clients() {
     let certificates = Certificates::new();
     let node = start(&certificates, &[]);
     let (mut client, before) = (node.client(), node.memory("VmRSS"));
@@ -226,7 +226,7 @@ fn who_asks_for_new_keys_all_the_time_and_reads_nothing_costs_others_nothing() {
     greedy.stream.sock.set_write_timeout(Some(Duration::from_millis(100))).unwrap();
     for _ in 0..100 {
         let asked = (0..100).all(|_| greedy.stream.conn.refresh_traffic_keys().is_ok());
-        // It may have had enough of it.
+        // The node may have stopped reading, or closed the connection.
         let _ = greedy.stream.flush();
         assert!(asked);
         let began = Instant::now();
@@ -245,7 +245,7 @@ fn ten_thousand() -> usize {
 }
 
 #[test]
-fn ten_thousand_handshakes_that_are_never_finished_keep_nobody_out() {
+fn ten_thousand_unfinished_handshakes_do_not_block_other_clients() {
     let certificates = Certificates::new();
     let node = start(&certificates, &[]);
     let (port, before) = (node.port, node.memory("VmRSS"));
@@ -253,7 +253,7 @@ fn ten_thousand_handshakes_that_are_never_finished_keep_nobody_out() {
     let (mut held, mut longest) = (Vec::new(), Duration::ZERO);
     for number in 0..ten_thousand() {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        // One in four has the node do its part of the work.
+        // One in four sends a complete ClientHello, so that the node does its half of the handshake.
         let end = if number % 4 == 0 { hello.len() } else { number % hello.len() };
         stream.write_all(&hello[..end]).unwrap();
         held.push(stream);
@@ -267,7 +267,7 @@ fn ten_thousand_handshakes_that_are_never_finished_keep_nobody_out() {
     println!("{} MiB more, the longest wait {longest:?}", more >> 20);
     assert!(more < MOST_MEMORY, "{more} bytes more");
     assert!(longest < Duration::from_secs(10), "{longest:?}");
-    // Each has a while for its handshake, whether anybody needs its place or not.
+    // A handshake times out even if no other client needs its slot.
     let mut last = held.pop().unwrap();
     last.set_read_timeout(Some(PATIENCE)).unwrap();
     let mut answer = Vec::new();

@@ -1,5 +1,5 @@
-//! A cluster that is written to all the time goes over to TLS, to another authority and to another secret, node by node.
-//! No client hears of an error, and everything is done once.
+//! A cluster under continuous writes enables TLS, and rotates its CA and its secret, node by node. No client gets an
+//! error reply, and every write is applied exactly once.
 
 use std::io;
 use std::net::TcpStream;
@@ -18,19 +18,18 @@ use tests::stops_all::StopsAll;
 use tls::issue::Authority;
 
 const NEXT: &str = "the-next-secret-of-the-tests";
-/// How many clients there are.
 const CLIENTS: usize = 6;
-/// Longer than connections live that were proven with a secret which is worth nothing any more.
+/// Longer than the lifetime of peer connections that authenticated with a retired secret.
 const OLD_CONNECTIONS: Duration = Duration::from_secs(11);
 
-/// What the clients know, and what is known of them.
+/// State shared with the client threads.
 struct Clients {
     ports: Vec<u16>,
-    /// They speak TLS from their next connection on.
+    /// Whether new connections use TLS.
     speak_tls: AtomicBool,
     stop: AtomicBool,
     done: AtomicU64,
-    /// How many connections they have made.
+    /// The number of connections opened.
     connections: AtomicU64,
 }
 
@@ -49,8 +48,8 @@ impl Clients {
         Ok(Client::over(Box::new(encrypted)))
     }
 
-    /// Counts until it is told to stop, and answers how far. Where a connection ends, what was sent on it is sent again
-    /// on the next, under the same number, as libraries do for who asks them to.
+    /// Increments a counter until stopped, and returns the count. After a connection failure, retries the command with
+    /// the same sequence number on the next node, like a client library with retries enabled.
     fn count(&self, certificates: &Certificates, number: usize) -> u64 {
         let (mut turn, mut count, mut speaks_tls) = (number, 0, false);
         let mut connection = self.connect(certificates, turn).unwrap();
@@ -89,7 +88,7 @@ impl Clients {
     }
 }
 
-/// Whether `ctl` is content with what it hears from a node.
+/// Whether a `ctl` subcommand succeeds against a node.
 fn is_well(cluster: &Cluster, certificates: &Certificates, index: usize, what: &[&str]) -> bool {
     let mut ctl = Command::new(binary());
     ctl.args(["ctl", "--addr", &format!("127.0.0.1:{}", cluster.nodes[index].port)]).args(what);
@@ -105,7 +104,7 @@ fn is_well(cluster: &Cluster, certificates: &Certificates, index: usize, what: &
     ctl.output().unwrap().status.success()
 }
 
-/// Starts each node again with other settings, the next one when all are well.
+/// Performs a rolling restart with new settings, waiting for a healthy cluster after each node.
 fn restart_each(
     cluster: &mut Cluster,
     certificates: &Certificates,
@@ -121,14 +120,14 @@ fn restart_each(
     }
 }
 
-/// Puts a file in the place of another, as who renews certificates does.
+/// Replaces a file atomically, as certificate renewal tools do.
 fn replace(path: &Path, text: &str) {
     let beside = path.with_extension("new");
     std::fs::write(&beside, text).unwrap();
     std::fs::rename(beside, path).unwrap();
 }
 
-/// Has another authority sign all certificates, while no node is started again.
+/// Reissues all certificates from a new CA, without restarting any node.
 fn change_authority(certificates: &Certificates, clients: &Clients) {
     let next = Authority::new("the next one").unwrap();
     let both = format!("{}{}", certificates.authority.issued().certificate, next.issued().certificate);
@@ -141,7 +140,7 @@ fn change_authority(certificates: &Certificates, clients: &Clients) {
         clients.wait_for_more();
     }
     replace(&certificates.file("ca"), &next.issued().certificate);
-    // A node looks at its files once a second.
+    // A node checks its certificate files at most once a second.
     wait_for("the nodes to show their next certificates", || {
         let shows = |port: &u16| certificates.redis(*port, Some("client")).try_ask("PING").is_ok();
         clients.ports.iter().all(shows)
@@ -149,7 +148,7 @@ fn change_authority(certificates: &Certificates, clients: &Clients) {
     clients.wait_for_more();
 }
 
-/// Has the nodes prove another secret to each other, in three rounds.
+/// Rotates the cluster secret in three rounds.
 fn change_secret(cluster: &Cluster, certificates: &Certificates, clients: &Clients) {
     for (own, other) in [(SECRET, NEXT), (NEXT, SECRET), (NEXT, "")] {
         for node in &cluster.nodes {
@@ -165,7 +164,7 @@ fn change_secret(cluster: &Cluster, certificates: &Certificates, clients: &Clien
 }
 
 #[test]
-fn a_loaded_cluster_goes_over_to_tls_another_authority_and_another_secret_and_no_client_notices() {
+fn a_loaded_cluster_enables_tls_and_rotates_its_ca_and_secret_without_client_errors() {
     let certificates = Certificates::new();
     certificates.issue("client", None);
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]);
@@ -209,7 +208,7 @@ fn a_loaded_cluster_goes_over_to_tls_another_authority_and_another_secret_and_no
         change_secret(&cluster, &certificates, &clients);
         assert_eq!(clients.connections.load(Ordering::Relaxed), connections, "no connection has ended");
 
-        // What connects from now on knows the next authority only, and needs the next secret.
+        // From now on, a connecting node trusts only the new CA, and needs the new secret.
         cluster.kill(0);
         cluster.launch(0);
         wait_for("the old secret to be refused", || cluster.log(0).contains("cluster.secret differs"));

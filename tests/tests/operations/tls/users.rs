@@ -1,4 +1,4 @@
-//! A client is the user that its certificate names.
+//! Authentication as the ACL user that a client certificate names.
 
 use std::fs::File;
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use tests::raw::Client;
 
 const NO_AUTH: &str = "NOAUTH Authentication required.";
 
-/// Three nodes, and certificates for users that there are, and for some that there are not.
+/// Starts three nodes, and issues certificates for `names`, which need not be existing users.
 fn start(certificates: &Certificates, names: &[&str]) -> Cluster {
     names.iter().for_each(|name| certificates.issue(name, None));
     let mut cluster = Cluster::prepare(&[Embedded; 3], &[]).with_http();
@@ -39,7 +39,7 @@ fn start(certificates: &Certificates, names: &[&str]) -> Cluster {
 }
 
 #[test]
-fn who_shows_a_certificate_is_the_user_that_it_names_on_every_node() {
+fn a_client_certificate_authenticates_its_user_on_every_node() {
     let certificates = Certificates::new();
     let uris = ["spiffe://test/nobody", "spiffe://test/app"].map(str::to_owned);
     certificates.write("by-uri", &certificates.authority.issue("root", &uris, None).unwrap());
@@ -53,7 +53,8 @@ fn who_shows_a_certificate_is_the_user_that_it_names_on_every_node() {
         for nobody in ["gone", "nobody"] {
             assert_eq!(ask(nobody, "GET app:1"), NO_AUTH, "{nobody}");
         }
-        // It is known before the first request, which may be as large as that of any user.
+        // The client is authenticated before its first request, so the limits for unauthenticated requests do not
+        // apply.
         let mut app = certificates.redis(port, Some("app"));
         assert_eq!(app.ask(&format!("SET app:1 {}", "x".repeat(100_000))), "+OK");
         app.check(&[
@@ -88,7 +89,7 @@ fn who_shows_a_certificate_is_the_user_that_it_names_on_every_node() {
 }
 
 #[test]
-fn a_node_that_has_just_started_knows_the_users_that_were_added_while_it_was_away() {
+fn a_restarted_node_accepts_certificates_of_users_added_while_it_was_down() {
     let certificates = Certificates::new();
     let mut cluster = start(&certificates, &["root", "new"]);
     let ports = cluster.ports();
@@ -102,7 +103,7 @@ fn a_node_that_has_just_started_knows_the_users_that_were_added_while_it_was_awa
 }
 
 #[test]
-fn the_ten_lines_of_the_documentation_do_what_they_say() {
+fn the_example_in_the_security_manual_works() {
     let text = include_str!("../../../../docs/security.md");
     let lines = text.split("```bash\n").nth(1).unwrap().split("```").next().unwrap();
     let port = ports::free().to_string();
@@ -110,13 +111,13 @@ fn the_ten_lines_of_the_documentation_do_what_they_say() {
         .replace("raft-proxy", &binary().display().to_string())
         .replace(" serve ", &format!(" serve --listen-resp 127.0.0.1:{port} "))
         .replace("-p 6400 ", &format!("-p {port} "));
-    // Who types waits long enough for the node.
+    // Unlike a person typing the commands, the script must wait for the node to start.
     let (before, after) = lines.split_at(lines.find("as admin").unwrap());
     let waits = "trap 'kill $!' EXIT; until as admin PING >/dev/null 2>&1; do sleep 0.05; done";
     let dir = tempfile::tempdir().unwrap();
     let mut shell = Command::new("bash");
     shell.args(["-c", &format!("{before}{waits}\n{after}")]).current_dir(&dir);
-    // The node writes there as long as it runs.
+    // Use a file: the background node would keep a pipe open.
     let output = dir.path().join("output");
     let status = shell.stdout(File::create(&output).unwrap()).stderr(Stdio::null()).status().unwrap();
     let said = std::fs::read_to_string(output).unwrap();
@@ -127,7 +128,7 @@ fn the_ten_lines_of_the_documentation_do_what_they_say() {
 }
 
 #[test]
-fn a_certificate_gives_over_http_the_rights_that_its_user_has_and_no_web_page_can_use_it() {
+fn a_certificate_grants_its_users_permissions_over_http_but_not_cross_site() {
     let certificates = Certificates::new();
     let cluster = start(&certificates, &["root", "app", "nobody"]);
     let put = |index: usize, name: &str, header: &str| {
@@ -147,11 +148,11 @@ fn a_certificate_gives_over_http_the_rights_that_its_user_has_and_no_web_page_ca
         for (name, status) in [("root", "200"), ("app", "403"), ("nobody", "401")] {
             assert_eq!(put(index, name, "Accept: */*"), status, "{name}");
         }
-        // A browser shows the certificate for every page.
+        // A browser presents the certificate for cross-site requests too.
         for header in ["Origin: https://elsewhere.example", "Host: elsewhere.example"] {
             assert_eq!(put(index, "root", header), "403", "{header}");
         }
-        // What is said counts more than what is shown.
+        // The Authorization header takes precedence over the certificate.
         assert_eq!(put(index, "root", "Authorization: Bearer wrong"), "401");
         assert_eq!(put(index, "app", "Authorization: Bearer secret"), "200");
     }
