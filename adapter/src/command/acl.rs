@@ -1,15 +1,15 @@
-//! ACL: the users of the cluster, as the log keeps them. What clients call is answered by the proxy, which knows the
-//! rules; the log has what came out of them, so that it does not matter which program applies it.
+//! ACL: replicated storage of the cluster's users. The proxy serves the `ACL` commands and evaluates their rules. The
+//! log carries only the resulting records, so every release applies it identically.
 //!
 //! | command | what it does |
 //! |---|---|
-//! | `raft.users` | internal: answers the version of the users, and the name and the record of each |
-//! | `raft.acl version (name record)*` | internal: puts users in their places; without a record it removes one |
-//! | `raft.as name rights command …` | internal: runs a command that a user has called who had these rights then |
+//! | `raft.users` | internal: returns the version of the user table, and each user's name and record |
+//! | `raft.acl version (name record)*` | internal: stores users; an empty record deletes the user |
+//! | `raft.as name rights command …` | internal: runs a user's command; `rights` is a digest of its permissions |
 //!
-//! A change names the version that it was made of: if there was another meanwhile, nothing is done, and the proxy makes
-//! it anew. A command names the rights that it was admitted with. If the user has others where it takes effect, it is
-//! looked at again there.
+//! A change is a compare-and-set on the version: after a concurrent change it has no effect, and the proxy recomputes
+//! it. A command carries a digest of the permissions that admitted it. If they have changed by apply time, the command
+//! is checked again.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -27,16 +27,16 @@ use crate::keyspace::{Flow, Keyspace, KeyspaceMut, Point, USERS};
 /// The cluster version from which users are stored in the log.
 const WITH_USERS: u16 = 4;
 
-/// The internal commands.
+/// The internal command that returns all users.
 pub const ALL: &str = "raft.users";
-/// See [`ALL`].
+/// The internal command that stores and deletes users.
 pub const CHANGE: &str = "raft.acl";
 pub(super) const AS: &str = "raft.as";
 
-/// The key of the version; those of users have a letter in front.
+/// The key of the user table's version. User keys start with `USER`.
 const VERSION: &[u8] = b"v";
 const USER: &[u8] = b"u";
-/// Digits of the hash of a user's rights, in front of its record.
+/// The length of the hexadecimal permission digest that starts a user's record.
 const DIGITS: usize = 16;
 
 const MALFORMED: Stop = Stop::text("ERR malformed raft.acl");
@@ -188,24 +188,24 @@ static ACL: &[Spec] = &[
     ),
 ];
 
-/// A user's rights, as a command names them that was admitted with them.
+/// A digest of the user's permissions, logged with each command that they admit.
 fn digest_of(user: &User) -> [u8; DIGITS] {
     let text = format!("{:016x}", xxh3_64(&user.rights()));
     std::array::from_fn(|index| text.as_bytes()[index])
 }
 
-/// What stands in the log before a command of a user.
+/// The arguments that precede a user's command in the log.
 pub fn prefix(user: &User) -> [Bytes; 3] {
     [Bytes::from_static(AS.as_bytes()), user.name.clone(), Bytes::copy_from_slice(&digest_of(user))]
 }
 
-/// The same before one that is to be looked at where it takes effect, whatever rights the user has.
+/// A prefix whose digest never matches, so that permissions are always checked at apply time.
 pub fn prefix_to_check(user: &User) -> [Bytes; 3] {
     [Bytes::from_static(AS.as_bytes()), user.name.clone(), Bytes::from_static(b"?")]
 }
 
-/// The call that changes users which are those of a version: it puts some, and removes others. It answers whether they
-/// still were.
+/// Builds the command that stores `put` and deletes `removed` if the user table is still at `version`. It replies 1 if
+/// so, and 0 otherwise.
 pub fn call_of_change(version: u64, put: &[&User], removed: &[&[u8]]) -> Vec<Bytes> {
     let mut call = vec![Bytes::from_static(CHANGE.as_bytes()), format_u64(version)];
     for user in put {
@@ -218,7 +218,7 @@ pub fn call_of_change(version: u64, put: &[&User], removed: &[&[u8]]) -> Vec<Byt
     call
 }
 
-/// The users in an answer of `raft.users`, and their version.
+/// Parses a `raft.users` reply into the version and the users.
 pub fn users_in(answer: &Reply) -> Outcome<(u64, Vec<User>)> {
     let Reply::Array(items) = answer else { return Err(MALFORMED) };
     let [Reply::Integer(version), users @ ..] = &items[..] else { return Err(MALFORMED) };
@@ -298,11 +298,11 @@ fn run_as(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) 
         check_again(&read(name, &record)?, inner, version)?;
     }
     let database = keyspace.selected();
-    // Where there are users there are databases.
+    // Every cluster version with users also supports multiple databases.
     run_in_entry(keyspace, Some(database), inner, call.seed, room)
 }
 
-/// Looks at what a client has called by the rights that its user has now.
+/// Checks a client's command against its user's current permissions.
 fn check_again(user: &User, mut args: &[&[u8]], version: u16) -> Outcome<()> {
     if args.first().is_some_and(|name| *name == BY) {
         args = args.get(3..).unwrap_or_default();
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_was_made_of_older_users_is_not_done() {
+    fn a_change_based_on_a_stale_version_is_rejected() {
         let mut keyspace = MemoryKeyspace::new(1000);
         let (ann, bob) = (user("ann", "on ~a* +get"), user("bob", "on >pw ~* &* +@all"));
         let put = call_of_change(0, &[&ann, &bob], &[]);
@@ -353,12 +353,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_admitted_before_a_change_of_rights_is_looked_at_again_where_it_takes_effect() {
+    fn a_command_admitted_before_a_permission_change_is_rechecked_at_apply_time() {
         let mut keyspace = MemoryKeyspace::new(1000);
         let before = user("ann", "on ~* +set");
         run(&mut keyspace, &call_of_change(0, &[&before], &[])).unwrap();
         assert_eq!(run(&mut keyspace, &set_as(&before)).unwrap(), Reply::OK);
-        // A new password takes nothing away.
+        // A password change does not affect permissions.
         run(&mut keyspace, &call_of_change(1, &[&user("ann", "on >new ~* +set")], &[])).unwrap();
         assert_eq!(run(&mut keyspace, &set_as(&before)).unwrap(), Reply::OK);
         run(&mut keyspace, &call_of_change(2, &[&user("ann", "on ~k +set +get")], &[])).unwrap();

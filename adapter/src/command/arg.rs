@@ -1,4 +1,4 @@
-//! Reading arguments as Redis reads them: strictly, with its error texts.
+//! Argument parsing with the strictness and error messages of Redis.
 
 pub use crate::command::number::parse_f64;
 use crate::command::{Call, text};
@@ -19,7 +19,7 @@ impl<'a> Call<'a> {
         self.args[index]
     }
 
-    /// The arguments from an index on; none if there are fewer.
+    /// The arguments from `index` onward; empty if there are fewer.
     pub fn from(&self, index: usize) -> &'a [&'a [u8]] {
         self.args.get(index..).unwrap_or_default()
     }
@@ -30,7 +30,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Digits behind a sign that may be missing, as C's `strtoul` reads them: a number below zero wraps around.
+/// Parses digits with an optional sign, like C's `strtoul`: a negative number wraps around.
 pub fn parse_c_u64(bytes: &[u8]) -> Option<u64> {
     let (is_negative, digits) = match bytes {
         [b'-', digits @ ..] => (true, digits),
@@ -52,7 +52,7 @@ pub fn float(bytes: &[u8]) -> Outcome<f64> {
     parse_f64(bytes).ok_or(text::NOT_FLOAT)
 }
 
-/// An argument as an integer that is at least `least`, or the given text.
+/// Parses an integer that is at least `least`, or fails with `text`.
 pub fn int_at_least(bytes: &[u8], least: i64, text: &'static str) -> Outcome<i64> {
     parse_i64(bytes).filter(|value| *value >= least).ok_or(Stop::text(text))
 }
@@ -62,7 +62,7 @@ pub fn is(bytes: &[u8], option: &str) -> bool {
     bytes.eq_ignore_ascii_case(option.as_bytes())
 }
 
-/// The meta of a key that must be of `kind` if it is there.
+/// Returns a key's metadata, or `WRONGTYPE` if the key exists and is not of `kind`.
 pub fn meta_of(keyspace: &(impl Keyspace + ?Sized), key: &[u8], kind: Kind) -> Outcome<Option<Meta>> {
     let meta = keyspace.meta(key)?;
     match meta {
@@ -71,8 +71,8 @@ pub fn meta_of(keyspace: &(impl Keyspace + ?Sized), key: &[u8], kind: Kind) -> O
     }
 }
 
-/// Redis's reading of a `start stop` pair of indices, negative ones from the end: the half-open range inside
-/// `len`, or none if it is empty.
+/// Converts inclusive `start stop` indices to a half-open range within `len`, as Redis does. Negative indices count
+/// from the end. Returns `None` for an empty range.
 pub fn index_range(start: i64, stop: i64, len: u64) -> Option<(u64, u64)> {
     let len = i64::try_from(len).ok()?;
     let from_end = |index: i64| if index < 0 { index.saturating_add(len) } else { index };

@@ -1,12 +1,12 @@
-//! The bitmap commands: strings as rows of bits, the first bit of a byte being its highest.
+//! The bitmap commands: strings as bit arrays, most significant bit first.
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`bit`] | one bit |
+//! | [`bit`] | SETBIT and GETBIT |
 //! | [`count`] | BITCOUNT and BITPOS |
 //! | [`op`] | BITOP |
-//! | [`field`] | BITFIELD: integers of any width at any place |
-//! | [`pieces`] | reading a part of a string without holding it |
+//! | [`field`] | BITFIELD: integers of any width at any offset |
+//! | [`pieces`] | reading a string range in chunks |
 
 mod bit;
 mod count;

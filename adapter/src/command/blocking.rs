@@ -1,9 +1,10 @@
-//! The commands that wait: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BLMPOP, BZPOPMIN, BZPOPMAX, BZMPOP; and XREAD and
-//! XREADGROUP, if they are told to.
+//! The blocking commands: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, BLMPOP, BZPOPMIN, BZPOPMAX and BZMPOP, plus XREAD and
+//! XREADGROUP with `BLOCK`.
 //!
-//! In a log entry, and so in transactions and scripts, none of them waits: where there is nothing it answers nil, as in
-//! Redis. The waiting is the proxy's. It learns here what a call [waits for](Wait), makes it [for one key](Wait::call_for)
-//! when that has something, and [puts back](Wait::put_back) what a client got that has gone meanwhile.
+//! They never block in a log entry, and so not in transactions or scripts: without data they return nil, as in Redis.
+//! The proxy does the blocking. It uses this module to find what a command [waits for](Wait), to retry it [for one
+//! key](Wait::call_for) that is ready, and to [put back](Wait::put_back) elements popped for a client that has
+//! disconnected.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ const ALL_BUT_LAST: Keys = Keys::Range { first: 1, last: -2, step: 1 };
 const COUNTED: Keys = Keys::Counted { count: 2, extra: 0 };
 const WAITS: Flags = Flags::BLOCKING;
 
-/// The commands.
+/// The blocking list and sorted set commands.
 pub static COMMANDS: &[Spec] = &[
     Spec::write("blpop", -3, Group::List, blpop)
         .keys(ALL_BUT_LAST)
@@ -127,21 +128,21 @@ pub static COMMANDS: &[Spec] = &[
         .key("RW access delete"),
 ];
 
-/// Whether a call waits if there is nothing for it.
+/// Whether the command blocks when no data is available.
 pub fn waits(spec: &Spec, args: &[&[u8]]) -> bool {
     spec.flags.has(Flags::BLOCKING) && (spec.group != Group::Stream || stream::waits(args, true))
 }
 
-/// What a call waits for when there is nothing for it.
+/// The condition that a blocked command waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wait {
-    /// The keys of which one must have something. At least one.
+    /// The keys, any of which can unblock the command. Never empty.
     pub keys: Vec<Bytes>,
-    /// The type that the key must be of.
+    /// The required type of the keys.
     pub kind: Kind,
-    /// The group that reads a stream.
+    /// The consumer group of XREADGROUP.
     pub group: Option<Bytes>,
-    /// How long it waits; none for ever.
+    /// The timeout; `None` blocks indefinitely.
     pub timeout: Option<Duration>,
     /// The idle time after which `XREADGROUP … CLAIM` takes a pending entry, in milliseconds.
     claims: Option<u64>,
@@ -150,7 +151,7 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Checks a call, and says what it waits for.
+    /// Validates a blocking command and extracts its wait condition.
     pub fn of(spec: &'static Spec, args: &[&[u8]]) -> Outcome<Self> {
         let share = |args: &[&[u8]]| args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
         if spec.group == Group::Stream {
@@ -184,12 +185,13 @@ impl Wait {
         })
     }
 
-    /// Whether it takes something, so that others do not get it. XREAD does not: all who wait for it get an entry.
+    /// Whether the command consumes the data. XREAD does not: every blocked client gets the entry.
     pub fn takes(&self) -> bool {
         self.name != "xread"
     }
 
-    /// What XREAD is asked first, in one view: its own call, and for each key what there is, which tells what `$` means.
+    /// The initial reads of a blocking XREAD, to be run on one view: the command itself, and `XINFO STREAM` for each
+    /// key to resolve `$`.
     pub fn first_look(&self) -> Vec<Vec<Bytes>> {
         let about =
             |key: &Bytes| [&b"XINFO"[..], b"STREAM"].map(Bytes::from_static).into_iter().chain([key.clone()]);
@@ -197,7 +199,7 @@ impl Wait {
         std::iter::once(self.args.clone()).chain(abouts).collect()
     }
 
-    /// Reads from here on behind the last entries that the first look has told of, where it was to read behind `$`.
+    /// Replaces each `$` with the last ID in the corresponding `XINFO STREAM` reply from `first_look`.
     pub fn begin_behind(&mut self, abouts: &[Reply]) {
         let ids = self.args.len() - self.keys.len();
         for (id, about) in self.args[ids..].iter_mut().zip(abouts) {
@@ -217,19 +219,19 @@ impl Wait {
             .collect()
     }
 
-    /// The call as it is made again.
+    /// The arguments for a retry of the command.
     pub fn call(&self) -> Vec<Bytes> {
         self.args.clone()
     }
 
-    /// The call, made for one of its keys alone.
+    /// The command, restricted to one of its keys.
     pub fn call_for(&self, key: &Bytes) -> Vec<Bytes> {
         let name = self.args[0].clone();
         let behind = |count: usize| self.args[self.args.len() - count..].iter().cloned();
         match self.name {
             "blmove" | "brpoplpush" => self.args.clone(),
             "xreadgroup" => {
-                // What stands before the keys, and new entries: who asks for others does not wait.
+                // Keep the options and ask for new entries. A read of any other ID never blocks.
                 let before = self.args.len() - 2 * self.keys.len();
                 let new = [key.clone(), Bytes::from_static(b">")];
                 self.args[..before].iter().cloned().chain(new).collect()
@@ -242,8 +244,8 @@ impl Wait {
         }
     }
 
-    /// The call that puts back what this one has taken, by its reply. None if it has moved it elsewhere, where it is
-    /// not lost.
+    /// Builds the command that restores the elements popped in `reply`. Returns `None` for a move, whose element is
+    /// safe in the destination.
     pub fn put_back(&self, reply: &Reply) -> Option<Vec<Bytes>> {
         let Reply::Array(items) = reply else { return None };
         let Some(Reply::Bulk(key)) = items.first() else { return None };
@@ -272,7 +274,7 @@ impl Wait {
     }
 }
 
-/// The last id in an answer of `XINFO STREAM`; none if there is no stream.
+/// The last ID in an `XINFO STREAM` reply, or `None` if the stream does not exist.
 fn last_id(about: &Reply) -> Option<Bytes> {
     let Reply::Map(fields) = about else { return None };
     let last = fields.iter().find(|(name, _)| *name == Reply::bulk(b"last-generated-id"));
@@ -296,7 +298,7 @@ fn scored<'a>(key: &Bytes, pairs: impl IntoIterator<Item = (&'a Reply, &'a Reply
     (call.len() > 2).then_some(call)
 }
 
-/// Seconds, with a fraction; 0 is for ever. Redis rounds up to milliseconds.
+/// Parses a timeout in fractional seconds, rounded up to milliseconds as in Redis. 0 means no timeout.
 fn timeout(text: &[u8]) -> Outcome<Option<Duration>> {
     const MOST_MS: f64 = (i64::MAX / 2) as f64;
     let seconds = parse_f64(text).ok_or(Stop::text("ERR timeout is not a float or out of range"))?;
@@ -339,7 +341,7 @@ fn brpoplpush(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply>
     list::rpoplpush(keyspace, call)
 }
 
-/// `BLMPOP timeout` and then as LMPOP.
+/// `BLMPOP timeout`, followed by the arguments of LMPOP.
 fn blmpop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     mpop::parse(call.from(2), list::parse_end)?;
     timeout(call.arg(1))?;
@@ -363,7 +365,7 @@ fn pop_member(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, end: Direction) -
     Ok(Reply::Array(std::iter::once(Reply::bulk(key)).chain(popped).collect()))
 }
 
-/// `BZMPOP timeout` and then as ZMPOP.
+/// `BZMPOP timeout`, followed by the arguments of ZMPOP.
 fn bzmpop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     mpop::parse(call.from(2), zset::parse_end)?;
     timeout(call.arg(1))?;
@@ -386,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_waited_is_made_for_the_key_that_has_something_and_can_be_undone() {
+    fn a_blocked_command_is_retried_for_the_ready_key_and_can_be_undone() {
         for (call, for_b, content, back) in [
             ("BLPOP a b 0", "BLPOP b 0", "RPUSH b 1 2 3", "LPUSH b 1"),
             ("brpop a b 1.5", "brpop b 1.5", "RPUSH b 1 2 3", "RPUSH b 3"),
@@ -417,7 +419,7 @@ mod tests {
             run(&mut keyspace, &undo.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
             assert_eq!(crate::snapshot::digest_keyspace(&keyspace).unwrap(), before, "{call}");
         }
-        // What was moved is not lost.
+        // A moved element needs no undo.
         let args = split("BLMOVE a b LEFT RIGHT 0");
         let wait = Wait::of(lookup(args[0]).unwrap(), &args).unwrap();
         assert_eq!((&wait.keys[..], wait.call_for(&"a".into())), (&["a".into()][..], wait.args.clone()));

@@ -1,10 +1,10 @@
-//! On whose behalf a command of the log runs, for connections that track keys (`CLIENT TRACKING`).
+//! Attributes logged commands to connections, for `CLIENT TRACKING`.
 //!
-//! `raft.by connection tracks command …` is internal, and runs the command as if it stood there itself. Where somebody
-//! listens, what it does is told as done by that connection ([`Event::By`](crate::events::Event::By)), and, if it
-//! `tracks`, that it has read the command's keys ([`Event::Read`](crate::events::Event::Read)); of a script, those that
-//! it has read, whatever it has declared. So the node where the connection is knows both in the order of the log, which
-//! no look at the replies could tell it.
+//! The internal command `raft.by connection tracks command …` runs the wrapped command unchanged. On nodes that collect
+//! events, it attributes the changes to the connection ([`Event::By`](crate::events::Event::By)). With `tracks`, it
+//! also reports the command's keys as read ([`Event::Read`](crate::events::Event::Read)); for a script, these are the
+//! keys actually read, not the declared ones. The connection's node thus sees reads and changes in log order, which it
+//! could not derive from the replies.
 
 use bytes::Bytes;
 
@@ -24,17 +24,17 @@ pub(super) static COMMANDS: &[Spec] = &[Spec::nested("raft.by", -4, Group::Conne
     .keys(Keys::None)
     .with(Flags::INTERNAL, "7.2.0", "That of the command", "Runs a command on behalf of a connection")];
 
-/// A connection, as the log names it.
+/// Identifies a connection in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Author {
-    /// Its number, which no other connection has, on no node, and after no restart.
+    /// The connection ID, unique across nodes and restarts.
     pub connection: u64,
-    /// It wants to hear of changes to what the command reads.
+    /// Whether the connection wants invalidations for the keys that the command reads.
     pub tracks: bool,
 }
 
 impl Author {
-    /// What stands in the log before its command.
+    /// The arguments that precede the connection's command in the log.
     pub fn prefix(self) -> [Bytes; 3] {
         let tracks = if self.tracks { TRACKS } else { b"0" };
         [
@@ -45,7 +45,7 @@ impl Author {
     }
 }
 
-/// What a client has called, behind what the log says of who it was.
+/// Returns the client's command without its `raft.by` and `raft.as` prefixes.
 pub fn called<'a, 'b>(mut args: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     while let [name, _, _, inner @ ..] = args
         && (*name == BY || *name == AS.as_bytes())
@@ -66,7 +66,7 @@ fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> 
     }
     let writer = if is_script { Writer::Script(connection) } else { Writer::Connection(connection) };
     keyspace.gathered().by(writer);
-    // Where connections have numbers in the log there are databases.
+    // Every cluster version with `raft.by` also supports multiple databases.
     let reply = run_in_entry(keyspace, Some(database), inner, call.seed, room);
     keyspace.gathered().by(Writer::Others);
     keyspace.gathered().end_read();
@@ -112,19 +112,19 @@ mod tests {
     }
 
     #[test]
-    fn what_a_connection_reads_in_the_log_is_told_between_the_changes_that_it_stands_between() {
+    fn reads_and_changes_are_reported_in_log_order() {
         let calls: &[&[&str]] = &[&["SET", "k", "1"], &["MGET", "k", "l"], &["SET", "l", "1"]];
         assert_eq!(told(AUTHOR, calls), [changed("k"), read(&["k", "l"]), changed("l")]);
         assert_eq!(told(Author { tracks: false, ..AUTHOR }, calls), [changed("k"), changed("l")]);
     }
 
     #[test]
-    fn a_script_has_read_what_it_reads_and_again_behind_each_change() {
+    fn a_script_reports_a_read_once_and_again_after_each_change() {
         let script =
             "redis.call('GET', 'k') redis.call('GET', 'k') redis.call('SET', 'k', 1) redis.call('GET', 'k')";
         let calls: &[&[&str]] = &[&["EVAL", script, "2", "k", "l"]];
         let mut events = told(AUTHOR, calls);
-        // What is kept of the script itself is a key of a database of its own.
+        // Ignore the script cache, which is stored in a hidden database.
         events.retain(|event| !matches!(event, Event::Changed(key) if key.database > 0));
         assert_eq!(events, [read(&["k"]), changed("k"), read(&["k"])]);
         assert!(

@@ -1,12 +1,12 @@
-//! The commands of Redis Cluster, which the proxy answers, and the internal one that looks into a slot for them.
+//! Specs of the Redis Cluster commands, which the proxy serves, and of the internal command that scans a hash slot.
 
 use crate::command::{Flags, Group, Keys, Spec, slot};
 
 const STALE: Flags = Flags::STALE;
-/// For administrators.
+/// The flags of administrative subcommands.
 const ADMIN: Flags = STALE.or(Flags::ADMIN).or(Flags::DANGEROUS);
 
-/// For administrators, and not while a replica loads.
+/// The flags of subcommands that change the cluster configuration.
 const CHANGE: Flags = ADMIN.or(Flags::NO_ASYNC_LOADING);
 
 /// The commands of this group.
@@ -33,7 +33,7 @@ pub static COMMANDS: &[Spec] = &[
 
 const PER_NODE: &str = "O(N) where N is the total number of Cluster nodes";
 
-/// `CLUSTER`.
+/// The subcommands of `CLUSTER`.
 static CLUSTER: &[Spec] = &[
     sub(
         "count-failure-reports",

@@ -1,11 +1,11 @@
-//! Reads whose time does not follow from how much they read.
+//! Detects reads whose CPU time is not proportional to the data that they read.
 
 use super::arg::parse_i64;
 use super::{Group, Spec, json};
 
-/// Up to this many random picks take no longer than a brief read.
+/// The largest count of random picks that is still treated as a short read.
 const FEW_PICKS: u64 = 1024;
-/// The same for HyperLogLogs that are merged.
+/// The largest number of keys for which PFCOUNT is still treated as a short read.
 const FEW_SKETCHES: usize = 4;
 
 /// Whether a call may run long on little data, so that a storage cannot bound it by counting what it reads.

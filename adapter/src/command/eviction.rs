@@ -21,9 +21,9 @@ pub const VERSION: u16 = 5;
 
 const SAMPLE: &str = "raft.sample";
 const EVICT: &str = "raft.evict";
-/// Keys that a scan passes for each one with an expiry time that it looks for.
+/// The scan budget: keys visited per wanted candidate.
 const SCANNED_PER_KEY: usize = 16;
-/// A sample ends at this many bytes of keys.
+/// Sampling stops once the key names total this many bytes.
 const MAX_SAMPLE_BYTES: usize = 4 << 20;
 
 pub(super) static COMMANDS: &[Spec] = &[
@@ -42,11 +42,11 @@ pub(super) static COMMANDS: &[Spec] = &[
 /// Which keys a sample is taken from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pool {
-    /// All, at random.
+    /// Random keys.
     All = 0,
-    /// Those with an expiry time, at random unless they are rare.
+    /// Random keys with an expiry time. If these are rare, the ones that expire first.
     Volatile = 1,
-    /// Those that expire first.
+    /// The keys that expire first.
     FirstToExpire = 2,
 }
 
@@ -57,19 +57,19 @@ pub struct Candidate {
     pub key: DatabaseKey,
     /// The log index of its last change.
     pub revision: u64,
-    /// When it expires, Unix milliseconds; `i64::MAX` if never.
+    /// The expiry time in Unix milliseconds, or `i64::MAX` for none.
     pub deadline: u64,
-    /// What removing it frees.
+    /// The bytes that evicting the key frees.
     pub bytes: u64,
 }
 
 impl Candidate {
-    /// The read that takes a sample.
+    /// Builds the `raft.sample` command.
     pub fn sample(pool: Pool, count: usize) -> Vec<Bytes> {
         vec![SAMPLE.into(), (pool as u8).to_string().into(), count.to_string().into()]
     }
 
-    /// The candidates in its reply; none if it has failed, or has found only keys that have expired.
+    /// Parses a `raft.sample` reply. Returns `None` if the command failed or found only expired keys.
     pub fn from_reply(reply: &Reply) -> Option<Vec<Self>> {
         use Reply::{Array, Bulk, Integer};
         let one = |fields: &[Reply]| {
@@ -136,7 +136,7 @@ fn sample(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
         sample = Sample::first_to_expire(keyspace, wanted)?;
     }
     if sample.keys.is_empty() && sizes.iter().any(|size| size.deadlines > 0) {
-        // They have expired, and removing them is about to make room.
+        // The keys have expired, so their removal is about to free space.
         return Ok(Reply::Null);
     }
     let mut fields = Vec::new();
@@ -184,7 +184,7 @@ impl Sample {
         Ok(())
     }
 
-    /// From the index of deadlines, which also lists hidden keys and hashes whose fields expire.
+    /// Samples the expiry index, skipping the hidden keys and hashes with expiring fields that it also lists.
     fn first_to_expire(keyspace: &dyn Keyspace, count: usize) -> Outcome<Self> {
         let (mut sample, mut seen) = (Self::default(), 0);
         while !sample.has(count) {

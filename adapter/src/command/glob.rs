@@ -3,8 +3,8 @@
 //! Runs of `*` are folded and the match backtracks only to the last `*`, so the cost is at most pattern length
 //! times text length: no pattern makes it exponential.
 
-/// Whether the whole text matches the pattern, byte by byte. As in Redis, an empty text matches the empty pattern alone:
-/// who wants everything does not ask.
+/// Whether the whole text matches the pattern, byte by byte. As in Redis, an empty text matches only the empty pattern,
+/// so callers that want `*` to match everything must special-case it.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     if text.is_empty() {
         return pattern.is_empty();
@@ -30,7 +30,7 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     pattern[p..].iter().all(|byte| *byte == b'*')
 }
 
-/// Matches one byte against the pattern's element at `p`; the index behind that element if it matches.
+/// Matches one byte against the pattern element at `p`. On a match, returns the index after that element.
 fn match_one(pattern: &[u8], p: usize, byte: u8) -> Option<usize> {
     match *pattern.get(p)? {
         b'?' => Some(p + 1),
@@ -40,8 +40,8 @@ fn match_one(pattern: &[u8], p: usize, byte: u8) -> Option<usize> {
     }
 }
 
-/// Matches a class whose first byte behind `[` is at `p`. A class that is not closed ends with the pattern, as
-/// in Redis.
+/// Matches a character class whose contents start at `p`. As in Redis, an unclosed class extends to the end of the
+/// pattern.
 fn match_class(pattern: &[u8], mut p: usize, byte: u8) -> Option<usize> {
     let negated = pattern.get(p) == Some(&b'^');
     if negated {

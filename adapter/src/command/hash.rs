@@ -2,12 +2,12 @@
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`field`] | commands that name fields |
-//! | [`counter`] | fields that are numbers |
-//! | [`expire`] | deadlines of fields |
-//! | [`combined`] | fields and their deadlines in one step |
-//! | [`named`] | how the newer commands name fields |
-//! | [`whole`] | commands that look at all fields, or at any |
+//! | [`field`] | commands on individual fields |
+//! | [`counter`] | HINCRBY and HINCRBYFLOAT |
+//! | [`expire`] | field expiry |
+//! | [`combined`] | HGETEX, HSETEX and HGETDEL |
+//! | [`named`] | the parser of the `FIELDS` clause |
+//! | [`whole`] | whole-hash reads, HSCAN and HRANDFIELD |
 
 mod combined;
 mod counter;

@@ -1,8 +1,8 @@
-//! The commands of a batch, one after the other.
+//! Executes the commands of a batch in order.
 //!
-//! Every node runs them, but only one has to answer them. On the others, where the batch
-//! [is silent](Batch::is_silent), what only reads is not run at all: it changes nothing, so all of them have the same
-//! data in the end.
+//! Every node applies a batch, but only one replies to the clients. On the others the batch [is
+//! silent](Batch::is_silent), and read-only commands are skipped. They change nothing, so all nodes end with the same
+//! data.
 
 use super::effects::recorded;
 use super::random::Chance;
@@ -13,21 +13,21 @@ use crate::effect_hash::{BatchHash, Hashed};
 use crate::error::{Stop, StorageError};
 use crate::keyspace::{KeyspaceMut, Order};
 
-/// Rooms for what the commands of a batch read.
+/// The read budgets of a batch.
 #[derive(Default)]
 struct Rooms {
-    /// For the replies to those that only read.
+    /// The budget of read-only commands.
     replies: ReadRoom,
-    /// For what the others read, which may decide what they write: so it must not depend on replies that only one
-    /// node makes.
+    /// The budget of all other commands. It can affect what they write, so it must be independent of the reads that
+    /// only one node executes.
     others: ReadRoom,
 }
 
-/// Runs the commands of a batch; answers their replies, or none where it is silent. A command that returns an error
-/// has changed nothing.
+/// Runs the commands of a batch and returns their replies, or no replies if it is silent. A command that returns an
+/// error has changed nothing.
 ///
-/// A command that lacks a value has no reply yet. The rest still run, to find out what they lack too, as long as
-/// `keep_looking` says so.
+/// A command that needs a value not yet fetched has no valid reply. While `keep_looking` returns true, the remaining
+/// commands still run, to discover the values that they need.
 pub fn run_batch(
     keyspace: &mut dyn KeyspaceMut,
     batch: &Batch,
@@ -40,7 +40,7 @@ pub fn run_batch(
     replies
 }
 
-/// As [`run_batch`], and hashes the effects if the run gathers hashes.
+/// Like [`run_batch`], but also hashes the effects if hashes are being collected.
 pub(crate) fn apply_batch(
     keyspace: &mut impl KeyspaceMut,
     batch: &Batch,
@@ -110,7 +110,6 @@ fn called_name(spec: &Spec, args: &[&[u8]]) -> &'static str {
     resolve(inner).map_or(spec.name, |spec| called_name(spec, inner))
 }
 
-/// Whether a command does nothing but answer.
 fn only_reads(spec: &Spec) -> bool {
     matches!(spec.handler, Handler::Read(_))
 }
@@ -136,7 +135,7 @@ mod tests {
         run_batch(keyspace, batch, || true).unwrap()
     }
 
-    /// Runs a batch where it is answered and where it is not; the first node's replies and both contents.
+    /// Applies a batch normally and silently, and asserts equal digests. Returns the replies and both keyspaces.
     fn run_on_both(before: &MemoryKeyspace, batch: &Batch) -> (Vec<Reply>, [MemoryKeyspace; 2]) {
         let (mut answers, mut silent) = (before.clone(), before.clone());
         let replies = run(&mut answers, batch);
@@ -146,14 +145,14 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_waits_for_replies_reads_are_not_run_and_the_data_is_the_same() {
+    fn a_silent_batch_skips_reads_and_produces_the_same_data() {
         let mut before = MemoryKeyspace::new(1);
         run(
             &mut before,
             &batch(&[&["SET", "due", "1", "PX", "10"], &["SADD", "s", "a", "b", "c", "d", "e", "f"]]),
         );
         before.set_now(100);
-        // What is drawn at random depends on the place in the batch.
+        // Random seeds depend on the position in the batch, so skipped reads must still be counted.
         let calls: &[&[&str]] = &[
             &["GET", "due"],
             &["SPOP", "s", "2"],
@@ -164,19 +163,19 @@ mod tests {
         ];
         let (replies, [answers, silent]) = run_on_both(&before, &batch(calls));
         assert_eq!(replies.len(), calls.len());
-        // A read tells of the keys that it has found due.
+        // Only a read that was executed reports the expired key.
         assert_eq!((answers.take_hidden().len(), silent.take_hidden().len()), (1, 0));
     }
 
     #[test]
-    fn what_a_script_writes_does_not_depend_on_how_much_is_read_beside_it() {
+    fn script_writes_do_not_depend_on_other_reads_in_the_batch() {
         const MIB: usize = 1 << 20;
         let mut before = MemoryKeyspace::new(1);
         run(&mut before, &batch(&[&["SET", "large", &"x".repeat(MIB)]]));
         let many = [&["MGET"][..], &["large"; 511]].concat();
         let script = "redis.call('GET', 'large') redis.call('GET', 'large') redis.call('SET', 'done', 1)";
         let (replies, nodes) = run_on_both(&before, &batch(&[&many, &["EVAL", script, "0"], &many]));
-        // There is room for the first half a gigabyte.
+        // The reply budget of 512 MiB covers only the first MGET.
         assert!(!replies[0].is_error() && replies[2].is_error());
         assert!(nodes.iter().all(|node| node.string(b"done").unwrap().is_some()));
     }

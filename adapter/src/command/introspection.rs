@@ -1,5 +1,5 @@
-//! Commands that look at a server, or tell it to save, to stop or to hand over. The proxy answers them, but for
-//! `MEMORY USAGE`, which looks at a key ([`usage`]).
+//! Specs of the commands for diagnostics, persistence, replication and shutdown. The proxy serves all but
+//! `MEMORY USAGE`, which reads a key ([`usage`]).
 
 mod usage;
 
@@ -9,7 +9,7 @@ const NONE: Flags = Flags::NONE;
 const STALE: Flags = Flags::LOADING.or(Flags::STALE);
 const ADMIN: Flags = Flags::ADMIN.or(Flags::DANGEROUS);
 const MANAGE: Flags = ADMIN.or(Flags::NOSCRIPT);
-/// Administration that works while data is loading.
+/// The flags of administrative commands that also work while data is loading.
 const LOOK: Flags = MANAGE.or(STALE);
 const CONTAINER: &str = "Depends on subcommand.";
 const HELP: &str = "Returns helpful text about the different subcommands.";
@@ -136,7 +136,7 @@ pub static COMMANDS: &[Spec] = &[
     },
     server("sync", 1, MANAGE, "1.0.0", "", "An internal command used in replication.")
         .flags(Flags::NO_ASYNC_LOADING.or(Flags::NO_MULTI)),
-    // RedisRaft's own suite uses these.
+    // The RedisRaft test suite uses `raft.debug` and `raft.timeout_now`.
     server(
         "raft.debug",
         -2,
@@ -157,7 +157,7 @@ pub static COMMANDS: &[Spec] = &[
     server("raft.timeout_now", 1, MANAGE, "7.2.0", "O(1)", "Makes this node the leader."),
 ];
 
-/// `LATENCY`.
+/// The subcommands of `LATENCY`.
 static LATENCY: &[Spec] = &[
     server("doctor", 2, LOOK, "2.8.13", "O(1)", "Returns a human-readable latency analysis report.")
         .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
@@ -185,7 +185,7 @@ static LATENCY: &[Spec] = &[
         .tips("request_policy:all_nodes response_policy:agg_sum"),
 ];
 
-/// `MEMORY`.
+/// The subcommands of `MEMORY`.
 static MEMORY: &[Spec] = &[
     server("doctor", 2, NONE, "4.0.0", "O(1)", "Outputs a memory problems report.")
         .tips("nondeterministic_output request_policy:all_shards response_policy:special"),
@@ -217,7 +217,7 @@ static MEMORY: &[Spec] = &[
         .key("RO"),
 ];
 
-/// `MODULE`.
+/// The subcommands of `MODULE`.
 static MODULE: &[Spec] = &[
     server("help", 2, STALE, "5.0.0", "O(1)", HELP),
     server(
@@ -240,7 +240,7 @@ static MODULE: &[Spec] = &[
         .flags(Flags::NO_ASYNC_LOADING),
 ];
 
-/// `SLOWLOG`.
+/// The subcommands of `SLOWLOG`.
 static SLOWLOG: &[Spec] = &[
     server(
         "get",

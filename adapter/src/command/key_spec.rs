@@ -1,38 +1,38 @@
-//! What a command does to its keys, and where Redis's key specifications say that they stand.
+//! Redis key specifications: the positions of a command's keys, and their access flags.
 //!
-//! [`Keys`] finds the keys of a call, for routing. What is here describes them to clients (`COMMAND INFO`), and says of
-//! each key of a call what is done to it (`COMMAND GETKEYSANDFLAGS`).
+//! [`Keys`] extracts a command's keys for routing. This module describes them to clients (`COMMAND INFO`) and gives the
+//! flags of each key in a call (`COMMAND GETKEYSANDFLAGS`).
 
 use crate::command::arg::is;
 use crate::command::string::is_comparison;
 use crate::command::{Flags, Handler, Keys, Spec};
 
-/// The most key specifications of a command.
+/// The maximum number of key specifications per command.
 pub(super) const MOST: usize = 3;
 
-/// What a command does to some of its keys, as its row of the table says it.
+/// A key specification as declared in the command table.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyUse {
-    /// Redis's words: `RO access`, `RW delete`, `OW update`, …
+    /// The Redis key flags, such as `RO access`, `RW delete` or `OW update`.
     does: &'static str,
     notes: &'static str,
     place: Place,
 }
 
-/// Where the keys of a [`KeyUse`] stand.
+/// The position of the keys of a [`KeyUse`].
 #[derive(Clone, Copy, Debug)]
 enum Place {
-    /// Where the next of the command's [`Keys`] do; those of the last one are all that are left.
+    /// The next of the command's [`Keys`]. The last `Next` declaration covers all remaining keys.
     Next,
-    /// At an index, and so many more behind it; negative: up to the end.
+    /// Index `first` and the `last` arguments after it. A negative `last` counts from the end.
     At { first: i16, last: i16 },
-    /// Behind a word, which is looked for from an index on.
+    /// The argument after a keyword, which is searched for from index `from`.
     Behind { word: &'static str, from: i16 },
-    /// All that is behind a word.
+    /// All arguments after a keyword.
     AllBehind { word: &'static str, from: i16 },
-    /// In the first half of what is behind a word.
+    /// The first half of the arguments after a keyword.
     HalfBehind { word: &'static str, from: i16 },
-    /// No specification can tell.
+    /// A position that key specifications cannot express.
     Unknown,
 }
 
@@ -45,13 +45,13 @@ impl KeyUse {
 /// A key specification, as `COMMAND INFO` shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeySpec {
-    /// What is done to the keys, in Redis's words, with blanks between them.
+    /// The Redis key flags, separated by spaces.
     pub flags: &'static str,
-    /// A remark; empty for most.
+    /// The `notes` field; usually empty.
     pub notes: &'static str,
-    /// Where to begin.
+    /// The `begin_search` step.
     pub begin: BeginSearch,
-    /// Where the keys are from there.
+    /// The `find_keys` step.
     pub find: FindKeys,
 }
 
@@ -60,69 +60,69 @@ pub struct KeySpec {
 pub enum BeginSearch {
     /// At an index.
     Index(i16),
-    /// Behind a word, which is looked for from an index on.
+    /// After a keyword, which is searched for from the given index.
     Keyword(&'static str, i16),
-    /// Nobody can tell without knowing the command.
+    /// The start requires command-specific parsing.
     Unknown,
 }
 
-/// Where keys are from their beginning.
+/// How to find the keys, relative to the start of the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FindKeys {
-    /// Up to `last` from there, or from the end if it is negative; `limit` 2 takes only the first half.
+    /// A range of arguments.
     Range {
-        /// The last key.
+        /// The offset of the last key; negative values count from the end of the command.
         last: i16,
         /// The distance between keys.
         step: i16,
-        /// The part of the arguments that has keys: 1/limit, if it is above 1.
+        /// If above 1, only the first `1/limit` of the remaining arguments are keys.
         limit: i16,
     },
-    /// A number stands there, and as many keys behind it.
+    /// A `numkeys` argument, followed by that many keys.
     Counted {
         /// The distance between keys.
         step: i16,
     },
-    /// Nobody can tell without knowing the command.
+    /// The keys require command-specific parsing.
     Unknown,
 }
 
-/// What is done to a key that is in no specification.
+/// The search steps for keys whose positions cannot be specified.
 const UNKNOWN: (BeginSearch, FindKeys) = (BeginSearch::Unknown, FindKeys::Unknown);
 
 impl Spec {
-    /// Says what the command does to its next keys; `RO access` for one that reads, `RW access update` for one that
-    /// writes, if not said. Where it is called several times, each but the last is for one key.
+    /// Declares the flags of the command's next keys. The default is `RO access` for reads and `RW access update` for
+    /// writes. With several declarations, each but the last covers one key.
     pub const fn key(self, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, Place::Next))
     }
 
-    /// The same for keys, or for what Redis counts as such, that are not among the command's [`Keys`].
+    /// Declares flags for arguments that are not among the command's [`Keys`], such as shard channels.
     pub const fn key_at(self, first: i16, last: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, Place::At { first, last }))
     }
 
-    /// The same for the key behind a word, which is looked for from an index on.
+    /// Declares flags for the key after the keyword `word`, which is searched for from index `from`.
     pub const fn key_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, Place::Behind { word, from }))
     }
 
-    /// The same for all that is behind a word.
+    /// Declares flags for all arguments after the keyword `word`.
     pub const fn all_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, Place::AllBehind { word, from }))
     }
 
-    /// The same for the keys that are the first half of what is behind a word.
+    /// Declares flags for the first half of the arguments after the keyword `word`, as in XREAD.
     pub const fn keys_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, Place::HalfBehind { word, from }))
     }
 
-    /// The same for keys whose places no specification can tell.
+    /// Declares flags for keys whose positions cannot be specified.
     pub const fn key_somewhere(self, does: &'static str) -> Self {
         self.key_use(KeyUse::new(does, Place::Unknown))
     }
 
-    /// Adds a remark to the keys that were declared last.
+    /// Adds notes to the most recently declared key specification.
     pub const fn note(mut self, notes: &'static str) -> Self {
         let mut index = MOST;
         while index > 0 {
@@ -135,7 +135,7 @@ impl Spec {
         self
     }
 
-    /// There are at most [`MOST`]: another is a row that does not compile.
+    /// Adds a declaration. More than [`MOST`] fail at compile time.
     const fn key_use(mut self, declared: KeyUse) -> Self {
         let mut index = 0;
         while self.key_uses[index].is_some() {
@@ -177,21 +177,21 @@ impl Spec {
         specs.collect()
     }
 
-    /// Where those of the command's keys stand that are behind so many others: one, or all that are left.
+    /// The search steps for the key that follows `before` others, or for all remaining keys if `is_last`.
     fn place_of_next(&self, before: i16, is_last: bool) -> (BeginSearch, FindKeys) {
         let range = |last, step| FindKeys::Range { last, step, limit: 0 };
         match self.keys {
             Keys::None => UNKNOWN,
             Keys::Range { first, last, step } => {
                 let begin = first + before;
-                // Counted from the first key, unless from the end.
+                // A non-negative `last` is relative to the first key.
                 let last = if last < 0 { last } else { last - begin };
                 (BeginSearch::Index(begin), if is_last { range(last, step) } else { range(0, 1) })
             }
             Keys::Counted { extra, .. } if !is_last => (BeginSearch::Index(extra), range(0, 1)),
             Keys::Counted { count, .. } => (BeginSearch::Index(count), FindKeys::Counted { step: 1 }),
             Keys::CountedPairs => (BeginSearch::Index(1), FindKeys::Counted { step: 2 }),
-            // Those of the command that is called in it.
+            // These keys belong to the wrapped command.
             Keys::Found(_)
                 if matches!(self.handler, Handler::Front | Handler::Nested(_))
                     || self.flags.has(Flags::INTERNAL) =>
@@ -202,12 +202,12 @@ impl Spec {
         }
     }
 
-    /// Whether it has keys, and not only what Redis counts as such.
+    /// Whether the command has real keys. `not_key` arguments do not count.
     pub fn has_keys(&self) -> bool {
         !matches!(self.keys, Keys::None)
     }
 
-    /// The first key, the last one and the distance between them, as clients read them that know of no specifications.
+    /// The legacy `(first, last, step)` triple, for clients that do not support key specifications.
     pub fn key_positions(&self) -> (i16, i16, i16) {
         let mut found: Option<(i16, i16, i16)> = None;
         for spec in self.key_specs() {
@@ -220,14 +220,14 @@ impl Spec {
             found = match found {
                 None => Some((first, last, step)),
                 Some((earliest, before, 1)) if step == 1 && before == first - 1 => Some((earliest, last, 1)),
-                // They do not stand in one row.
+                // The ranges are not contiguous.
                 Some(_) => return found.unwrap_or_default(),
             };
         }
         found.unwrap_or_default()
     }
 
-    /// The indices of the keys of a call, and what is done to each; none if the call is malformed, or has no keys.
+    /// The argument index and flags of each key in a call. Empty if the call is malformed or has no keys.
     pub fn keys_and_uses(&self, args: &[&[u8]]) -> Vec<(usize, &'static str)> {
         if let (Handler::Nested(_), Ok(Some((spec, inner)))) = (self.handler, super::nested_call(self, args))
         {
@@ -257,7 +257,8 @@ impl Spec {
         found
     }
 
-    /// The first key is that of the first specification, and others are those of the last.
+    /// Uses the command's own key extraction. The first key gets the flags of the first specification, and the others
+    /// those of the last.
     fn keys_by_function(&self, args: &[&[u8]], specs: &[KeySpec]) -> Vec<(usize, &'static str)> {
         let uses = specs.first().into_iter().chain(std::iter::repeat_n(specs.last(), args.len()).flatten());
         self.key_indices(args).into_iter().zip(uses.map(|spec| spec.flags)).collect()
@@ -265,7 +266,8 @@ impl Spec {
 }
 
 impl KeySpec {
-    /// The indices of its keys in a call; none if the call names more than it has.
+    /// The argument indices of this specification's keys. Returns `None` if they cannot be determined, as when
+    /// `numkeys` is too large.
     fn keys_in(&self, args: &[&[u8]]) -> Option<impl Iterator<Item = usize> + use<>> {
         let count = args.len();
         let first = match self.begin {
@@ -310,12 +312,12 @@ fn use_of_set(args: &[&[u8]]) -> &'static str {
     }
 }
 
-/// `DELEX` looks at the value only if it has a condition.
+/// `DELEX` reads the value only if it has a condition.
 fn use_of_delex(args: &[&[u8]]) -> &'static str {
     if args.iter().skip(2).any(|arg| is_comparison(arg)) { "RW delete" } else { "RM delete" }
 }
 
-/// A `BITFIELD` whose operations all read is one that reads.
+/// `BITFIELD` is read-only if it has no `SET` or `INCRBY`.
 fn use_of_bitfield(args: &[&[u8]]) -> &'static str {
     let mut operations = args.get(2..).unwrap_or_default();
     loop {

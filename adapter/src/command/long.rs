@@ -1,18 +1,18 @@
-//! Writes that take long enough to be executed speculatively, beside other writes.
+//! Detects writes that are slow enough to be executed speculatively, concurrently with other writes.
 //!
-//! Only commands that depend on nothing but their arguments and a few keys qualify: not on the time, nor on chance.
+//! A command qualifies only if it depends on nothing but its arguments and a few keys, and not on time or randomness.
 
 use super::{Call, Handler, by, nested_call, resolve};
 use crate::Reply;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, Meta};
 
-/// A command is long from this many arguments, or elements of its sources.
+/// A command is long if it has at least this many arguments or source elements.
 const ELEMENTS: u64 = 1 << 16;
-/// Bytes of a string that take as long as one element.
+/// The number of string bytes that cost as much as one element.
 const STRING_BYTES: u64 = 256;
 
-/// What the time of a command follows from.
+/// The quantity that determines a command's running time.
 #[derive(Clone, Copy)]
 enum Cost {
     Arguments,
@@ -46,7 +46,7 @@ fn cost(args: &[&[u8]]) -> Option<Cost> {
     COMMANDS.iter().find(|(name, _)| is_named(name)).map(|(_, cost)| *cost)
 }
 
-/// The call that a command of the log makes, inside `RAFT.ONCE` and its like.
+/// Unwraps a logged command from wrappers such as `RAFT.ONCE`.
 pub(crate) fn innermost<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
     let mut args = by::called(args);
     while args.first()?.get(..5).is_some_and(|prefix| prefix.eq_ignore_ascii_case(b"raft.")) {
@@ -55,12 +55,12 @@ pub(crate) fn innermost<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> 
     Some(args)
 }
 
-/// The same, if that call may be long. It is cheap enough to ask of every command.
+/// The unwrapped command, if it may be long. This check is cheap enough to run on every command.
 pub(crate) fn candidate<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
     innermost(args).filter(|call| cost(call).is_some())
 }
 
-/// Whether a [`candidate`] is long on the present content.
+/// Whether a [`candidate`] is long, given the current sizes of its keys.
 pub(crate) fn is_long(keyspace: &dyn Keyspace, args: &[&[u8]]) -> Outcome<bool> {
     let size = |meta: Meta| if meta.kind == Kind::String { meta.len / STRING_BYTES } else { meta.len };
     let keys = resolve(args)?.key_indices(args);
@@ -77,7 +77,7 @@ pub(crate) fn is_long(keyspace: &dyn Keyspace, args: &[&[u8]]) -> Outcome<bool> 
     Ok(elements >= ELEMENTS)
 }
 
-/// Runs a [`candidate`], as far as [`KeyspaceMut::adopt_speculated`] stands in for it.
+/// Runs only the handler of a [`candidate`], which is the step that [`KeyspaceMut::adopt_speculated`] replaces.
 pub(crate) fn run(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]]) -> Outcome<Reply> {
     match resolve(args)?.handler {
         Handler::Write(run) => run(keyspace, &Call { args, seed: 0 }),

@@ -1,4 +1,4 @@
-//! The one command table, and what every command does.
+//! The command table and the implementations of all commands.
 //!
 //! A command is declared once, as a [`Spec`] in the table of its group ([`string`], [`hash`], …). From the table
 //! come arity checks, routing, `COMMAND`'s replies and the compatibility page.
@@ -67,9 +67,9 @@ use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
 /// One call of a command.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
-    /// The name and the arguments; the number of them satisfies the arity.
+    /// The command name and arguments. The arity has been checked.
     pub args: &'a [&'a [u8]],
-    /// Decides everything random in this call; the same on every replica.
+    /// The seed of all randomness in this call; the same on every replica.
     pub seed: u64,
 }
 
@@ -113,7 +113,7 @@ pub fn all() -> impl Iterator<Item = &'static Spec> {
     GROUPS.iter().flat_map(|group| group.iter())
 }
 
-/// Where those stand in memory that Redis does not have.
+/// The addresses of the specs of all `RAFT.*` commands and their subcommands.
 static OWN: LazyLock<HashSet<usize>> = LazyLock::new(|| {
     let own = all().filter(|spec| spec.name.starts_with("raft."));
     own.flat_map(|spec| std::iter::once(spec).chain(spec.subcommands))
@@ -121,12 +121,12 @@ static OWN: LazyLock<HashSet<usize>> = LazyLock::new(|| {
         .collect()
 });
 
-/// Whether Redis does not have a command of the table.
+/// Whether a command is a `RAFT.*` extension, which Redis does not have.
 fn is_own(spec: &Spec) -> bool {
     OWN.contains(&ptr::from_ref(spec).addr())
 }
 
-/// Finds a command by its name in any case. Internal commands are found too: the front refuses them.
+/// Looks up a command by name, ignoring case. This includes internal commands, which the proxy rejects from clients.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
     let mut lower = [0; LONGEST_NAME];
     let lower = lower.get_mut(..name.len())?;
@@ -135,10 +135,10 @@ pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
     BY_NAME.get(&*lower).copied()
 }
 
-/// A command, and what it is a subcommand of.
+/// A command, with its parent if it is a subcommand.
 pub type Named = (&'static Spec, Option<&'static Spec>);
 
-/// Finds `get`, `config` or `config|get`, in any case. Internal commands are unknown.
+/// Looks up a name such as `get`, `config` or `config|get`, ignoring case. Internal commands are excluded.
 pub fn by_full_name(name: &[u8]) -> Option<Named> {
     let mut parts = name.splitn(2, |byte| *byte == b'|');
     let spec = lookup(parts.next()?).filter(|spec| !spec.flags.has(Flags::INTERNAL))?;
@@ -163,8 +163,8 @@ pub fn resolve(args: &[&[u8]]) -> Outcome<&'static Spec> {
     if sub.arity_allows(args.len()) { Ok(sub) } else { Err(text::wrong_arity(&sub.full_name(spec))) }
 }
 
-/// The internal commands that remove those of the keys which are due by the log's time. Those of database 0 take the
-/// form from before there were databases: nobody finds keys of others while there still are programs of that time.
+/// Builds the `raft.expire` commands that remove those of `keys` that have expired in log time. Database 0 uses the
+/// encoding without a database index, which old nodes understand; other databases are empty while such nodes remain.
 pub fn expire_due(keys: &[DatabaseKey]) -> CommandBuffer {
     let mut by_database: BTreeMap<u8, Vec<&[u8]>> = BTreeMap::new();
     for DatabaseKey { database, key } in keys {
@@ -177,12 +177,12 @@ pub fn expire_due(keys: &[DatabaseKey]) -> CommandBuffer {
     commands
 }
 
-/// Refuses a call that names a database which is none of the first `databases`.
+/// Rejects a command that names a database index outside `0..databases`.
 pub fn check_databases(name: &str, args: &[&[u8]], databases: u8) -> Outcome<()> {
     generic::check_databases(name, args, databases)
 }
 
-/// The cluster version that a call needs: from it on every node does the same with it.
+/// The minimum cluster version at which every node executes this call identically.
 pub fn version_of(spec: &Spec, args: &[&[u8]]) -> u16 {
     let of_arguments = match spec.name {
         "restore" => args.get(3).map_or(1, |payload| generic::version_of_payload(payload)),
@@ -192,11 +192,11 @@ pub fn version_of(spec: &Spec, args: &[&[u8]]) -> u16 {
     spec.version.max(of_arguments)
 }
 
-/// A call that another makes: the command and its arguments.
+/// A wrapped command and its arguments.
 pub type InnerCall<'a, 'b> = (&'static Spec, &'a [&'b [u8]]);
 
-/// The call that a command makes which runs another; none if only its run tells, or if it runs none. Refuses one that
-/// would not be run.
+/// Extracts the command that a wrapper runs. Returns `None` if there is none or it is known only at execution time, and
+/// an error if the wrapper would reject it.
 pub fn nested_call<'a, 'b>(spec: &Spec, args: &'a [&'b [u8]]) -> Outcome<Option<InnerCall<'a, 'b>>> {
     match spec.name {
         revision::IF => revision::call_of_if(args, reworded::OUTSIDE_LOG).map(Some),
@@ -206,7 +206,7 @@ pub fn nested_call<'a, 'b>(spec: &Spec, args: &'a [&'b [u8]]) -> Outcome<Option<
     }
 }
 
-/// Looks at another database than the selected one.
+/// Runs a read with `database` temporarily selected.
 fn in_database<T>(keyspace: &dyn Keyspace, database: u8, look: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
     let selected = keyspace.selected();
     keyspace.select(database);
@@ -215,7 +215,7 @@ fn in_database<T>(keyspace: &dyn Keyspace, database: u8, look: impl FnOnce() -> 
     found
 }
 
-/// Changes another database than the selected one.
+/// Runs a write with `database` temporarily selected.
 fn in_database_mut<T>(
     keyspace: &mut dyn KeyspaceMut,
     database: u8,
@@ -228,7 +228,7 @@ fn in_database_mut<T>(
     changed
 }
 
-/// Refuses what is for clients while data is being adopted, or loaded from another server.
+/// Rejects client commands while data is being adopted, or loaded from another server.
 fn admit(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
     let is_exempt = || spec.flags.has(Flags::INTERNAL) || spec.flags.has(Flags::LOADING);
     if keyspace.is_loading()? && !is_exempt() {
@@ -237,12 +237,12 @@ fn admit(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
     follow::admit_read(keyspace, spec)
 }
 
-/// Runs a reading command.
+/// Runs a read-only command.
 pub fn read(keyspace: &dyn Keyspace, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
     read_resolved(keyspace, resolve(args)?, args, seed)
 }
 
-/// The same of one that is [`resolve`]d already.
+/// Runs a read-only command that is already [`resolve`]d.
 pub(crate) fn read_resolved(
     keyspace: &dyn Keyspace,
     spec: &Spec,
@@ -253,7 +253,7 @@ pub(crate) fn read_resolved(
         Handler::Read(run) => {
             admit(keyspace, spec)?;
             let reply = run(keyspace, &Call { args, seed })?;
-            // It may have begun meanwhile.
+            // Loading may have started during the read.
             admit(keyspace, spec)?;
             Ok(reply)
         }
@@ -264,11 +264,11 @@ pub(crate) fn read_resolved(
     }
 }
 
-/// Bytes that the replies to reading commands may have which run together: those of one log entry, or of one transaction. All
-/// are in memory before the first is written.
+/// The maximum total size of the read replies in one log entry or transaction. All of them are held in memory before
+/// the first is sent.
 const MOST_READ_BYTES: usize = 512 << 20;
 
-/// Room for the replies to reading commands that run together.
+/// The remaining byte budget for the read replies of one log entry or transaction.
 #[derive(Debug)]
 pub struct ReadRoom(usize);
 
@@ -279,13 +279,13 @@ impl Default for ReadRoom {
 }
 
 impl ReadRoom {
-    /// The reply, if there is room for it; else an error in its place.
+    /// Charges a reply to the budget and returns it, or fails if it does not fit.
     pub fn take(&mut self, reply: Reply) -> Outcome<Reply> {
         self.fill(reply.size())?;
         Ok(reply)
     }
 
-    /// Takes so many bytes of the room, or fails.
+    /// Charges `bytes` to the budget, or fails.
     fn fill(&mut self, bytes: usize) -> Outcome<()> {
         let left = self.0.checked_sub(bytes);
         self.0 = left.ok_or(Stop::text("ERR transactions read more than 512 MB at once"))?;
@@ -293,8 +293,7 @@ impl ReadRoom {
     }
 }
 
-/// Runs a command that another one of a log entry runs, reading or writing, in its database; the replies to those
-/// that read share a room.
+/// Runs a nested command of a log entry in `database`. Read replies are charged to `room`.
 pub fn run_in_entry(
     keyspace: &mut dyn KeyspaceMut,
     database: Option<u8>,
@@ -307,8 +306,8 @@ pub fn run_in_entry(
 
 /// Runs a command of a log entry.
 ///
-/// One without a database is from before there were any. It meant database 0, and whatever named another was an
-/// error: so it still is, or whoever applies such an entry today would have other data than who has applied it then.
+/// A command without a database index uses the legacy single-database encoding. It runs in database 0, and naming any
+/// other database must remain an error, or a replay would diverge from the nodes that first applied the entry.
 fn run_resolved(
     keyspace: &mut dyn KeyspaceMut,
     database: Option<u8>,
@@ -328,12 +327,12 @@ fn run_resolved(
     if matches!(spec.handler, Handler::Read(_)) { room.take(reply) } else { Ok(reply) }
 }
 
-/// Runs a reading or a writing command.
+/// Runs a read or write command.
 pub fn write(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
     run(keyspace, resolve(args)?, args, seed, &mut ReadRoom::default())
 }
 
-/// Runs a writing command, and tells what it has done to its key if its row of the table has a name for that.
+/// Runs a write command, and emits the keyspace event that its spec declares, if any.
 fn run_write(
     keyspace: &mut dyn KeyspaceMut,
     spec: &Spec,
@@ -351,7 +350,7 @@ fn run_write(
     Ok(reply)
 }
 
-/// Runs a command; those that it runs itself share the room.
+/// Runs a command. Its nested commands share the read budget `room`.
 fn run(
     keyspace: &mut dyn KeyspaceMut,
     spec: &Spec,

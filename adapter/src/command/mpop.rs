@@ -1,22 +1,22 @@
-//! What LMPOP and ZMPOP share: `numkeys key [key …] <end> [COUNT count]`.
+//! The argument syntax shared by LMPOP and ZMPOP: `numkeys key [key …] <end> [COUNT count]`.
 
 use crate::command::arg::{int_at_least, is};
 use crate::command::text;
 use crate::error::Outcome;
 use crate::keyspace::{Kind, Meta};
 
-/// The arguments of a pop from the first of several keys that has something.
+/// The arguments of a pop from the first non-empty key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MultiPop<'a, E> {
     /// The keys, in the order in which they are tried.
     pub(super) keys: &'a [&'a [u8]],
     /// The end that is popped from.
     pub(super) end: E,
-    /// How many elements at most, at least 1.
+    /// The maximum number of elements to pop; at least 1.
     pub(super) count: u64,
 }
 
-/// Reads the arguments from `numkeys` on. `end` reads the word for the end: `LEFT`, `MIN` ….
+/// Parses the arguments starting at `numkeys`. `end` parses the direction keyword, such as `LEFT` or `MIN`.
 pub(super) fn parse<'a, E>(
     args: &'a [&'a [u8]],
     end: impl FnOnce(&[u8]) -> Option<E>,
@@ -41,7 +41,7 @@ pub(super) fn parse<'a, E>(
     Ok(MultiPop { keys, end, count })
 }
 
-/// The first key that is there. Keys behind it may be of any type, as in Redis.
+/// The first key that exists. As in Redis, the types of later keys are not checked.
 pub(super) fn first_present<'a>(
     keys: &[&'a [u8]],
     metas: &[Option<Meta>],

@@ -1,4 +1,4 @@
-//! Reading and writing numbers as Redis does.
+//! Redis-compatible number parsing and formatting.
 
 mod extended;
 mod literal;
@@ -14,7 +14,7 @@ use literal::Literal;
 /// `double2ll`).
 const INTEGER_LIMIT: f64 = (1_u64 << 62) as f64;
 
-/// A double as Redis 7.2 writes it (`d2string`): the shortest digits that read back, integers without a point,
+/// A double as Redis 7.2 writes it (`d2string`): the shortest digits that round-trip, integers without a point,
 /// `inf`, `-inf`, `-0`, and exponents where its `fpconv_dtoa` uses them (`1e-7`, `1.5e+300`).
 pub fn format_f64(value: f64) -> String {
     if value.is_infinite() {
@@ -65,8 +65,8 @@ fn place_point(digits: &str, exponent: i32) -> String {
     format!("{first}{point}{rest}e{scientific:+}")
 }
 
-/// Reads a double as C's `strtod` does and Redis's `string2d` accepts it: the whole text, no blanks, no NaN,
-/// nothing too large, nothing but zero that is too small for anything but zero. Hexadecimal counts, too.
+/// Parses a double like Redis's `string2d`, including hexadecimal. Rejects trailing text, whitespace, NaN, overflow and
+/// underflow to zero.
 pub fn parse_f64(bytes: &[u8]) -> Option<f64> {
     let (negative, literal) = literal::read(bytes)?;
     let magnitude = match literal {

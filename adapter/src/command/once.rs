@@ -1,15 +1,15 @@
-//! Exactly once: a command that is done once however often it is sent, through whichever node.
+//! Exactly-once execution: client sessions deduplicate retries, through any node.
 //!
 //! | command | what it does |
 //! |---|---|
-//! | `RAFT.SESSION OPEN [ttl]` | opens a session; answers its id |
-//! | `RAFT.SESSION CLOSE id` | closes it |
-//! | `RAFT.ONCE id sequence command …` | runs a command, unless the session has run one of this number |
+//! | `RAFT.SESSION OPEN [ttl]` | opens a session and returns its ID |
+//! | `RAFT.SESSION CLOSE id` | closes the session |
+//! | `RAFT.ONCE id sequence command …` | runs a command, unless the session has already applied this sequence number |
 //!
-//! A client that does not know what became of a command sends it again under the same number, and gets the reply that
-//! was lost. A session keeps the reply to its last command only: whoever sends a higher number has the replies to those
-//! before it. What is kept is data like any other, written with what the command has done: it is in one step of the log,
-//! on every node and in snapshots. Sessions are keys of a database of their own, and expire as keys do.
+//! After an unknown outcome, the client retries with the same sequence number and gets the stored reply. A session
+//! stores only its last reply, because a higher number acknowledges all earlier ones. Sessions are keys in a hidden
+//! database, written atomically with the command's effects. They are replicated, included in snapshots and expired like
+//! other keys.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,16 +21,16 @@ use crate::command::random::Chance;
 use crate::error::{Outcome, Stop, StorageError};
 use crate::keyspace::{Keyspace, KeyspaceMut, SESSIONS};
 
-/// The command that runs another once.
+/// The name of the exactly-once wrapper command.
 pub const ONCE: &str = "raft.once";
-/// Where the command begins that it runs.
+/// The argument index of the wrapped command.
 const INNER: usize = 3;
 
-/// How long an unused session lives if nothing is said, seconds.
+/// The default idle TTL of a session, in seconds.
 const TTL: u64 = 60 * 60;
-/// How long one may, seconds: 30 days.
+/// The maximum TTL of a session, in seconds: 30 days.
 const LONGEST_TTL: u64 = 30 * 24 * 60 * 60;
-/// Sessions at most. With [`MOST_REPLY_BYTES`] it bounds what their replies take.
+/// The maximum number of sessions. With [`MOST_REPLY_BYTES`], it bounds the size of all stored replies.
 const MOST: u64 = 10_000;
 /// Larger replies are not kept.
 const MOST_REPLY_BYTES: usize = 64 * 1024;
@@ -80,21 +80,21 @@ static SUB_SESSION: &[Spec] = &[
         .syntax("[ttl]"),
 ];
 
-/// What is kept of a session.
+/// The stored state of a session.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Session {
-    /// It expires so long after it was used last.
+    /// The idle time after which the session expires.
     ttl_ms: u64,
-    /// The number of its last command; 0 before the first.
+    /// The sequence number of the last write; 0 before the first.
     sequence: u64,
-    /// The reply to that.
+    /// The reply to the last write.
     reply: Kept,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 enum Kept {
     Whole(Reply),
-    /// It had so many bytes.
+    /// The size in bytes of a reply that was too large to store.
     TooLarge(u64),
 }
 
@@ -115,14 +115,14 @@ impl Kept {
 }
 
 impl Session {
-    /// Reads one from the selected database.
+    /// Reads a session from the selected database.
     fn read(keyspace: &dyn Keyspace, id: &[u8]) -> Outcome<Self> {
         let bytes = keyspace.string(id)?.ok_or(NO_SESSION)?;
         let damaged = |error| Stop::Storage(StorageError::Corrupt(format!("a session: {error}")));
         postcard::from_bytes(&bytes).map_err(damaged)
     }
 
-    /// Writes it to the selected database. Its life begins anew.
+    /// Writes the session to the selected database and renews its TTL.
     fn write(&self, keyspace: &mut dyn KeyspaceMut, id: &[u8]) -> Outcome<()> {
         let bytes = postcard::to_stdvec(self).map_err(StorageError::engine("write a session"));
         let deadline = keyspace.now_ms().saturating_add(self.ttl_ms);
@@ -130,7 +130,7 @@ impl Session {
     }
 }
 
-/// Does something in the database of sessions.
+/// Runs `work` with the session database selected.
 fn among_sessions<T>(
     keyspace: &mut dyn KeyspaceMut,
     work: impl FnOnce(&mut dyn KeyspaceMut) -> Outcome<T>,
@@ -156,7 +156,7 @@ fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
         if keyspace.key_count()? >= MOST {
             return Err(TOO_MANY_SESSIONS.at(version));
         }
-        // 64 random bits: no two are alike, and nobody guesses another's.
+        // 64 random bits make collisions and guessing impractical.
         let id = format!("{:016x}", Chance::call_seed(call.seed, 0));
         let session = Session { ttl_ms: ttl * 1000, sequence: 0, reply: Kept::Whole(Reply::Null) };
         session.write(keyspace, id.as_bytes())?;
@@ -170,8 +170,8 @@ fn close(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     Ok(Reply::Integer(was_there.into()))
 }
 
-/// The call that a `RAFT.ONCE` makes, if it has a number, and is one that it may make. `EXEC` is one: the connection
-/// puts in its place what was queued.
+/// Validates a `RAFT.ONCE` and returns the wrapped command. `EXEC` is allowed: the proxy replaces it with the queued
+/// transaction.
 pub(super) fn call_of_once<'a, 'b>(args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a, 'b>> {
     sequence(args.get(2).ok_or_else(|| super::text::wrong_arity(ONCE))?, OUTSIDE_LOG)?;
     let inner = &args[INNER..];
@@ -184,7 +184,7 @@ pub(super) fn call_of_once<'a, 'b>(args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a
     if is_allowed { Ok((spec, inner)) } else { Err(NOT_DATA) }
 }
 
-/// Whether a call runs what was queued, once.
+/// Whether the command is `RAFT.ONCE id sequence EXEC`.
 pub fn runs_exec(args: &[&[u8]]) -> bool {
     matches!(args, [once, _, _, exec] if is(once, ONCE) && is(exec, "exec"))
 }
@@ -216,14 +216,14 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom
     }
     let database = keyspace.selected();
     let reads = matches!(resolve(inner)?.handler, Handler::Read(_));
-    // Where there are sessions there are databases.
+    // Every cluster version with sessions also supports multiple databases.
     let reply = match run_in_entry(keyspace, Some(database), inner, call.seed, room) {
-        // An error is a reply like another: the client may have it from one attempt while another is under way.
+        // Errors are stored too: the client may have seen one while a duplicate attempt is still in flight.
         Ok(reply) => reply,
         Err(Stop::Error(text)) => Reply::Error(text),
         Err(stop) => return Err(stop),
     };
-    // What has read only may read again.
+    // Reads are safe to repeat, so they do not advance the sequence number.
     if !reads {
         (session.sequence, session.reply) = (sequence, Kept::of(&reply));
     }
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_done_once_however_often_it_is_sent() {
+    fn a_retried_command_is_applied_once() {
         let (mut keyspace, id) = opened("60");
         let mut once = |line: &str| run(&mut keyspace, &format!("RAFT.ONCE {id} {line}"));
         for _ in 0..3 {
@@ -267,7 +267,7 @@ mod tests {
         }
         assert_eq!(once("2 INCR n").unwrap(), Reply::Integer(2));
         assert!(error(once("1 INCR n")).starts_with("ERR sequence "));
-        // Numbers may be left out.
+        // Sequence numbers may have gaps.
         assert_eq!(once("9 LPUSH l a b").unwrap(), Reply::Integer(2));
         for _ in 0..2 {
             assert_eq!(once("10 LPOP l").unwrap(), Reply::bulk(b"b"));
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_a_reply_that_is_kept_and_a_read_reads_again() {
+    fn errors_are_stored_and_reads_are_executed_again() {
         let (mut keyspace, id) = opened("60");
         let wrong = Reply::from(text::WRONG_TYPE);
         run(&mut keyspace, "SET k v").unwrap();
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_that_is_too_large_is_given_once_and_then_known_to_have_been() {
+    fn an_oversized_reply_is_returned_once_and_a_retry_reports_it_as_applied() {
         let (mut keyspace, id) = opened("60");
         run(&mut keyspace, "SETRANGE k 70000 x").unwrap();
         let line = format!("RAFT.ONCE {id} 1 GETDEL k");
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_expire_by_the_log_and_each_use_renews_them() {
+    fn sessions_expire_in_log_time_and_each_use_renews_them() {
         let (mut keyspace, id) = opened("10");
         let line = format!("RAFT.ONCE {id} 1 INCR n");
         for now in [5_000, 14_000, 23_000] {
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_and_no_command_on_data_is_refused_before_the_log() {
+    fn invalid_sequence_numbers_and_non_data_commands_are_rejected_before_proposal() {
         let refused = |line: &str| {
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             error(call_of_once(&args).map(|_| Reply::Null))

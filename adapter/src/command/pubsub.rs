@@ -1,5 +1,5 @@
-//! Pub/Sub. The proxy answers all of it, but for what a transaction or a script publishes: that is part of their
-//! entry of the log, and every node tells its own subscribers when it applies it.
+//! Pub/Sub. The proxy serves these commands, except for messages published by a transaction or script. Those are part
+//! of the log entry, and each node delivers them to its own subscribers at apply time.
 
 use crate::Reply;
 use crate::command::{Call, Flags, Group, Keys, Spec, arg, subscribers};
@@ -8,14 +8,14 @@ use crate::keyspace::KeyspaceMut;
 
 const G: Group = Group::PubSub;
 const NONE: Flags = Flags::NONE;
-/// Of all commands of this group.
+/// The flags shared by the Pub/Sub commands.
 const ANY_TIME: Flags = Flags::PUBSUB.or(Flags::LOADING).or(Flags::STALE);
-/// Of those that change what a connection is subscribed to.
+/// The flags of commands that change a connection's subscriptions.
 const SUBSCRIBES: Flags = ANY_TIME.or(Flags::NOSCRIPT);
 const PUBLISHES: Flags = ANY_TIME.or(Flags::FAST);
 
-/// The commands of this group. Every node has all shard channels, so none of them is for the node of a slot: they
-/// name no keys.
+/// The Pub/Sub commands. Every node serves all shard channels, so the commands declare no keys and are not routed by
+/// slot.
 pub(super) static COMMANDS: &[Spec] = &[
     subscribes(
         "psubscribe",
@@ -76,7 +76,7 @@ pub(super) static COMMANDS: &[Spec] = &[
         .syntax("[channel...]"),
 ];
 
-/// `PUBSUB`.
+/// The subcommands of `PUBSUB`.
 static PUBSUB: &[Spec] = &[
     looks("channels", -2, "2.8.0", "Returns the active channels.")
         .costs(
@@ -129,7 +129,8 @@ fn publish(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     publish_uncounted(keyspace, call).map(|_| Reply::count(receivers))
 }
 
-/// The same in a script from before cluster version 5, whose budget must not pay for counting.
+/// Publishes without counting receivers. Scripts logged before cluster version 5 use this, because their budget must
+/// not be charged for the count.
 pub(super) fn publish_uncounted(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     keyspace.publish(call.arg(1), call.arg(2), is_sharded(call));
     Ok(Reply::Integer(0))

@@ -1,7 +1,7 @@
-//! Chance that is the same on every replica and every storage.
+//! Deterministic randomness, identical on every replica and storage.
 //!
-//! A batch carries a seed; each call gets its own from it. Random members are picked by *points* in hash order
-//! and not by rank, so that a pick costs a seek and not a walk over the collection.
+//! Each command derives its seed from the seed of its batch. Random members are picked by position (*point*) in hash
+//! order rather than by rank, so a pick costs a seek instead of a scan.
 
 use std::collections::HashSet;
 
@@ -10,8 +10,8 @@ use bytes::Bytes;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Flow, Point, gather};
 
-/// The generator of one call. Its sequence for a seed is part of the log's meaning: changing the generator
-/// changes what old logs mean.
+/// The seeded random number generator of one command. Its output is part of the log format: changing the generator
+/// would change how existing logs replay.
 #[derive(Debug)]
 pub struct Chance(SplitMix);
 
@@ -30,7 +30,7 @@ impl SplitMix {
 }
 
 impl Chance {
-    /// The generator for a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(SplitMix(seed))
     }
@@ -46,46 +46,45 @@ impl Chance {
         ((u128::from(self.0.next()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// A generator of its own for one part of the call, so that what one part draws does not depend on how much
-    /// another has drawn: a part whose data a remote storage has yet to fetch has drawn less.
+    /// Derives an independent generator for one part of a command. A part that stops early to wait for remote data then
+    /// does not shift the numbers that later parts draw.
     pub fn fork(&mut self) -> Self {
         Self::new(self.0.next())
     }
 
-    /// A point in hash order.
+    /// A random position in hash order.
     pub fn point(&mut self) -> Point {
         Point(self.0.next() >> (64 - Point::BITS))
     }
 }
 
-/// A seed that nobody can foretell, for a new batch or a read.
+/// An unpredictable seed for a new batch or a read.
 pub fn fresh_seed() -> u64 {
     rand::random()
 }
 
-/// How many elements in hash order a single pick looks at: a choice among them evens out the gaps between
-/// points, which alone would favour elements behind wide gaps.
+/// The number of consecutive elements that a single pick chooses among. Always taking the first would favour elements
+/// that follow wide gaps in hash order.
 pub const WINDOW: u64 = 32;
 
-/// The most elements, repeats included, that one call picks: it bounds the reply, which no collection's size
-/// does when elements may repeat.
+/// The maximum count of a pick with repeats. It bounds the reply, which the collection's size does not.
 pub const MAX_PICKS: u64 = 1 << 20;
 
-/// A pick of a part of the collection reads all of it if it wants at least one in so many: a walk costs less
-/// than that many seeks with windows.
+/// A request for at least `1/WALK_RATIO` of a collection scans all of it, which is cheaper than that many seeks.
 const WALK_RATIO: u64 = 3;
 
-/// How often a pick of distinct elements seeks, on average per element, before it walks.
+/// The average seeks per requested element after which a distinct pick falls back to a full scan.
 const PATIENCE: u64 = 4;
 
-/// What a visit of names (keys, fields, members) in hash order is given.
+/// A callback that receives each name (key, field or member) and its position in hash order.
 pub type NameVisitor<'v> = dyn FnMut(Point, &[u8]) -> Flow + 'v;
 
-/// Visits the names of a collection from a point on in hash order:
+/// Visits the names of a collection in hash order, starting at a position:
 /// `&mut |from, each| keyspace.hash_visit(key, from, &mut |point, field, _| each(point, field))`.
 pub type Visit<'v> = dyn FnMut(Point, &mut NameVisitor<'_>) -> Outcome<()> + 'v;
 
-/// Picks one element; none of an empty collection. Exactly even up to [`WINDOW`] elements, and nearly beyond.
+/// Picks one element, or `None` if the collection is empty. The choice is uniform up to [`WINDOW`] elements, and nearly
+/// uniform beyond.
 pub fn pick_one(chance: &mut Chance, visit: &mut Visit<'_>) -> Outcome<Option<Bytes>> {
     let mut chance = chance.fork();
     let start = chance.point();
@@ -97,7 +96,7 @@ pub fn pick_one(chance: &mut Chance, visit: &mut Visit<'_>) -> Outcome<Option<By
     Ok(window.chosen)
 }
 
-/// A choice of one among up to [`WINDOW`] elements without keeping the others (Vitter's reservoir, of size 1).
+/// Reservoir sampling (Vitter) of one element from up to [`WINDOW`].
 struct Window {
     chance: Chance,
     seen: u64,
@@ -139,7 +138,7 @@ pub fn pick_distinct(
     Ok(picked)
 }
 
-/// Picks `count` elements of a collection of `len`, each from all of them, so that some may repeat.
+/// Picks `count` elements with replacement from a collection of `len`.
 pub fn pick_with_repeats(
     chance: &mut Chance,
     len: u64,
@@ -160,7 +159,7 @@ pub fn pick_with_repeats(
     Ok((0..count).map(|_| names[chance.below(names.len() as u64) as usize].clone()).collect())
 }
 
-/// Reads the whole collection and shuffles as much of it as is wanted (Fisher and Yates).
+/// Reads the whole collection and picks `count` elements with a partial Fisher-Yates shuffle.
 fn pick_by_walk(chance: &mut Chance, count: u64, visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
     let mut names = collect(visit)?;
     let count = usize::try_from(count).unwrap_or(usize::MAX).min(names.len());
@@ -205,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_picked_from_nothing() {
+    fn an_empty_collection_yields_no_picks() {
         let (mut chance, mut visit) = (Chance::new(1), visiting(&[]));
         assert_eq!(pick_one(&mut chance, &mut visit).unwrap(), None);
         assert!(pick_distinct(&mut chance, 0, 3, &mut visit).unwrap().is_empty());
@@ -213,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn distinct_picks_are_different_and_as_many_as_asked_for_or_as_there_are() {
+    fn distinct_picks_are_unique_and_capped_by_the_collection_size() {
         for len in [1, 2, 31, 32, 33, 1000] {
             let names = collection(len);
             for count in [1, 2, 10, 300, 999, 1000, 5000] {
@@ -226,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_picks_are_as_many_as_asked_for_and_bounded() {
+    fn picks_with_repeats_return_the_requested_count_up_to_a_limit() {
         let names = collection(100);
         for count in [1, 20, 500] {
             let picked = pick_with_repeats(&mut Chance::new(7), 100, count, &mut visiting(&names)).unwrap();
@@ -252,14 +251,14 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_means_the_same_for_ever() {
+    fn the_picks_for_a_seed_never_change() {
         let names = collection(100);
         let picked = pick_distinct(&mut Chance::new(1), 100, 4, &mut visiting(&names)).unwrap();
         assert_eq!(picked, ["member:74", "member:64", "member:14", "member:35"].map(Bytes::from));
     }
 
     #[test]
-    fn picks_whose_data_is_not_there_yet_do_not_change_the_others() {
+    fn a_pending_pick_does_not_affect_the_others() {
         let names = collection(1000);
         let mut starts = Vec::new();
         let mut visit = visiting(&names);

@@ -8,10 +8,10 @@ use super::arg::is;
 use super::{Spec, bitmap, geo, hash, stream, string, zset};
 use crate::keyspace::Keyspace;
 
-/// The cluster version that brought them.
+/// The cluster version that these commands and options require.
 pub const VERSION: u16 = 5;
 
-/// Whether the running command may accept them.
+/// Whether the running command may accept the options of cluster version 5.
 pub(super) fn enabled(keyspace: &(impl Keyspace + ?Sized)) -> bool {
     keyspace.cluster_version() >= VERSION
 }

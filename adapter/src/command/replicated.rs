@@ -24,7 +24,7 @@ pub fn translate(mut args: Vec<Bytes>) -> Option<Vec<Bytes>> {
     Some(args)
 }
 
-/// Valkey accepts any deadline for a field. Here, as in Redis, the last one is in the year 4199.
+/// Valkey accepts any expiry time for a field. Here, as in Redis, the maximum is in the year 4199.
 fn clamp(deadline: &mut Bytes) {
     if parse_i64(deadline).is_some_and(|deadline| deadline > LAST_DEADLINE.cast_signed()) {
         *deadline = format_u64(LAST_DEADLINE);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_would_execute_differently_is_changed() {
+    fn only_commands_that_would_execute_differently_are_rewritten() {
         for line in [
             "SET k v",
             "XADD s * idmp p",

@@ -1,14 +1,15 @@
-//! Revisions of keys, and what depends on them: the entry of the log that changed a key last, etcd's `mod_revision`.
+//! Key revisions and conditional commands. A key's revision is the index of the log entry that last changed it, like
+//! etcd's `mod_revision`.
 //!
 //! | command | what it does |
 //! |---|---|
-//! | `RAFT.REVISION key …` | answers the revisions; 0 for a key that is not there |
-//! | `RAFT.IF key revision [key revision …] [THEN] command …` | runs a command if the keys still have these |
-//! | `raft.exec n (database key revision)*n (database argc arg*)*` | internal: an `EXEC` behind `WATCH` |
+//! | `RAFT.REVISION key …` | returns the revisions; 0 for a missing key |
+//! | `RAFT.IF key revision [key revision …] [THEN] command …` | runs a command if all revisions match |
+//! | `raft.exec n (database key revision)*n (database argc arg*)*` | internal: an `EXEC` after `WATCH` |
 //!
-//! The comparison is made where the command takes effect, in the log, so it holds whoever has sent it, through
-//! whichever node, and across failovers. A whole entry has one revision: who has read it has seen the entry whole. So
-//! `RAFT.REVISION` has no place *inside* an entry, where commands behind it could still change the key.
+//! Revisions are compared at apply time, so the check holds for any client, through any node and across failovers. All
+//! commands of an entry share one revision, so a reader must see the whole entry. `RAFT.REVISION` therefore cannot run
+//! *inside* an entry, where later commands could still change the key.
 
 use std::collections::BTreeMap;
 
@@ -23,16 +24,16 @@ use crate::command::random::Chance;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
 
-/// The revision of keys that were changed last before there were revisions. The first entry of a log is no command's.
+/// The revision of keys last written before revisions were enabled. Log entry 1 never holds a command.
 const OLDEST: u64 = 1;
 
-/// The internal command of an `EXEC` behind `WATCH`.
+/// The internal command for an `EXEC` after `WATCH`.
 pub const EXEC: &str = "raft.exec";
 
 pub(super) const IF: &str = "raft.if";
 const THEN: &[u8] = b"then";
 
-/// A cluster whose version is before that of revisions.
+/// The error for a cluster version that does not support revisions.
 pub const NONE_KEPT: Stop = Stop::text(
     "ERR the cluster keeps no revisions of keys yet: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
 );
@@ -99,12 +100,12 @@ fn number_of_database(text: &[u8]) -> Option<u8> {
     number(text).and_then(|number| u8::try_from(number).ok())
 }
 
-/// The conditions of `RAFT.IF`: the pairs whose second is a number. And where the command begins behind them.
+/// Returns the leading key-revision pairs of `RAFT.IF`, and the argument index of the wrapped command.
 fn split_if<'b>(args: &[&'b [u8]], database: u8) -> (Vec<Condition<'b>>, usize) {
     let condition = |pair: &[&'b [u8]]| Some((database, *pair.first()?, number(pair.get(1)?)?));
     let conditions: Vec<_> = args[1..].chunks(2).map_while(condition).collect();
     let at = 1 + 2 * conditions.len();
-    // A command whose first argument is a number would be taken for a pair.
+    // `THEN` disambiguates a command whose first argument is a number, which would otherwise parse as a pair.
     let is_told = args.get(at).is_some_and(|word| word.eq_ignore_ascii_case(THEN));
     (conditions, at + usize::from(is_told))
 }
@@ -117,7 +118,7 @@ fn keys_of_if(args: &[&[u8]]) -> Vec<usize> {
     compared.chain(keys.into_iter().map(|index| at + index)).collect()
 }
 
-/// The call that a `RAFT.IF` makes, if it is given conditions, and a command on data.
+/// Returns the command that a `RAFT.IF` wraps. Fails unless there is a condition and the command is a data command.
 pub(super) fn call_of_if<'a, 'b>(args: &'a [&'b [u8]], version: u16) -> Outcome<InnerCall<'a, 'b>> {
     let (conditions, at) = split_if(args, 0);
     if conditions.is_empty() {
@@ -137,15 +138,15 @@ fn run_if(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) 
         return Err(NONE_KEPT);
     }
     if hold(keyspace, &split_if(call.args, database).0)? {
-        // Where there are revisions there are databases.
+        // Every cluster version with revisions also supports multiple databases.
         run_in_entry(keyspace, Some(database), inner, call.seed, room)
     } else {
         Ok(Reply::Null)
     }
 }
 
-/// An `EXEC` as one command: what was watched, and what was queued. `before` are the arguments of the command that runs
-/// it, if one does.
+/// Encodes the watched revisions and queued commands as one `raft.exec`. `before` holds the arguments of a wrapper
+/// command, if any.
 pub fn exec(
     before: &[Bytes],
     watched: &BTreeMap<DatabaseKey, u64>,
@@ -161,7 +162,7 @@ pub fn exec(
         whole.extend(args);
     }
     let mut one = CommandBuffer::default();
-    // Where this is understood there are databases.
+    // Every cluster version with `raft.exec` also supports multiple databases.
     one.push_in(Some(0), &whole.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
     Ok(one)
 }
@@ -184,7 +185,7 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom
         replies.push(match run_in_entry(keyspace, Some(database), split.0, seed, room) {
             Ok(reply) => reply,
             Err(Stop::Storage(error)) => return Err(Stop::Storage(error)),
-            // The others are run all the same, to find out what they are missing too; all of it is undone.
+            // Run the remaining commands too, to discover the values that they need. The whole attempt is rolled back.
             Err(Stop::Pending) => {
                 is_pending = true;
                 Reply::Null
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_runs_only_if_all_revisions_are_as_said() {
+    fn a_command_runs_only_if_all_revisions_match() {
         let mut keyspace = keyspace();
         assert_eq!(run(&mut keyspace, "RAFT.IF k 6 SET k w").unwrap(), Reply::Null);
         assert_eq!(run(&mut keyspace, "RAFT.IF k 7 other 1 SET k w").unwrap(), Reply::Null);
@@ -240,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn then_tells_a_command_from_a_pair() {
+    fn then_separates_the_command_from_the_conditions() {
         let mut keyspace = keyspace();
         assert_eq!(run(&mut keyspace, "RAFT.IF k 7 THEN INCRBY 7 3").unwrap(), Reply::Integer(3));
         assert_eq!(run(&mut keyspace, "RAFT.IF then 0 k 7 then APPEND 9 5").unwrap(), Reply::Integer(1));
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_condition_or_no_command_on_data_is_refused() {
+    fn invalid_conditions_and_non_data_commands_are_rejected() {
         for line in [
             "RAFT.IF k x SET k w",
             "RAFT.IF k -1 SET k w",
@@ -267,14 +268,14 @@ mod tests {
     }
 
     #[test]
-    fn without_revisions_nothing_can_depend_on_them() {
+    fn conditional_commands_fail_without_revisions() {
         let mut keyspace = MemoryKeyspace::new(1000);
         assert!(run(&mut keyspace, "RAFT.IF k 0 SET k w").is_err());
         assert!(run(&mut keyspace, "raft.exec 1 0 k 0 0 3 SET k w").is_err());
     }
 
     #[test]
-    fn an_exec_runs_all_or_nothing_by_what_was_watched() {
+    fn exec_runs_only_if_the_watched_keys_are_unchanged() {
         let mut keyspace = keyspace();
         assert_eq!(run(&mut keyspace, "raft.exec 1 0 k 6 0 3 SET k w").unwrap(), Reply::NullArray);
         let replies = run(&mut keyspace, "raft.exec 2 0 k 7 1 l 0 0 3 SET k w 0 2 LPOP k 0 2 GET k").unwrap();

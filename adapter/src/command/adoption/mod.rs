@@ -1,21 +1,21 @@
-//! Adopting the data that a storage had before it belonged to a cluster: the internal commands by which the node beside
-//! that storage brings the data into the log, and what they keep of it.
+//! Adoption imports the data that a storage held before it joined a cluster. The node that owns the storage replicates
+//! the data through the log with these internal commands.
 //!
 //! | command | what it does |
 //! |---|---|
-//! | `raft.adopt begin token node` | the keyspace, which must be empty, is for the adoption alone from here on |
-//! | `raft.adopt load token number op…` | applies pieces of data ([`Op`]) |
-//! | `raft.adopt end token number` | all pieces have come |
-//! | `raft.adopt open token` | the data is the clients' |
-//! | `raft.adopt abort token` | gives it up: the keyspace is empty again |
-//! | `raft.adoption` | answers how it stands |
+//! | `raft.adopt begin token node` | reserves the keyspace, which must be empty, for the adoption |
+//! | `raft.adopt load token number op…` | applies a batch of chunks ([`Op`]) |
+//! | `raft.adopt end token number` | marks the data as complete |
+//! | `raft.adopt open token` | opens the keyspace to clients |
+//! | `raft.adopt abort token` | aborts the adoption and clears the keyspace |
+//! | `raft.adoption` | returns the adoption state |
 //!
-//! While there is an adoption, clients are told that data is loading ([`LOADING`]), wherever a command is decided: a
-//! write where it is applied, a read where it is run. Loads are numbered, so a repeated one does nothing, and every
-//! command may be sent again when its outcome is unknown. A token stands for one attempt.
+//! During an adoption, client commands fail with [`LOADING`]: writes at apply time, reads when they execute. Loads are
+//! numbered, so duplicates are ignored and any command can be retried after an unknown outcome. A token identifies one
+//! attempt.
 //!
-//! How it stands is kept under a reserved key ([`KEY`]), so that it is in every snapshot and on every storage. It is a
-//! sorted set, whose members and scores every storage has at hand.
+//! The state is stored under a reserved key ([`KEY`]), so every snapshot and replica has it. It is a sorted set,
+//! because every storage can look up members and scores directly.
 
 mod op;
 
@@ -29,9 +29,9 @@ use crate::batch::CommandBuffer;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
-/// Where it is kept how an adoption stands.
+/// The reserved key that holds the adoption state.
 pub const KEY: &[u8] = crate::reserved::ADOPTION;
-/// What clients are answered meanwhile.
+/// The error that clients get during an adoption.
 pub const LOADING: Stop = Stop::text("LOADING Raft module is loading data");
 
 const NAME: &str = "raft.adopt";
@@ -57,16 +57,16 @@ pub(super) static COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// How an adoption stands.
+/// The progress of an adoption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct State {
-    /// The attempt.
+    /// Identifies the attempt.
     pub token: u64,
-    /// Whose storage's data it is.
+    /// The node whose data is being adopted.
     pub node: u64,
     /// The number of the next load.
     pub next: u64,
-    /// Whether all data has come.
+    /// Whether all data has been loaded.
     pub complete: bool,
 }
 
@@ -86,13 +86,13 @@ impl State {
     fn write(self, keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
         let values = [self.token, self.node, self.next, u64::from(self.complete)];
         for (field, value) in FIELDS.iter().zip(values) {
-            // All of them are below 2^53.
+            // All values are below 2^53, so a score holds them exactly.
             keyspace.zset_put(KEY, field, value as f64)?;
         }
         Ok(())
     }
 
-    /// What `raft.adoption` has answered; none if there is no adoption.
+    /// Parses a `raft.adoption` reply. Returns `None` if no adoption is in progress.
     pub fn from_reply(reply: &Reply) -> Option<Self> {
         let Reply::Array(parts) = reply else { return None };
         let [Reply::Integer(token), Reply::Integer(node), Reply::Integer(next), Reply::Integer(complete)] =
@@ -110,12 +110,12 @@ impl State {
     }
 }
 
-/// Has the keyspace be for the adoption alone.
+/// Builds the command that reserves the keyspace for an adoption.
 pub fn begin(token: u64, node: u64) -> CommandBuffer {
     command(&[b"begin", token.to_string().as_bytes(), node.to_string().as_bytes()])
 }
 
-/// Has pieces of data applied.
+/// Builds the command that applies a batch of chunks.
 pub fn load(token: u64, number: u64, ops: &[Op]) -> CommandBuffer {
     let (token, number) = (token.to_string(), number.to_string());
     let mut args: Vec<Cow<'_, [u8]>> = Vec::new();
@@ -125,17 +125,17 @@ pub fn load(token: u64, number: u64, ops: &[Op]) -> CommandBuffer {
     command(&all)
 }
 
-/// Says that all data has come, in so many loads.
+/// Builds the command that marks the data as complete after `loads` batches.
 pub fn end(token: u64, loads: u64) -> CommandBuffer {
     command(&[b"end", token.to_string().as_bytes(), loads.to_string().as_bytes()])
 }
 
-/// Gives the data to the clients.
+/// Builds the command that opens the keyspace to clients.
 pub fn open(token: u64) -> CommandBuffer {
     command(&[b"open", token.to_string().as_bytes()])
 }
 
-/// Gives the adoption up. One whose data is complete is opened instead.
+/// Builds the command that aborts the adoption. A complete adoption is opened instead.
 pub fn abort(token: u64) -> CommandBuffer {
     command(&[b"abort", token.to_string().as_bytes()])
 }
@@ -186,7 +186,7 @@ fn begins(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, node
     State { token, node, next: 0, complete: false }.write(keyspace)
 }
 
-/// The state, if it is that of this attempt.
+/// Returns the state if it belongs to the attempt `token`.
 fn mine(state: Option<State>, token: u64) -> Outcome<State> {
     state.filter(|state| state.token == token).ok_or(ANOTHER)
 }
@@ -220,7 +220,7 @@ fn ends(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, loads:
 }
 
 fn opens(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> Outcome<()> {
-    // It has been opened before.
+    // A retry: the keyspace is already open.
     let Some(state) = state else { return Ok(()) };
     if !mine(Some(state), token)?.complete {
         return Err(OUT_OF_TURN);
@@ -230,7 +230,7 @@ fn opens(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> Ou
 
 fn aborts(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> Outcome<()> {
     let Some(state) = state else { return Ok(()) };
-    // The storage that it came from may have been emptied already.
+    // Keep complete data, because the source storage may already have been cleared.
     if mine(Some(state), token)?.complete { keyspace.remove(KEY).map(drop) } else { keyspace.clear() }
 }
 

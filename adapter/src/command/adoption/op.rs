@@ -1,4 +1,4 @@
-//! The pieces in which data comes, and how they travel.
+//! The chunks of adopted data, and their encoding as command arguments.
 
 use std::borrow::Cow;
 
@@ -8,12 +8,12 @@ use super::malformed;
 use crate::error::Outcome;
 use crate::keyspace::{End, KeyspaceMut, Kind};
 
-/// A piece of data. Those of one key come in their order, [`Op::New`] first.
+/// A chunk of adopted data. The chunks of a key arrive in order, starting with [`Op::New`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Op {
-    /// Whatever is under the key goes.
+    /// Deletes any existing value of the key.
     New(Bytes),
-    /// Bytes of a string, from an offset on, which is its length so far.
+    /// Bytes of a string at an offset, which equals the length loaded so far.
     Piece(Bytes, u64, Bytes),
     /// Fields of a hash, each followed by its value.
     Fields(Bytes, Vec<Bytes>),
@@ -21,14 +21,14 @@ pub enum Op {
     Members(Bytes, Vec<Bytes>),
     /// Members of a sorted set, each with its score.
     Scores(Bytes, Vec<(Bytes, f64)>),
-    /// Elements of a list, behind those before.
+    /// Elements to append to a list.
     Elements(Bytes, Vec<Bytes>),
-    /// When the key expires, Unix milliseconds. The last piece of its key: from here on it may be gone.
+    /// The key's expiry time in Unix milliseconds. Always the last chunk, because the key may then expire.
     Deadline(Bytes, u64),
 }
 
 impl Op {
-    /// About how many bytes it takes in the log.
+    /// The approximate size in the log, in bytes.
     pub fn size(&self) -> usize {
         let all = |values: &[Bytes]| values.iter().map(|value| value.len() + 4).sum::<usize>();
         32 + match self {
@@ -43,7 +43,7 @@ impl Op {
         }
     }
 
-    /// As arguments: what it is, the key, how many arguments follow, and those.
+    /// Appends the encoded chunk: tag, key, argument count and arguments.
     pub(super) fn push<'a>(&'a self, args: &mut Vec<Cow<'a, [u8]>>) {
         let number = |value: u64| Cow::<[u8]>::Owned(value.to_be_bytes().to_vec());
         let all = |values: &'a [Bytes]| values.iter().map(|value| Cow::Borrowed(&value[..])).collect();
@@ -65,7 +65,7 @@ impl Op {
     }
 }
 
-/// A piece as it stands in a call, checked.
+/// A validated chunk that borrows from the command's arguments.
 pub(super) struct Piece<'a> {
     tag: &'a [u8],
     key: &'a [u8],
@@ -73,7 +73,6 @@ pub(super) struct Piece<'a> {
 }
 
 impl Piece<'_> {
-    /// Applies it.
     pub(super) fn apply(&self, keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
         let Self { tag, key, args } = *self;
         match tag {
@@ -112,7 +111,7 @@ impl Piece<'_> {
     }
 }
 
-/// Reads pieces, all of them before any is applied.
+/// Validates all chunks up front, so that a malformed batch changes nothing.
 pub(super) fn parse<'a>(mut rest: &'a [&'a [u8]]) -> Outcome<Vec<Piece<'a>>> {
     let mut pieces = Vec::new();
     while let [tag, key, count, behind @ ..] = rest {
@@ -144,7 +143,7 @@ fn put_piece(keyspace: &mut dyn KeyspaceMut, key: &[u8], offset: u64, bytes: &[u
     keyspace.string_write(key, offset, bytes)
 }
 
-/// A primitive of one type must not meet another: what is there of another one goes.
+/// Deletes the key if it has another type, because storage primitives require a matching type.
 fn of_kind(keyspace: &mut dyn KeyspaceMut, key: &[u8], kind: Kind) -> Outcome<()> {
     if keyspace.meta(key)?.is_some_and(|meta| meta.kind != kind) {
         keyspace.remove(key)?;

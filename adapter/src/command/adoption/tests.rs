@@ -44,7 +44,7 @@ fn some_of_everything() -> Vec<Op> {
 }
 
 #[test]
-fn what_is_loaded_is_there_once_it_is_opened_and_not_before() {
+fn loaded_data_is_visible_only_after_open() {
     let mut keyspace = MemoryKeyspace::new(10);
     let loading = Err("LOADING Raft module is loading data".to_owned());
     run(&mut keyspace, &begin(7, 1)).unwrap();
@@ -75,7 +75,7 @@ fn client_integers(values: &[i64]) -> Reply {
 }
 
 #[test]
-fn a_command_that_comes_twice_or_late_does_nothing() {
+fn duplicate_and_late_commands_have_no_effect() {
     let mut keyspace = MemoryKeyspace::new(10);
     let element = [Op::Elements(bytes("l"), vec![bytes("x")])];
     run(&mut keyspace, &begin(7, 1)).unwrap();
@@ -96,7 +96,7 @@ fn a_command_that_comes_twice_or_late_does_nothing() {
 }
 
 #[test]
-fn it_begins_only_where_there_is_nothing_and_again_only_for_the_same_node() {
+fn begin_requires_an_empty_keyspace_and_only_the_same_node_can_restart() {
     let mut keyspace = MemoryKeyspace::new(10);
     client(&mut keyspace, &["SET", "k", "v"]).unwrap();
     assert!(run(&mut keyspace, &begin(7, 1)).unwrap_err().contains("is not empty"));
@@ -113,7 +113,7 @@ fn it_begins_only_where_there_is_nothing_and_again_only_for_the_same_node() {
 }
 
 #[test]
-fn what_is_given_up_leaves_nothing_but_what_is_complete_stays() {
+fn abort_clears_partial_data_and_keeps_complete_data() {
     let mut keyspace = MemoryKeyspace::new(10);
     run(&mut keyspace, &begin(7, 1)).unwrap();
     run(&mut keyspace, &load(7, 0, &some_of_everything())).unwrap();
@@ -127,7 +127,7 @@ fn what_is_given_up_leaves_nothing_but_what_is_complete_stays() {
 }
 
 #[test]
-fn malformed_pieces_change_nothing() {
+fn malformed_chunks_change_nothing() {
     let mut keyspace = MemoryKeyspace::new(10);
     run(&mut keyspace, &begin(7, 1)).unwrap();
     for pieces in [

@@ -1,4 +1,4 @@
-//! One bit.
+//! SETBIT and GETBIT.
 
 use crate::Reply;
 use crate::command::Call;
@@ -9,7 +9,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
 const OFFSET: Stop = Stop::text("ERR bit offset is not an integer or out of range");
 const VALUE: Stop = Stop::text("ERR bit is not an integer or out of range");
 
-/// Reads the offset of a bit. BITFIELD's `#n` means the `n`th integer of this many bits; others give none.
+/// Parses a bit offset. BITFIELD passes `integer_bits` to allow `#n`, the offset of the `n`th integer of that width.
 pub(super) fn offset(bytes: &[u8], integer_bits: Option<u32>) -> Outcome<u64> {
     let (digits, unit) = match (bytes, integer_bits) {
         ([b'#', digits @ ..], Some(bits)) => (digits, i64::from(bits)),
@@ -22,7 +22,7 @@ pub(super) fn offset(bytes: &[u8], integer_bits: Option<u32>) -> Outcome<u64> {
         .ok_or(OFFSET)
 }
 
-/// `SETBIT key offset value`: answers the bit that was there.
+/// `SETBIT key offset value`: returns the previous bit.
 pub(super) fn setbit(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let key = call.key();
     let bit = offset(call.arg(2), None)?;
@@ -52,7 +52,7 @@ pub(super) fn getbit(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     Ok(Reply::Integer(i64::from(byte >> (7 - bit % 8) & 1)))
 }
 
-/// The byte at an offset; 0 behind the end.
+/// The byte at an offset, or 0 past the end.
 fn first_byte(keyspace: &(impl Keyspace + ?Sized), key: &[u8], at: u64) -> Outcome<u8> {
     Ok(keyspace.string_range(key, at, 1)?.first().copied().unwrap_or(0))
 }

@@ -1,4 +1,4 @@
-//! Counting bits and finding the first: BITCOUNT and BITPOS.
+//! BITCOUNT and BITPOS.
 
 use super::pieces;
 use crate::Reply;
@@ -10,7 +10,7 @@ use crate::keyspace::{Flow, Keyspace, Kind};
 
 const BIT_ARGUMENT: Stop = Stop::text("ERR The bit argument must be 1 or 0.");
 
-/// Reads the optional `BYTE` or `BIT` at the end: whether a range counts bits.
+/// Parses the optional `BYTE` or `BIT` unit. Returns true for `BIT`.
 fn counts_bits(unit: Option<&&[u8]>) -> Outcome<bool> {
     match unit {
         None => Ok(false),
@@ -54,7 +54,7 @@ pub(super) fn bitcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
         [start, end, unit @ ..] if unit.len() <= 1 => {
             let (start, end) = (int(start)?, int(end)?);
             if start < 0 && end < 0 && start > end {
-                // Redis answers this before it looks at the unit.
+                // Redis returns here before it validates the unit.
                 return Ok(Reply::Integer(0));
             }
             let unit = if counts_bits(unit.first())? { 1 } else { 8 };
@@ -111,7 +111,7 @@ pub(super) fn bitpos(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     }
 }
 
-/// Reads `[start [end [BYTE | BIT]]]`: the two indices, and the bits of their unit.
+/// Parses `[start [end [BYTE | BIT]]]` into both indices and the unit's size in bits.
 fn range_of_bitpos(args: &[&[u8]]) -> Outcome<(i64, i64, u64)> {
     if args.len() > 3 {
         return Err(text::SYNTAX);
@@ -122,15 +122,15 @@ fn range_of_bitpos(args: &[&[u8]]) -> Outcome<(i64, i64, u64)> {
     Ok((start, end, unit))
 }
 
-/// As [`clip`], but without its rule that of two indices from the end the start must not be behind the end
-/// before they are clipped: Redis has it for BITCOUNT only.
+/// Like [`clip`], but two negative indices with `start > end` are clipped rather than treated as an empty range. Redis
+/// applies that shortcut to BITCOUNT but not to BITPOS.
 fn clip_each(start: i64, end: i64, len: u64) -> Option<(u64, u64)> {
     let signed = i64::try_from(len).ok()?;
     let start = if start < 0 { start.saturating_add(signed).max(0) } else { start };
     clip(start, end, len)
 }
 
-/// The first bit of a value among the bits `first..end`.
+/// Finds the first bit in `first..end` that equals `wanted`.
 fn find(keyspace: &dyn Keyspace, key: &[u8], wanted: bool, first: u64, end: u64) -> Outcome<Option<u64>> {
     let mut found = None;
     let uninteresting = if wanted { 0x00 } else { 0xff };
@@ -155,7 +155,7 @@ mod tests {
     use super::mask;
 
     #[test]
-    fn a_mask_covers_what_of_a_byte_is_inside_the_range() {
+    fn a_mask_covers_the_bits_inside_the_range() {
         assert_eq!(mask(0, 0, 8), 0xff);
         assert_eq!(mask(0, 3, 8), 0x1f);
         assert_eq!(mask(0, 3, 5), 0x18);

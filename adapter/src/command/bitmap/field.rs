@@ -1,7 +1,7 @@
 //! BITFIELD and BITFIELD_RO.
 //!
-//! The bytes that a call touches are read first, all operations work on those, and what has changed is written
-//! back: the string itself may be large.
+//! The string may be large, so a command reads only the bytes that it touches, runs all operations on them, and writes
+//! back the changed ones.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,6 @@ use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
 
-/// What is done to an integer.
 #[derive(Clone, Copy, Debug)]
 enum Action {
     Get,
@@ -22,7 +21,7 @@ enum Action {
     Increment(i64),
 }
 
-/// One operation of a call.
+/// One subcommand of BITFIELD.
 #[derive(Clone, Copy, Debug)]
 struct Operation {
     action: Action,
@@ -57,14 +56,14 @@ pub(super) fn bitfield(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
         return Ok(Reply::Array(replies));
     };
     write_back(keyspace, key, len, last, (&before, &bytes.0))?;
-    // Redis does not tell of a string that has only grown, for an operation that overflowed.
+    // Redis emits no keyspace event if every write failed on overflow, even if the string grew.
     if operations.iter().zip(&replies).any(|(operation, reply)| operation.writes() && *reply != Reply::Null) {
         keyspace.notify_of_change(Class::String, "setbit", key);
     }
     Ok(Reply::Array(replies))
 }
 
-/// Writes the bytes up to `last` that have changed, neighbours together, and `last` if the string is shorter.
+/// Writes the changed bytes up to `last` in contiguous runs. Also writes `last` if that extends the string.
 fn write_back(
     keyspace: &mut dyn KeyspaceMut,
     key: &[u8],
@@ -138,7 +137,7 @@ fn parse_overflow(mode: &[u8]) -> Outcome<Overflow> {
         .ok_or(Stop::text("ERR Invalid OVERFLOW type specified"))
 }
 
-/// Reads the bytes that the operations touch, as far as the string has them.
+/// Reads the bytes that the operations touch, up to the end of the string.
 fn touched(
     keyspace: &(impl Keyspace + ?Sized),
     key: &[u8],
@@ -159,7 +158,7 @@ fn touched(
     Ok(map)
 }
 
-/// Runs one operation on the bytes; null if it overflows and must not.
+/// Runs one operation on the bytes. Returns null on an overflow under `OVERFLOW FAIL`.
 fn run(operation: &Operation, bytes: &mut Bytemap) -> Reply {
     let Operation { action, kind, at, overflow } = *operation;
     let old = bytes.get(at, kind);
@@ -177,7 +176,7 @@ fn run(operation: &Operation, bytes: &mut Bytemap) -> Reply {
             Reply::Integer(answer)
         }
         _ => {
-            // Touched all the same: what the string grows to has a value.
+            // The string grows even on failure, so these bytes must be in the map.
             bytes.set(at, kind, old);
             Reply::Null
         }

@@ -1,5 +1,4 @@
-//! Integers of any width: their names (`i16`, `u8`), their place among bits, and what happens when they
-//! overflow.
+//! The integer types of BITFIELD (`i16`, `u8`): parsing, bit layout and overflow handling.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +15,11 @@ pub(super) enum Overflow {
     Wrap,
     /// The nearest value that fits is taken.
     Saturate,
-    /// Nothing is done, and null answered.
+    /// The field is unchanged, and the reply is null.
     Fail,
 }
 
-/// A type of integer.
+/// The signedness and width of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct IntegerType {
     signed: bool,
@@ -49,7 +48,8 @@ impl IntegerType {
         if self.signed { -(1 << (self.bits - 1)) } else { 0 }
     }
 
-    /// Fits `value + increment`; none if it does not fit and overflow fails. To SET, the increment is 0.
+    /// Fits `value + increment` into the type. Returns `None` on an overflow under `FAIL`. SET passes an increment of
+    /// 0.
     pub(super) fn fit(self, value: i64, increment: i64, overflow: Overflow) -> Option<i64> {
         // A value to SET in an unsigned field is read as unsigned, so that a negative one is too large.
         let value = if self.signed { i128::from(value) } else { i128::from(value as u64) };
@@ -59,8 +59,8 @@ impl IntegerType {
         } else {
             match overflow {
                 Overflow::Fail => return None,
-                // Redis computes `max - value` in 64 bits: a value to SET near the least integer wraps around
-                // there and counts as too large.
+                // Redis computes `max - value` in 64 bits, so a SET value near `i64::MIN` wraps around and counts as
+                // too large.
                 Overflow::Saturate if self.wraps_around(value) => self.max(),
                 Overflow::Saturate => sum.clamp(self.min(), self.max()),
                 Overflow::Wrap => self.wrap(sum),
@@ -79,7 +79,7 @@ impl IntegerType {
     }
 }
 
-/// Bytes of a string by offset, those that a call touches. Behind the string's end they are 0.
+/// The bytes of a string that a command touches, by offset. Bytes past the end read as 0.
 #[derive(Debug, Default)]
 pub(super) struct Bytemap(pub(super) BTreeMap<u64, u8>);
 
@@ -93,7 +93,7 @@ impl Bytemap {
         kind.wrap(low) as i64
     }
 
-    /// Puts an integer that fits.
+    /// Stores a value, which must fit the type.
     pub(super) fn set(&mut self, at: u64, kind: IntegerType, value: i64) {
         for (index, bit) in (at..at + u64::from(kind.bits)).enumerate() {
             let one = (value >> (kind.bits as usize - 1 - index) & 1) as u8;

@@ -73,7 +73,7 @@ pub(in crate::command) fn is_recent_operation(name: &[u8]) -> bool {
     Operation::find(name).is_some_and(|(_, operation)| operation.is_recent())
 }
 
-/// `BITOP operation destination key [key …]`: answers the length of the result, that of the longest
+/// `BITOP operation destination key [key …]`: returns the length of the result, that of the longest
 /// source. Shorter and missing sources count as followed by zeros. No source is held in memory whole.
 pub(super) fn bitop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let found = Operation::find(call.arg(1));
@@ -101,7 +101,7 @@ pub(super) fn bitop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
     let mut seen = if operation == Operation::One { result.clone() } else { Vec::new() };
     for (index, (key, len)) in sources {
         let step = match operation {
-            // The first source fills the zeros: OR is a copy, too.
+            // The result starts as zeros, so OR copies the first source.
             Operation::And if index == 0 => Operation::Or,
             _ if index > 0 && operation.singles_out_first() => Operation::Or,
             _ => operation,

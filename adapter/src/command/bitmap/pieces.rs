@@ -1,4 +1,4 @@
-//! Reading a part of a string without holding it.
+//! Reads a string range in chunks, to bound memory use.
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use crate::command::string::range::PIECE;
 use crate::error::Outcome;
 use crate::keyspace::{Flow, Keyspace};
 
-/// Visits the bytes `start..end` of a string in pieces: the offset of a piece, and its bytes.
+/// Calls `visit` with the offset and bytes of each chunk of `start..end`.
 pub(super) fn visit(
     keyspace: &(impl Keyspace + ?Sized),
     key: &[u8],

@@ -1,4 +1,4 @@
-//! What the bitmap commands answer. The expectations are those of a Redis 7.0 server.
+//! Tests of the bitmap commands. The expected replies come from Redis 7.0.
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
@@ -12,7 +12,7 @@ fn call(keyspace: &mut MemoryKeyspace, line: &str) -> Reply {
     command::write(keyspace, &args, 1).unwrap_or_else(Reply::from)
 }
 
-/// Runs commands that answer integers or null, in order, on keys `k` (ff f0 00), `ff` (ff ff) and `empty`.
+/// Runs commands that return integers or null, in order, on keys `k` (ff f0 00), `ff` (ff ff) and `empty`.
 fn integers(lines: &[(&str, &[i64])]) {
     let mut keyspace = keyspace();
     for (line, expected) in lines {
@@ -75,7 +75,7 @@ fn counts_and_positions_are_those_of_redis() {
 }
 
 #[test]
-fn ranges_of_bits_agree_with_a_look_at_every_bit_across_pieces() {
+fn bit_ranges_across_chunks_match_a_naive_scan() {
     let mut keyspace = MemoryKeyspace::new(0);
     let len = 3 * super::super::string::range::PIECE + 5;
     let value: Vec<u8> = (0..len).map(|at| if at % 40_000 == 39_999 { 0x24 } else { 0 }).collect();
@@ -123,7 +123,7 @@ fn integers_of_any_width_wrap_saturate_or_fail() {
 }
 
 #[test]
-fn bad_calls_are_answered_as_redis_answers_them() {
+fn invalid_arguments_return_the_redis_errors() {
     let mut keyspace = keyspace();
     for (line, text) in [
         ("SETBIT k -1 0", "ERR bit offset is not an integer or out of range"),

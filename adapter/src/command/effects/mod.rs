@@ -1,9 +1,9 @@
 //! Turns the write primitives that commands call into [commands for stock replicas](crate::effects).
 //!
-//! A replica repeats results instead of commands, so scripts, randomness and time need no special care, and neither
+//! A replica replays results instead of commands, so scripts, randomness and time need no special care, and neither
 //! does a command that the replica lacks. Apart from field deadlines, only commands of Redis 7.0 are used.
 //!
-//! A replica keeps expired keys and fields until it is told to remove them. The storage reports these itself
+//! A replica keeps expired keys and fields until its primary deletes them. The storage reports these itself
 //! ([`Gathered`](crate::events::Gathered)), because no read shows them.
 
 mod recorder;
@@ -13,7 +13,7 @@ use recorder::Recorder;
 
 use crate::keyspace::KeyspaceMut;
 
-/// Runs `work`, and records its changes if the run gathers effects.
+/// Runs `work`, and records its changes if effects are being collected.
 pub(crate) fn recorded<T>(keyspace: &mut dyn KeyspaceMut, work: impl FnOnce(&mut dyn KeyspaceMut) -> T) -> T {
     if keyspace.gathered().effects.is_none() {
         return work(keyspace);

@@ -1,4 +1,4 @@
-//! A keyspace that passes every call on, and records the writes.
+//! A keyspace wrapper that forwards every call and records the writes.
 //!
 //! It must not change any result, because only some members run it. So a failure of its own reads becomes a
 //! [`Gap`], and it overrides every method that has a default.
@@ -21,7 +21,7 @@ use crate::keyspace::{
     ScoreVisitor,
 };
 
-/// See the module.
+/// Wraps a keyspace and translates its writes into commands for Redis replicas.
 pub(super) struct Recorder<'k> {
     inner: &'k mut dyn KeyspaceMut,
     clock_offset: i64,
@@ -29,7 +29,7 @@ pub(super) struct Recorder<'k> {
     open: Option<OpenKey>,
 }
 
-/// What recording a change needs.
+/// The context for recording a change.
 pub(super) struct Output<'a> {
     pub(super) keyspace: &'a dyn Keyspace,
     pub(super) effects: &'a mut Effects,
@@ -42,7 +42,7 @@ impl Output<'_> {
         self.effects.push(self.database, command);
     }
 
-    /// A log time as the digits of a Unix time.
+    /// Formats a log time as decimal Unix milliseconds.
     pub(super) fn time(&self, log_ms: u64) -> Vec<u8> {
         digits(unix_ms(log_ms, self.clock_offset))
     }
@@ -56,7 +56,8 @@ impl Output<'_> {
         self.effects.set_field_deadline(self.database, key, field, time);
     }
 
-    /// Whether a change that involves another database can be repeated. Changes among hidden ones need not be.
+    /// Whether a change that involves database `other` is sent to replicas. A change between hidden databases is
+    /// skipped; one between a hidden and a client database is a gap.
     fn reaches(&mut self, other: u8) -> bool {
         let [own, other] = [self.database, other].map(|database| database < MOST_DATABASES);
         if own != other {
@@ -70,7 +71,8 @@ pub(super) fn digits(number: u64) -> Vec<u8> {
     number.to_string().into_bytes()
 }
 
-/// A value that no list holds. Redis inserts and removes elements only by value, so this one is put at the index first.
+/// A unique placeholder. Redis inserts and removes list elements only by value, so the placeholder is first written at
+/// the target index.
 fn marker() -> Vec<u8> {
     format!("{:032x}", rand::random::<u128>()).into_bytes()
 }
@@ -82,7 +84,7 @@ impl<'k> Recorder<'k> {
         recorder
     }
 
-    /// Records what is left of the changes to the open stream.
+    /// Records the remaining changes to the open stream.
     pub(super) fn settle(&mut self) {
         let Some(open) = self.open.take() else { return };
         let selected = self.inner.selected();
@@ -161,7 +163,7 @@ impl KeyspaceMut for Recorder<'_> {
     }
 
     fn adopt_speculated(&mut self, args: &[&[u8]]) -> Outcome<Option<Reply>> {
-        // The result brings its own effects.
+        // The speculated result already includes its effects.
         self.change(|inner| inner.adopt_speculated(args), |_, _| {})
     }
 

@@ -1,8 +1,8 @@
-//! The effects of changes to the records of a stream.
+//! Translates changes to a stream's records into commands for Redis replicas.
 //!
-//! Each change is seen before it is made. Entries are recorded at once, and the consumers and pending entries of a
-//! group when the group is saved, which gives its name. A new stream is sent whole when its command has finished. So is
-//! one with a change that no command of Redis repeats, and every JSON document.
+//! Each change is inspected before it is made. Entries are recorded immediately. Changes to consumers and pending
+//! entries are deferred until their group is saved, which supplies its name. A new stream is sent in full when its
+//! command finishes, as are streams with a change that no Redis command can express, and all JSON documents.
 
 use bytes::Bytes;
 
@@ -16,7 +16,7 @@ use crate::command::stream::{Head, Id, entries, group};
 use crate::error::Outcome;
 use crate::keyspace::Kind;
 
-/// Entries of a whole stream that are read at once, and their bytes.
+/// The maximum entries and bytes per read when a stream is sent in full.
 const PAGE: (u64, usize) = (1024, 1 << 20);
 
 /// A stream that is being changed.
@@ -25,11 +25,11 @@ pub(super) struct OpenKey {
     key: Vec<u8>,
     is_sent_whole: bool,
     implied: Implied,
-    /// Changes that wait for their group to be saved, with its number.
+    /// Changes deferred until their group is saved, each with the group's number.
     waiting: Vec<(u64, GroupChange)>,
 }
 
-/// What the commands since the head was saved have done to the replica's head.
+/// How the commands recorded since the stream header was last saved have changed the replica's header.
 #[derive(Default)]
 struct Implied {
     last: Id,
@@ -101,12 +101,12 @@ impl OpenKey {
         Ok(())
     }
 
-    /// Other ranges than those of entries go with a consumer or a group, whose removal is recorded.
+    /// Records only ranges of entries. Other ranges belong to a consumer or group, whose own removal is recorded.
     pub(super) fn remove_range(&mut self, out: &mut Output<'_>, from: &[u8], to: &[u8]) -> Outcome<()> {
         let (false, Ok(Name::Entry(from))) = (self.is_sent_whole, Name::parse(from)) else { return Ok(()) };
         let head = Head::find(out.keyspace, &self.key)?.unwrap_or_default();
         let is_prefix = head.len == 0 || from <= head.first;
-        // The end is the first entry that stays, or a place just after the last one that goes.
+        // `to` is either the first kept entry or a position just after the last removed one.
         let first_kept = match (Name::parse(to), to.split_last().map(|(_, name)| Name::parse(name))) {
             (Ok(Name::Entry(id)), _) => Some(Some(id)),
             (_, Some(Ok(Name::Entry(id)))) => Some(id.next()),
@@ -143,7 +143,7 @@ impl OpenKey {
         let max_deleted = old.max_deleted.max(max_deleted);
         let implied = (old.last.max(last), old.added.saturating_add(added), max_deleted);
         if head.max_deleted == Id::MIN && max_deleted != Id::MIN {
-            // `XSETID` cannot reset it.
+            // `XSETID` cannot reset the maximum deleted ID.
             self.is_sent_whole = true;
         } else if (head.last, head.added, head.max_deleted) != implied {
             set_head(out, &self.key, head);
@@ -185,8 +185,8 @@ impl OpenKey {
     }
 }
 
-/// The groups go in a `RESTORE`, which alone can create pending entries that were deleted. The entries do not, because
-/// the servers disagree on a detail of their packed format.
+/// Sends a stream in full. Groups use `RESTORE`, the only way to create pending entries for deleted IDs. Entries use
+/// `XADD`, because servers disagree on a detail of the listpack layout.
 fn send_stream(out: &mut Output<'_>, key: &[u8], deadline: &[u8]) -> Outcome<()> {
     let head = Head::find(out.keyspace, key)?.unwrap_or_default();
     let payload = stream_without_entries(out.keyspace, key, &head, out.clock_offset)?;

@@ -48,7 +48,7 @@ pub(super) static COMMANDS: &[Spec] = &[
     ),
 ];
 
-/// The state in a node's storage; none if the cluster follows nothing.
+/// Reads the state from the local storage. Returns `None` if the cluster has no source.
 pub async fn read(adapter: &dyn Adapter) -> Outcome<Option<State>> {
     match adapter.read(SHARED_STATE, vec![Bytes::from_static(READ.as_bytes())], 0).await.reply {
         Reply::Bulk(encoded) => decode(&encoded).map(Some),
@@ -70,9 +70,9 @@ pub(super) fn admit_read(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
     if reads { Err(LOADING) } else { Ok(()) }
 }
 
-/// The outcome of a write that must not run, because only the sources change the data.
+/// Intercepts client writes while the cluster is a read-only replica. Returns `None` if the command may run.
 pub(super) fn intercept_write(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<Option<Reply>> {
-    // In this order: scripts pay for `selected`.
+    // The order matters: `selected` is charged to a script's budget.
     if keyspace.following()? == Following::No
         || !spec.flags.has(Flags::WRITE)
         || keyspace.selected() >= MOST_DATABASES
@@ -81,7 +81,7 @@ pub(super) fn intercept_write(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<O
     }
     match spec.name {
         acl::CHANGE => Ok(None),
-        // The read that has met an expired key still succeeds.
+        // The read that found the expired key must still succeed.
         generic::EXPIRE_DUE => Ok(Some(Reply::Integer(0))),
         _ => Err(READONLY),
     }

@@ -1,4 +1,4 @@
-//! The changes of the state: how they are written to the log, and what they do.
+//! Operations on the `REPLICAOF` state: their log encoding and how they are applied.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -12,68 +12,68 @@ use crate::error::Outcome;
 use crate::keyspace::{KeyspaceMut, SHARED_STATE};
 use crate::{CommandBuffer, Reply};
 
-/// A change of the state. The log stores variants by their order.
+/// An operation on the `REPLICAOF` state. The log encodes variants by index, so their order is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Op {
     /// Follows these servers. The data stays until one of them begins a full synchronization.
     Start(Setup, Vec<(String, u16)>),
-    /// Takes over. An incomplete copy is discarded.
+    /// Stops following and makes the cluster writable. An incomplete copy is discarded.
     End,
     /// Changes a source, if it still has `token`, and gives it the token `next`.
     Change {
         /// The index of the source.
         source: usize,
-        /// Its token.
+        /// The expected token.
         token: u64,
-        /// Its token afterwards.
+        /// The new token.
         next: u64,
-        /// What happens to it.
+        /// The change to apply.
         change: Change,
     },
     /// Applies the [`Steps`] in the remaining arguments, if the source still has `token` and is at `from`.
     Apply {
         /// The index of the source.
         source: usize,
-        /// Its token.
+        /// The expected token.
         token: u64,
-        /// Its position before the steps.
+        /// The expected position before the steps.
         from: u64,
     },
 }
 
-/// What happens to a source.
+/// A change to the state of one source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// The state of the connection.
     Link(Link),
-    /// A full synchronization begins, in the history with this replication id.
+    /// A full synchronization starts, with this replication ID.
     Load(String),
-    /// It is complete, up to this offset and with this database selected.
+    /// The full synchronization has finished, at this offset and with this database selected.
     Loaded(u64, u8),
     /// The stream continues after this offset, under this replication id.
     Resume(u64, String),
 }
 
-/// What has become of an [`Op`].
+/// The result of an [`Op`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is applied, now or by an earlier attempt.
+    /// Applied, now or by an earlier attempt.
     Applied = 0,
-    /// It has overtaken the steps before it, and did nothing.
+    /// Ignored, because the preceding steps have not been applied yet.
     Early = 1,
     /// The source's state is no longer the one that the proposer knows.
     Stale = 2,
 }
 
 impl Verdict {
-    /// Reads the reply to an op; none if it is an error.
+    /// Parses the reply to an op. Returns `None` for an error.
     pub fn of(reply: &Reply) -> Option<Self> {
         [Self::Applied, Self::Early, Self::Stale].into_iter().find(|it| *reply == Reply::Integer(*it as i64))
     }
 }
 
 impl Op {
-    /// The command that applies it.
+    /// Builds the `raft.source` command for this op.
     pub fn command(&self, steps: &Steps) -> CommandBuffer {
         let op = encode(self);
         let args: Vec<&[u8]> =
@@ -90,7 +90,7 @@ pub(super) struct Head {
     pub(super) database: u8,
     /// The number of arguments; 0 for a step that only advances the position.
     pub(super) args: usize,
-    /// The position after it; none inside a transaction.
+    /// The source's position after the command; `None` inside a transaction.
     pub(super) end: Option<u64>,
 }
 
@@ -126,17 +126,17 @@ impl Steps {
         self.count
     }
 
-    /// The number of arguments that they take in the log.
+    /// The number of arguments that the steps occupy in the log.
     pub fn args(&self) -> usize {
         self.args.len()
     }
 
-    /// Their approximate size in the log.
+    /// The approximate size of the steps in the log.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The position after them.
+    /// The source's position after the last step.
     pub fn end(&self) -> u64 {
         self.end
     }
@@ -179,7 +179,7 @@ pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut R
 type Tokens<'a> = &'a mut dyn Iterator<Item = u64>;
 
 fn start(state: &mut State, setup: Setup, addresses: Vec<(String, u16)>, tokens: Tokens<'_>) -> Verdict {
-    // Otherwise the positions stay: a promoted replica of the old source continues its history.
+    // With the same number of sources, keep the positions: a promoted replica of the old source continues its history.
     if state.sources.len() != addresses.len() {
         state.sources = vec![Source::default(); addresses.len()];
     }

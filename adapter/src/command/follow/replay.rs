@@ -10,7 +10,7 @@ use crate::error::{Outcome, Stop};
 use crate::keyspace::{KeyspaceMut, MOST_DATABASES, Replay, SHARED_STATE};
 use crate::reserved::RESERVED;
 
-/// The characters of a command's name, and of its error, that a reason quotes.
+/// The maximum characters of a command name or error that a failure reason quotes.
 const QUOTED: usize = 200;
 
 /// Why not all steps were run.
@@ -21,7 +21,7 @@ pub(super) enum Halt {
     ShardFlushed,
 }
 
-/// The command that a source has sent, or the reason why a source cannot run it here.
+/// Resolves a command from a source, or returns the reason why it cannot be replayed.
 pub fn check(args: &[&[u8]]) -> Result<&'static Spec, String> {
     let name = args.first().copied().unwrap_or_default();
     if command::lookup(name).is_none_or(|spec| spec.flags.has(Flags::INTERNAL)) {
@@ -99,7 +99,7 @@ fn replaying<T>(keyspace: &mut dyn KeyspaceMut, work: impl FnOnce(&mut dyn Keysp
 /// A step's head and its command.
 type Step<'a, 'b> = (Head, &'a [&'b [u8]]);
 
-/// Splits the arguments into steps, all of them before any is run.
+/// Splits the arguments into steps, validating all before any runs.
 fn parse<'a, 'b>(mut rest: &'a [&'b [u8]]) -> Outcome<Vec<Step<'a, 'b>>> {
     let mut steps = Vec::new();
     while let [head, tail @ ..] = rest {
@@ -156,7 +156,7 @@ fn failure(args: &[&[u8]], reply: &Reply) -> String {
     format!("command '{}' failed: {}", quoted(args[0]), quoted(error.as_bytes()))
 }
 
-/// A bounded text on one line.
+/// Truncates `text` and replaces control characters, so that it fits on one line.
 fn quoted(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
     text.chars().take(QUOTED).map(|it| if it.is_control() { ' ' } else { it }).collect()

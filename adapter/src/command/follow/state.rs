@@ -1,4 +1,5 @@
-//! What the cluster follows, and how far. It is kept in sorted sets, which never wait for a Kiwi.
+//! The cluster's replication sources and their positions. They are stored in sorted sets, whose reads never wait for a
+//! Kiwi server.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,17 +9,17 @@ use crate::command::Call;
 use crate::error::Outcome;
 use crate::keyspace::{Flow, Following, Keyspace, KeyspaceMut, Point, following};
 
-/// Its only member is the encoded [`State`], with all positions and databases at 0.
+/// A sorted set whose only member is the encoded [`State`], with all positions and databases at 0.
 const STATE: &[u8] = b"sources";
-/// Those change with every batch, so they are scores of this set.
+/// A sorted set that holds positions and databases as scores, because they change with every batch.
 const POSITIONS: &[u8] = b"source positions";
 
-/// What the operator has asked for, apart from the addresses.
+/// The settings of `REPLICAOF`, apart from the addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Setup {
-    /// The cluster that was asked. A cluster restored from its backup must not follow.
+    /// The cluster that received the command. A cluster restored from its backup must not follow.
     pub cluster_id: String,
-    /// The user at the sources; empty for `default`.
+    /// The user name for the sources; empty for `default`.
     pub user: String,
     /// The encrypted password; empty for none.
     pub sealed_password: Vec<u8>,
@@ -26,7 +27,7 @@ pub struct Setup {
     pub tls: bool,
 }
 
-/// See the module.
+/// The replicated `REPLICAOF` state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// How to connect.
@@ -44,29 +45,29 @@ pub struct Source {
     pub host: String,
     /// Its port.
     pub port: u16,
-    /// Replaced by every change but that of the position. Proposals for an older token do nothing.
+    /// A fencing token, replaced by every change except one of position. Proposals with an older token are ignored.
     pub token: u64,
-    /// How much of its data is here.
+    /// The synchronization phase.
     pub phase: Phase,
-    /// The connection, as the leader has reported it last.
+    /// The connection state that the leader last reported.
     pub link: Link,
     /// The history that the offset refers to.
     pub replication_id: String,
     /// The replication offset; while loading, the number of commands that were loaded.
     pub position: u64,
-    /// The database that the stream has selected there.
+    /// The database that the replication stream has selected at `position`.
     pub database: u8,
 }
 
-/// How much of a source's data is here.
+/// The synchronization phase of a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// Nothing.
+    /// No data has been loaded.
     #[default]
     Waiting,
-    /// A part of its snapshot.
+    /// The snapshot is being loaded.
     Loading,
-    /// Everything up to the position.
+    /// The snapshot is loaded, and the stream is applied up to the position.
     Streaming,
 }
 
@@ -76,9 +77,9 @@ pub enum Link {
     /// The leader is connecting.
     #[default]
     Connecting,
-    /// It works.
+    /// The leader is connected.
     Up,
-    /// It has failed for this reason, and the leader retries.
+    /// The connection failed for this reason, and the leader retries.
     Down(String),
     /// The source has sent something that cannot be applied. Only the operator resumes.
     Stopped(String),
@@ -91,12 +92,12 @@ impl Source {
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
 
-    /// The replication offset that is applied, once there is one.
+    /// The applied replication offset; `None` until the snapshot is loaded.
     pub fn offset(&self) -> Option<u64> {
         (self.phase == Phase::Streaming).then_some(self.position)
     }
 
-    /// Where and why it has stopped, if it has.
+    /// Describes where and why replication stopped, if it did.
     pub fn stoppage(&self) -> Option<String> {
         let Link::Stopped(reason) = &self.link else { return None };
         Some(match self.offset() {
@@ -112,7 +113,7 @@ fn members(index: usize) -> [String; 2] {
 }
 
 impl State {
-    /// Reads it from the selected database.
+    /// Reads the state from the selected database.
     pub(super) fn read(keyspace: &dyn Keyspace) -> Outcome<Option<Self>> {
         if keyspace.following()? == Following::No {
             return Ok(None);
@@ -131,7 +132,7 @@ impl State {
         Ok(Some(state))
     }
 
-    /// Stores it in place of `before`.
+    /// Stores the state, replacing `before`.
     pub(super) fn write(&self, keyspace: &mut dyn KeyspaceMut, before: Option<&Self>) -> Outcome<()> {
         let (old, new) = (before.map(Self::without_positions), self.without_positions());
         if old.as_ref() != Some(&new) {

@@ -16,7 +16,7 @@ impl Node {
         node
     }
 
-    /// One that has loaded an empty source up to offset 100.
+    /// A node that has loaded an empty source up to offset 100.
     fn streaming() -> Self {
         let mut node = Self::following(1);
         node.change(0, Change::Load("id".to_owned()));
@@ -115,7 +115,7 @@ fn an_incomplete_copy_is_not_readable_and_is_discarded() {
 }
 
 #[test]
-fn a_shard_that_starts_again_restarts_all() {
+fn a_full_resync_of_one_shard_restarts_all_shards() {
     let mut node = Node::following(2);
     for (source, line) in [(0, "SET a 1"), (1, "SET b 1")] {
         node.change(source, Change::Load("id".to_owned()));

@@ -1,7 +1,7 @@
-//! COPY: a value is copied page by page, so that a big one is never in memory whole.
+//! COPY. Collections are copied page by page, to bound memory use.
 //!
-//! Only the first page is read before the first write. A keyspace whose reads may be pending must hold all of
-//! the source before it runs this, or copy by itself.
+//! Only the first page is read before the first write. A keyspace whose reads may be pending must prefetch the whole
+//! source, or implement the copy itself.
 
 use bytes::Bytes;
 
@@ -15,9 +15,9 @@ use crate::keyspace::{
     Direction, End, FieldMeta, Flow, Keyspace, KeyspaceMut, Kind, Meta, Order, Point, gather,
 };
 
-/// A page is full at so many elements …
+/// A page is full at this many elements.
 const PAGE_ITEMS: usize = 1024;
-/// … or so many bytes, whichever comes first.
+/// A page is also full at this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
 
 /// `COPY source destination [DB destination-db] [REPLACE]`
@@ -46,7 +46,7 @@ pub(super) fn copy(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     copied.map(|()| Reply::Integer(1))
 }
 
-/// What stands behind the keys.
+/// The options after the two keys.
 #[derive(Default)]
 struct Options {
     database: Option<u8>,
@@ -134,9 +134,9 @@ struct PageStart {
 struct Contents {
     items: Vec<Item>,
     bytes: usize,
-    /// Of the last item.
+    /// The hash position of the last item.
     last: Option<Point>,
-    /// Where the next page starts; none behind the last page.
+    /// Where the next page starts; `None` on the last page.
     next: Option<PageStart>,
 }
 
@@ -151,14 +151,14 @@ impl Contents {
     fn read(keyspace: &dyn Keyspace, key: &[u8], kind: Kind, place: PageStart) -> Outcome<Self> {
         let mut page = Self { items: Vec::new(), bytes: 0, last: None, next: None };
         match kind {
-            // They are copied in ways of their own.
+            // `Copying::run` handles these types separately.
             Kind::String | Kind::Stream | Kind::Json => {}
             Kind::List => {
                 keyspace.list_visit(key, place.index, Direction::Forward, &mut |index, element| {
                     page.offer_element(index, element)
                 })?
             }
-            // A collection with an order of its own fits one page.
+            // A collection that is not in hash order is small and is copied as one page.
             Kind::Set if keyspace.order(key)? != Order::Hash => {
                 keyspace.set_visit_all(key, &mut |member| {
                     page.offer(place.point, member.len(), || Item::Member(Bytes::copy_from_slice(member)))
@@ -185,7 +185,7 @@ impl Contents {
         self.items.len() >= PAGE_ITEMS || self.bytes >= PAGE_BYTES
     }
 
-    /// Takes an element that has a point, unless the page is full. Elements of one point are on one page.
+    /// Adds an element unless the page is full. Elements with the same hash position always share a page.
     fn offer(&mut self, point: Point, size: usize, item: impl FnOnce() -> Item) -> Flow {
         if self.is_full() && self.last != Some(point) {
             self.next = Some(PageStart { point, index: 0 });
@@ -214,7 +214,7 @@ impl Contents {
         Flow::Continue(())
     }
 
-    /// Adds the page to a key; where the next one starts.
+    /// Adds the page's elements to `key`, and returns the start of the next page.
     fn write(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<Option<PageStart>> {
         for item in &self.items {
             match item {

@@ -1,4 +1,4 @@
-//! Whole databases: MOVE, SWAPDB, FLUSHDB, FLUSHALL, and how the numbers of databases are read.
+//! MOVE, SWAPDB, FLUSHDB and FLUSHALL, and the parsing of database indices.
 
 use crate::command::arg::{self, is};
 use crate::command::{Call, text};
@@ -16,17 +16,17 @@ const NO_SUCH_DATABASE: Stop = Stop::text("ERR DB index is out of range");
 const NOT_AN_INT: Stop =
     Stop::text("ERR value is out of range, value must between -2147483648 and 2147483647");
 
-/// Reads the number of a database, one of so many, as Redis does.
+/// Parses a database index below `databases`, with the errors of Redis.
 pub fn number_of_database(bytes: &[u8], databases: u8) -> Outcome<u8> {
     in_range(c_int(bytes)?, databases)
 }
 
-/// The same where it is known already whether there is such a database.
+/// Parses a database index at apply time, when the node's `databases` limit has already been checked.
 pub(super) fn database(bytes: &[u8]) -> Outcome<u8> {
     number_of_database(bytes, MOST_DATABASES)
 }
 
-/// A number that fits an `int` of C, which Redis reads it as.
+/// Parses a number that must fit a C `int`, as in Redis.
 fn c_int(bytes: &[u8]) -> Outcome<i32> {
     i32::try_from(arg::int(bytes)?).map_err(|_| NOT_AN_INT)
 }
@@ -35,8 +35,8 @@ fn in_range(number: i32, databases: u8) -> Outcome<u8> {
     u8::try_from(number).ok().filter(|number| *number < databases).ok_or(NO_SUCH_DATABASE)
 }
 
-/// Refuses a call that names a database which is none of the first `databases`. How many there are is an option of
-/// each node, so it is asked before a call gets into the log; other errors are left to the command.
+/// Rejects a command that names a database index outside `0..databases`. The limit is a per-node option, so it is
+/// checked before the command is proposed. Other errors are left to the command.
 pub(crate) fn check_databases(name: &str, args: &[&[u8]], databases: u8) -> Outcome<()> {
     let check = |bytes: &[u8]| c_int(bytes).map_or(Ok(()), |number| in_range(number, databases).map(drop));
     match (name, args) {
@@ -82,7 +82,7 @@ pub(super) fn move_key(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
     Ok(Reply::Integer(1))
 }
 
-/// The meta of a key in another database than the selected one.
+/// Returns the metadata of a key in `database`, leaving the selection unchanged.
 pub(super) fn meta_in(keyspace: &dyn KeyspaceMut, database: u8, key: &[u8]) -> Outcome<Option<Meta>> {
     let selected = keyspace.selected();
     keyspace.select(database);
@@ -134,11 +134,11 @@ pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
     Ok(Reply::OK)
 }
 
-/// A key of a database that is no client's.
+/// A key in a hidden database.
 struct Own {
     key: DatabaseKey,
     value: OwnValue,
-    /// Only strings have one.
+    /// Only strings have an expiry time.
     deadline: Option<u64>,
 }
 
@@ -147,8 +147,8 @@ enum OwnValue {
     SortedSet(Vec<(Vec<u8>, f64)>),
 }
 
-/// What is in the databases that are no client's: a few strings and sorted sets. It is written again behind a removal of
-/// everything, which costs a storage nothing, where the removal of each client's database would.
+/// Reads the hidden databases, which hold a few strings and sorted sets. FLUSHALL clears the whole storage and writes
+/// them back, which is much cheaper than clearing each client database.
 fn own_content(keyspace: &dyn Keyspace) -> Outcome<Vec<Own>> {
     let mut found = Vec::new();
     let selected = keyspace.selected();

@@ -1,4 +1,4 @@
-//! DUMP and RESTORE: a key's value as bytes that travel between this and real Redis servers.
+//! DUMP and RESTORE, with payloads that are interchangeable with those of Redis.
 
 use super::rdb::value::Item;
 use super::rdb::writer::{put_length, put_score, put_string, put_time};
@@ -49,7 +49,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
         }
         Kind::SortedSet => {
             start(&mut body, types::ZSET_2, meta);
-            // As Redis does: from the greatest on, which loads fastest there.
+            // Descending order, as in Redis, which loads that order fastest.
             keyspace.zset_visit_by_score(
                 key,
                 ScoreStart::Edge,
@@ -68,7 +68,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
     Ok(body)
 }
 
-/// One pass finds the deadlines, and writes the fields as if there were none.
+/// Encodes a plain hash first, and starts over with the field-TTL format if any field has an expiry time.
 fn encode_hash(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     let (mut body, mut deadlines) = (vec![types::HASH], Vec::new());
     put_length(&mut body, keyspace.hash_len(key)?);
@@ -84,7 +84,7 @@ fn encode_hash(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     put_time(&mut body, to_unix_time(keyspace)?(first));
     put_length(&mut body, keyspace.hash_len(key)?);
     keyspace.hash_visit_all(key, &mut |field, value, meta| {
-        // 0 is none, 1 the first.
+        // 0 means no expiry; otherwise 1 plus the offset from the earliest expiry time.
         put_length(&mut body, meta.deadline.map_or(0, |deadline| deadline.saturating_sub(first) + 1));
         put_string(&mut body, field);
         put_string(&mut body, value);
@@ -155,7 +155,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     let deadline = match ttl {
         0 => None,
         _ if options.absolute => Some(to_log_time(&*keyspace, ttl, true)?),
-        // A sum that no integer holds is a time long past, as in Redis.
+        // An overflow wraps to a time in the past, as in Redis.
         _ => Some(ttl.wrapping_add_unsigned(now)),
     };
     if exists {
@@ -168,7 +168,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
             }
         }
         deadline => {
-            // Nothing is there if all fields of a hash have expired.
+            // No key is created if all fields of a hash have expired.
             let is_there = match (stream, document) {
                 (Some(stream), _) => add_stream(keyspace, key, stream).map(|()| true)?,
                 (_, Some(document)) => document.store(keyspace, key).map(|()| true)?,
@@ -187,7 +187,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     Ok(Reply::OK)
 }
 
-/// Writes all of a value that has not expired. Answers whether there was any.
+/// Writes the value, skipping expired fields. Returns whether anything was written.
 fn decode(keyspace: &mut dyn KeyspaceMut, key: &[u8], body: &[u8], dialect: Dialect) -> Outcome<bool> {
     let (mut is_there, now_ms) = (false, keyspace.now_ms());
     value::visit(body, dialect, &mut |mut item| {

@@ -1,4 +1,4 @@
-//! Deadlines: EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT, TTL, PTTL, EXPIRETIME, PEXPIRETIME, PERSIST.
+//! Key expiry: EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT, TTL, PTTL, EXPIRETIME, PEXPIRETIME, PERSIST.
 
 use crate::Reply;
 use crate::command::Call;
@@ -12,18 +12,18 @@ const NX_WITH_OTHERS: Stop =
     Stop::text("ERR NX and XX, GT or LT options at the same time are not compatible");
 const GT_WITH_LT: Stop = Stop::text("ERR GT and LT options at the same time are not compatible");
 
-/// What PTTL and its like answer for a key without a deadline, and for no key.
+/// The reply of the TTL commands for a key without an expiry time.
 const NO_DEADLINE: Reply = Reply::Integer(-1);
 const NO_KEY: Reply = Reply::Integer(-2);
 
-/// How a command writes a time.
+/// The format of a command's time argument.
 #[derive(Clone, Copy)]
 struct Form {
     /// The command's name, for its error.
     name: &'static str,
     /// Milliseconds per unit.
     unit: i64,
-    /// Whether the time counts from now, and not from 1970.
+    /// Whether the time is relative to now rather than a Unix time.
     relative: bool,
 }
 
@@ -69,7 +69,7 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<R
 }
 
 impl Form {
-    /// The deadline that a number means, Unix milliseconds, which may be before 1970.
+    /// Converts the argument to an absolute time in milliseconds, which may be negative.
     fn deadline(self, number: i64, now: u64) -> Outcome<i64> {
         let base = if self.relative { i64::try_from(now).ok() } else { Some(0) };
         number
@@ -80,7 +80,7 @@ impl Form {
     }
 }
 
-/// When a new deadline is wanted.
+/// The `NX`, `XX`, `GT` and `LT` options.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Condition {
     nx: bool,
@@ -90,7 +90,7 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    /// The condition that all of the words make together.
+    /// Parses the options and rejects incompatible combinations.
     pub(crate) fn parse(words: &[&[u8]]) -> Outcome<Self> {
         let mut condition = Self::default();
         for word in words {
@@ -109,13 +109,13 @@ impl Condition {
         Ok(condition)
     }
 
-    /// The condition that one word stands for.
+    /// Parses a single option.
     pub(crate) fn of(word: &[u8]) -> Option<Self> {
         let (nx, xx, gt, lt) = (is(word, "nx"), is(word, "xx"), is(word, "gt"), is(word, "lt"));
         (nx || xx || gt || lt).then_some(Self { nx, xx, gt, lt })
     }
 
-    /// What has no deadline lives for ever: longer than anything else.
+    /// Whether the expiry time may change to `wanted`. No expiry counts as an infinite TTL.
     pub(crate) fn allows(self, current: Option<u64>, wanted: i64) -> bool {
         let wanted = i128::from(wanted);
         let current = current.map(i128::from);

@@ -1,5 +1,4 @@
-//! Whole keys: DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, RENAMENX, and the internal removal of keys whose
-//! deadline has passed.
+//! DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, RENAMENX, and the internal command that removes expired keys.
 
 use crate::Reply;
 use crate::command::{Call, text};
@@ -7,7 +6,7 @@ use crate::error::Outcome;
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut, gather};
 
-/// The most fields that one `raft.expire` removes: others wait meanwhile.
+/// The maximum hash fields that one `raft.expire` removes, which bounds how long it delays other commands.
 const EXPIRED_FIELDS: u64 = 1024;
 
 /// `DEL key [key ...]`, and UNLINK, which is the same here: removal never waits for memory or disk.
@@ -24,10 +23,10 @@ pub(super) fn del(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Re
     Ok(Reply::count(removed))
 }
 
-/// `raft.expire key [key ...]`: removes those of the keys that are due, and fields of the others that are, not too many
-/// at once; the reply is how many keys and fields were removed.
+/// `raft.expire key [key ...]`: removes the listed keys that have expired, and up to `EXPIRED_FIELDS` expired fields of
+/// the others. Returns the number of keys and fields removed.
 pub(super) fn expire_due(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    // Keys that are due are hidden from every read, so `reap` alone tells; it needs what `meta` needs.
+    // Reads hide expired keys, so only `reap` detects them. `meta` prefetches the data that `reap` needs.
     let keys = call.from(1);
     gather(keys.iter().map(|key| keyspace.meta(key)))?;
     let (mut removed, mut fields) = (0, 0);
@@ -68,7 +67,7 @@ pub(super) fn rename(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     if from != to {
         keyspace.rename(from, to)?;
         if metas[1].is_some() {
-            // To Redis the key that was there is gone, and this is another.
+            // Redis treats the overwritten destination as a new key.
             keyspace.notify(Class::New, "new", to);
         }
         notify_rename(keyspace, from, to);

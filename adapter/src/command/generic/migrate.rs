@@ -1,4 +1,4 @@
-//! Which keys a MIGRATE moves. It is the proxy that runs it.
+//! Key extraction for MIGRATE. The proxy executes the command.
 
 use crate::command::arg::is;
 
@@ -9,7 +9,7 @@ pub(in crate::command) fn keys(args: &[&[u8]]) -> Vec<usize> {
     while let Some(word) = args.get(index) {
         index += match word {
             word if is(word, "keys") => {
-                // Both forms at once are an error.
+                // A key argument together with `KEYS` is an error.
                 return if args[3].is_empty() { (index + 1..args.len()).collect() } else { Vec::new() };
             }
             word if is(word, "auth") => 2,

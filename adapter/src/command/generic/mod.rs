@@ -1,4 +1,4 @@
-//! The generic commands: what can be done to a key whatever its type, and to whole databases.
+//! The generic commands, which work on keys of any type and on whole databases.
 //!
 //! | module | commands |
 //! |---|---|
@@ -38,7 +38,7 @@ pub(in crate::command) use sort::{sort_for_script, sort_ro_for_script};
 pub(in crate::command) use rdb::json::payload as json_payload;
 
 const G: Group = Group::Generic;
-/// The name of the internal command that removes keys which are due.
+/// The name of the internal command that removes expired keys.
 pub(super) const EXPIRE_DUE: &str = "raft.expire";
 const FAST: Flags = Flags::FAST;
 const SLOW: Flags = Flags::SLOW;
@@ -280,7 +280,7 @@ pub static COMMANDS: &[Spec] = &[
             ("5.0.0", "Added the `ABSTTL` modifier."),
             ("5.0.0", "Added the `IDLETIME` and `FREQ` options."),
         ]),
-    // What a node of Redis Cluster sends while slots are on their way.
+    // Sent by Redis Cluster nodes during slot migration.
     Spec::write("restore-asking", -4, Group::Server, dump::restore)
         .brought_by(WITH_MIGRATE)
         .with(
@@ -349,7 +349,7 @@ pub static COMMANDS: &[Spec] = &[
         .in_categories("@set @sortedset @list"),
 ];
 
-/// The key of a subcommand stands behind its name.
+/// The key follows the subcommand name.
 const SUB_KEY: Keys = Keys::Range { first: 2, last: 2, step: 1 };
 
 static OBJECT: &[Spec] = &[

@@ -1,5 +1,5 @@
-//! OBJECT. The storages here have encodings of their own, so ENCODING answers what Redis 7.4 with its default
-//! limits would choose for the value, as far as that can be told from the value alone.
+//! OBJECT. The storages use their own encodings, so ENCODING returns what Redis 7.4 would choose with default limits,
+//! as far as the current value determines it.
 
 use super::rdb::listpack;
 use crate::Reply;
@@ -17,7 +17,7 @@ const NO_LFU: Stop = Stop::text(
 const LONGEST_INTEGER: u64 = 20;
 /// The longest string that Redis allocates together with its header.
 const LONGEST_EMBEDDED: u64 = 44;
-/// The most bytes of a list in one listpack (`list-max-listpack-size -2`).
+/// The maximum size of a list with the listpack encoding (`list-max-listpack-size -2`).
 const LIST_LISTPACK_BYTES: usize = 8 * 1024;
 
 const HELP: &[&str] = &[
@@ -51,7 +51,7 @@ pub(super) fn freq(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     }
 }
 
-/// `OBJECT IDLETIME key`: the time of the last access is not kept; 0 says "just now".
+/// `OBJECT IDLETIME key`: always 0, because access times are not stored.
 pub(super) fn idletime(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     Ok(keyspace.meta(call.arg(2))?.map_or(Reply::Null, |_| Reply::Integer(0)))
 }
@@ -137,7 +137,7 @@ fn hash(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<&'static st
     Ok(match (short, timed) {
         (false, _) => "hashtable",
         (true, false) => "listpack",
-        // As Redis 7.4 has it.
+        // The Redis 7.4 encoding of a small hash with field TTLs.
         (true, true) => "listpackex",
     })
 }

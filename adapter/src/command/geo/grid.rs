@@ -1,20 +1,19 @@
-//! Places, cells and scores.
+//! Conversions between coordinates, geohash cells and sorted set scores.
 //!
-//! The earth without its poles is cut into columns and rows, as many as `2^step` of each. The number of a cell has the
-//! bits of its row and of its column in turn. A score is that number at [`FINEST`], 52 bits: so a cell of a smaller step
-//! is a range of scores.
+//! The earth, without its poles, is divided into `2^step` columns and rows. A cell's number interleaves the bits of its
+//! row and column. A score is the 52-bit number at step [`FINEST`], so a coarser cell is a contiguous range of scores.
 
 use super::trigonometry::{asin, cos, sin};
 
-/// The mean radius of the earth as Redis has it, metres.
+/// The earth's radius in metres, as defined by Redis.
 const RADIUS: f64 = 6_372_797.560_856;
-/// Radians of a degree.
+/// Radians per degree.
 pub(super) const RADIAN: f64 = std::f64::consts::PI / 180.0;
 
-/// The step of scores.
+/// The precision of scores, in bits per axis.
 pub(super) const FINEST: u32 = 26;
 
-/// A place, degrees.
+/// A position in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Place {
     /// From -180 to 180.
@@ -23,17 +22,17 @@ pub(super) struct Place {
     pub(super) latitude: f64,
 }
 
-/// What a grid covers: the least and the greatest longitude, and latitude, in degrees.
+/// The longitude and latitude ranges that a grid covers, in degrees.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Grid {
     longitude: (f64, f64),
     latitude: (f64, f64),
 }
 
-/// The grid of scores: what maps on the web show (EPSG:900913).
+/// The grid of scores, with the bounds of Web Mercator (EPSG:900913).
 pub(super) const SCORES: Grid =
     Grid { longitude: (-180.0, 180.0), latitude: (-85.051_128_78, 85.051_128_78) };
-/// The grid of geohashes, as everybody else has them.
+/// The grid of standard geohashes.
 pub(super) const GEOHASHES: Grid = Grid { longitude: (-180.0, 180.0), latitude: (-90.0, 90.0) };
 
 /// A cell of a grid.
@@ -44,7 +43,7 @@ pub(super) struct Cell {
     step: u32,
 }
 
-/// The borders of a cell, degrees.
+/// A bounding box in degrees.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Borders {
     pub(super) west: f64,
@@ -54,18 +53,18 @@ pub(super) struct Borders {
 }
 
 impl Place {
-    /// Whether there is a score for it.
+    /// Whether the position is within the bounds that scores can encode.
     pub(super) fn is_covered(self) -> bool {
         let is_in = |value: f64, (least, greatest): (f64, f64)| least <= value && value <= greatest;
         is_in(self.longitude, SCORES.longitude) && is_in(self.latitude, SCORES.latitude)
     }
 
-    /// The score of a place.
+    /// The position as a 52-bit geohash score.
     pub(super) fn score(self) -> u64 {
         SCORES.cell(self, FINEST).number()
     }
 
-    /// The middle of the cell that a score stands for. A score that no place has is made an integer as C does it on x86.
+    /// The center of a score's cell. An out-of-range score is converted to an integer as C does on x86.
     pub(super) fn of_score(score: f64) -> Self {
         const TOP: f64 = (1_u64 << 63) as f64;
         let number = match score {
@@ -82,7 +81,7 @@ impl Place {
         }
     }
 
-    /// The distance to another place along the surface, metres.
+    /// The great-circle distance to `other`, in metres.
     pub(super) fn distance(self, other: Self) -> f64 {
         let across = sin((other.longitude * RADIAN - self.longitude * RADIAN) / 2.0);
         if across == 0.0 {
@@ -94,15 +93,15 @@ impl Place {
         2.0 * RADIUS * asin(haversine.sqrt())
     }
 
-    /// The distance that there would be if both had the same longitude, metres.
+    /// The north-south distance to `other`, in metres.
     pub(super) fn distance_north(self, other: Self) -> f64 {
         RADIUS * (other.latitude * RADIAN - self.latitude * RADIAN).abs()
     }
 
-    /// The least borders around all places that are so many metres away to the north or south, and to the east or west.
+    /// The bounding box that extends `north` metres to the north and south, and `east` metres to the east and west.
     pub(super) fn borders_around(self, north: f64, east: f64) -> Borders {
         let latitude = north / RADIUS / RADIAN;
-        // Degrees are shorter near the poles.
+        // Use the poleward edge, where degrees of longitude are shortest.
         let edge = if self.latitude < 0.0 { self.latitude - latitude } else { self.latitude + latitude };
         let longitude = east / RADIUS / cos(edge * RADIAN) / RADIAN;
         Borders {
@@ -115,7 +114,7 @@ impl Place {
 }
 
 impl Grid {
-    /// The cell of a place that is covered.
+    /// The cell that contains a position, which must be within the grid.
     pub(super) fn cell(&self, place: Place, step: u32) -> Cell {
         let index = |value: f64, (least, greatest): (f64, f64)| {
             ((value - least) / (greatest - least) * (1_u64 << step) as f64) as u32
@@ -127,7 +126,7 @@ impl Grid {
         }
     }
 
-    /// The borders of a cell.
+    /// The bounding box of a cell.
     pub(super) fn borders(&self, cell: Cell) -> Borders {
         let border = |index: u32, (least, greatest): (f64, f64)| {
             least + f64::from(index) / (1_u64 << cell.step) as f64 * (greatest - least)
@@ -142,28 +141,29 @@ impl Grid {
 }
 
 impl Cell {
-    /// Its number in the grid.
+    /// The interleaved bits of the row and column.
     pub(super) fn number(self) -> u64 {
         spread(self.row) | spread(self.column) << 1
     }
 
-    /// The scores of the places in it: from the first to before the second.
+    /// The half-open range of the scores in this cell.
     pub(super) fn scores(self) -> (f64, f64) {
         let shift = 2 * (FINEST - self.step);
         ((self.number() << shift) as f64, ((self.number() + 1) << shift) as f64)
     }
 
-    /// The cells from this one to a cell in its north-east; none if they are more than `side` columns or rows.
+    /// The cells from this one to `last` in the north-east. Returns `None` if they span more than `side` columns or
+    /// rows.
     pub(super) fn block_to(self, last: Self, side: u32) -> Option<Vec<Self>> {
         let row = |row| (self.column..=last.column).map(move |column| Self { column, row, step: self.step });
         let is_small = last.column - self.column < side && last.row - self.row < side;
         is_small.then(|| (self.row..=last.row).flat_map(row).collect())
     }
 
-    /// The cell so many columns to the east and rows to the north; behind the last is the first.
+    /// The cell at the given column and row offsets, wrapping around at the edges of the grid.
     pub(super) fn neighbour(self, east: i32, north: i32) -> Self {
         let moved = |index: u32, by: i32| match by {
-            // A place on the very border is in a column behind the last, and stays there.
+            // A position exactly on the upper bound has an index one past the last, which must not wrap.
             0 => index,
             _ => index.wrapping_add_signed(by) & ((1 << self.step) - 1),
         };
@@ -180,12 +180,12 @@ const GROUPS: [(u32, u64); 5] = [
     (16, 0x0000_ffff_0000_ffff),
 ];
 
-/// The bits of a number, each with a 0 in front of it.
+/// Spreads the bits of a number to the even bit positions.
 fn spread(number: u32) -> u64 {
     GROUPS.iter().rev().fold(u64::from(number), |bits, (size, mask)| (bits | bits << size) & mask)
 }
 
-/// Every other bit of a number, from the lowest on.
+/// Extracts the even bits of a number; the inverse of `spread`.
 fn gathered(number: u64) -> u32 {
     let bits = GROUPS.iter().fold(number, |bits, (size, mask)| {
         let bits = bits & mask;

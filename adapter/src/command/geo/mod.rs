@@ -1,18 +1,18 @@
-//! The geo commands: members of sorted sets that are places on the earth.
+//! The geo commands, which store positions as sorted set scores.
 //!
-//! A score is the number of a place's cell in a grid, [`grid`]. What is near has scores that are near, so a search reads
+//! A score is the geohash of a position ([`grid`]). Each grid cell is a contiguous score range, so a search reads
 //! a few ranges of scores.
 //!
 //! | module | what it holds |
 //! |---|---|
 //! | [`places`] | GEOADD, GEODIST, GEOHASH, GEOPOS |
-//! | [`search`] | GEOSEARCH, GEORADIUS and their other forms |
-//! | [`query`] | what a search asks for, read from its arguments |
-//! | [`grid`] | places, cells and scores |
+//! | [`search`] | GEOSEARCH, GEORADIUS and their variants |
+//! | [`query`] | the parser of search arguments |
+//! | [`grid`] | coordinates, cells and scores |
 //! | [`shape`] | the area that is searched: a circle, a box or a polygon |
 //! | [`polygon`] | `BYPOLYGON` |
-//! | [`trigonometry`] | sines that are the same on every node |
-//! | [`read`] | arguments that all of them have, and how numbers are written |
+//! | [`trigonometry`] | deterministic trigonometric functions |
+//! | [`read`] | shared argument parsing and number formatting |
 
 mod grid;
 mod places;
@@ -32,7 +32,7 @@ use crate::command::{Flags, Group, Keys, Spec};
 
 const G: Group = Group::Geo;
 
-/// The cluster version from which on all nodes know these commands.
+/// The cluster version that these commands require.
 const VERSION: u16 = 4;
 
 const SEARCH_COST: &str = "O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area around \

@@ -55,7 +55,7 @@ pub(super) fn geopos(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     ))
 }
 
-/// Where the members of a key are; none for each that is not there.
+/// The positions of the members; `None` for a missing member.
 fn places(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<Vec<Option<Place>>> {
     if meta_of(keyspace, key, Kind::SortedSet)?.is_none() {
         return Ok(vec![None; members.len()]);
@@ -64,7 +64,7 @@ fn places(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<Vec
     Ok(scores.into_iter().map(|score| score.map(Place::of_score)).collect())
 }
 
-/// A place as everybody else writes it: eleven digits of five bits each. A score has 52 bits, so the last is always 0.
+/// The standard 11-character base-32 geohash. A score has only 52 bits, so the last character is always 0.
 fn geohash_of(place: Place) -> [u8; 11] {
     const DIGITS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
     let number = GEOHASHES.cell(place, FINEST).number();

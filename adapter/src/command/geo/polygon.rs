@@ -32,7 +32,7 @@ impl Polygon {
         self.vertices.len()
     }
 
-    /// The distance of a place from the center in metres, if it is inside by the even-odd rule.
+    /// The distance of a position from the center in metres, if it is inside by the even-odd rule.
     pub(super) fn distance(&self, place: Place) -> Option<f64> {
         let previous = self.vertices.last().into_iter().chain(&self.vertices);
         let crossings = self.vertices.iter().zip(previous).filter(|(from, to)| {
@@ -43,7 +43,7 @@ impl Polygon {
         (crossings.count() % 2 == 1).then(|| self.center.distance(place))
     }
 
-    /// At most nine cells that cover it.
+    /// At most nine cells that cover the polygon.
     pub(super) fn cells(&self) -> Vec<Cell> {
         let corner = |pick: fn(f64, f64) -> f64| {
             let corner = self.vertices.iter().copied().reduce(|one, other| Place {
@@ -78,7 +78,7 @@ fn degrees(y: f64, x: f64) -> f64 {
     (if x < 0.0 { 180.0 - acute } else { acute }).copysign(y)
 }
 
-/// Whether the options of a search ask for a polygon. A member of that name follows `FROMMEMBER`.
+/// Whether the options contain `BYPOLYGON`. After `FROMMEMBER`, that word can only be a member name.
 pub(in crate::command) fn searches_polygon(options: &[&[u8]]) -> bool {
     options.iter().take_while(|word| !is(word, "frommember")).any(|word| is(word, "bypolygon"))
 }

@@ -1,7 +1,7 @@
-//! What a search asks for, read from its arguments.
+//! Parses the arguments of the geo search commands.
 //!
-//! They are read in Redis's order, as a call that is wrong in several ways is answered by the first: so members are
-//! looked up meanwhile.
+//! Checks run in the same order as in Redis, so that a command with several faults gets the same error. Members are
+//! therefore looked up during parsing.
 
 use super::grid::Place;
 use super::polygon::Polygon;
@@ -16,7 +16,7 @@ const BAD_COUNT: Stop = Stop::text("ERR COUNT must be > 0");
 const BAD_ANY: Stop = Stop::text("ERR the ANY argument requires COUNT argument");
 const NO_PLACE: Stop = Stop::text("ERR could not decode requested zset member");
 
-/// How a call is written.
+/// The syntax of a search command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     /// `GEORADIUS key longitude latitude radius unit …`
@@ -29,7 +29,7 @@ pub(super) enum Form {
     SearchStore,
 }
 
-/// The order of what is found.
+/// The sort order of the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
     /// The nearest first.
@@ -38,16 +38,15 @@ pub(super) enum Order {
     Farthest,
 }
 
-/// Where the results go.
+/// The target of `STORE`, `STOREDIST` or GEOSEARCHSTORE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Destination<'a> {
-    /// The key.
     pub(super) key: &'a [u8],
     /// The scores are distances, in the unit of the shape.
     pub(super) distances: bool,
 }
 
-/// What is told of each member beside its name.
+/// The `WITH*` options, which add details to each result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct With {
     /// `WITHDIST`
@@ -58,22 +57,21 @@ pub(super) struct With {
     pub(super) coordinates: bool,
 }
 
-/// A search.
+/// A parsed search command.
 #[derive(Debug)]
 pub(super) struct Query<'a> {
     /// The sorted set.
     pub(super) key: &'a [u8],
-    /// Where, and how far around; none if the sorted set is not there.
+    /// The search area; `None` if the key does not exist.
     pub(super) area: Option<Area>,
-    /// The order that was asked for.
+    /// `ASC` or `DESC`.
     pub(super) order: Option<Order>,
-    /// The most members; 0 for all.
+    /// `COUNT`: the maximum number of results; 0 for no limit.
     pub(super) count: usize,
-    /// Any so many will do.
+    /// `ANY`: stop at the first `count` matches.
     pub(super) any: bool,
-    /// What is told of each.
     pub(super) with: With,
-    /// Where the results are stored, if they are.
+    /// Where to store the results; `None` returns them to the client.
     pub(super) destination: Option<Destination<'a>>,
 }
 
@@ -92,7 +90,7 @@ pub(super) fn keys_of_radius(args: &[&[u8]]) -> Vec<usize> {
     keys
 }
 
-/// Reads a call; `may_store`: GEORADIUS and GEORADIUSBYMEMBER take STORE and STOREDIST.
+/// Parses a search command. `may_store` lets GEORADIUS and GEORADIUSBYMEMBER accept STORE and STOREDIST.
 pub(super) fn parse<'a>(
     keyspace: &dyn Keyspace,
     call: &Call<'a>,
@@ -154,7 +152,7 @@ struct Parser<'k, 'a> {
 }
 
 impl<'a> Parser<'_, 'a> {
-    /// Where a member is; none if the sorted set is not there.
+    /// The position of a member; `None` if the key does not exist.
     fn place_of(&self, member: &[u8]) -> Outcome<Option<Place>> {
         if !self.is_there {
             return Ok(None);
@@ -163,7 +161,7 @@ impl<'a> Parser<'_, 'a> {
         Ok(Some(Place::of_score(score)))
     }
 
-    /// Reads one option; answers how many of the arguments behind its name belong to it.
+    /// Parses one option and returns the number of operands consumed.
     fn option(&mut self, word: &[u8], rest: &[&'a [u8]]) -> Outcome<usize> {
         let is_search = matches!(self.form, Form::Search | Form::SearchStore);
         let may_store = self.may_store && !is_search;
@@ -220,7 +218,7 @@ impl<'a> Parser<'_, 'a> {
         Ok(0)
     }
 
-    /// Checks what fits together.
+    /// Validates the combination of options and builds the query.
     fn finish(self, call: &Call<'a>) -> Outcome<Query<'a>> {
         let Self { key, form, options, .. } = self;
         let name = || text::shown(call.arg(0));

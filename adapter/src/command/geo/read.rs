@@ -1,4 +1,4 @@
-//! Arguments that several of the commands have, and how numbers are written.
+//! Argument parsing and number formatting shared by the geo commands.
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use crate::error::{Outcome, Stop};
 
 const BAD_UNIT: Stop = Stop::text("ERR unsupported unit provided. please use M, KM, FT, MI");
 
-/// A place from its longitude and its latitude.
+/// Parses and validates a longitude and latitude.
 pub(super) fn place(longitude: &[u8], latitude: &[u8]) -> Outcome<Place> {
     let place = Place { longitude: arg::float(longitude)?, latitude: arg::float(latitude)? };
     if place.is_covered() {
@@ -19,24 +19,24 @@ pub(super) fn place(longitude: &[u8], latitude: &[u8]) -> Outcome<Place> {
     Err(Stop::say(format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}")))
 }
 
-/// The metres of a unit.
+/// Parses a unit into its length in metres.
 pub(super) fn unit(name: &[u8]) -> Outcome<f64> {
     let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
     units.into_iter().find(|(unit, _)| is(name, unit)).map(|(_, metres)| metres).ok_or(BAD_UNIT)
 }
 
-/// A length, or the error that says what it is not.
+/// Parses a length, or fails with `not_a_number`.
 pub(super) fn length(text: &[u8], not_a_number: &'static str) -> Outcome<f64> {
     parse_f64(text).ok_or(Stop::text(not_a_number))
 }
 
-/// A distance with four digits behind the point.
+/// Formats a distance with four decimal places.
 pub(super) fn distance(distance: f64) -> Reply {
     let parts = (distance * 10_000.0).round_ties_even() as u64;
     Reply::Bulk(Bytes::from(format!("{}.{:04}", parts / 10_000, parts % 10_000)))
 }
 
-/// The longitude and the latitude of a place, each with up to 17 digits behind the point.
+/// Formats longitude and latitude with up to 17 decimal places.
 pub(super) fn coordinates(place: Place) -> Reply {
     let written = |degrees: f64| {
         let text = format!("{degrees:.17}");

@@ -1,4 +1,4 @@
-//! GEOSEARCH, GEORADIUS and their other forms.
+//! GEOSEARCH, GEORADIUS and their variants.
 
 use std::cmp::Ordering;
 
@@ -13,9 +13,9 @@ use crate::command::{Call, zset};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, ScoreStart};
 
-/// Bytes that could be gone through in the time that one distance takes.
+/// The work charged for one distance computation, in equivalent bytes processed.
 const DISTANCE_WORK: u64 = 512;
-/// The same for one edge of a polygon.
+/// The work charged for testing one polygon edge, in equivalent bytes processed.
 const EDGE_WORK: u64 = 16;
 
 /// `GEOSEARCH key (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius unit | BYBOX width height unit)
@@ -66,7 +66,7 @@ fn answer(keyspace: &dyn Keyspace, query: &Query<'_>) -> Outcome<Reply> {
     Ok(Reply::Array(find(keyspace, query)?.into_iter().map(|found| found.reply(query.with)).collect()))
 }
 
-/// Stores what is found, or answers it if it is not to be stored.
+/// Stores the results, or returns them if the query has no destination.
 fn store(keyspace: &mut dyn KeyspaceMut, query: &Query<'_>, event: &'static str) -> Outcome<Reply> {
     let Some(destination) = query.destination else { return answer(keyspace, query) };
     let score = |found: &Found| if destination.distances { found.distance } else { found.score };
@@ -89,7 +89,7 @@ impl Found {
     }
 }
 
-/// What a search finds, in the order of its answer.
+/// Runs a search and returns the matches in reply order.
 fn find(keyspace: &dyn Keyspace, query: &Query<'_>) -> Outcome<Vec<Found>> {
     let Some(area) = &query.area else { return Ok(Vec::new()) };
     let limit = if query.any { query.count } else { usize::MAX };
@@ -97,7 +97,7 @@ fn find(keyspace: &dyn Keyspace, query: &Query<'_>) -> Outcome<Vec<Found>> {
     for cell in area.cells() {
         visit(keyspace, query.key, cell, area, limit, &mut found)?;
     }
-    // The first so many mean the nearest, unless any will do.
+    // `COUNT` without `ANY` implies ascending order.
     let order = query.order.or((query.count > 0 && !query.any).then_some(Order::Nearest));
     let compare =
         |one: &Found, other: &Found| one.distance.partial_cmp(&other.distance).unwrap_or(Ordering::Equal);
@@ -115,7 +115,7 @@ fn find(keyspace: &dyn Keyspace, query: &Query<'_>) -> Outcome<Vec<Found>> {
     Ok(found)
 }
 
-/// Adds the members of a cell that are inside of the shape, until there are `limit`. Their distances are in metres.
+/// Appends the cell's members that lie in the area, until `found` has `limit` entries. Distances are in metres.
 fn visit(
     keyspace: &dyn Keyspace,
     key: &[u8],

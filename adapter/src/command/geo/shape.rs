@@ -3,20 +3,20 @@
 use super::grid::{Cell, FINEST, Place, SCORES};
 use super::polygon::Polygon;
 
-/// Half of the equator, metres: what the steps of cells are counted from.
+/// Half the length of the equator in metres, the base for estimating a geohash step.
 const HALF_EQUATOR: f64 = 20_037_726.37;
 
-/// Where a search looks.
+/// The area of a search.
 #[derive(Debug)]
 pub(super) enum Area {
-    /// In a circle or a box around a place.
+    /// A circle or box around a center.
     Around(Place, Shape),
-    /// In a polygon.
+    /// A polygon.
     Inside(Polygon),
 }
 
 impl Area {
-    /// The distance of a place from the center in metres, if it is inside.
+    /// The distance of a position from the center in metres, if it is inside the area.
     pub(super) fn distance(&self, place: Place) -> Option<f64> {
         match self {
             Self::Around(center, shape) => shape.distance(*center, place),
@@ -24,7 +24,7 @@ impl Area {
         }
     }
 
-    /// The cells that cover it.
+    /// The cells that cover the area.
     pub(super) fn cells(&self) -> Vec<Cell> {
         match self {
             Self::Around(center, shape) => shape.cells(*center),
@@ -40,7 +40,7 @@ impl Area {
         }
     }
 
-    /// The number of edges that each place is tested against.
+    /// The number of edges that each candidate is tested against.
     pub(super) fn edges(&self) -> u64 {
         match self {
             Self::Around(..) => 0,
@@ -49,21 +49,20 @@ impl Area {
     }
 }
 
-/// A shape on the earth.
+/// A circle or box, with its unit.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Shape {
-    /// Its extent.
     pub(super) extent: Extent,
-    /// Metres of the unit that it is given in.
+    /// The length of the extent's unit, in metres.
     pub(super) unit: f64,
 }
 
-/// How far a shape reaches.
+/// The dimensions of a shape.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Extent {
-    /// So far in each direction.
+    /// `BYRADIUS`: the radius.
     Circle(f64),
-    /// From side to side.
+    /// `BYBOX`: the full side lengths.
     Box {
         /// From west to east.
         width: f64,
@@ -73,7 +72,7 @@ pub(super) enum Extent {
 }
 
 impl Shape {
-    /// The distance of a place from the center, metres, if it is inside.
+    /// The distance of a position from the center in metres, if it is inside the shape.
     pub(super) fn distance(&self, center: Place, place: Place) -> Option<f64> {
         if let Extent::Box { width, height } = self.extent {
             let beside = Place { longitude: center.longitude, latitude: place.latitude };
@@ -90,15 +89,14 @@ impl Shape {
         }
     }
 
-    /// The cells in which all places of the shape are: that of the center first, then those around it, in the order in
-    /// which Redis searches them.
+    /// The cells that cover the shape, in Redis's search order: the center's cell, then its neighbours.
     pub(super) fn cells(&self, center: Place) -> Vec<Cell> {
-        /// To the east and to the north.
+        /// The `(east, north)` offsets of a cell and its neighbours.
         const AROUND: [(i32, i32); 9] =
             [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)];
         let mut step = self.step(center);
         let mut is_needed = [true; AROUND.len()];
-        // With two columns and two rows, all there are is searched.
+        // At step 1 the grid has only four cells, and all are searched.
         if step > 1 {
             let (north, east) = match self.extent {
                 Extent::Circle(radius) => (radius, radius),
@@ -126,7 +124,7 @@ impl Shape {
         let mut cells = Vec::with_capacity(AROUND.len());
         for ((east, north), _) in AROUND.into_iter().zip(is_needed).filter(|(_, is_needed)| *is_needed) {
             let cell = middle.neighbour(east, north);
-            // Of two columns, the one to the east is the one to the west.
+            // With only two columns or rows, opposite neighbours are the same cell.
             if !cells.contains(&cell) {
                 cells.push(cell);
             }

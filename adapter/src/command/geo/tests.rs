@@ -1,5 +1,5 @@
-//! The geo commands against a transcript of a real Redis, and where a transcript cannot show it. `tests/tests/commands/exact`
-//! compares them with one for many more places.
+//! Tests of the geo commands: a Redis transcript, and properties that it cannot show. `tests/tests/commands/exact`
+//! compares many more positions with Redis.
 
 use std::f64::consts::PI;
 
@@ -9,12 +9,12 @@ use super::trigonometry::{asin, cos, sin};
 use crate::memory::transcript::replay;
 
 #[test]
-fn every_command_answers_as_redis_7_2_does() {
+fn geo_commands_match_redis_7_2() {
     replay(include_str!("transcript.txt"));
 }
 
 #[test]
-fn a_score_gives_the_middle_of_the_cell_that_has_it() {
+fn a_score_decodes_to_the_center_of_its_cell() {
     for number in 0..1000 {
         let place =
             Place { longitude: f64::from(number) * 0.359 - 179.0, latitude: f64::from(number) * 0.17 - 85.0 };
@@ -27,7 +27,7 @@ fn a_score_gives_the_middle_of_the_cell_that_has_it() {
     }
 }
 
-/// How often the last digits of two functions are the same, and that they never differ by more than one there.
+/// Asserts that two functions differ by at most one ULP, and returns the fraction of identical results.
 fn agreement(ours: fn(f64) -> f64, theirs: fn(f64) -> f64, from: f64, to: f64) -> f64 {
     const ANGLES: u32 = 100_000;
     let mut same = 0;
@@ -41,7 +41,7 @@ fn agreement(ours: fn(f64) -> f64, theirs: fn(f64) -> f64, from: f64, to: f64) -
 }
 
 #[test]
-fn sines_are_those_of_the_c_library_but_for_few_last_digits() {
+fn trigonometric_functions_are_within_one_ulp_of_libm() {
     let agreements = [
         agreement(sin, f64::sin, -PI, PI),
         agreement(cos, f64::cos, -PI, PI),

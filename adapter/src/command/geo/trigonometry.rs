@@ -1,11 +1,10 @@
-//! Sine, cosine and arcsine, the same on every machine.
+//! Deterministic sine, cosine and arcsine.
 //!
-//! What the C library answers differs in the last digit from one release to the next, and searches store distances:
-//! nodes would have other data. These functions use nothing but what IEEE 754 defines to the last bit. Their error is
-//! at most a little more than half a unit in the last place; so is glibc's, which Redis mostly runs on, and so nearly
-//! all results are the same there.
+//! The C library's results vary in the last bit between releases. Searches can store distances, so replicas would
+//! diverge. These functions use only operations that IEEE 754 specifies exactly. Their error is at most slightly over
+//! half an ULP, like that of glibc, so nearly all results equal those of Redis on glibc.
 //!
-//! A number in two parts is the sum of a double and of one that is much smaller.
+//! Intermediate values use double-double arithmetic.
 
 use std::f64::consts::{FRAC_PI_2, PI};
 use std::sync::LazyLock;
@@ -13,21 +12,21 @@ use std::sync::LazyLock;
 use rustc_apfloat::ieee::{Double, Quad};
 use rustc_apfloat::{Float, FloatConvert};
 
-/// A number in two parts.
+/// A double-double: the unevaluated sum of a double and a much smaller correction.
 type Parts = (f64, f64);
 
 const HALF_TURN: Parts = (PI, 1.224_646_799_147_353_2e-16);
 const QUARTER_TURN: Parts = (FRAC_PI_2, 6.123_233_995_736_766e-17);
 
-/// From this angle on, the sine is made from that of the nearest one in the table.
+/// From this angle on, the sine is derived from the nearest table entry.
 const TABLE_FROM: f64 = 0.25;
-/// Angles of the table in one radian.
+/// Table entries per radian.
 const DENSITY: f64 = 64.0;
 
 /// The sine of an angle between -π and π.
 pub(super) fn sin(angle: f64) -> f64 {
     let size = angle.abs().min(PI);
-    // The difference is exact: the two are close enough.
+    // The subtraction is exact, because the operands are within a factor of two.
     let (high, low) = if size <= FRAC_PI_2 { (size, 0.0) } else { (HALF_TURN.0 - size, HALF_TURN.1) };
     sine((high, low)).0.copysign(angle)
 }
@@ -56,13 +55,13 @@ pub(super) fn asin(sine: f64) -> f64 {
     angle + (QUARTER_TURN.0 - angle - 2.0 * high + QUARTER_TURN.1 - 2.0 * low)
 }
 
-/// The sum of two numbers in two parts, the second being the smaller one.
+/// Fast2Sum: the exact sum as a double-double. `small` must have the smaller magnitude.
 fn sum(great: f64, small: f64) -> Parts {
     let sum = great + small;
     (sum, small - (sum - great))
 }
 
-/// An angle of the table: its sine in two parts, and its cosine.
+/// A table entry: the sine as a double-double, and the cosine.
 struct Known {
     sine: Parts,
     cosine: f64,
@@ -81,7 +80,7 @@ impl Known {
             let number: Double = number.convert(&mut false).value;
             f64::from_bits(number.to_bits() as u64)
         };
-        // Taylor's series, until the terms are far behind the last digit.
+        // Sum the Taylor series until the terms are negligible.
         let square = -(quad(angle) * quad(angle)).value;
         let series = |first: Quad, mut number: f64| {
             let (mut term, mut sum) = (first, first);
@@ -125,7 +124,7 @@ fn sine((high, low): Parts) -> Parts {
     sum(known.sine.0, known.cosine * sine - known.sine.0 * versine + known.sine.1)
 }
 
-/// The arcsine of a number between 0 and 1/2: its series, and what Newton's method adds to that.
+/// The arcsine of a number between 0 and 1/2: a series estimate refined by Newton's method.
 fn arcsine((high, low): Parts) -> Parts {
     let square = high * high;
     let series = [1.0 / 6.0, 3.0 / 40.0, 5.0 / 112.0, 35.0 / 1152.0, 63.0 / 2816.0, 231.0 / 13_312.0];
@@ -136,7 +135,7 @@ fn arcsine((high, low): Parts) -> Parts {
         (high - sine - rest + low) / cosine
     };
     let mut angle = high + high * square * series;
-    // The error becomes its own square, or so: 10^-6, 10^-13.
+    // Each iteration roughly squares the error: 10^-6, then 10^-13.
     for _ in 0..2 {
         angle += missing(angle);
     }

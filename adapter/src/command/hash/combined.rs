@@ -1,4 +1,4 @@
-//! Fields and their deadlines in one step, as Redis 8 has it: HGETEX, HSETEX, HGETDEL.
+//! HGETEX, HSETEX and HGETDEL of Redis 8, which access fields and also expire or delete them.
 
 use super::expire::Form;
 use super::named::{self, BAD_COUNT};
@@ -27,7 +27,7 @@ pub(super) fn hgetdel(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     let values = gather(fields.iter().map(|field| keyspace.hash_get(key, field)))?;
     let mut replies = Vec::with_capacity(fields.len());
     for (field, value) in fields.iter().zip(values) {
-        // One that is named twice is gone the second time.
+        // A repeated field is already deleted at its second occurrence.
         let is_there = keyspace.hash_remove(key, field)?;
         replies.push(Reply::bulk_or_null(value.filter(|_| is_there)));
     }
@@ -97,7 +97,7 @@ pub(super) fn hsetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     Ok(Reply::Integer(1))
 }
 
-/// Gives a field a deadline, or removes it if that has passed.
+/// Sets a field's expiry time, or deletes the field if that time has passed.
 fn expire(keyspace: &mut dyn KeyspaceMut, key: &[u8], field: &[u8], deadline: u64) -> Outcome<()> {
     if deadline > keyspace.now_ms() {
         keyspace.hash_set_deadline(key, field, Some(deadline))
@@ -106,21 +106,21 @@ fn expire(keyspace: &mut dyn KeyspaceMut, key: &[u8], field: &[u8], deadline: u6
     }
 }
 
-/// What notifications say when fields were given this deadline.
+/// The keyspace event for setting this expiry time.
 const fn event_of(deadline: u64, now: u64) -> &'static str {
     if deadline > now { "hexpire" } else { "hdel" }
 }
 
-/// What becomes of deadlines.
+/// The expiry option.
 #[derive(Clone, Copy)]
 enum Time {
-    /// They are this, Unix milliseconds.
+    /// Expire at this log time, in milliseconds.
     Until(u64),
     /// `PERSIST` or `KEEPTTL`.
     Other,
 }
 
-/// When `HSETEX` sets anything.
+/// The field condition of `HSETEX`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Condition {
     /// `FNX`
@@ -129,13 +129,13 @@ enum Condition {
     AllExist,
 }
 
-/// How a command's options differ from those of the other one.
+/// The syntax differences between HGETEX and HSETEX.
 #[derive(Clone, Copy)]
 struct Wording {
     name: &'static str,
-    /// Arguments per field: itself, or with its value.
+    /// Arguments per field: 1 for a name, 2 for a name and value.
     width: usize,
-    /// What may stand in the place of a time.
+    /// The keyword that can replace an expiry time.
     other_time: &'static str,
     has_conditions: bool,
 }
@@ -149,7 +149,7 @@ impl Wording {
         Stop::say(format!("ERR Only one of EX, PX, EXAT, PXAT or {other} arguments can be specified"))
     }
 
-    /// The unit of the time behind an option, and whether it counts from now.
+    /// The time format that `EX`, `PX`, `EXAT` or `PXAT` selects.
     fn form(self, option: &[u8]) -> Option<Form> {
         let forms = [("ex", 1000, true), ("px", 1, true), ("exat", 1000, false), ("pxat", 1, false)];
         let (_, unit, relative) = forms.into_iter().find(|(name, ..)| is(option, name))?;
@@ -157,7 +157,7 @@ impl Wording {
     }
 }
 
-/// Some arguments of a call.
+/// A slice of a command's arguments.
 type Args<'a, 'b> = &'a [&'b [u8]];
 
 /// The options, which come in any order.
@@ -210,7 +210,7 @@ impl<'a, 'b> Options<'a, 'b> {
     }
 }
 
-/// What stands behind `FIELDS`: the number, the fields, and what follows them.
+/// Parses the count after `FIELDS`, and splits the rest into the fields and the remaining arguments.
 fn take_fields<'a, 'b>(args: Args<'a, 'b>, wording: Wording) -> Outcome<(Args<'a, 'b>, Args<'a, 'b>)> {
     let (count, rest) = args.split_first().ok_or(TOO_FEW)?;
     let count = parse_i64(count).and_then(|count| i32::try_from(count).ok()).filter(|count| *count > 0);

@@ -1,4 +1,4 @@
-//! Fields that are numbers. They keep their deadlines.
+//! HINCRBY and HINCRBYFLOAT. Both preserve the field's TTL.
 
 use super::field::value_of;
 use crate::Reply;

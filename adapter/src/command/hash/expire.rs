@@ -1,4 +1,4 @@
-//! Deadlines of fields: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME, HPERSIST.
+//! Hash field expiry: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME, HPERSIST.
 
 use super::named::{self, BAD_COUNT, BAD_COUNT_TO_EXPIRE};
 use crate::Reply;
@@ -10,26 +10,26 @@ use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{FieldMeta, Keyspace, KeyspaceMut, Kind, gather};
 
-/// The last deadline that a field can have, Unix milliseconds: as in Redis, which has 46 bits for it.
+/// The maximum expiry time of a field in Unix milliseconds. Redis limits it to 46 bits.
 pub(crate) const LAST_DEADLINE: u64 = (1 << 46) - 1;
 
 const NEGATIVE: Stop = Stop::text("ERR invalid expire time, must be >= 0");
 
-/// What is answered for each field.
+/// The per-field reply codes.
 const NO_FIELD: Reply = Reply::Integer(-2);
 const NO_DEADLINE: Reply = Reply::Integer(-1);
 const NOT_MET: Reply = Reply::Integer(0);
 const DONE: Reply = Reply::Integer(1);
 const DELETED: Reply = Reply::Integer(2);
 
-/// How a command writes a time.
+/// The format of a command's time argument.
 #[derive(Clone, Copy)]
 pub(super) struct Form {
     /// The command's name, for its error.
     pub(super) name: &'static str,
     /// Milliseconds per unit.
     pub(super) unit: u64,
-    /// Whether the time counts from now, and not from 1970.
+    /// Whether the time is relative to now rather than a Unix time.
     pub(super) relative: bool,
 }
 
@@ -69,8 +69,8 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<R
     }
     let mut replies = Vec::with_capacity(fields.len());
     for field in fields {
-        // One that is named twice is looked at twice: the first time may have removed it. Deadlines are with the fields on
-        // every storage, so this read never has to wait for a value.
+        // Look up each occurrence of a repeated field, because the first may have deleted it. Every storage keeps
+        // expiry times with the field names, so this read never waits for a value.
         let reply = match keyspace.hash_meta(key, field)? {
             None => NO_FIELD,
             Some(meta) if !condition.allows(meta.deadline, deadline as i64) => NOT_MET,
@@ -109,7 +109,7 @@ pub(in crate::command) fn has_recent_conditions(args: &[&[u8]]) -> bool {
 }
 
 impl Form {
-    /// The deadline that a number means, in log time.
+    /// Converts the argument to an expiry time in log time.
     pub(super) fn deadline(self, keyspace: &dyn Keyspace, number: i64, now: u64) -> Outcome<u64> {
         let number = u64::try_from(number).map_err(|_| NEGATIVE)?;
         let base = if self.relative { now } else { 0 };
@@ -181,7 +181,7 @@ fn answer(keyspace: &dyn Keyspace, call: &Call<'_>, number: impl Fn(u64) -> u64)
     Ok(Reply::Array(replies.collect()))
 }
 
-/// Seconds, rounded up: those of keys are rounded to the nearest, in Redis too.
+/// Rounds up to seconds. As in Redis, this differs from key TTLs, which round to the nearest.
 fn to_seconds(ms: u64) -> u64 {
     ms.div_ceil(1000)
 }

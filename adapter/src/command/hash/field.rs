@@ -1,4 +1,4 @@
-//! Commands that name fields.
+//! Commands that read, write or delete individual hash fields.
 
 use std::collections::HashSet;
 
@@ -10,7 +10,7 @@ use crate::command::{Call, text};
 use crate::error::Outcome;
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
 
-/// `HSET key field value [field value …]`: answers how many fields are new.
+/// `HSET key field value [field value …]`: returns the number of new fields.
 pub(super) fn hset(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let new = put_all(keyspace, call, "hset")?;
     Ok(Reply::count(new))
@@ -29,7 +29,7 @@ fn put_all(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, command: &str) -> Ou
     }
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     if meta.is_some() && pairs.len() > 2 {
-        // Whether a field is new is a read: all of them come before the first write.
+        // `hash_put` reads whether the field exists, and all reads must precede the first write.
         gather(pairs.chunks_exact(2).map(|pair| keyspace.hash_has(key, pair[0])))?;
     }
     let mut new = 0;
@@ -48,7 +48,7 @@ pub(super) fn hsetnx(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     Ok(Reply::Integer(1))
 }
 
-/// Whether the field is there that the second argument names.
+/// Whether the field in argument 2 exists.
 fn is_there(keyspace: &(impl Keyspace + ?Sized), call: &Call<'_>) -> Outcome<bool> {
     match meta_of(keyspace, call.key(), Kind::Hash)? {
         Some(_) => keyspace.hash_has(call.key(), call.arg(2)),
@@ -89,7 +89,7 @@ pub(super) fn hmget(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     Ok(Reply::Array(values.into_iter().map(Reply::bulk_or_null).collect()))
 }
 
-/// `HDEL key field [field …]`: answers how many fields were there.
+/// `HDEL key field [field …]`: returns the number of deleted fields.
 pub(super) fn hdel(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, fields) = (call.key(), call.from(2));
     if meta_of(&*keyspace, key, Kind::Hash)?.is_none() {

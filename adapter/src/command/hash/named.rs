@@ -1,17 +1,17 @@
-//! `FIELDS numfields field [field …]`, as the newer commands name fields.
+//! Parses the `FIELDS numfields field [field …]` clause.
 
 use crate::command::arg::{int_at_least, is};
 use crate::error::{Outcome, Stop};
 
-/// What `HEXPIRE` and its like answer to a number of fields that is none.
+/// The error of `HEXPIRE` and its variants for an invalid `numfields`.
 pub(super) const BAD_COUNT_TO_EXPIRE: &str = "ERR Parameter `numFields` should be greater than 0";
-/// The same of the others.
+/// The error of the other commands for an invalid `numfields`.
 pub(super) const BAD_COUNT: &str = "ERR Number of fields must be a positive integer";
 
 const MISSING: Stop = Stop::text("ERR Mandatory argument FIELDS is missing or not at the right position");
 const OTHER_COUNT: Stop = Stop::text("ERR The `numfields` parameter must match the number of arguments");
 
-/// The fields. `args` are all arguments from `FIELDS` on.
+/// Returns the fields. `args` starts at the `FIELDS` keyword.
 pub(super) fn parse<'a, 'b>(args: &'a [&'b [u8]], bad_count: &'static str) -> Outcome<&'a [&'b [u8]]> {
     let [word, count, fields @ ..] = args else { return Err(MISSING) };
     if !is(word, "fields") {

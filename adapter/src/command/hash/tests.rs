@@ -1,5 +1,4 @@
-//! What the hash commands answer. The expectations are those of a Redis 7.0 server, and of 7.4 where fields have
-//! deadlines.
+//! Tests of the hash commands. The expected replies come from Redis 7.0, and from 7.4 for field expiry.
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
@@ -18,7 +17,7 @@ fn call(keyspace: &mut MemoryKeyspace, line: &str) -> Reply {
     command::write(keyspace, &args, 1).unwrap_or_else(Reply::from)
 }
 
-/// A keyspace with a string `string` and a hash `hash` of as many fields.
+/// A keyspace with the string `string`, and the hash `hash` with `fields` fields.
 fn keyspace(fields: usize) -> MemoryKeyspace {
     let mut keyspace = MemoryKeyspace::new(0);
     keyspace.string_put(b"string", b"v", None).unwrap();
@@ -66,7 +65,7 @@ fn fields_are_set_read_and_removed() {
 }
 
 #[test]
-fn bad_calls_are_answered_as_redis_answers_them() {
+fn invalid_arguments_return_the_redis_errors() {
     let mut keyspace = keyspace(1);
     call(&mut keyspace, "HSET hash text abc max 9223372036854775807");
     let wrong_type = "WRONGTYPE Operation against a key holding the wrong kind of value";
@@ -98,7 +97,7 @@ fn bad_calls_are_answered_as_redis_answers_them() {
 }
 
 #[test]
-fn fields_count() {
+fn fields_are_incremented() {
     let mut keyspace = keyspace(0);
     assert_eq!(call(&mut keyspace, "HINCRBY h n 5"), Reply::Integer(5));
     assert_eq!(call(&mut keyspace, "HINCRBY h n -7"), Reply::Integer(-2));
@@ -107,7 +106,7 @@ fn fields_count() {
 }
 
 #[test]
-fn a_scan_answers_every_field_once_while_nothing_changes() {
+fn a_scan_of_an_unchanged_hash_returns_every_field_once() {
     let mut keyspace = keyspace(500);
     let (mut cursor, mut seen, mut pages) = ("0".to_owned(), Vec::new(), 0);
     loop {
@@ -130,7 +129,7 @@ fn a_scan_answers_every_field_once_while_nothing_changes() {
 }
 
 #[test]
-fn random_fields_are_of_the_hash_and_have_their_values() {
+fn hrandfield_returns_existing_fields_with_their_values() {
     let mut keyspace = keyspace(100);
     assert_eq!(call(&mut keyspace, "HRANDFIELD missing"), Reply::Null);
     assert_eq!(call(&mut keyspace, "HRANDFIELD missing 3"), Reply::Array(vec![]));
@@ -149,17 +148,17 @@ fn random_fields_are_of_the_hash_and_have_their_values() {
 }
 
 #[test]
-fn deadlines_of_fields_answer_as_redis_7_4_does() {
+fn field_expiry_matches_redis_7_4() {
     replay(include_str!("deadlines.txt"));
 }
 
 #[test]
-fn fields_and_deadlines_in_one_step_answer_as_in_redis_8() {
+fn hgetex_hsetex_and_hgetdel_match_redis_8() {
     replay(include_str!("combined.txt"));
 }
 
 #[test]
-fn a_field_is_gone_at_its_deadline_for_every_command() {
+fn an_expired_field_is_invisible_to_every_command() {
     let mut keyspace = MemoryKeyspace::new(1000);
     run(&mut keyspace, "HSET h gone 1 later 2 stays 3");
     run(&mut keyspace, "HPEXPIREAT h 2000 FIELDS 1 gone");
@@ -199,7 +198,7 @@ fn a_field_is_gone_at_its_deadline_for_every_command() {
 }
 
 #[test]
-fn the_log_removes_fields_that_are_due_some_at_a_time() {
+fn raft_expire_removes_expired_fields_in_bounded_batches() {
     let mut keyspace = MemoryKeyspace::new(1000);
     for field in 0..2500_u32 {
         keyspace.hash_put(b"h", &field.to_be_bytes(), b"v").unwrap();

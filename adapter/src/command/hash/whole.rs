@@ -1,4 +1,4 @@
-//! Commands that look at all fields, or at any.
+//! HLEN, HGETALL, HKEYS, HVALS, HSCAN and HRANDFIELD.
 
 use crate::Reply;
 use crate::command::arg::{int, is, meta_of};
@@ -31,7 +31,7 @@ pub(super) fn hvals(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     all(keyspace, call, |_, value| Reply::bulk(value)).map(Reply::Array)
 }
 
-/// What `make` makes of every field and value; nothing for a missing key.
+/// Maps every field and value through `make`. A missing key yields an empty vector.
 fn all<T>(keyspace: &dyn Keyspace, call: &Call<'_>, make: fn(&[u8], &[u8]) -> T) -> Outcome<Vec<T>> {
     let mut found = Vec::new();
     if meta_of(keyspace, call.key(), Kind::Hash)?.is_some() {
@@ -95,7 +95,7 @@ pub(super) fn hrandfield(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
     Ok(Reply::Pairs(pairs.map(|(field, value)| (Reply::Bulk(field), Reply::bulk_or_null(value))).collect()))
 }
 
-/// Reads HRANDFIELD's count, and whether values are wanted; none if there is no count.
+/// Parses HRANDFIELD's count and `WITHVALUES` flag. Returns `None` without a count.
 fn parse_count(args: &[&[u8]]) -> Outcome<Option<(i64, bool)>> {
     let Some((count, options)) = args.split_first() else { return Ok(None) };
     let count = int(count)?;

@@ -59,7 +59,7 @@ pub(super) fn pfmerge(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     Ok(Reply::OK)
 }
 
-/// Each register as it is where it is highest.
+/// The register-wise maximum of the sketches.
 fn merged(sketches: &[Option<Stored>]) -> Outcome<Registers> {
     let mut registers = [0; REGISTERS];
     for stored in sketches.iter().flatten() {
@@ -68,7 +68,7 @@ fn merged(sketches: &[Option<Stored>]) -> Outcome<Registers> {
     Ok(registers)
 }
 
-/// The sketches of keys, in their order. The first that is wrong is the error.
+/// Reads the keys' sketches in order. The first invalid one determines the error.
 fn read_all(keyspace: &dyn Keyspace, keys: &[&[u8]]) -> Outcome<Vec<Option<Stored>>> {
     keyspace.count_work((keys.len() * REGISTERS) as u64);
     gather(keys.iter().map(|key| stored::read(keyspace, key)))

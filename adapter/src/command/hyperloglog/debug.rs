@@ -12,7 +12,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut};
 
 const MISSING: Stop = Stop::text("ERR The specified key does not exist");
 
-/// `PFDEBUG GETREG | DECODE | ENCODING | TODENSE key`. As in Redis, GETREG leaves a dense sketch behind, too.
+/// `PFDEBUG GETREG | DECODE | ENCODING | TODENSE key`. As in Redis, GETREG also converts the sketch to dense.
 pub(super) fn pfdebug(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (name, key) = (call.arg(1), call.arg(2));
     keyspace.count_work(REGISTERS as u64);
@@ -44,12 +44,12 @@ fn decode(sketch: &Sketch) -> Outcome<Reply> {
     Ok(Reply::Bulk(Bytes::from(opcodes.join(" "))))
 }
 
-/// Elements that the test adds; Redis adds ten million, and nobody is served meanwhile.
+/// The number of elements that the self-test adds. Redis adds ten million and blocks all clients meanwhile.
 const ELEMENTS: u64 = 10_000;
-/// About the bytes that are gone through for that.
+/// The work charged for the self-test, roughly the bytes that it scans.
 const WORK: u64 = ELEMENTS * LONGEST_SPARSE as u64;
 
-/// `PFSELFTEST`: both forms hold the same, and the estimates are near enough.
+/// `PFSELFTEST`: checks that the sparse and dense encodings agree and that estimates are within the error bound.
 pub(super) fn pfselftest(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     keyspace.count_work(WORK);
     let (mut sparse, mut dense) = (Sketch::new(), Sketch::new());
@@ -73,7 +73,7 @@ fn check(elements: u64, sparse: &Sketch, dense: &Sketch) -> Outcome<()> {
     if sparse.is_dense() && elements < LONGEST_SPARSE as u64 / 4 {
         return Err(Stop::text("ERR TESTFAILED sparse encoding not used"));
     }
-    // Six times the standard error, and what a single collision does to few.
+    // Allow six standard errors, plus one for a collision at low cardinality.
     let most = (6.0 * 1.04 / (REGISTERS as f64).sqrt() * elements as f64).ceil() + 1.0;
     let error = dense.count()?.abs_diff(elements);
     if error as f64 > most {

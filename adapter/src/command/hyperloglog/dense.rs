@@ -1,4 +1,4 @@
-//! The dense form: six bits for each register, those of the first in the lowest bits of the first byte.
+//! The dense encoding: six bits per register, packed from the least significant bit of the first byte.
 
 use super::REGISTERS;
 
@@ -17,10 +17,10 @@ pub(super) fn registers(body: &[u8]) -> impl Iterator<Item = u8> + '_ {
     })
 }
 
-/// Raises a register to `value`; answers whether it was lower. `body` has [`SIZE`] bytes.
+/// Raises a register to `value`, and returns whether it changed. `body` has [`SIZE`] bytes.
 pub(super) fn raise(body: &mut [u8], register: usize, value: u8) -> bool {
     let (byte, shift) = (register * BITS / 8, register * BITS % 8);
-    // The last register ends with the last byte.
+    // The last register does not extend into a following byte.
     let next = body.get(byte + 1).copied().unwrap_or(0);
     let pair = u16::from_le_bytes([body[byte], next]);
     if (pair >> shift) as u8 & MOST >= value {

@@ -1,13 +1,13 @@
-//! The number of elements from the registers: Otmar Ertl's improved raw estimator, "New cardinality estimation
-//! algorithms for HyperLogLog sketches" (arXiv:1702.01284), Algorithm 6. Step by step in Redis's order, so that the
-//! last digit is the same.
+//! Cardinality estimation with Otmar Ertl's improved raw estimator, "New cardinality estimation algorithms for
+//! HyperLogLog sketches" (arXiv:1702.01284), Algorithm 6. Operations are in the same order as in Redis, so results are
+//! identical.
 
 use super::REGISTERS;
 
 /// How many registers hold each value.
 pub(super) type Histogram = [u32; 64];
 
-/// The greatest value that a hash gives a register, less one: the bits that do not choose it.
+/// The hash bits that remain after the register index. A register's value is at most one more.
 const BITS: usize = 50;
 /// 1 / (2 ln 2)
 const ALPHA: f64 = 0.721_347_520_444_481_7;
@@ -23,7 +23,7 @@ pub(super) fn elements(histogram: &Histogram) -> u64 {
     (ALPHA * all * all / sum).round() as u64
 }
 
-/// The sum of `x^(2^k) 2^(k-1)` over all `k` from 0, and `x` itself, for registers that are 0.
+/// The correction for empty registers: `x` plus the sum of `x^(2^k) 2^(k-1)` over all `k` from 1.
 fn sigma(mut x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;
@@ -40,7 +40,7 @@ fn sigma(mut x: f64) -> f64 {
     }
 }
 
-/// The same for registers that are full.
+/// The correction for saturated registers.
 fn tau(mut x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return 0.0;

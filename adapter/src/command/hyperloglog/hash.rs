@@ -1,4 +1,4 @@
-//! Which register an element is for, and what it says.
+//! Hashes an element to a register index and a rank.
 
 use super::REGISTERS;
 
@@ -7,12 +7,12 @@ const MULTIPLIER: u64 = 0xc6a4_a793_5bd1_e995;
 /// Redis's seed.
 const SEED: u64 = 0xadc8_3b19;
 
-/// The register of an element, and the value that it raises it to: the place of the lowest bit that is set in the part
-/// of the hash which does not choose the register, 1 to 51.
+/// Returns an element's register index and rank. The rank, 1 to 51, is the position of the lowest set bit among the
+/// remaining hash bits.
 pub(super) fn register_of(element: &[u8]) -> (usize, u8) {
     let hash = murmur(element);
     let rest = hash >> REGISTERS.trailing_zeros();
-    // A bit behind the last, so that there is one.
+    // A sentinel above the hash bits guarantees a set bit.
     let guard = 1 << (u64::BITS - REGISTERS.trailing_zeros());
     (hash as usize % REGISTERS, (rest | guard).trailing_zeros() as u8 + 1)
 }

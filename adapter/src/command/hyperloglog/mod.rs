@@ -1,14 +1,14 @@
-//! The HyperLogLog commands: how many distinct elements there were, in 12 KB at most.
+//! The HyperLogLog commands: cardinality estimates in at most 12 KB.
 //!
 //! The values are strings, byte for byte those of Redis, so that they can be copied, dumped and restored both ways.
-//! One thing differs: PFCOUNT is a read here, and does not write the count that it has found into the value.
+//! One thing differs: PFCOUNT is a read here, and does not cache its result in the value.
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`hash`] | which register an element is for, and what it says |
-//! | [`sketch`] | the value: a header, and the registers in one of two forms |
-//! | [`sparse`], [`dense`] | these forms |
-//! | [`estimate`] | the number of elements from the registers |
+//! | [`hash`] | the register and rank of an element |
+//! | [`sketch`] | the value: a header, and the registers in one of two encodings |
+//! | [`sparse`], [`dense`] | the two encodings |
+//! | [`estimate`] | the cardinality estimator |
 //! | [`counts`] | recent results of PFCOUNT |
 //! | [`stored`] | sketches in a keyspace |
 //! | [`commands`], [`debug`] | the commands |
@@ -30,7 +30,7 @@ use crate::command::{Flags, Group, Keys, Spec};
 
 const G: Group = Group::HyperLogLog;
 
-/// The cluster version from which on all nodes know these commands.
+/// The cluster version that these commands require.
 const VERSION: u16 = 4;
 
 /// The number of registers; the lower 14 bits of a hash choose one.

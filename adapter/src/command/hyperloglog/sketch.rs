@@ -1,11 +1,11 @@
-//! The value of a key: 16 bytes of header, and the registers.
+//! The HyperLogLog string format: a 16-byte header, then the registers.
 //!
 //! | bytes | |
 //! |---|---|
 //! | 0 to 3 | `HYLL` |
-//! | 4 | the form: 0 dense, 1 sparse |
-//! | 5 to 7 | nothing |
-//! | 8 to 15 | the number of elements, little-endian; the highest bit says that it is out of date |
+//! | 4 | the encoding: 0 dense, 1 sparse |
+//! | 5 to 7 | unused |
+//! | 8 to 15 | the cached cardinality, little-endian; the highest bit marks it as stale |
 
 use super::estimate::{self, Histogram};
 use super::sparse::{self, Raised};
@@ -18,24 +18,24 @@ const CORRUPTED: Stop = Stop::text("INVALIDOBJ Corrupted HLL object detected");
 const MAGIC: &[u8] = b"HYLL";
 /// Bytes of the header.
 const HEADER: usize = 16;
-/// Where the form stands.
+/// The offset of the encoding byte.
 const FORM: usize = 4;
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
-/// Where the number of elements stands.
+/// The offset of the cached cardinality.
 const COUNT: usize = 8;
-/// In the last byte of the number: it is out of date.
+/// The stale flag, in the last byte of the cached cardinality.
 const OUTDATED: u8 = 0x80;
 
-/// A sparse sketch that would be longer becomes a dense one (`hll-sparse-max-bytes`).
+/// A sparse sketch that would exceed this size is converted to dense (`hll-sparse-max-bytes`).
 pub(super) const LONGEST_SPARSE: usize = 3000;
-/// No sketch is longer: two bytes for each register.
+/// The maximum size of a valid sketch: a two-byte opcode per register.
 pub(super) const LONGEST: usize = HEADER + 2 * REGISTERS;
 
 /// All registers, a byte for each.
 pub(super) type Registers = [u8; REGISTERS];
 
-/// See the module.
+/// A HyperLogLog in the Redis string format, either sparse or dense.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Sketch {
     header: [u8; HEADER],
@@ -43,7 +43,7 @@ pub(super) struct Sketch {
 }
 
 impl Sketch {
-    /// One that has seen nothing.
+    /// An empty sparse sketch.
     pub(super) fn new() -> Self {
         let mut header = [0; HEADER];
         header[..FORM].copy_from_slice(MAGIC);
@@ -51,7 +51,7 @@ impl Sketch {
         Self { header, body: sparse::zeros(REGISTERS) }
     }
 
-    /// Reads a value. Whether the registers of a sparse one are whole shows when they are read.
+    /// Parses a string value. Sparse opcodes are validated only when the registers are read.
     pub(super) fn parse(value: &[u8]) -> Outcome<Self> {
         let (header, body) = value.split_first_chunk::<HEADER>().ok_or(NOT_A_SKETCH)?;
         let is_whole = match header[FORM] {
@@ -67,7 +67,7 @@ impl Sketch {
         Ok(Self { header: *header, body: body.to_vec() })
     }
 
-    /// The value.
+    /// Serializes the sketch as a string value.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         [&self.header[..], &self.body].concat()
     }
@@ -76,29 +76,29 @@ impl Sketch {
         self.header[FORM] == DENSE
     }
 
-    /// The runs of a sparse one.
+    /// The runs of a sparse sketch.
     pub(super) fn runs(&self) -> impl Iterator<Item = Option<sparse::Run>> + '_ {
         sparse::runs(&self.body)
     }
 
-    /// The number of elements that was noted in the value, unless it is out of date.
+    /// The cardinality cached in the header, unless it is stale.
     pub(super) fn noted_count(&self) -> Option<u64> {
         let (_, count) = self.header.split_last_chunk::<{ HEADER - COUNT }>()?;
         (count[7] & OUTDATED == 0).then_some(u64::from_le_bytes(*count))
     }
 
-    /// Says that the number in the value is out of date.
+    /// Marks the cached cardinality as stale.
     pub(super) fn outdate_count(&mut self) {
         self.header[HEADER - 1] |= OUTDATED;
     }
 
-    /// Adds an element. Answers whether a register has changed.
+    /// Adds an element. Returns whether a register changed.
     pub(super) fn add(&mut self, element: &[u8]) -> Outcome<bool> {
         let (register, value) = hash::register_of(element);
         self.raise(register, value)
     }
 
-    /// Raises a register to a value that is not 0. Answers whether it was lower.
+    /// Raises a register to a non-zero value. Returns whether it changed.
     pub(super) fn raise(&mut self, register: usize, value: u8) -> Outcome<bool> {
         if !self.is_dense() {
             match sparse::raise(&mut self.body, register, value, LONGEST_SPARSE - HEADER).ok_or(CORRUPTED)? {
@@ -113,7 +113,7 @@ impl Sketch {
         Ok(dense::raise(&mut self.body, register, value))
     }
 
-    /// Takes the dense form. The number of elements stays.
+    /// Converts to the dense encoding, keeping the cached cardinality.
     pub(super) fn make_dense(&mut self) -> Outcome<()> {
         if self.is_dense() {
             return Ok(());
@@ -127,14 +127,14 @@ impl Sketch {
         Ok(())
     }
 
-    /// All registers.
+    /// Decodes all registers.
     pub(super) fn registers(&self) -> Outcome<Registers> {
         let mut registers = [0; REGISTERS];
         self.merge_into(&mut registers)?;
         Ok(registers)
     }
 
-    /// Raises each of the registers to what it is in this one.
+    /// Merges this sketch into `registers` by taking the maximum of each.
     pub(super) fn merge_into(&self, registers: &mut Registers) -> Outcome<()> {
         if self.is_dense() {
             for (register, value) in registers.iter_mut().zip(dense::registers(&self.body)) {
@@ -152,13 +152,13 @@ impl Sketch {
         if rest.is_empty() { Ok(()) } else { Err(CORRUPTED) }
     }
 
-    /// The number of elements, from the registers.
+    /// Estimates the cardinality, ignoring the cached value.
     pub(super) fn count(&self) -> Outcome<u64> {
         Ok(count(&self.registers()?))
     }
 }
 
-/// The number of elements that the registers have seen.
+/// Estimates the cardinality from decoded registers.
 pub(super) fn count(registers: &Registers) -> u64 {
     let mut histogram: Histogram = [0; 64];
     for value in registers {

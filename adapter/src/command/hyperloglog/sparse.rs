@@ -1,4 +1,4 @@
-//! The sparse form: runs of equal registers, each an opcode of one byte or two.
+//! The sparse encoding: runs of equal registers, each stored as a one- or two-byte opcode.
 //!
 //! | opcode | run |
 //! |---|---|
@@ -6,32 +6,32 @@
 //! | `01llllll llllllll` | up to 16,384 registers of 0 |
 //! | `1vvvvvll` | up to 4 registers of a value up to 32 |
 //!
-//! Lengths and values are stored less 1. There are many ways to write the same registers; here they are split and
-//! joined as Redis does it, so that the same elements give the same bytes.
+//! Lengths and values are stored minus 1. The encoding is not canonical, so runs are split and merged exactly as in
+//! Redis, and the same elements produce the same bytes.
 
 use std::fmt;
 
-/// The greatest value that this form can hold.
+/// The largest register value that the sparse encoding can hold.
 const MOST_VALUE: u8 = 32;
 /// The longest run of a value.
 const LONGEST_RUN: usize = 4;
 /// The longest run of zeros in one byte.
 const LONGEST_SHORT: usize = 64;
-/// Opcodes that are looked at for runs to join after a change.
+/// The number of opcodes scanned for mergeable runs after a change.
 const JOINED: usize = 5;
 
 /// Neighbouring registers with the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Run {
-    /// How many there are.
+    /// The number of registers.
     pub(super) len: usize,
-    /// What they hold.
+    /// The value of each register.
     pub(super) value: u8,
     /// Bytes of the opcode.
     size: usize,
 }
 
-/// As PFDEBUG DECODE shows it.
+/// The format of PFDEBUG DECODE.
 impl fmt::Display for Run {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.value, self.size) {
@@ -42,7 +42,7 @@ impl fmt::Display for Run {
     }
 }
 
-/// The first run; none if there is no whole opcode.
+/// Decodes the first run. Returns `None` if the body is empty or the opcode is truncated.
 fn read(body: &[u8]) -> Option<Run> {
     Some(match *body {
         [opcode @ 0x80..=0xff, ..] => {
@@ -56,7 +56,7 @@ fn read(body: &[u8]) -> Option<Run> {
     })
 }
 
-/// Adds the opcode of a run that fits one.
+/// Appends a run, which must fit in one opcode.
 fn write(len: usize, value: u8, out: &mut Vec<u8>) {
     let stored = (len - 1) as u16;
     match value {
@@ -66,7 +66,7 @@ fn write(len: usize, value: u8, out: &mut Vec<u8>) {
     }
 }
 
-/// All runs; the last is none if the opcode is not whole.
+/// Iterates over all runs. A truncated final opcode yields `None`.
 pub(super) fn runs(mut body: &[u8]) -> impl Iterator<Item = Option<Run>> + '_ {
     std::iter::from_fn(move || {
         if body.is_empty() {
@@ -78,25 +78,26 @@ pub(super) fn runs(mut body: &[u8]) -> impl Iterator<Item = Option<Run>> + '_ {
     })
 }
 
-/// So many registers of 0.
+/// Encodes `len` zero registers.
 pub(super) fn zeros(len: usize) -> Vec<u8> {
     let mut body = Vec::new();
     write(len, 0, &mut body);
     body
 }
 
-/// What came of raising a register.
+/// The result of raising a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Raised {
-    /// It had at least that value.
+    /// The register already had at least that value.
     No,
-    /// It was lower.
+    /// The register was updated.
     Yes,
-    /// This form cannot hold it, or would grow too long.
+    /// The value or the resulting size requires the dense encoding.
     TooMuch,
 }
 
-/// Raises a register to `value`, which is not 0, in at most `room` bytes. None if no run has the register.
+/// Raises a register to a non-zero `value`, without growing `body` beyond `room` bytes. Returns `None` if no run covers
+/// the register.
 pub(super) fn raise(body: &mut Vec<u8>, register: usize, value: u8, room: usize) -> Option<Raised> {
     if value > MOST_VALUE {
         return Some(Raised::TooMuch);
@@ -127,7 +128,7 @@ pub(super) fn raise(body: &mut Vec<u8>, register: usize, value: u8, room: usize)
     Some(Raised::Yes)
 }
 
-/// Joins runs of the same value that fit one opcode, among the next few from `at` on.
+/// Merges adjacent runs of equal value that fit in one opcode, scanning `JOINED` opcodes from `at`.
 fn join(body: &mut Vec<u8>, mut at: usize) {
     for _ in 0..JOINED {
         let Some(run) = read(&body[at..]) else { return };

@@ -1,4 +1,4 @@
-//! Sketches in a keyspace.
+//! Reads and writes sketches as string keys.
 
 use bytes::Bytes;
 
@@ -9,9 +9,8 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
 
 /// The sketch of a key, and what is needed to write it back.
 pub(super) struct Stored {
-    /// The sketch.
     pub(super) sketch: Sketch,
-    /// As it is stored.
+    /// The raw string value.
     pub(super) value: Bytes,
     deadline: Option<u64>,
 }
@@ -19,12 +18,12 @@ pub(super) struct Stored {
 /// The sketch of a key; none if the key is missing.
 pub(super) fn read(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Stored>> {
     let Some(meta) = meta_of(keyspace, key, Kind::String)? else { return Ok(None) };
-    // One byte more, to know that there is more.
+    // Read one extra byte to detect an oversized value.
     let value = keyspace.string_range(key, 0, LONGEST as u64 + 1)?;
     Ok(Some(Stored { sketch: Sketch::parse(&value)?, value, deadline: meta.deadline }))
 }
 
-/// Writes the sketch of a key that had `old`.
+/// Writes a sketch over the key's previous value `old`, preserving the TTL.
 pub(super) fn write(
     keyspace: &mut dyn KeyspaceMut,
     key: &[u8],
@@ -35,7 +34,7 @@ pub(super) fn write(
     let Some(old) = old.filter(|old| old.value.len() == value.len()) else {
         return keyspace.string_put(key, &value, old.and_then(|old| old.deadline));
     };
-    // Only what has changed: an element changes two bytes of 12 KB.
+    // Write only the changed range: an element typically changes two bytes of 12 KB.
     let differs = |(old, new): (&u8, &u8)| old != new;
     let Some(first) = old.value.iter().zip(&value).position(differs) else { return Ok(()) };
     let last = old.value.iter().zip(&value).rposition(differs).unwrap_or(first);

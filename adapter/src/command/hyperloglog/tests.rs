@@ -1,5 +1,5 @@
-//! The HyperLogLog commands against a transcript of a real Redis, and where a transcript cannot show it.
-//! `tests/tests/commands/exact` compares their values with those of one, byte by byte.
+//! Tests of the HyperLogLog commands: a Redis transcript, and properties that it cannot show.
+//! `tests/tests/commands/exact` compares the stored values with Redis byte by byte.
 
 use proptest::prelude::*;
 
@@ -10,7 +10,7 @@ use crate::memory::MemoryKeyspace;
 use crate::memory::transcript::{replay, run};
 
 #[test]
-fn every_command_answers_as_redis_7_2_does() {
+fn hyperloglog_commands_match_redis_7_2() {
     replay(include_str!("transcript.txt"));
 }
 
@@ -46,13 +46,13 @@ fn an_unchanged_value_is_counted_once_and_a_changed_one_again() {
 }
 
 #[test]
-fn counting_changes_nothing_and_a_count_that_redis_has_noted_is_answered() {
+fn pfcount_is_read_only_and_returns_a_cardinality_cached_by_redis() {
     let mut keyspace = MemoryKeyspace::new(0);
     run(&mut keyspace, "PFADD k a b c");
     let value = keyspace.string(b"k").unwrap().unwrap();
     assert_eq!(run(&mut keyspace, "PFCOUNT k"), ":3");
     assert_eq!(keyspace.string(b"k").unwrap().unwrap(), value);
-    // As PFCOUNT leaves it in Redis.
+    // Cache a cardinality in the header, as PFCOUNT does in Redis.
     keyspace.string_write(b"k", 8, &77_u64.to_le_bytes()).unwrap();
     assert_eq!(run(&mut keyspace, "PFCOUNT k"), ":77");
     assert_eq!(run(&mut keyspace, "PFADD k a"), ":0");
@@ -62,7 +62,7 @@ fn counting_changes_nothing_and_a_count_that_redis_has_noted_is_answered() {
 }
 
 #[test]
-fn a_deadline_stays_when_an_element_is_added() {
+fn updates_preserve_the_ttl() {
     let mut keyspace = MemoryKeyspace::new(1000);
     for call in
         ["PFADD k a", "PEXPIREAT k 5000", "PFADD k b", "PFMERGE k k", "PFDEBUG TODENSE k", "PFADD k c"]
@@ -73,12 +73,12 @@ fn a_deadline_stays_when_an_element_is_added() {
 }
 
 #[test]
-fn the_test_of_itself_passes() {
+fn pfselftest_passes() {
     assert_eq!(run(&mut MemoryKeyspace::new(0), "PFSELFTEST"), "+OK");
 }
 
 #[test]
-fn a_damaged_sketch_is_told_for_what_it_is() {
+fn a_corrupt_sketch_returns_invalidobj() {
     const CORRUPTED: &str = "-INVALIDOBJ Corrupted HLL object detected";
     let mut keyspace = MemoryKeyspace::new(0);
     let header = [&b"HYLL\x01\0\0\0"[..], &[0; 7], b"\x80"].concat();
@@ -94,7 +94,7 @@ fn a_damaged_sketch_is_told_for_what_it_is() {
 
 proptest! {
     #[test]
-    fn any_bytes_behind_the_header_are_answered(
+    fn arbitrary_bytes_after_the_header_never_panic(
         form in 0..3_u8,
         count in any::<[u8; 8]>(),
         body in prop_oneof![

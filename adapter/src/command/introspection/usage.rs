@@ -1,19 +1,19 @@
-//! `MEMORY USAGE`: about how many bytes a key takes where it is stored, in memory or on disk: its name, its value, and
-//! what the engine keeps beside each of its elements.
+//! `MEMORY USAGE`: estimates a key's stored size, in memory or on disk, from its name, its value and the engine's
+//! per-element overhead.
 
 use crate::Reply;
 use crate::command::{Call, arg, json, text};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Keyspace, Kind, Point};
 
-/// What is stored beside a key: its type, length, deadline and revision.
+/// The overhead of a key in bytes: type, length, expiry time and revision.
 const KEY: u64 = 40;
-/// What is stored beside an element: the key that it belongs to, and its place.
+/// The overhead of an element in bytes: its key reference and position.
 const ELEMENT: u64 = 16;
-/// Elements that are looked at, if the call does not say.
+/// The default for `SAMPLES`.
 const SAMPLES: u64 = 5;
 
-/// The lengths of some elements.
+/// The count and total size of the sampled elements.
 struct Sample {
     most: u64,
     count: u64,
@@ -50,7 +50,7 @@ pub(super) fn usage(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
             keyspace.list_visit(key, 0, Direction::Forward, &mut |_, element| sample.add(element.len()))?;
         }
         Kind::Set => keyspace.set_visit(key, Point(0), &mut |_, member| sample.add(member.len()))?,
-        // Its members stand in two orders: by name, and by score.
+        // Each member is indexed twice: by name and by score.
         Kind::SortedSet => keyspace.zset_visit(key, Point(0), &mut |_, member, _| {
             sample.add(2 * (member.len() + size_of::<f64>()) + ELEMENT as usize)
         })?,
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_more_takes_more_and_samples_are_enough_to_tell() {
+    fn usage_grows_with_the_value_and_sampling_matches_a_full_scan() {
         let mut keyspace = MemoryKeyspace::new(1);
         let long = "x".repeat(1000);
         let mut before = 0;

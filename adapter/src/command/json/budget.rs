@@ -1,9 +1,9 @@
-//! The limits of documents and commands. They decide the results of log entries: changing one, or a price, needs a new
-//! cluster version.
+//! Limits on JSON documents and commands. They determine the results of log entries, so changing a limit or a step cost
+//! requires a new cluster version.
 
 use crate::error::{Outcome, Stop};
 
-/// Arrays and objects inside each other.
+/// The maximum nesting depth of arrays and objects.
 pub(super) const MAX_DEPTH: usize = 127;
 /// Values in a document. Each takes 70 to 500 bytes while a command runs.
 pub(super) const MAX_VALUES: usize = 2_000_000;
@@ -33,7 +33,7 @@ impl Budget {
         if self.steps > MAX_STEPS { Err(TOO_MUCH_WORK) } else { Ok(()) }
     }
 
-    /// Counts one step over so many bytes.
+    /// Charges one step, plus the cost of processing `bytes` bytes.
     pub(super) fn spend_bytes(&mut self, bytes: usize) -> Outcome<()> {
         self.spend(1 + bytes / STEP_BYTES)
     }

@@ -117,7 +117,7 @@ fn finite(number: f64) -> Outcome<Value> {
     Number::from_f64(number).map(Value::Number).ok_or(MALFORMED)
 }
 
-/// An IEEE 754 number of 16 bits.
+/// Decodes an IEEE 754 half-precision float.
 fn half(bits: u64) -> f64 {
     let (exponent, fraction) = (bits >> 10 & 31, bits & 1023);
     let magnitude = match exponent {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_input_is_refused_or_gives_json() {
+    fn corrupt_input_is_rejected_or_decodes_to_valid_json() {
         let nested = |depth| [vec![0x81; depth], vec![0]].concat();
         assert!(decode(&nested(MAX_DEPTH)).is_ok());
         assert!(decode(&nested(MAX_DEPTH + 1)).is_err() && decode(&nested(1 << 20)).is_err());

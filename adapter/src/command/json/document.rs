@@ -19,7 +19,7 @@ fn chunk_name(number: u64) -> [u8; 5] {
     [STREAM_ENTRY, a, b, c, d]
 }
 
-/// The compact text of the document at a key that has one.
+/// The compact text of the document at `key`, which must be a JSON key.
 pub fn text(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     let mut text = Vec::new();
     match keyspace.meta(key)?.map_or(0, |meta| meta.len) {
@@ -35,7 +35,7 @@ pub fn text(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Vec<u8>> {
     Ok(text)
 }
 
-/// The length of that text.
+/// The length of the document's compact text, computed from the last chunk alone.
 pub(crate) fn stored_len(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<u64> {
     let full = keyspace.meta(key)?.map_or(0, |meta| meta.len.saturating_sub(1));
     let last = keyspace.stream_get(key, &chunk_name(full))?.unwrap_or_default();
@@ -47,13 +47,13 @@ pub(crate) fn stored_len(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<u64> {
 pub(crate) struct Text(Vec<u8>);
 
 impl Text {
-    /// Of any JSON text.
+    /// Parses JSON text and converts it to the compact format.
     pub(crate) fn parse(text: &[u8]) -> Outcome<Self> {
         let mut budget = Budget::default();
         Self::of(&Parsed::new(text, &mut budget)?.value, &mut budget)
     }
 
-    /// Of RedisJSON's binary form.
+    /// Converts RedisJSON's CBOR encoding to compact text.
     pub(crate) fn from_cbor(bytes: &[u8]) -> Outcome<Self> {
         Self::of(&cbor::decode(bytes)?, &mut Budget::default())
     }
@@ -67,7 +67,7 @@ impl Text {
         Ok(Self(writer.text))
     }
 
-    /// The text at a key; none if that is missing.
+    /// Loads the text at `key`. Returns `None` if the key does not exist.
     pub(super) fn load(keyspace: &dyn Keyspace, key: &[u8], budget: &mut Budget) -> Outcome<Option<Self>> {
         if meta_of(keyspace, key, Kind::Json)?.is_none() {
             return Ok(None);
@@ -85,12 +85,12 @@ impl Text {
         Ok(Parsed::new(&self.0, budget)?.value)
     }
 
-    /// Stores it at a key that is missing or has a document. The deadline stays.
+    /// Stores the text at `key`, which must be missing or a JSON key. The TTL is preserved.
     pub(crate) fn store(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<()> {
         self.store_over(keyspace, key, &Self::default())
     }
 
-    /// The same, without writing the chunks that are equal in the text that the key has now.
+    /// Like `store`, but skips the chunks that are unchanged from `old`, the key's current text.
     fn store_over(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], old: &Self) -> Outcome<()> {
         let (had, has) =
             (keyspace.meta(key)?.map_or(0, |meta| meta.len), self.0.len().div_ceil(CHUNK) as u64);
@@ -110,17 +110,17 @@ impl Text {
 /// A document that a command works on.
 pub(super) struct Document {
     pub(super) root: Value,
-    /// What is stored; empty if it was not read.
+    /// The stored text; empty if it was not loaded.
     stored: Text,
 }
 
 impl Document {
-    /// One that replaces whatever document the key has.
+    /// A new document, which replaces any existing one when saved.
     pub(super) fn new(root: Value) -> Self {
         Self { root, stored: Text::default() }
     }
 
-    /// The document at a key; none if that is missing.
+    /// Loads and parses the document at `key`. Returns `None` if the key does not exist.
     pub(super) fn load(keyspace: &dyn Keyspace, key: &[u8], budget: &mut Budget) -> Outcome<Option<Self>> {
         let Some(stored) = Text::load(keyspace, key, budget)? else { return Ok(None) };
         Ok(Some(Self { root: stored.to_value(budget)?, stored }))
@@ -132,14 +132,14 @@ impl Document {
     }
 }
 
-/// A change that can no longer be refused.
+/// A change that has passed all limit checks.
 pub(super) struct Change {
     old: Text,
     new: Text,
 }
 
 impl Change {
-    /// Writes it, and raises the keyspace notification.
+    /// Writes the change and emits the keyspace notification.
     pub(super) fn save(
         &self,
         keyspace: &mut dyn KeyspaceMut,

@@ -1,4 +1,4 @@
-//! Writing JSON text. The compact form is what is stored, so it must not change.
+//! JSON serialization. The compact output is the storage format, so it must not change.
 
 use serde_json::{Number, Value};
 
@@ -115,7 +115,7 @@ impl<'a> Writer<'a> {
         self.budget.spend_bytes(self.text.len() - start)
     }
 
-    /// `serde_json` has changed how it writes exponents between releases.
+    /// Formats numbers directly, because the exponent format of `serde_json` varies between releases.
     fn number(&mut self, number: &Number) {
         let (mut integer, mut float) = (itoa::Buffer::new(), ryu::Buffer::new());
         let digits = match number.as_i128() {

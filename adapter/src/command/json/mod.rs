@@ -1,4 +1,4 @@
-//! `JSON.*`, as the RedisJSON module has it.
+//! The `JSON.*` commands, compatible with the RedisJSON module.
 //!
 //! A document is stored as compact text. A command parses it, works on the tree, and stores the text again, so a failed
 //! command changes nothing. Every node runs the writes, so all work is counted in a [`budget::Budget`].
@@ -8,7 +8,7 @@
 //! | [`table`] | the rows of the command table |
 //! | [`budget`] | the limits |
 //! | [`parse`], [`mod@format`] | text to tree, and back |
-//! | [`cbor`] | the binary form in RedisJSON's RDB files |
+//! | [`cbor`] | the binary format in RedisJSON's RDB files |
 //! | [`document`] | documents in a keyspace |
 //! | [`path`] | JSONPath and legacy paths |
 //! | [`read`], [`write`](mod@write), [`update`] | the commands that read, that replace or remove values, and that change them |
@@ -33,12 +33,12 @@ pub use table::COMMANDS;
 
 use crate::error::Stop;
 
-/// The cluster version from which all nodes know the type and its commands.
+/// The cluster version that the JSON type and its commands require.
 pub(crate) const VERSION: u16 = 5;
 
 const NO_KEY: Stop = Stop::text("ERR could not perform this operation on a key that doesn't exist");
 
-/// Whether a read may search a document, which can take long even if that is small.
+/// Whether a read may search a document, which can be slow even for a small one.
 pub(super) fn may_search(args: &[&[u8]]) -> bool {
     let searches = |path: &&[u8]| {
         path.iter().any(|byte| b"?*,".contains(byte)) || path.windows(2).any(|pair| pair == b"..")

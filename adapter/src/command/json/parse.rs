@@ -35,7 +35,7 @@ impl Parsed {
         }
     }
 
-    /// Parses several texts, which together may have as many values as one.
+    /// Parses several texts. `MAX_VALUES` applies to their total.
     pub(super) fn all(texts: &[&[u8]], budget: &mut Budget) -> Outcome<Vec<Self>> {
         let mut values = 0;
         let parse = |text: &&[u8]| {
@@ -46,12 +46,12 @@ impl Parsed {
         texts.iter().map(parse).collect()
     }
 
-    /// A copy for a place that is inside `depth` arrays and objects.
+    /// Clones the value for insertion at nesting level `depth`, checking the depth limit.
     pub(super) fn copy_at(&self, depth: usize, budget: &mut Budget) -> Outcome<Value> {
         if depth + self.depth > MAX_DEPTH {
             return Err(TOO_DEEP);
         }
-        // Dearer than a visit, because the memory stays in use.
+        // A copy costs more than a visit, because its memory stays allocated.
         budget.spend(6 * self.values + self.bytes / 8)?;
         Ok(self.value.clone())
     }

@@ -1,5 +1,4 @@
-//! The commands that read. For a JSONPath they reply with one result for each selected value; for a legacy path, with
-//! that of the first.
+//! The read-only JSON commands. A JSONPath yields one result per selected value; a legacy path yields only the first.
 
 use std::collections::HashSet;
 
@@ -102,7 +101,7 @@ pub(super) fn mget(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Budget
     Ok(Reply::Array(replies))
 }
 
-/// The path and the document of a call whose key is at an index, followed by an optional path.
+/// Loads the document whose key is argument `at`, and parses the optional path after it.
 fn open<'a>(
     keyspace: &dyn Keyspace,
     call: &Call<'a>,
@@ -230,7 +229,7 @@ pub(super) fn arrindex(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Bu
     let find = |value: &Value, budget: &mut Budget| {
         let Value::Array(items) = value else { return Ok(None) };
         let len = items.len() as i64;
-        // The stop is not included, and 0 is the end.
+        // `stop` is exclusive, and 0 means the end of the array.
         let end = if stop > 0 { stop.min(len) } else { (len + stop).max(0) };
         for (index, item) in items.iter().enumerate().take(end as usize).skip(nearest(start, items.len())) {
             if equal(item, &wanted, budget)? {
@@ -243,7 +242,7 @@ pub(super) fn arrindex(keyspace: &dyn Keyspace, call: &Call<'_>, budget: &mut Bu
         .ok_or_else(|| path.missing(""))
 }
 
-/// The position in an array that is nearest to an index, which counts from the end if it is negative.
+/// Clamps an index to the array's bounds. A negative index counts from the end.
 pub(super) fn nearest(index: i64, len: usize) -> usize {
     let len = len as i64;
     (if index < 0 { index + len } else { index }).min(len - 1).max(0) as usize

@@ -1,4 +1,4 @@
-//! The rows of the command table.
+//! Specs of the JSON commands.
 
 use super::budget::Budget;
 use super::update::Arithmetic;
@@ -16,7 +16,7 @@ const GROWS: Flags = Flags::DENYOOM;
 const SINCE: &str = "8.0.0";
 const COST: &str = "O(N) where N is the size of the document.";
 
-/// Runs a read within a budget. A script pays for the work even if the read fails.
+/// Runs a read within a budget. A calling script is charged for the work even if the read fails.
 fn reading(
     keyspace: &dyn Keyspace,
     call: &Call<'_>,
@@ -28,7 +28,7 @@ fn reading(
     reply
 }
 
-/// The same for a write.
+/// Runs a write within a budget, charged like a read.
 fn writing(
     keyspace: &mut dyn KeyspaceMut,
     call: &Call<'_>,

@@ -25,7 +25,7 @@ fn replies_are_those_of_redisjson() {
 }
 
 #[test]
-fn replies_that_the_transcript_cannot_have() {
+fn cases_not_covered_by_the_redisjson_transcript() {
     replay(
         r#"
 JSON.SET d $ {"a":[1,"xy",{"b":2}],"n":9223372036854775807,"$serde_json::private::RawValue":"1"} => +OK

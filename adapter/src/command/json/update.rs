@@ -19,7 +19,7 @@ use crate::keyspace::KeyspaceMut;
 const OVERFLOW: Stop = Stop::text("ERR numeric overflow");
 const NOT_FINITE: Stop = Stop::text("ERR result is not a number");
 const NOT_AN_ARRAY: &str = " or not an array";
-/// Elements that are moved in one step.
+/// The number of array element moves that count as one budget step.
 const MOVES_PER_STEP: usize = 4;
 
 /// A command's key and path.
@@ -55,7 +55,7 @@ impl<'a> Update<'a> {
         Ok(results)
     }
 
-    /// The same, and makes the reply. `or` ends the error of a legacy path that has changed nothing.
+    /// Calls `apply` and builds the reply. `or` is the suffix of the error for a legacy path that changed nothing.
     fn reply(
         mut self,
         or: &str,
@@ -69,7 +69,7 @@ impl<'a> Update<'a> {
         Ok(Reply::Array(results.map(|result| result.unwrap_or(Reply::Null)).collect()))
     }
 
-    /// The same for arrays, where the result is their new length.
+    /// Changes the selected arrays and replies with their new lengths.
     fn resize(
         self,
         budget: &mut Budget,
@@ -113,7 +113,7 @@ impl Arithmetic {
     }
 }
 
-/// By squaring, since the last digit of the C library's `pow` may differ between nodes.
+/// Exponentiation by squaring, because the last bit of the C library's `pow` may differ between nodes.
 fn power(mut base: f64, exponent: f64) -> Outcome<f64> {
     if exponent.fract() != 0.0 {
         return Err(Stop::text("ERR the exponent must be an integer"));
@@ -142,7 +142,7 @@ pub(super) fn calculate(
     };
     let given = Parsed::new(call.arg(3), budget)?.value;
     let mut update = Update::new(keyspace, call, Some(call.arg(2)), event, budget)?;
-    // Each result is written before the document is, so that making the reply cannot fail afterwards.
+    // Serialize each result before storing the document, so that building the reply cannot fail after the write.
     let results = update.apply(budget, |value, _, budget| {
         let Value::Number(stored) = value else { return Ok(None) };
         *stored = arithmetic.of(stored, given.as_number().ok_or(Stop::text("ERR bad input number"))?)?;

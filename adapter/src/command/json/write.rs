@@ -18,7 +18,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
 
 const NOT_AT_ROOT: Stop = Stop::text("ERR new objects must be created at the root");
 
-/// What `JSON.SET` may do.
+/// The `NX` or `XX` condition of `JSON.SET`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Condition {
     Always,
@@ -32,7 +32,7 @@ enum Condition {
 struct Target<'a> {
     key: &'a [u8],
     exists: bool,
-    /// None until it is needed: replacing the root reads nothing.
+    /// Loaded lazily, because replacing the root needs no read.
     document: Option<Document>,
     is_changed: bool,
 }
@@ -104,14 +104,14 @@ pub(super) fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut 
     Ok(Reply::OK)
 }
 
-/// `JSON.MSET key path value [key path value ...]`: null if a path had no place to set.
+/// `JSON.MSET key path value [key path value ...]`: returns null if any path could not be set.
 pub(super) fn mset(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, budget: &mut Budget) -> Outcome<Reply> {
     let (triples, []) = call.from(1).as_chunks::<3>() else { return Err(text::wrong_arity("json.mset")) };
     let mut by_key: HashMap<&[u8], Vec<_>> = HashMap::new();
     for [key, path, value] in triples {
         by_key.entry(key).or_default().push((*path, *value));
     }
-    // Only one document is a tree at a time.
+    // Parse one document at a time, to bound memory use.
     let (mut changes, mut is_all_set) = (Vec::new(), true);
     for [key, ..] in triples {
         let Some(values) = by_key.remove(key) else { continue };

@@ -27,7 +27,7 @@ use crate::command::{Flags, Group, Keys, Spec};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, End, Flow, Keyspace};
 
-/// The end that `LEFT` or `RIGHT` means.
+/// Parses `LEFT` or `RIGHT`.
 pub(super) fn parse_end(word: &[u8]) -> Option<End> {
     match word {
         word if is(word, "left") => Some(End::Head),
@@ -36,7 +36,7 @@ pub(super) fn parse_end(word: &[u8]) -> Option<End> {
     }
 }
 
-/// The place of an index in a list of `len` elements, negative ones counted from the end.
+/// Resolves a possibly negative index in a list of `len` elements. Returns `None` if it is out of range.
 fn element_index(index: i64, len: u64) -> Option<u64> {
     let place = match u64::try_from(index) {
         Ok(index) => index,
@@ -45,7 +45,7 @@ fn element_index(index: i64, len: u64) -> Option<u64> {
     (place < len).then_some(place)
 }
 
-/// Copies up to `count` elements from an index on.
+/// Copies up to `count` elements, starting at index `from`.
 fn collect(
     keyspace: &dyn Keyspace,
     key: &[u8],

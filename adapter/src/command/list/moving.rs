@@ -9,7 +9,7 @@ use crate::keyspace::{End, KeyspaceMut, Kind, gather};
 use super::parse_end;
 use super::pop::pop_event;
 
-/// The ends that an element is taken from and put to.
+/// Parses the source and destination ends of LMOVE.
 pub(in crate::command) fn ends_of_move(from: &[u8], to: &[u8]) -> Outcome<(End, End)> {
     parse_end(from).zip(parse_end(to)).ok_or(text::SYNTAX)
 }
@@ -37,7 +37,7 @@ fn move_element(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, from: End, to: 
     }
     let same = source == destination;
     if same && (from == to || meta.len == 1) {
-        // Nothing moves. A pop of the only element would take the key, and its deadline, away.
+        // The list is unchanged. Popping its only element would delete the key and lose its TTL.
         let index = if from == End::Head { 0 } else { meta.len - 1 };
         let element = keyspace.list_get(source, index)?;
         notify_move(keyspace, call, from, to);
@@ -52,7 +52,7 @@ fn move_element(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, from: End, to: 
     Ok(Reply::Bulk(element))
 }
 
-/// Says that an element was moved; of the destination first, as Redis does.
+/// Emits the push event and then the pop event, in the same order as Redis.
 fn notify_move(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, from: End, to: End) {
     let push = if to == End::Head { "lpush" } else { "rpush" };
     keyspace.notify(Class::List, push, call.arg(2));

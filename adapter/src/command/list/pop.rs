@@ -49,12 +49,12 @@ pub(in crate::command) fn lmpop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>)
     Ok(Reply::Array(vec![Reply::bulk(key), Reply::bulks(elements)]))
 }
 
-/// What notifications say of a pop.
+/// The keyspace event of a pop from `end`.
 pub(in crate::command) fn pop_event(end: End) -> &'static str {
     if end == End::Head { "lpop" } else { "rpop" }
 }
 
-/// Takes up to `count` of a list's `len` elements from an end, in the order in which single pops give them.
+/// Pops up to `count` of a list's `len` elements, and returns them in pop order.
 fn take(keyspace: &mut dyn KeyspaceMut, key: &[u8], end: End, len: u64, count: u64) -> Outcome<Vec<Bytes>> {
     let count = count.min(len);
     if count <= 1 {

@@ -49,13 +49,13 @@ pub(super) fn lpos(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
 
 /// The options of LPOS.
 struct Search {
-    /// Where to search from.
+    /// The search direction, from the sign of `RANK`.
     direction: Direction,
-    /// Matches to pass over.
+    /// The number of matches to skip.
     skip: u64,
-    /// Matches to answer, 0 for all; none if the call wants a single index and not a list.
+    /// `COUNT`: the matches to return, 0 for all. Without it, the reply is a single index.
     count: Option<u64>,
-    /// Elements to look at, 0 for all.
+    /// `MAXLEN`: the elements to compare, 0 for all.
     max_len: u64,
 }
 
@@ -90,7 +90,7 @@ impl Search {
         if options.is_empty() { Ok(search) } else { Err(text::SYNTAX) }
     }
 
-    /// The indices of the matches, in the order in which they are met.
+    /// The indices of the matches, in search order.
     fn run(&self, keyspace: &dyn Keyspace, key: &[u8], len: u64, wanted: &[u8]) -> Outcome<Vec<u64>> {
         let from = match self.direction {
             Direction::Forward => 0,

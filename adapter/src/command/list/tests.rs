@@ -1,16 +1,16 @@
-//! The list commands against transcripts of a real Redis, and where a transcript cannot show it.
+//! Tests of the list commands: a Redis transcript, and cases that it cannot show.
 
 use crate::keyspace::{Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
 use crate::memory::transcript::{replay, run};
 
 #[test]
-fn every_command_answers_as_redis_7_0_does() {
+fn list_commands_match_redis_7_0() {
     replay(include_str!("transcript.txt"));
 }
 
 #[test]
-fn lpos_refuses_the_one_rank_that_has_no_opposite() {
+fn lpos_rejects_a_rank_that_cannot_be_negated() {
     let mut keyspace = MemoryKeyspace::new(0);
     run(&mut keyspace, "RPUSH l a");
     assert_eq!(
@@ -20,7 +20,7 @@ fn lpos_refuses_the_one_rank_that_has_no_opposite() {
 }
 
 #[test]
-fn a_list_of_one_that_is_rotated_keeps_its_deadline() {
+fn rotating_a_single_element_list_preserves_its_ttl() {
     let mut keyspace = MemoryKeyspace::new(0);
     run(&mut keyspace, "RPUSH l a");
     keyspace.set_deadline(b"l", Some(5000)).unwrap();

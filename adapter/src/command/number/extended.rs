@@ -1,5 +1,5 @@
-//! The extended double (64-bit significand, x86's `long double`) that Redis adds in for INCRBYFLOAT and
-//! HINCRBYFLOAT: so 0.1 + 0.2 is 0.3. Computed in software, and so alike on every machine.
+//! The x87 `long double` (64-bit significand) that Redis uses for INCRBYFLOAT and HINCRBYFLOAT, so that 0.1 + 0.2
+//! prints as 0.3. It is emulated in software to give identical results on every machine.
 
 use rustc_apfloat::Float;
 use rustc_apfloat::ieee::X87DoubleExtended;
@@ -9,7 +9,7 @@ use super::literal::{self, Literal};
 /// The longest text that Redis reads as a long double, bytes (`MAX_LONG_DOUBLE_CHARS` - 1).
 const LONGEST: usize = 5 * 1024 - 1;
 
-/// The digits behind the point that Redis writes at most (`%.17Lf`).
+/// The maximum decimal places that Redis prints (`%.17Lf`).
 const FRACTION_DIGITS: u32 = 17;
 
 /// An extended double; never NaN.
@@ -17,7 +17,7 @@ const FRACTION_DIGITS: u32 = 17;
 pub struct Extended(X87DoubleExtended);
 
 impl Extended {
-    /// Zero: what a missing value counts as.
+    /// Zero, the default for a missing value.
     pub const ZERO: Self = Self(X87DoubleExtended::ZERO);
 
     /// The largest finite number.
@@ -30,8 +30,8 @@ impl Extended {
         Self(-self.0)
     }
 
-    /// Reads it as C's `strtold` does and Redis's `string2ld` accepts it: the whole text, no blanks, no NaN,
-    /// nothing too large or too small. `inf` is accepted.
+    /// Parses a number like Redis's `string2ld`. Rejects trailing text, whitespace, NaN, overflow and underflow to
+    /// zero. `inf` is accepted.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         if bytes.len() > LONGEST {
             return None;
@@ -49,7 +49,7 @@ impl Extended {
         (magnitude.is_finite() && !magnitude.is_zero()).then(|| Self(signed(magnitude, negative)))
     }
 
-    /// Whether it is neither of the infinities.
+    /// Whether the number is finite.
     pub fn is_finite(self) -> bool {
         self.0.is_finite()
     }
@@ -60,12 +60,12 @@ impl Extended {
         sum.is_finite().then_some(Self(sum))
     }
 
-    /// Redis's `ld2string` for people: `%.17Lf` without zeros at the end. Of a finite number.
+    /// Formats a finite number like Redis's `ld2string` in human mode: `%.17Lf` without trailing zeros.
     pub fn format(self) -> String {
         let bits = self.0.to_bits();
         let significand = bits as u64;
         let biased = ((bits >> 64) & 0x7fff) as i32;
-        // The value is significand * 2^exponent; 16383 is the bias, 63 the bits behind the leading one.
+        // The value is significand * 2^exponent. The bias is 16383, and the significand has 63 fraction bits.
         let exponent = biased.max(1) - 16383 - 63;
         let magnitude = if exponent >= 0 {
             whole(significand, exponent.unsigned_abs())
@@ -81,7 +81,7 @@ fn signed(value: X87DoubleExtended, negative: bool) -> X87DoubleExtended {
     if negative { -value } else { value }
 }
 
-/// `significand / 2^shift`, rounded half to even at the last digit behind the point.
+/// Formats `significand / 2^shift`, rounded half to even at the last decimal place.
 fn fraction(significand: u64, shift: u32) -> String {
     let one = 10_u128.pow(FRACTION_DIGITS);
     // Below 2^121, so that a shift by 128 or more leaves less than half a unit of the last digit.
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_past_the_largest_are_none() {
+    fn sums_that_are_not_finite_return_none() {
         assert_eq!(add("1e4932", "1e4932"), None);
         assert_eq!(add("inf", "1"), None);
         assert_eq!(add("inf", "-inf"), None);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_redis_does_not_read_is_not_read() {
+    fn text_that_redis_rejects_is_rejected() {
         for text in
             ["", "abc", "1e5000", "1e-5000", "nan", " 5", "5 ", "1e999999999999999999999", "0x", "1.2.3"]
         {

@@ -1,4 +1,4 @@
-//! The form of a number's text, as C's `strtod` and `strtold` read it in the C locale.
+//! The syntax of floating-point literals that C's `strtod` and `strtold` accept in the C locale.
 
 use std::borrow::Cow;
 
@@ -22,7 +22,7 @@ pub(super) enum Literal<'a> {
     },
 }
 
-/// Reads the whole text: whether it is negative, and its magnitude. None if it is not a number, or is NaN.
+/// Parses the whole text into a negative flag and a magnitude. Returns `None` for invalid text and NaN.
 pub(super) fn read(bytes: &[u8]) -> Option<(bool, Literal<'_>)> {
     let (negative, unsigned) = match bytes {
         [b'-', rest @ ..] => (true, rest),
@@ -47,8 +47,8 @@ pub(super) fn read(bytes: &[u8]) -> Option<(bool, Literal<'_>)> {
     Some((negative, literal))
 }
 
-/// Checks `digits [. digits] [mark [sign] decimal digits]` with at least one digit in front: whether all of
-/// those are 0, and whether there is an exponent.
+/// Validates `digits [. digits] [mark [sign] decimal digits]`, with at least one significand digit. Returns whether the
+/// significand is zero and whether there is an exponent.
 fn check(bytes: &[u8], is_digit: fn(&u8) -> bool, mark: u8) -> Option<(bool, bool)> {
     let end = bytes.iter().position(|byte| byte.eq_ignore_ascii_case(&mark)).unwrap_or(bytes.len());
     let (significand, exponent) = bytes.split_at(end);

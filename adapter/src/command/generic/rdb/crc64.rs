@@ -3,7 +3,7 @@
 /// The Jones polynomial 0xad93d23594c935a9, bits reversed.
 const POLYNOMIAL: u64 = 0x95ac_9329_ac4b_c9b5;
 
-/// How many bytes one step takes.
+/// Bytes processed per step (slicing-by-8).
 const SLICES: usize = 8;
 
 /// `TABLES[n][b]`: the checksum of the byte `b` followed by `n` zero bytes.

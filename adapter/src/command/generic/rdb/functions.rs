@@ -1,4 +1,4 @@
-//! Libraries of functions, as `FUNCTION DUMP` and `FUNCTION RESTORE` exchange them with real servers.
+//! The Redis-compatible payload of `FUNCTION DUMP` and `FUNCTION RESTORE`.
 //!
 //! ```text
 //! payload := (245 u8 | source of a library) * n | RDB version u16 | CRC64 u64
@@ -10,12 +10,12 @@ use super::reader::{Reader, Source};
 use super::writer::put_string;
 use crate::error::{Outcome, Stop};
 
-/// In front of a library, as in Redis's `rdb.h`.
+/// The opcode that precedes a library, as in Redis's `rdb.h`.
 pub(super) const LIBRARY: u8 = 245;
 
 const NOT_A_FUNCTION: Stop = Stop::text("ERR given type is not a function");
 
-/// The payload of libraries by their sources.
+/// Encodes the source code of libraries as a payload.
 pub(crate) fn encode<'a>(sources: impl Iterator<Item = &'a Bytes>) -> Bytes {
     let mut body = Vec::new();
     for source in sources {
@@ -25,7 +25,7 @@ pub(crate) fn encode<'a>(sources: impl Iterator<Item = &'a Bytes>) -> Bytes {
     super::seal(body)
 }
 
-/// The sources in a payload.
+/// Decodes a payload into the source code of its libraries.
 pub(crate) fn decode(payload: &[u8], cluster_version: u16) -> Outcome<Vec<Bytes>> {
     let mut reader = Reader::new(super::open(payload, cluster_version)?.0);
     let mut sources = Vec::new();

@@ -95,7 +95,7 @@ pub(in super::super) fn entry_size(element: &[u8]) -> usize {
     size + back_length_size(size)
 }
 
-/// A listpack that is written.
+/// A listpack builder.
 #[derive(Debug)]
 pub(super) struct Listpack {
     bytes: Vec<u8>,
@@ -110,18 +110,18 @@ impl Default for Listpack {
 }
 
 /// Whether the back length of an entry of this size is a byte shorter in Redis 8 and Valkey 9 than in Redis 7. Neither
-/// reads the other's form.
+/// reads the other's format.
 pub(super) const fn has_two_back_lengths(entry: usize) -> bool {
     matches!(entry, 16_383 | 2_097_151 | 268_435_455)
 }
 
 impl Listpack {
-    /// An empty one. See [`has_two_back_lengths`].
+    /// Creates an empty listpack. [`has_two_back_lengths`] explains the flag.
     pub(super) fn new(has_short_back_lengths: bool) -> Self {
         Self { bytes: vec![0; HEADER], count: 0, has_short_back_lengths }
     }
 
-    /// Adds an element, as a number if it is the text of one.
+    /// Appends an element, using an integer encoding if it is a canonical integer.
     pub(super) fn push(&mut self, element: &[u8]) {
         if let Some(number) = arg::parse_i64(element) {
             return self.push_integer(number);
@@ -139,7 +139,7 @@ impl Listpack {
         self.end_entry(start);
     }
 
-    /// Adds a number.
+    /// Appends an integer in its shortest encoding.
     pub(super) fn push_integer(&mut self, number: i64) {
         let start = self.bytes.len();
         let (mark, size) = match number {
@@ -155,7 +155,7 @@ impl Listpack {
         self.end_entry(start);
     }
 
-    /// Writes how long the entry is that began there, so that it can be read from behind.
+    /// Appends the back length of the entry at `start`, which allows reverse traversal.
     fn end_entry(&mut self, start: usize) {
         let len = self.bytes.len() - start;
         let is_short = self.has_short_back_lengths && has_two_back_lengths(len);
@@ -167,12 +167,12 @@ impl Listpack {
         self.count += 1;
     }
 
-    /// The whole of it.
+    /// Appends the terminator, fills in the header and returns the bytes.
     pub(super) fn finish(mut self) -> Vec<u8> {
         self.bytes.push(0xff);
         let size = (self.bytes.len() as u32).to_le_bytes();
         self.bytes[..4].copy_from_slice(&size);
-        // The greatest stands for "unknown".
+        // A count of 65535 means "unknown".
         self.bytes[4..HEADER].copy_from_slice(&(self.count.min(0xffff) as u16).to_le_bytes());
         self.bytes
     }

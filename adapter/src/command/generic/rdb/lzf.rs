@@ -8,10 +8,10 @@
 
 use crate::command::arg::MAX_STRING;
 
-/// The most bytes that one compressed byte can stand for: 264 from three.
+/// The maximum compression ratio: a 3-byte instruction produces up to 264 bytes.
 const MAX_RATIO: u64 = 88;
 
-/// Decompresses `input`, which must give exactly `len` bytes; none if it does not.
+/// Decompresses `input`. Returns `None` unless it yields exactly `len` bytes.
 pub(in super::super) fn decompress(input: &[u8], len: u64) -> Option<Vec<u8>> {
     if len > MAX_STRING || len > (input.len() as u64).saturating_mul(MAX_RATIO) {
         return None;
@@ -40,14 +40,14 @@ const WINDOW: usize = 1 << 13;
 /// Decompresses input that arrives in chunks.
 #[derive(Debug, Default)]
 pub(super) struct Decompressor {
-    /// The start of an instruction that the last chunk has cut.
+    /// An incomplete instruction left over from the previous chunk.
     input: Vec<u8>,
     /// The end of the output so far.
     window: Vec<u8>,
 }
 
 impl Decompressor {
-    /// Appends what a chunk stands for to `output`; none if it is corrupt.
+    /// Decompresses a chunk and appends it to `output`. Returns `None` if it is corrupt.
     pub(super) fn push(&mut self, chunk: &[u8], output: &mut Vec<u8>) -> Option<()> {
         self.input.extend_from_slice(chunk);
         let (mut rest, known) = (&self.input[..], self.window.len());
@@ -77,7 +77,7 @@ impl Decompressor {
     }
 }
 
-/// Copies what a back reference means; what follows it.
+/// Expands a back reference, and returns the remaining input.
 fn copy_back<'a>(control: u8, tail: &'a [u8], output: &mut Vec<u8>) -> Option<&'a [u8]> {
     let short = usize::from(control >> 5);
     let (length, tail) = match short {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_input_is_refused() {
+    fn corrupt_input_is_rejected() {
         for (input, len) in [
             (&b"\x02ab"[..], 3),
             (b"\x20\x00", 3),

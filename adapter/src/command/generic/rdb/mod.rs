@@ -80,29 +80,29 @@ pub(super) mod types {
     pub(in super::super) const SET_LISTPACK: u8 = 20;
     /// Streams of Redis 5.
     pub(in super::super) const STREAM: u8 = 15;
-    /// Of Redis 7.0: with what was added and deleted.
+    /// Streams of Redis 7.0: with the count of added entries and the maximum deleted ID.
     pub(in super::super) const STREAM_2: u8 = 19;
-    /// Of Redis 7.2: with when consumers were active.
+    /// Streams of Redis 7.2: with the active time of consumers.
     pub(in super::super) const STREAM_3: u8 = 21;
     /// A hash with deadlines of fields, as the release candidates of Redis 7.4 wrote it.
     pub(in super::super) const HASH_TIMED_EARLY: u8 = 22;
-    /// The same as a listpack.
+    /// The listpack encoding of `HASH_TIMED_EARLY`.
     pub(in super::super) const HASH_LISTPACK_TIMED_EARLY: u8 = 23;
-    /// A hash with deadlines of fields, which count from the first of them.
+    /// A hash with field expiry times, stored relative to the earliest one.
     pub(in super::super) const HASH_TIMED: u8 = 24;
-    /// The same as a listpack, in which they are whole.
+    /// A listpack hash with absolute field expiry times.
     pub(in super::super) const HASH_LISTPACK_TIMED: u8 = 25;
     /// Valkey's hash with field deadlines. Redis uses the same number for [`HASH_TIMED_EARLY`].
     pub(in super::super) const VALKEY_HASH_TIMED: u8 = 22;
     /// Streams of Redis 8.6: with idempotent producers.
     pub(in super::super) const STREAM_4: u8 = 26;
-    /// Of Redis 8.8: with pending entries that `XNACK` has released.
+    /// Streams of Redis 8.8: with pending entries that `XNACK` has released.
     pub(in super::super) const STREAM_5: u8 = 27;
     /// The arrays of Redis 8.8, which are not supported.
     pub(in super::super) const ARRAY: u8 = 28;
 }
 
-/// An entry of a packed encoding: text that is there, or the digits of a number.
+/// An entry of a packed encoding: a borrowed string, or an integer formatted as decimal.
 type Element<'a> = Cow<'a, [u8]>;
 
 fn integer(value: i64) -> Element<'static> {

@@ -1,4 +1,4 @@
-//! What modules store: values, auxiliary data and metadata of keys.
+//! Data of Redis modules: values, auxiliary data and key metadata.
 //!
 //! ```text
 //! value  := id | fields
@@ -49,7 +49,7 @@ pub(super) fn read_json<'a>(source: &mut impl Source<'a>) -> Outcome<Element<'a>
         return Err(BAD_FORMAT);
     }
     let text = source.string()?;
-    // Encoding 2 goes on with the name of a search index.
+    // Encoding 2 appends the name of a search index.
     skip_fields(source)?;
     Ok(text)
 }

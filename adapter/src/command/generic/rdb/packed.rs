@@ -1,4 +1,4 @@
-//! What listpacks and ziplists have in common: entries one behind the other, a count that may be unknown, an end mark.
+//! The framing that listpacks and ziplists share: consecutive entries, a count that may be unknown, and a terminator.
 
 use super::{BAD_FORMAT, Element};
 use crate::error::Outcome;
@@ -6,21 +6,21 @@ use crate::error::Outcome;
 const TERMINATOR: u8 = 0xff;
 const UNKNOWN_COUNT: u16 = u16::MAX;
 
-/// Reads the first entry: its value, and what is behind it.
+/// Decodes the first entry, and returns its value and the remaining bytes.
 type Read<'a> = fn(&'a [u8]) -> Outcome<(Element<'a>, &'a [u8])>;
 
-/// Reads the entries from front to back; an error ends it.
+/// Iterates over the entries from front to back. Callers must stop at the first error.
 #[derive(Debug)]
 pub(in super::super) struct Packed<'a> {
     /// The entries that are not yet read, without the terminator.
     rest: &'a [u8],
-    /// How many entries the header promises yet.
+    /// The remaining entries according to the header; `None` if the count is unknown.
     left: Option<u16>,
     read: Read<'a>,
 }
 
 impl<'a> Packed<'a> {
-    /// The entries of `blob`, which says that it has `size` bytes and `count` entries; `body` is what follows its
+    /// Checks the size and terminator of `blob`. `size` and `count` come from its header, and `body` follows the
     /// header.
     pub(super) fn open(
         blob: &'a [u8],

@@ -1,4 +1,4 @@
-//! The plain part of the format: lengths, strings, scores.
+//! Decodes the RDB primitives: lengths, strings and scores.
 
 use std::borrow::Cow;
 
@@ -43,7 +43,7 @@ pub(in super::super) trait Source<'a> {
         })
     }
 
-    /// A number of elements or nodes. It may lie: only what is read afterwards counts.
+    /// A count of elements or nodes. It is untrusted and must not size an allocation.
     fn count(&mut self) -> Outcome<u64> {
         match self.length()? {
             Length::Plain(count) => Ok(count),
@@ -89,7 +89,7 @@ pub(in super::super) trait Source<'a> {
         Ok(f64::from_le_bytes(self.array()?))
     }
 
-    /// A score as a length of up to 252 and its text, or one of three marks.
+    /// A score as text with a one-byte length. Lengths 253 to 255 mean NaN, +inf and -inf.
     fn text_score(&mut self) -> Outcome<f64> {
         match self.byte()? {
             253 => Err(BAD_FORMAT),
@@ -100,7 +100,7 @@ pub(in super::super) trait Source<'a> {
     }
 }
 
-/// Reads from the front of a value.
+/// A cursor over an in-memory payload.
 #[derive(Debug)]
 pub(in super::super) struct Reader<'a> {
     rest: &'a [u8],
@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
         self.rest.is_empty()
     }
 
-    /// What has not been read.
+    /// The unread bytes.
     pub(super) fn rest(&self) -> &'a [u8] {
         self.rest
     }

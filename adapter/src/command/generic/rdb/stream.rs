@@ -1,4 +1,4 @@
-//! Streams in Redis's RDB format: types 15, 19 (Redis 7.0), 21 (7.2), 26 (8.6) and 27 (8.8). Written is 19.
+//! Streams in Redis's RDB format: types 15, 19 (Redis 7.0), 21 (7.2), 26 (8.6) and 27 (8.8). Type 19 is written.
 //!
 //! ```text
 //! stream   := count | (id, listpack)* | length | last id | [first id | greatest deleted id | entries added] | groups |
@@ -9,7 +9,7 @@
 //! producers:= duration | size | count | (name | count | (idempotency id | id)*)* | added | duplicates
 //! listpack := entries | deleted | field names | 0 | (flags | ms | seq | [number of fields] | fields | elements)*
 //! ```
-//! Ids of entries are given as differences to the id in front of the listpack; an entry with the same fields as the
+//! Entry IDs are deltas from the master ID that precedes the listpack; an entry with the same fields as the
 //! first has only its values. Source: Redis's `rdb.c`, `t_stream.c`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,17 +28,18 @@ use crate::command::stream::{Head, Id, group};
 use crate::error::Outcome;
 use crate::keyspace::Keyspace;
 
-/// An entry that was deleted.
+/// Entry flag: the entry is deleted.
 pub(super) const DELETED: i64 = 1;
-/// An entry with the fields of the first.
+/// Entry flag: the entry has the same field names as the node's master entry.
 pub(super) const SAME_FIELDS: i64 = 2;
-/// Elements of an entry beside its fields and values: flags, time, number.
+/// The listpack elements of an entry besides fields and values: flags, millisecond delta and sequence delta.
 pub(super) const FIXED: i64 = 3;
-/// What a node may have, entries and bytes: as Redis does by default.
+/// The entry and byte limits of a node, equal to the Redis defaults.
 pub(super) const NODE: (u64, usize) = (100, 4096);
-/// The names of fields stand once for many entries. Repeated, they may be so many times as long as the payload …
+/// Field and producer names are stored once for many entries. A payload in which they expand to more than this multiple
+/// of its size is rejected as a decompression bomb.
 const MOST_REPEATED: usize = 16;
-/// … or have so many bytes. More is no payload, but an attack.
+/// Names may always expand to this many bytes, regardless of `MOST_REPEATED`.
 const ANY_REPEATED: usize = 64 << 20;
 
 /// Whether a value is a stream.
@@ -47,18 +48,18 @@ pub(in super::super) fn is_stream(body: &[u8], dialect: Dialect) -> bool {
     matches!(body, [kind @ (STREAM | STREAM_2 | STREAM_3 | STREAM_4 | STREAM_5), ..] if dialect.has_type(*kind))
 }
 
-/// A payload that is well-formed.
+/// A validated stream payload.
 pub(in super::super) struct Payload<'a> {
     body: &'a [u8],
     dialect: Dialect,
-    /// What is known of the stream, but for its groups.
+    /// The stream's metadata, excluding its groups.
     pub(in super::super) head: Head,
     pub(in super::super) groups: Vec<LoadedGroup>,
     pub(in super::super) producers: LoadedProducers,
 }
 
 impl<'a> Payload<'a> {
-    /// Checks a payload whole.
+    /// Validates the entire payload.
     pub(in super::super) fn open(body: &'a [u8], dialect: Dialect) -> Outcome<Self> {
         let reader = &mut Reader::new(body);
         let mut decoder = StreamDecoder::open(reader.byte()?, dialect, reader)?;
@@ -87,7 +88,7 @@ impl<'a> Payload<'a> {
         Ok(Self { body, dialect, head, groups: groups.loaded, producers })
     }
 
-    /// Gives the entries in their order.
+    /// Visits the entries in ID order.
     pub(in super::super) fn visit(&self, mut each: impl FnMut(Id, &[&[u8]]) -> Outcome<()>) -> Outcome<()> {
         let reader = &mut Reader::new(self.body);
         let mut decoder = StreamDecoder::open(reader.byte()?, self.dialect, reader)?;
@@ -115,7 +116,7 @@ struct Groups {
 }
 
 impl Groups {
-    /// None if the part contradicts the earlier ones.
+    /// Adds a part. Returns `None` if it contradicts the earlier ones.
     fn add(&mut self, part: Part<'_>) -> Option<()> {
         match part {
             Part::Group { name, last, read } => {
@@ -145,7 +146,7 @@ impl Groups {
     }
 }
 
-/// Writes a stream, its type in front.
+/// Writes the type byte and the stream.
 pub(in super::super) fn put(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<()> {
     let head = Head::find(keyspace, key)?.unwrap_or_default();
     let (mut nodes, mut packed, mut next) = (0, Vec::new(), Some(Id::MIN));
@@ -213,7 +214,7 @@ fn put_group(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], group: &Gr
     Ok(())
 }
 
-/// The listpack of some entries.
+/// Encodes the entries of one node as a listpack.
 pub(super) fn pack_node(page: &[Entry], mut packed: Listpack) -> Outcome<Vec<u8>> {
     let entries = page.iter().map(|(id, record)| Ok((*id, unpack_fields(record)?)));
     let entries = entries.collect::<Outcome<Vec<_>>>()?;

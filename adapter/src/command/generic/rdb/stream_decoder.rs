@@ -10,7 +10,7 @@ use crate::command::arg::parse_i64;
 use crate::command::stream::{Head, Id, group};
 use crate::error::Outcome;
 
-/// A part of a stream, in the order in which they come. Times are Unix milliseconds.
+/// A decoded part of a stream. Variants are in file order, and times are Unix milliseconds.
 pub(super) enum Part<'a> {
     /// `shared_names` is the size of the field names that the entry shares with the first of its node.
     Entry {
@@ -39,7 +39,7 @@ pub(super) enum Part<'a> {
     Owned(Id),
     /// A pending entry that belongs to no consumer.
     Released(Id),
-    /// For how many seconds, and how many, idempotency ids are kept for each producer.
+    /// The retention of idempotency IDs: in seconds, and as a count per producer.
     Limits {
         duration: u64,
         size: u64,
@@ -72,7 +72,7 @@ enum List {
     Produced,
 }
 
-/// See the module.
+/// An incremental decoder of an RDB stream value.
 #[derive(Debug)]
 pub(super) struct StreamDecoder {
     kind: u8,
@@ -82,7 +82,8 @@ pub(super) struct StreamDecoder {
     head: Head,
     /// The last id in a node, even if that entry was deleted.
     last_id: Option<Id>,
-    /// The hashes of a group's pending ids, minus those that were named again. It ends at 0.
+    /// The wrapping sum of the hashes of a group's pending IDs, minus those listed as owned or released. It must be 0
+    /// at the end of the group.
     unassigned: u64,
     producer: Bytes,
 }
@@ -277,7 +278,7 @@ fn number<'a>(elements: &mut dyn Iterator<Item = Outcome<Element<'a>>>) -> Outco
     parse_i64(&elements.next().ok_or(BAD_FORMAT)??).ok_or(BAD_FORMAT)
 }
 
-/// So many elements. The number may lie: only what is there is taken.
+/// Reads `count` elements. The count is untrusted, so nothing is preallocated.
 fn some<'a>(
     count: i64,
     elements: &mut dyn Iterator<Item = Outcome<Element<'a>>>,

@@ -1,4 +1,4 @@
-//! Reading a whole value, in any encoding, piece by piece.
+//! Decodes a value in any RDB encoding, item by item.
 
 use std::collections::HashSet;
 
@@ -10,7 +10,8 @@ use crate::command::arg::parse_i64;
 use crate::command::hash;
 use crate::error::Outcome;
 
-/// A piece of a value. All pieces of one value are of one variant, but for fields, of which some have deadlines.
+/// One item of a value. All items of a value have the same variant, except that a hash may mix `Field` and
+/// `TimedField`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in super::super) enum Item<'a> {
     /// The string.
@@ -27,16 +28,16 @@ pub(in super::super) enum Item<'a> {
     TimedField(&'a [u8], &'a [u8], u64),
 }
 
-/// What a visit of a value is given.
+/// A callback that receives each item of a value.
 type ItemVisitor<'v> = dyn FnMut(Item<'_>) -> Outcome<()> + 'v;
 
 /// The kinds of nodes of a `LIST_QUICKLIST_2`.
 const PLAIN_NODE: u64 = 1;
 const PACKED_NODE: u64 = 2;
 
-/// Checks a value whole: it is well-formed and not empty, and nothing is in it twice.
+/// Validates an entire value: it must be well-formed, non-empty and free of duplicate members or fields.
 pub(in super::super) fn check(body: &[u8], dialect: Dialect) -> Outcome<()> {
-    // Hashes stand for names, so that the check costs 16 bytes per name however long they are.
+    // Store hashes instead of names, so that the check needs 16 bytes per name regardless of length.
     let mut seen = HashSet::new();
     let mut empty = true;
     visit(body, dialect, &mut |item| {
@@ -54,7 +55,7 @@ pub(in super::super) fn check(body: &[u8], dialect: Dialect) -> Outcome<()> {
     if empty { Err(BAD_FORMAT) } else { Ok(()) }
 }
 
-/// Gives the pieces of a value in order. What was given before an error has been given: [`check`] first.
+/// Visits the items of a value in order. Some may be visited before an error is found, so call [`check`] first.
 pub(in super::super) fn visit(body: &[u8], dialect: Dialect, each: &mut ItemVisitor<'_>) -> Outcome<()> {
     let reader = &mut Reader::new(body);
     let mut decoder = Decoder::open(reader.byte()?, dialect, reader)?;
@@ -142,7 +143,7 @@ fn valkey_field<'a>(source: &mut impl Source<'a>, each: &mut ItemVisitor<'_>) ->
     }
 }
 
-/// A deadline that counts from `first`, which is 1 then, a field, and its value.
+/// Reads an expiry offset, a field and its value. Offset 0 means no expiry, and 1 means `first`.
 fn timed_field<'a>(reader: &mut impl Source<'a>, first: u64, each: &mut ItemVisitor<'_>) -> Outcome<()> {
     let (distance, field, value) = (reader.count()?, reader.string()?, reader.string()?);
     let deadline = match distance.checked_sub(1) {
@@ -157,7 +158,7 @@ fn field_until<'a>(field: &'a [u8], value: &'a [u8], deadline: u64) -> Item<'a> 
     if deadline == 0 { Item::Field(field, value) } else { Item::TimedField(field, value, deadline) }
 }
 
-/// Entries three by three: a field, its value, and its deadline or 0.
+/// Visits triples of field, value and expiry time (0 for none).
 fn timed_fields<'a>(
     mut entries: impl Iterator<Item = Outcome<Element<'a>>>,
     each: &mut ItemVisitor<'_>,
@@ -207,7 +208,7 @@ fn fields<'a>(
     pairs(entries, |field, value| each(Item::Field(field, value)))
 }
 
-/// Takes entries two by two; an odd one is an error.
+/// Visits the entries in pairs. An odd count is an error.
 fn pairs<'a>(
     mut entries: impl Iterator<Item = Outcome<Element<'a>>>,
     mut each: impl FnMut(&[u8], &[u8]) -> Outcome<()>,

@@ -1,4 +1,4 @@
-//! Writing the plain encodings.
+//! Encodes the RDB primitives: lengths, strings, times and scores.
 
 /// A length: 6, 14, 32 or 64 bits, the shortest that holds it.
 pub(in super::super) fn put_length(out: &mut Vec<u8>, len: u64) {
@@ -16,7 +16,7 @@ pub(in super::super) fn put_length(out: &mut Vec<u8>, len: u64) {
     }
 }
 
-/// A string as it is.
+/// Writes a length-prefixed, uncompressed string.
 pub(in super::super) fn put_string(out: &mut Vec<u8>, bytes: &[u8]) {
     put_length(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -27,7 +27,7 @@ pub(in super::super) fn put_time(out: &mut Vec<u8>, ms: u64) {
     out.extend_from_slice(&ms.to_le_bytes());
 }
 
-/// A score.
+/// Writes a score as a binary double.
 pub(in super::super) fn put_score(out: &mut Vec<u8>, score: f64) {
     out.extend_from_slice(&score.to_le_bytes());
 }

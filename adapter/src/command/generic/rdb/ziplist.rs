@@ -10,7 +10,7 @@ use super::packed::Packed;
 use super::{BAD_FORMAT, Element, integer};
 use crate::error::Outcome;
 
-/// The first byte of a five-byte length of the entry before.
+/// Marks a five-byte `prevlen`, the length of the previous entry.
 const LONG_LENGTH: u8 = 0xfe;
 
 /// Opens a ziplist.

@@ -1,6 +1,6 @@
-//! SORT and SORT_RO: read the elements, look up what they are compared by, sort, cut, look up what is asked for.
+//! SORT and SORT_RO: read the elements, look up the `BY` weights, sort, apply `LIMIT`, and look up the `GET` patterns.
 //!
-//! All of the collection that is sorted is in memory meanwhile; with `BY nosort` only what LIMIT leaves is.
+//! The whole collection is held in memory, except with `BY nosort`, which holds only the `LIMIT` range.
 
 mod number;
 mod options;
@@ -55,14 +55,14 @@ fn reply(rows: Vec<Option<Bytes>>) -> Reply {
     Reply::Array(rows.into_iter().map(Reply::bulk_or_null).collect())
 }
 
-/// What SORT answers or stores, in order.
+/// The values that SORT returns or stores, in order.
 fn rows(keyspace: &dyn Keyspace, key: &[u8], options: &Options<'_>) -> Outcome<Vec<Option<Bytes>>> {
     let metas = gather([Some(key), options.store].into_iter().flatten().map(|key| keyspace.meta(key)))?;
     let Some(meta) = metas[0] else { return Ok(Vec::new()) };
     if matches!(meta.kind, Kind::String | Kind::Hash | Kind::Stream | Kind::Json) {
         return Err(text::WRONG_TYPE);
     }
-    // A stored result must not depend on the order of a set in memory: Redis sorts it after all.
+    // Stored and script results must be deterministic, so Redis sorts a set even with `BY nosort`.
     let is_fixed = options.has_fixed_order || options.store.is_some();
     let settle = meta.kind == Kind::Set && options.keeps_order() && is_fixed;
     let elements = if options.keeps_order() && !settle {
@@ -84,15 +84,15 @@ fn rows(keyspace: &dyn Keyspace, key: &[u8], options: &Options<'_>) -> Outcome<V
     gather(lookups.map(|(element, get)| get.lookup(keyspace, element)))
 }
 
-/// The part of `len` elements that LIMIT leaves.
+/// The index range that `LIMIT` selects from `len` elements.
 fn window(options: &Options<'_>, len: u64) -> Range<u64> {
     let start = u64::try_from(options.offset).unwrap_or(0).min(len);
     let end = u64::try_from(options.count).map_or(len, |count| start.saturating_add(count).min(len));
     start..end
 }
 
-/// `BY nosort`: what LIMIT leaves of a list by index, of a sorted set by score, of a set by hash order (which
-/// has no direction).
+/// `BY nosort`: reads the `LIMIT` range of a list by index, of a sorted set by score, or of a set in iteration order
+/// (ignoring `DESC`).
 fn in_stored_order(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -126,7 +126,7 @@ fn in_stored_order(
     Ok(elements)
 }
 
-/// The elements `kept` of a list, counted from the end where `direction` starts. Seeks, and reads no others.
+/// Reads only the range `kept` of a list, indexed from the end at which `direction` starts.
 fn list_window(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -161,8 +161,8 @@ fn all_elements(keyspace: &dyn Keyspace, key: &[u8], kind: Kind) -> Outcome<Vec<
     Ok(elements)
 }
 
-/// Sorts by what `BY` finds, or by the elements themselves; as text or as numbers. Elements with the same number
-/// are sorted as text; those with the same text keep their order.
+/// Sorts by the `BY` weights or by the elements themselves. Numeric ties are broken by comparing the elements' bytes;
+/// an `ALPHA` sort is stable.
 fn sorted(keyspace: &dyn Keyspace, elements: Vec<Bytes>, options: &Options<'_>) -> Outcome<Vec<Bytes>> {
     let weights = match &options.by {
         Some(by) => gather(elements.iter().map(|element| by.lookup(keyspace, element)))?,

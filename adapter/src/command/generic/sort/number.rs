@@ -1,9 +1,9 @@
-//! Numbers to sort by: what C's `strtod` takes, which is more than other commands do.
+//! Parses SORT weights like C's `strtod`, which is more lenient than the parser of other commands.
 
 use crate::command::arg;
 
-/// Reads a number: blanks in front and hexadecimal are fine, nothing (also up to a zero byte) is 0, what no
-/// double holds is not a number.
+/// Parses the text before the first NUL. Leading whitespace and hexadecimal are allowed, and empty text is 0. Overflow
+/// and underflow are errors.
 pub(super) fn parse(bytes: &[u8]) -> Option<f64> {
     let end = memchr::memchr(0, bytes).unwrap_or(bytes.len());
     let text = &bytes[..end];
@@ -21,7 +21,7 @@ pub(super) fn parse(bytes: &[u8]) -> Option<f64> {
     (!vanished && !burst).then_some(value)
 }
 
-/// Whether a number is zero as it is written: no digit but 0 before the exponent.
+/// Whether the literal is exactly zero: every digit of its mantissa is 0.
 fn is_zero(text: &[u8]) -> bool {
     let exponent: &[u8] = if text.iter().any(|byte| matches!(byte, b'x' | b'X')) { b"pP" } else { b"eE" };
     text.iter()

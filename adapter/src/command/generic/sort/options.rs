@@ -5,29 +5,29 @@ use crate::command::arg::{self, is};
 use crate::command::text;
 use crate::error::Outcome;
 
-/// How to sort and what to answer.
+/// The parsed options of SORT.
 #[derive(Debug)]
 pub(super) struct Options<'a> {
-    /// What elements are compared by, if not by themselves.
+    /// BY: the pattern of the weights. Without it, the elements themselves are compared.
     pub(super) by: Option<Pattern<'a>>,
-    /// What is answered for each element, if not the element.
+    /// GET: the patterns to return for each element, instead of the element.
     pub(super) get: Vec<Pattern<'a>>,
     /// LIMIT: how many elements to skip; a negative number is 0.
     pub(super) offset: i64,
-    /// LIMIT: how many to answer; a negative number is "all".
+    /// LIMIT: how many elements to return; a negative number means all.
     pub(super) count: i64,
     /// DESC
     pub(super) descending: bool,
     /// ALPHA: as text, and not as numbers.
     pub(super) alpha: bool,
-    /// STORE: where the result goes.
+    /// STORE: the destination key.
     pub(super) store: Option<&'a [u8]>,
-    /// A set whose order is not asked for comes in that of its elements.
+    /// Sorts a set lexicographically even with `BY nosort`, for a deterministic result.
     pub(super) has_fixed_order: bool,
 }
 
 impl<'a> Options<'a> {
-    /// Reads the words behind the key. The first word that does not fit decides the error.
+    /// Parses the arguments after the key. The first invalid one determines the error.
     pub(super) fn parse(mut words: &[&'a [u8]], may_store: bool) -> Outcome<Self> {
         let mut options = Self {
             by: None,
@@ -83,8 +83,8 @@ impl<'a> Options<'a> {
     }
 }
 
-/// The indices of the key that is sorted and of the destination, as `COMMAND GETKEYS` tells them: the last STORE
-/// counts, and a word that belongs to another option is not one.
+/// The argument indices of the source and destination keys, as in `COMMAND GETKEYS`. The last STORE wins, and operands
+/// of other options are skipped.
 pub(in super::super) fn find_keys(args: &[&[u8]]) -> Vec<usize> {
     let mut keys = Vec::new();
     if args.len() > 1 {

@@ -14,12 +14,12 @@ pub(super) enum Pattern<'a> {
     Element,
     /// No `*`: there is nothing to look up.
     Fixed,
-    /// A key with the element in the place of `*`, and a field of it if it is to be a hash.
+    /// A key name with the element substituted for `*`, and an optional hash field.
     Key { before: &'a [u8], after: &'a [u8], field: Option<&'a [u8]> },
 }
 
 impl<'a> Pattern<'a> {
-    /// The first `*` counts; a `->` behind it that has something behind itself names a field.
+    /// Only the first `*` is substituted. A later `->` with a non-empty suffix names a hash field.
     pub(super) fn parse(text: &'a [u8]) -> Self {
         if text == b"#" {
             return Self::Element;
@@ -34,12 +34,12 @@ impl<'a> Pattern<'a> {
         }
     }
 
-    /// Whether it has a `*`.
+    /// Whether the pattern contains `*`.
     pub(super) fn varies(&self) -> bool {
         matches!(self, Self::Key { .. })
     }
 
-    /// What it finds for an element; none if the key, or the field, is missing or of another type.
+    /// Looks up the value for an element. Returns `None` if the key or field is missing, or the key has the wrong type.
     pub(super) fn lookup(&self, keyspace: &dyn Keyspace, element: &Bytes) -> Outcome<Option<Bytes>> {
         let (before, after, field) = match self {
             Self::Element => return Ok(Some(element.clone())),

@@ -1,4 +1,4 @@
-//! Calls that do not depend on the order of keys, one after the other.
+//! Command sequences whose replies do not depend on key order.
 
 use super::Pair;
 
@@ -73,7 +73,7 @@ fn keys_are_removed_renamed_and_copied_as_in_redis() {
 }
 
 #[test]
-fn keys_go_from_one_database_to_another_as_in_redis() {
+fn keys_move_between_databases_as_in_redis() {
     Pair::start().same_lines(
         "
         set k v
@@ -138,7 +138,7 @@ fn keys_go_from_one_database_to_another_as_in_redis() {
 }
 
 #[test]
-fn deadlines_are_set_and_told_as_in_redis() {
+fn expiry_times_are_set_and_reported_as_in_redis() {
     Pair::start().same_lines(
         "
         set k v

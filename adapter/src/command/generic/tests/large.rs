@@ -1,4 +1,4 @@
-//! What a test of single calls does not show: scans to the end, big collections, keys that are due.
+//! Tests of full scans, large collections and expired keys.
 
 use bytes::Bytes;
 
@@ -52,7 +52,7 @@ fn a_scan_finds_every_key_once_and_only_those_of_the_type() {
 }
 
 #[test]
-fn a_random_key_is_one_that_is_there_and_the_seed_decides_which() {
+fn randomkey_skips_expired_keys_and_is_determined_by_the_seed() {
     let mut ours = keyspace();
     ours.string_put(b"due", b"x", Some(1)).unwrap();
     assert_eq!(command::read(&ours, &[b"randomkey"], 1).unwrap(), Reply::Null);
@@ -88,7 +88,7 @@ fn fill(ours: &mut MemoryKeyspace, key: &[u8], kind: Kind, len: u32) {
 }
 
 #[test]
-fn copies_of_many_pages_are_whole_and_take_the_place_and_the_deadline() {
+fn multi_page_copies_replace_the_destination_and_keep_the_ttl() {
     for kind in [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream, Kind::Json] {
         for len in [1, 1023, 1024, 1025, 5000] {
             let mut ours = keyspace();
@@ -108,7 +108,7 @@ fn copies_of_many_pages_are_whole_and_take_the_place_and_the_deadline() {
 }
 
 #[test]
-fn only_keys_that_are_due_are_expired() {
+fn raft_expire_removes_only_expired_keys() {
     let mut ours = keyspace();
     for (key, deadline) in [(&b"due"[..], Some(1_000_000)), (b"later", Some(1_000_001)), (b"never", None)] {
         ours.string_put(key, b"x", deadline).unwrap();

@@ -1,4 +1,4 @@
-//! The generic commands beside a real `redis-server`, which must be installed: the same calls, the same answers.
+//! Differential tests of the generic commands against `redis-server`, which must be installed.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test's panic is its failure")]
 
@@ -19,7 +19,7 @@ use crate::error::Stop;
 use crate::keyspace::{Direction, End, Flow, Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
 
-/// A real server and a keyspace that are given the same calls.
+/// A Redis server and a local keyspace that receive the same commands.
 struct Pair {
     server: Server,
     ours: MemoryKeyspace,
@@ -29,10 +29,10 @@ fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
 
-/// Runs a call on our side; the reply as RESP2.
+/// Runs a command on the local keyspace and returns the RESP2 reply.
 fn run(ours: &mut MemoryKeyspace, args: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::new();
-    // As the proxy does.
+    // Check database indices first, as the proxy does.
     let refused = command::resolve(args).and_then(|spec| command::check_databases(spec.name, args, 16));
     let reply = match fixture(ours, args) {
         Some(reply) => reply,
@@ -43,8 +43,8 @@ fn run(ours: &mut MemoryKeyspace, args: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// The few calls of other groups that make keys and show them, straight on the primitives: these tests are about
-/// this group alone.
+/// Implements a few setup commands directly on the storage primitives, to keep these tests independent of other command
+/// groups.
 fn fixture(ours: &mut MemoryKeyspace, args: &[&[u8]]) -> Option<Reply> {
     let (name, rest) = args.split_first()?;
     let (key, values) = rest.split_first()?;
@@ -87,7 +87,7 @@ impl Pair {
         Self { server: Server::start(), ours: MemoryKeyspace::new(now_ms()) }
     }
 
-    /// Makes both sides run the same call and checks that they answer the same.
+    /// Runs a command on both sides and asserts equal replies.
     fn same(&mut self, args: &[&[u8]]) {
         self.ours.set_now(now_ms());
         let theirs = self.server.call(args);
@@ -97,7 +97,7 @@ impl Pair {
         assert_eq!(text(&ours), text(&theirs), "left is ours: {}", call.join(" "));
     }
 
-    /// The same for each line. Words are parted by one blank; `""` is nothing, `~` is a blank.
+    /// Calls `same` for each line. Single spaces separate arguments; `""` is an empty argument and `~` a literal space.
     fn same_lines(&mut self, lines: &str) {
         for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let words: Vec<_> = line
@@ -109,7 +109,7 @@ impl Pair {
         }
     }
 
-    /// Gives a key of the server to ours by DUMP and RESTORE, and checks that it comes back unchanged.
+    /// Round-trips a key from Redis through the local keyspace with DUMP and RESTORE.
     fn travels(&mut self, key: &[u8]) {
         self.ours.set_now(now_ms());
         let payload = server::bulk(&self.server.call(&[b"DUMP", key])).expect("the key is there");
@@ -117,7 +117,7 @@ impl Pair {
         self.returns(key, key);
     }
 
-    /// Checks that a key of ours, given to the server, equals the server's `original`.
+    /// Restores a local key into Redis and asserts that it equals the key `original` there.
     fn returns(&mut self, key: &[u8], original: &[u8]) {
         let payload = server::bulk(&run(&mut self.ours, &[b"DUMP", key])).expect("the key is there");
         let restored = self.server.call(&[b"RESTORE", b"returned", b"0", &payload, b"REPLACE"]);
@@ -129,7 +129,7 @@ impl Pair {
     }
 }
 
-/// The reply as RESP2 has it. Doubles are not needed here.
+/// Encodes a reply as RESP2. Doubles are not needed here.
 fn encode(reply: &Reply, out: &mut Vec<u8>) {
     match reply {
         Reply::Status(text) => out.extend_from_slice(format!("+{text}\r\n").as_bytes()),

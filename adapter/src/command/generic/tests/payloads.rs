@@ -1,5 +1,4 @@
-//! DUMP and RESTORE beside the real ones: payloads travel in both directions, old encodings are read, damaged
-//! ones are refused.
+//! Tests of DUMP and RESTORE against Redis: round trips, legacy encodings and corrupt payloads.
 
 use super::super::rdb::{self, Dialect, types, value};
 use super::{Pair, now_ms, run};
@@ -10,7 +9,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
 
 #[test]
-fn what_redis_dumps_is_restored_and_comes_back_unchanged() {
+fn redis_payloads_round_trip() {
     let mut pair = Pair::start();
     for (key, value) in [
         (&b"int8"[..], &b"-128"[..]),
@@ -39,7 +38,7 @@ fn what_redis_dumps_is_restored_and_comes_back_unchanged() {
     }
 }
 
-/// Builds one key of each collection type with elements of mixed forms, and lets it travel.
+/// Round-trips one key of each collection type, with elements of mixed encodings.
 fn collections_travel(pair: &mut Pair, name: &str, long: usize, count: usize) {
     for number in 0..count as i64 {
         let sign = if number % 2 == 0 { 1 } else { -1 };
@@ -77,7 +76,7 @@ fn a_sample_of_redis_7_0_is_read_without_a_server() {
     assert_eq!(ours.string(b"i").unwrap().unwrap(), "123");
 }
 
-/// A ziplist with every encoding of an entry, made by hand as Redis before 7 made them.
+/// Builds a ziplist, the packed encoding before Redis 7, from pairs of encoding and data.
 fn ziplist(entries: &[(&[u8], &[u8])]) -> Vec<u8> {
     let mut body = Vec::new();
     let (mut before, mut last) = (0, 10);
@@ -187,7 +186,7 @@ fn other_encodings() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[test]
-fn encodings_of_older_servers_mean_what_they_mean_to_redis() {
+fn legacy_encodings_decode_as_in_redis() {
     let mut pair = Pair::start();
     for (name, body) in other_encodings() {
         let payload = rdb::seal(body);
@@ -198,7 +197,7 @@ fn encodings_of_older_servers_mean_what_they_mean_to_redis() {
     }
 }
 
-/// What Redis 7.4 dumps of a hash with fields a, b and c, of which one or two have deadlines: small, and as a hash table.
+/// Redis 7.4 dumps of a hash with fields a, b and c: as a listpack with one field TTL, and as a hash table with two.
 const DUMPS_OF_7_4: [&[u8]; 2] = [
     b"\x19\xf0xrN\x18\t\x00\x00$$\x00\x00\x00\t\x00\x81a\x02\x01\x01\xf4\xf0xrN\x18\t\x00\x00\t\x81b\x02\x02\x01\x00\x01\
       \x81c\x02\x03\x01\x00\x01\xff\x0c\x00\rr`\x95\xc3N(\x93",
@@ -206,7 +205,7 @@ const DUMPS_OF_7_4: [&[u8]; 2] = [
 ];
 
 #[test]
-fn deadlines_of_fields_travel_as_those_of_redis_7_4() {
+fn field_ttls_round_trip_in_the_redis_7_4_format() {
     let mut ours = MemoryKeyspace::new(now_ms());
     let deadlines =
         |ours: &mut MemoryKeyspace| run(ours, &[b"HPEXPIRETIME", b"h", b"FIELDS", b"3", b"a", b"b", b"c"]);
@@ -222,7 +221,7 @@ fn deadlines_of_fields_travel_as_those_of_redis_7_4() {
         assert_eq!(deadlines(&mut ours), expected);
         assert_eq!((rdb::version_of(payload), rdb::version_of(&dumped)), (4, 4));
     }
-    // Without deadlines it is what it was.
+    // Without field TTLs, the payload has the plain hash type.
     run(&mut ours, &[b"HPERSIST", b"h", b"FIELDS", b"2", b"a", b"b"]);
     let Reply::Bulk(dumped) = command::read(&ours, &[b"DUMP", b"h"], 0).unwrap() else { panic!() };
     assert_eq!((dumped[0], rdb::version_of(&dumped)), (types::HASH, 1));
@@ -266,7 +265,7 @@ fn bad_payloads_are_refused_as_redis_refuses_them() {
     let mut pair = Pair::start();
     let sealed = |body: &[u8]| rdb::seal(body.to_vec());
     let good = sealed(b"\x00\x01a");
-    // Cut by more than the footer is long: Redis takes the footer for a part of the value.
+    // Truncations exceed the footer's length, because Redis would read the footer as part of the value.
     for payload in [
         sealed(b""),
         sealed(b"\x00\x3fa"),
@@ -296,7 +295,7 @@ fn bad_payloads_are_refused_as_redis_refuses_them() {
 }
 
 #[test]
-fn what_redis_takes_without_a_look_is_refused() {
+fn malformed_values_that_redis_does_not_validate_are_rejected() {
     let unsound: [(&str, &[u8]); 4] = [
         ("a field twice", b"\x04\x02\x01f\x01v\x01f\x01w"),
         ("a string that is cut", b"\x00\x05a"),
@@ -320,7 +319,7 @@ fn a_newer_version_is_refused() {
 }
 
 #[test]
-fn damaged_values_never_panic_and_a_refused_one_changes_nothing() {
+fn corrupt_values_never_panic_and_a_rejected_one_changes_nothing() {
     let mut chance = Chance::new(1);
     let mut samples: Vec<_> = other_encodings().into_iter().map(|(_, body)| body).collect();
     samples.push([&[types::SET_LISTPACK][..], &string(&listpack())].concat());

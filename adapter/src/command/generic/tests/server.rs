@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 pub(super) struct Server {
     connection: BufReader<UnixStream>,
-    /// Ended when the test is over, also if it fails.
+    /// Killed on drop, even if the test fails.
     _process: Process,
     _dir: TempDir,
 }
@@ -24,9 +24,9 @@ impl Drop for Process {
 }
 
 impl Server {
-    /// Starts one with a single database and nothing on disk.
+    /// Starts a server with 16 databases and no persistence.
     pub(super) fn start() -> Self {
-        // A socket in a directory of its own: a free port may be another's a moment later.
+        // A Unix socket in a private directory avoids races for a free port.
         let dir = TempDir::with_prefix("redis-").unwrap();
         let socket = dir.path().join("socket");
         let child = Command::new("redis-server")
@@ -46,7 +46,7 @@ impl Server {
         panic!("redis-server does not listen");
     }
 
-    /// The reply to a call, as it is on the wire.
+    /// Sends a command and returns the raw RESP reply.
     pub(super) fn call(&mut self, args: &[&[u8]]) -> Vec<u8> {
         let mut request = format!("*{}\r\n", args.len()).into_bytes();
         for arg in args {

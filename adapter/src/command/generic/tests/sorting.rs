@@ -1,4 +1,4 @@
-//! SORT beside the real one.
+//! Differential tests of SORT against Redis.
 
 use super::Pair;
 
@@ -92,7 +92,7 @@ fn sorted_sets_sort_and_store_as_in_redis() {
 }
 
 #[test]
-fn what_is_a_number_is_as_in_redis() {
+fn numeric_weights_are_parsed_as_in_redis() {
     Pair::start().same_lines(
         "
         set w_a x

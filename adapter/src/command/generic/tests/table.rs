@@ -1,9 +1,9 @@
-//! The table of the group beside `COMMAND INFO`.
+//! Compares the generic command specs with `COMMAND INFO` of Redis.
 
 use super::server::Server;
 use crate::command::{Flags, Keys, Spec, generic::COMMANDS};
 
-/// What `COMMAND INFO` says first: arity, flags, and the positions of the keys.
+/// The arity, flags and key positions that Redis reports in `COMMAND INFO`.
 fn theirs(server: &mut Server, name: &str) -> (i64, Vec<String>, [i64; 3]) {
     let reply = String::from_utf8(server.call(&[b"COMMAND", b"INFO", name.as_bytes()])).unwrap();
     // The lines: an array of one, an array of ten, the name, the arity, the flags, three positions, …
@@ -13,7 +13,7 @@ fn theirs(server: &mut Server, name: &str) -> (i64, Vec<String>, [i64; 3]) {
     let mut flags =
         rest.iter().map_while(|line| line.strip_prefix('+')).map(str::to_owned).collect::<Vec<_>>();
     let positions = [0, 1, 2].map(|at| number(rest.get(flags.len() + at).copied()));
-    // Nobody needs to ask for a slot that is on its way: here none ever is.
+    // Ignore `asking`: slots never migrate here.
     flags.retain(|flag| flag != "asking");
     let dangerous = reply.contains("+@dangerous").then(|| "@dangerous".to_owned());
     (arity, flags.into_iter().chain(dangerous).collect(), positions)
@@ -38,7 +38,7 @@ fn ours(spec: &Spec) -> (i64, Vec<String>, [i64; 3]) {
     let positions = match spec.keys {
         Keys::None => [0, 0, 0],
         Keys::Range { first, last, step } => [first, last, step].map(i64::from),
-        // The first key is told by position; the others are movable.
+        // Only the first key has a fixed position; the others are movable.
         Keys::Counted { .. } | Keys::CountedPairs | Keys::Found(_) => [1, 1, 1],
     };
     (i64::from(spec.arity), flags.collect(), positions)

@@ -16,9 +16,9 @@ use serde_json::Value;
 
 use crate::error::{Outcome, Stop};
 
-/// Brackets and parentheses inside each other.
+/// The maximum nesting depth of brackets and parentheses.
 const MAX_NESTING: usize = 16;
-/// Function calls inside each other.
+/// The maximum nesting depth of function calls.
 const MAX_CALL_NESTING: usize = 3;
 /// The parser may read the arguments of a call this many times.
 const READS_PER_CALL: usize = 6;
@@ -111,7 +111,7 @@ impl Rewriter<'_> {
         Some(())
     }
 
-    /// What follows a dot.
+    /// Rewrites the segment after a dot.
     fn member(&mut self) -> Option<()> {
         let is_descendant = self.input.next_if_eq(&'.').is_some();
         if is_descendant {

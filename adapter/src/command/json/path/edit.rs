@@ -13,14 +13,14 @@ use super::{Path, position};
 use crate::command::json::budget::Budget;
 use crate::error::{Outcome, Stop};
 
-/// Steps for each selected value, beside finding it.
+/// The steps charged per selected value, in addition to the search.
 const MARK_STEPS: usize = 2;
 
-/// The addresses of the selected values, ascending, each with its place in the selection.
+/// The addresses of the selected values in ascending order, each with its index in the selection.
 struct Marks(Vec<(usize, usize)>);
 
 impl Marks {
-    /// The places of a value in the selection. A path may select it several times.
+    /// The indices of a value in the selection. A path may select it several times.
     fn of(&self, value: &Value) -> impl Iterator<Item = usize> + use<'_> {
         let address = ptr::from_ref(value).addr();
         let rest = &self.0[self.0.partition_point(|mark| mark.0 < address)..];
@@ -32,7 +32,7 @@ impl Marks {
     }
 }
 
-/// Is given a value and the number of arrays and objects around it.
+/// A callback that receives a value and its nesting depth.
 type Visit<'a> = dyn FnMut(&mut Value, usize, &mut Budget) -> Outcome<()> + 'a;
 
 fn visit_children(
@@ -58,7 +58,7 @@ fn inside_out(value: &mut Value, depth: usize, budget: &mut Budget, visit: &mut 
     visit(value, depth, budget)
 }
 
-/// Visits the marked values that are inside no other marked value.
+/// Visits the marked values that have no marked ancestor.
 fn outermost(
     marks: &Marks,
     value: &mut Value,
@@ -74,7 +74,7 @@ fn outermost(
     })
 }
 
-/// Removes the marked values inside a value, and returns how many were inside no other.
+/// Removes the marked descendants of a value. Returns the number of outermost ones.
 fn remove_inside(marks: &Marks, value: &mut Value, budget: &mut Budget) -> Outcome<usize> {
     let mut removed = 0;
     visit_children(value, 0, budget, &mut |child, _, budget| {
@@ -89,7 +89,7 @@ fn remove_inside(marks: &Marks, value: &mut Value, budget: &mut Budget) -> Outco
         Value::Object(members) if removed > 0 => {
             let marked = members.iter().filter(|(_, member)| marks.has(member));
             let mut names: Vec<String> = marked.map(|(name, _)| name.clone()).collect();
-            // This leaves the other members in the order that RedisJSON does.
+            // Removing in name order leaves the remaining members in the same order as in RedisJSON.
             names.sort_unstable();
             names.iter().for_each(|name| drop(members.swap_remove(name)));
         }
@@ -98,7 +98,7 @@ fn remove_inside(marks: &Marks, value: &mut Value, budget: &mut Budget) -> Outco
     Ok(removed)
 }
 
-/// The value at the end of single names and indexes.
+/// Follows a path of single names and indexes.
 fn descend<'v>(root: &'v mut Value, segments: &[Segment]) -> Option<&'v mut Value> {
     segments.iter().try_fold(root, |value, segment| match (value, segment) {
         (Value::Object(members), Segment::Selector(Selector::Name(name))) => members.get_mut(name),
@@ -142,7 +142,7 @@ impl Path<'_> {
         Ok(results.into_iter().flatten().collect())
     }
 
-    /// Changes the selected values that are inside no other, once each. Returns how many there were.
+    /// Changes each selected value that has no selected ancestor, once. Returns their count.
     pub(in crate::command::json) fn change_outermost(
         &self,
         root: &mut Value,
@@ -160,12 +160,12 @@ impl Path<'_> {
         Ok(count)
     }
 
-    /// Removes the selected values, which do not include the root. Returns how many were inside no other.
+    /// Removes the selected values, which must not include the root. Returns the number of outermost ones.
     pub(in crate::command::json) fn remove(&self, root: &mut Value, budget: &mut Budget) -> Outcome<usize> {
         remove_inside(&self.marks(root, budget)?, root, budget)
     }
 
-    /// Adds the member that the path names, if its object exists and lacks it. Returns whether it has.
+    /// Adds the member that the path names, if its parent object exists and lacks it. Returns whether it was added.
     pub(in crate::command::json) fn add(
         &self,
         root: &mut Value,

@@ -16,7 +16,7 @@ use crate::error::{Outcome, Stop};
 const UNKNOWN_FUNCTION: Stop =
     Stop::text("ERR the functions of JSON paths are length, count, value, match and search");
 
-/// What an expression stands for; none if it selects nothing, or several values.
+/// The value of an expression; `None` unless it selects exactly one.
 type Operand<'v> = Option<Cow<'v, Value>>;
 
 impl<'v> Search<'v, '_> {

@@ -20,11 +20,11 @@ use self::select::Search;
 use super::budget::Budget;
 use crate::error::{Outcome, Stop};
 
-/// Bytes of a path.
+/// The maximum length of a path in bytes.
 const MAX_LEN: usize = 16 * 1024;
 /// Steps for each byte that is parsed.
 const PARSE_STEPS: usize = 8;
-/// Characters of a path that an error repeats.
+/// The maximum characters of a path that an error message quotes.
 const SHOWN: usize = 128;
 
 /// A parsed path.
@@ -39,7 +39,7 @@ pub(super) struct Path<'a> {
 }
 
 impl<'a> Path<'a> {
-    /// Parses a path. Without one, commands mean the legacy root.
+    /// Parses a path. `None` defaults to the legacy root, `.`.
     pub(super) fn parse(text: Option<&'a [u8]>, budget: &mut Budget) -> Outcome<Self> {
         let bytes = text.unwrap_or(b".");
         if bytes.len() > MAX_LEN {
@@ -66,13 +66,13 @@ impl<'a> Path<'a> {
         self.segments.is_empty()
     }
 
-    /// Whether it has only single names and indexes, so that it names one place.
+    /// Whether the path has only single names and indexes, and so selects at most one value.
     pub(super) fn is_singular(&self) -> bool {
         let is_step = |segment| matches!(segment, &Segment::Selector(Selector::Name(_) | Selector::Index(_)));
         self.segments.iter().all(is_step)
     }
 
-    /// The values that it selects.
+    /// Evaluates the path and returns the selected values.
     pub(super) fn select<'v>(&self, root: &'v Value, budget: &mut Budget) -> Outcome<Vec<&'v Value>> {
         Search::new(root, &self.numbers, budget).follow(&self.segments, root)
     }

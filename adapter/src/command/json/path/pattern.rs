@@ -1,4 +1,4 @@
-//! Regular expressions in filters. Compiling and matching are paid for in advance, at their worst case.
+//! Regular expressions in filters. The worst-case cost of compiling and matching is charged to the budget in advance.
 
 use std::collections::HashMap;
 
@@ -8,13 +8,13 @@ use regex_syntax::hir::{Hir, HirKind};
 use crate::command::json::budget::Budget;
 use crate::error::{Outcome, Stop};
 
-/// Bytes of a pattern.
+/// The maximum length of a pattern in bytes.
 const MAX_LEN: usize = 512;
-/// Characters and classes of a pattern, with its repetitions written out.
+/// The maximum number of characters and classes in a pattern, with repetitions expanded.
 const MAX_POSITIONS: usize = 1024;
-/// Groups and repetitions inside each other.
+/// The maximum nesting depth of groups and repetitions.
 const MAX_NESTING: u32 = 32;
-/// Bytes of a compiled pattern.
+/// The maximum size of a compiled pattern in bytes.
 const MAX_COMPILED: usize = 8 << 20;
 /// Steps for each byte and each position that is compiled. One Unicode class has thousands of states.
 const COMPILE_STEPS: usize = 5000;

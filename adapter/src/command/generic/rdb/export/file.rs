@@ -23,11 +23,11 @@ const DEADLINE: u8 = 252;
 const SELECT: u8 = 254;
 const END: u8 = 255;
 
-/// See the module.
+/// One pass over a snapshot, which either measures or writes the RDB file.
 pub(super) struct Pass<'a> {
-    /// What an earlier pass has found.
+    /// The result of the first pass; empty during that pass.
     plan: &'a Plan,
-    /// What this one has found.
+    /// The result of this pass so far.
     found: Plan,
     out: Output<'a>,
     /// The database that the file has selected.
@@ -111,8 +111,8 @@ impl<'a> Pass<'a> {
         Ok(self.out.put(&encoded)?)
     }
 
-    /// A small value is buffered until its shape is known. A large one is written as it comes, with its shape from the
-    /// first pass.
+    /// Exports one key. A small value is buffered until its `Shape` is known. A large one is streamed, using the
+    /// `Shape` from the first pass.
     fn key(
         &mut self,
         reader: &mut SnapshotReader<impl Read>,

@@ -19,7 +19,7 @@ use crate::snapshot::{Header, Item, SnapshotReader};
 use file::Pass;
 use value::Shape;
 
-/// Commands are handed over in chunks of about this many bytes.
+/// Field expiry commands are sent in chunks of about this many bytes.
 const CHUNK: usize = 256 * 1024;
 
 /// The server that a file is for. It matters only for field deadlines, and for stream fields of three exact lengths.
@@ -36,10 +36,10 @@ pub enum Target {
 }
 
 impl Target {
-    /// All of them.
+    /// All targets.
     pub const ALL: [Self; 4] = [Self::Redis70, Self::Redis74, Self::Redis8, Self::Valkey9];
 
-    /// Its name for users.
+    /// The user-facing name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Redis70 => "redis-7.0",
@@ -49,7 +49,7 @@ impl Target {
         }
     }
 
-    /// Whether it has deadlines for fields.
+    /// Whether the server supports hash field expiry.
     pub fn has_field_deadlines(self) -> bool {
         self != Self::Redis70
     }
@@ -64,15 +64,15 @@ impl Target {
 pub enum Scope {
     /// Function libraries, and the keys and fields that had not expired at the snapshot's time.
     Live,
-    /// Also those that have expired. A replica needs them: while the cluster follows another server, a write of that
-    /// server may still extend their time.
+    /// Expired keys and fields too. A replica needs them: while the cluster follows another server, that server may
+    /// still extend their TTL.
     Stored,
     /// Only the libraries.
     Functions,
 }
 
 impl Scope {
-    /// What has a deadline up to this log time is left out.
+    /// Keys and fields that expire at or before this log time are omitted.
     fn cutoff(self, header: &Header) -> u64 {
         if self == Self::Stored { 0 } else { header.applied.now_ms }
     }
@@ -104,7 +104,7 @@ impl From<Stop> for Error {
     }
 }
 
-/// What a file holds.
+/// Statistics of an exported file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Summary {
     /// The log index of the snapshot.
@@ -134,7 +134,7 @@ pub struct Plan {
     scope: Scope,
     summary: Summary,
     clock_offset: i64,
-    /// The values that are too large to be buffered, in their order.
+    /// The shapes of the values that are too large to buffer, in snapshot order.
     large: Vec<Shape>,
 }
 
@@ -145,7 +145,7 @@ impl Plan {
         Pass::new(&empty, None).run(snapshot)
     }
 
-    /// What the file will hold.
+    /// The statistics of the file to be written.
     pub fn summary(&self) -> &Summary {
         &self.summary
     }

@@ -35,7 +35,7 @@ pub(super) struct StreamEncoder {
     is_idempotent: bool,
 }
 
-/// A group whose start is written.
+/// The state of a consumer group whose header has been written.
 struct GroupEncoder {
     number: u64,
     clock_offset: i64,
@@ -44,7 +44,7 @@ struct GroupEncoder {
     /// Pending entries that `XNACK` has released. The format needs an owner: the consumer with the empty name.
     released: Vec<Id>,
     has_ended_pending: bool,
-    /// How many ids the counts that are written announce, and how many were written.
+    /// The number of IDs that the written counts declare. It must equal `written` at the end.
     announced: u64,
     written: u64,
 }
@@ -112,7 +112,7 @@ impl StreamEncoder {
         Ok(())
     }
 
-    /// Only when all groups are known.
+    /// Writes the last node and the stream metadata, once. All groups must be known, because their count is included.
     fn end_entries(&mut self, out: &mut Vec<u8>) -> Outcome<()> {
         if !std::mem::replace(&mut self.has_ended_entries, true) {
             self.end_node(out)?;
@@ -125,7 +125,7 @@ impl StreamEncoder {
         Ok(())
     }
 
-    /// Turns to a group, if it is not the open one.
+    /// Returns the encoder of a group, first finishing the open group if it is a different one.
     fn group(&mut self, out: &mut Vec<u8>, number: u64) -> Outcome<&mut GroupEncoder> {
         self.end_entries(out)?;
         if self.open.as_ref().is_none_or(|open| open.number != number) {
@@ -195,7 +195,7 @@ impl GroupEncoder {
     }
 }
 
-/// The `RESTORE` payload of a stream that has these groups, and accepts all of this stream's entries.
+/// A `RESTORE` payload with the stream's groups but no entries, to which `XADD` can then add all entries.
 pub(in crate::command) fn stream_without_entries(
     keyspace: &dyn Keyspace,
     key: &[u8],

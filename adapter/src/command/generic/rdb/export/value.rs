@@ -14,14 +14,14 @@ use crate::error::Outcome;
 use crate::keyspace::Kind;
 use crate::snapshot::Item;
 
-/// A value is large if it has more bytes than this.
+/// A value whose encoding exceeds this many bytes is streamed instead of buffered.
 const BUFFER: usize = 1 << 20;
 /// Valkey's type of a hash with field deadlines.
 const VALKEY_HASH_TIMED: u8 = 22;
 /// Precedes a length of 64 bits.
 const LONG_LENGTH: u8 = 0x81;
 
-/// What must be known before a value can be written.
+/// The header fields of a value, which depend on all of its items.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Shape {
     /// The bytes of a string or a document, the nodes of a stream, or the elements of another collection.

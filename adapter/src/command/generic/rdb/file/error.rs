@@ -1,4 +1,4 @@
-//! Why an RDB file cannot be read.
+//! Errors of the RDB file reader.
 
 use std::io;
 
@@ -14,10 +14,10 @@ pub enum Error {
         /// What was being read.
         place: String,
     },
-    /// It has no RDB header.
+    /// The data has no RDB header.
     #[error("not an RDB file: it starts with neither REDIS nor VALKEY")]
     NotRdb,
-    /// It comes from a newer server.
+    /// The RDB version is not supported.
     #[error("RDB version {0} is not supported; versions 1 to 14 (Redis 8.8) and 80 (Valkey 9.1) are")]
     Version(u16),
     /// The checksum is wrong.
@@ -31,7 +31,7 @@ pub enum Error {
     /// The data is malformed.
     #[error("the RDB data is corrupt at byte {position}, {place}")]
     Corrupt {
-        /// Where that was noticed.
+        /// The offset at which the corruption was detected.
         position: u64,
         /// What was being read.
         place: String,

@@ -10,10 +10,11 @@ use crate::error::Outcome;
 
 /// Small reads are checksummed together, this many bytes at a time.
 const CHECKSUM_STEP: usize = 4096;
-/// A string's buffer grows with the bytes that have arrived, from this size on.
+/// The initial limit of a string's buffer. It doubles as data arrives, so a corrupt length cannot force a large
+/// allocation.
 const FIRST_ALLOCATION: usize = 64 << 10;
 
-/// Reads exactly what it is asked for.
+/// A checksumming reader that never reads ahead.
 #[derive(Debug)]
 pub(super) struct Input<R> {
     pub(super) reader: R,

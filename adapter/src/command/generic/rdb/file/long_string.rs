@@ -12,9 +12,9 @@ const COMPRESSED_STEP: u64 = 1024;
 /// The unread part of a string.
 #[derive(Debug)]
 pub(super) struct LongString {
-    /// Its length in the file.
+    /// The remaining bytes in the file.
     stored: u64,
-    /// Its length when it is decompressed.
+    /// The remaining bytes after decompression.
     len: u64,
     decompressor: Option<Decompressor>,
 }

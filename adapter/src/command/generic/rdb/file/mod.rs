@@ -46,9 +46,9 @@ const END: u8 = 255;
 
 /// The first RDB version with a checksum.
 const WITH_CHECKSUM: u16 = 5;
-/// How many aux fields and warnings are kept, and the size of an aux field that is.
+/// The maximum number of aux fields and of warnings that are kept, and the maximum size of a kept aux field.
 const MOST_KEPT: usize = 256;
-/// How much of a key an error shows.
+/// The maximum bytes of a key that an error message quotes.
 const SHOWN_KEY: usize = 100;
 
 /// What is read next.
@@ -58,7 +58,7 @@ enum State {
     Record,
     /// The type and the value of a `DUMP` payload.
     Payload,
-    /// More of a string, and the command that writes the next chunk.
+    /// The rest of a long string, and the command that writes its next chunk.
     String(LongString, &'static str),
     Collection(Decoder),
     Stream(Box<StreamDecoder>),
@@ -115,7 +115,7 @@ impl<'a> Commands<&'a [u8]> {
 }
 
 impl<R: Read> Commands<R> {
-    /// Reads nothing yet.
+    /// Creates the iterator without reading any input.
     pub fn new(reader: R) -> Self {
         Self {
             input: Input::new(reader),
@@ -386,7 +386,7 @@ impl<R: Read> Iterator for Commands<R> {
     }
 }
 
-/// A stored deadline as commands accept it; -1 is none.
+/// Converts a stored expiry time to a positive one, as commands require. -1 means no expiry.
 fn deadline(ms: i64) -> Option<u64> {
     (ms != -1).then_some(ms.max(1).unsigned_abs())
 }

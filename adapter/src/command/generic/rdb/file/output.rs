@@ -14,7 +14,7 @@ use crate::error::Outcome;
 
 /// A command takes no further element once its arguments have this many bytes.
 pub(super) const COMMAND_BYTES: usize = 256 << 10;
-/// Or once it has this many arguments.
+/// A command also takes no further element once it has this many arguments.
 const COMMAND_ARGS: usize = 4096;
 
 const XRESTORE: &str = "RAFT.XRESTORE";
@@ -37,14 +37,14 @@ pub(super) struct Output {
     open_bytes: usize,
     /// The deadlines of the fields in the open command.
     deadlines: Vec<(u64, Bytes)>,
-    /// The last group of the stream.
+    /// The name of the current consumer group.
     group: Bytes,
-    /// The name, seen time and active time of its last consumer.
+    /// The name, seen time and active time of the current consumer.
     consumer: [Bytes; 3],
 }
 
 impl Output {
-    /// Adds a whole command after everything so far.
+    /// Closes the open command and queues `command` after it.
     pub(super) fn push(&mut self, command: Vec<Bytes>) {
         self.close();
         self.ready.push_back((self.database, command));
