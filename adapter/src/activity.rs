@@ -1,11 +1,11 @@
-//! How much a storage's runs have done since the process began.
+//! Counters of a storage's write activity since the process started.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// What one run has done. What an undone script did is not in it.
+/// The counts for one run of log entries, excluding scripts that were rolled back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sum {
-    /// Changes of clients' keys, each write of a value or an element, and each removal.
+    /// Changes to client keys. Each write or removal of a value or element counts as one.
     pub(crate) changes: u64,
     /// Keys that were found to have expired, and removed or replaced.
     pub(crate) expired: u64,
@@ -13,11 +13,11 @@ pub(crate) struct Sum {
     pub(crate) evicted: u64,
     /// Scripts that were evicted from the cache of `EVAL`.
     pub(crate) evicted_scripts: u64,
-    /// Keys whose content is removed from the disk later.
+    /// Deleted keys whose data is freed lazily.
     pub(crate) freed_later: u64,
 }
 
-/// See the module. A run adds to it once, when its effects can be read.
+/// Write activity since the process started. Updated once per run of log entries, when its effects become visible.
 #[derive(Debug, Default)]
 pub struct Activity {
     changes: AtomicU64,
@@ -29,7 +29,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Changes of keys.
+    /// The number of changes to keys.
     pub fn changes(&self) -> u64 {
         self.changes.load(Relaxed)
     }
@@ -49,17 +49,17 @@ impl Activity {
         self.evicted_scripts.load(Relaxed)
     }
 
-    /// Keys that are gone, and whose content was removed from the disk later, or still is.
+    /// Deleted keys whose data was, or still is being, freed lazily.
     pub fn freed_later(&self) -> u64 {
         self.freed_later.load(Relaxed)
     }
 
-    /// Changes that are in no snapshot yet.
+    /// Changes since the last snapshot.
     pub fn unsaved(&self) -> u64 {
         self.changes().saturating_sub(self.saved.load(Relaxed))
     }
 
-    /// There is a snapshot now that holds the first so many changes.
+    /// Records that a snapshot now contains the first `changes` changes.
     pub fn saved(&self, changes: u64) {
         self.saved.fetch_max(changes, Relaxed);
     }

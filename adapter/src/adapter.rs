@@ -1,4 +1,4 @@
-//! The storage as the state machine sees it.
+//! The storage interface that the state machine uses.
 
 use std::io::{Read, Write};
 use std::path::Path;
@@ -20,31 +20,31 @@ use crate::snapshot::{Origin, Slice, SliceStart};
 pub struct Run {
     /// The batches, in log order. Entries that carry no commands (blank, membership) have none.
     pub batches: Vec<Batch>,
-    /// The position behind the last of them.
+    /// The log position after the last entry.
     pub position: Position,
 }
 
 impl Run {
-    /// Whether a command of it may have this name, or one that such a command runs.
+    /// Whether the run may call `command`, directly or nested. Searches the raw bytes, so false positives are possible.
     pub(crate) fn names(&self, command: &str) -> bool {
         let finder = memchr::memmem::Finder::new(command);
         self.batches.iter().any(|batch| finder.find(batch.raw()).is_some())
     }
 }
 
-/// Ends with the work that [`Adapter::speculate`] has started.
+/// Resolves when the work started by [`Adapter::speculate`] has finished.
 pub type Speculating = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// A reading command.
+/// A read command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadCall {
     /// The number of the database that it reads.
     pub database: u8,
-    /// Its name and its arguments.
+    /// The command name and arguments.
     pub args: Vec<Bytes>,
 }
 
-/// What a read answers.
+/// The result of a read.
 #[derive(Clone, Debug)]
 pub struct ReadOutcome {
     /// The reply.
@@ -52,75 +52,75 @@ pub struct ReadOutcome {
     /// Keys that the read skipped because they have expired by the reader's clock, though the log has not removed
     /// them yet. A linearizable read has them removed through the log before it answers.
     pub expired: Vec<DatabaseKey>,
-    /// What the read has found of the keys that it has looked for.
+    /// The read's keyspace hits and misses.
     pub lookups: Lookups,
 }
 
 impl From<Reply> for ReadOutcome {
-    /// Of a read that has found nothing besides.
+    /// An outcome with no expired keys and no lookups.
     fn from(reply: Reply) -> Self {
         Self { reply, expired: Vec::new(), lookups: Lookups::default() }
     }
 }
 
-/// Whether a storage can serve.
+/// Whether a storage can serve requests.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Health {
-    /// It can read and write.
+    /// The storage can read and write.
     pub ok: bool,
-    /// A sentence for people: what is wrong, or what the storage is.
+    /// A human-readable description of the problem or, if there is none, of the storage.
     pub detail: String,
     /// Bytes that the data takes on disk, as far as the storage knows.
     pub bytes: u64,
 }
 
-/// What [`Adapter::detach`] has left behind.
+/// The result of [`Adapter::detach`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Detached {
     /// The log index of the content.
     pub index: u64,
     /// The keys on the storage, all verified.
     pub keys: u64,
-    /// Those of them that have an expiry time.
+    /// How many of those keys have an expiry time.
     pub expiring_keys: u64,
     /// The keys that the storage cannot hold, or not in full.
     pub exported_keys: u64,
-    /// The file that has those as `RESTORE` commands; none if there are none.
+    /// The file with the exported keys as `RESTORE` commands, if there are any.
     pub export_path: Option<std::path::PathBuf>,
 }
 
-/// One thing to know about a storage, for operators.
+/// A status field of a storage, shown to operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fact {
-    /// Its name, in words joined by underscores, with the unit: `cache_bytes`.
+    /// The name in snake case, including the unit: `cache_bytes`.
     pub name: &'static str,
-    /// What it is now.
+    /// The current value.
     pub value: FactValue,
 }
 
 /// The value of a [`Fact`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FactValue {
-    /// A word or a sentence.
+    /// Free text.
     Text(String),
-    /// A number that only grows while the process lives.
+    /// A counter, monotonic for the life of the process.
     Count(u64),
-    /// A number that goes up and down.
+    /// A gauge.
     Level(u64),
 }
 
 impl Fact {
-    /// A word or a sentence.
+    /// Creates a text field.
     pub fn text(name: &'static str, text: impl Into<String>) -> Self {
         Self { name, value: FactValue::Text(text.into()) }
     }
 
-    /// A number that only grows.
+    /// Creates a counter.
     pub const fn count(name: &'static str, count: u64) -> Self {
         Self { name, value: FactValue::Count(count) }
     }
 
-    /// A number that goes up and down.
+    /// Creates a gauge.
     pub const fn level(name: &'static str, level: u64) -> Self {
         Self { name, value: FactValue::Level(level) }
     }
@@ -135,28 +135,28 @@ impl std::fmt::Display for FactValue {
     }
 }
 
-/// A storage that applies committed batches and answers reads.
+/// A storage that applies committed batches and serves reads.
 ///
-/// One writer: `apply`, `flush`, `snapshot` and `install` are called by the state machine, one at a time.
-/// Reads run beside them from any task.
+/// There is one writer: the state machine calls `apply`, `flush`, `snapshot` and `install`, one at a time. Reads run
+/// concurrently, from any task.
 #[async_trait]
 pub trait Adapter: Send + Sync + 'static {
-    /// What the storage contains now; after a crash, what survived.
+    /// The applied state of the storage; after a crash, that of the recovered data.
     fn applied(&self) -> Applied;
 
-    /// Applies a run and answers the replies, one list per batch. The position is stored atomically with the
-    /// effects: after a crash, the data is that of some position, and [`Adapter::applied`] says which. The time
-    /// of a batch is the later of its own and that of the batch before. [`StorageError::Lost`] and
-    /// [`StorageError::DiskFull`] mean that nothing of the run was applied. Any other error leaves the storage at an
-    /// unknown place in it, so that only [`Adapter::install`] may follow.
+    /// Applies a run and returns the replies, one list per batch. The position is stored atomically with the effects:
+    /// after a crash, the data corresponds to the position that [`Adapter::applied`] reports. The time of a batch is
+    /// the later of its own and that of the previous batch. [`StorageError::Lost`] and [`StorageError::DiskFull`] mean
+    /// that nothing of the run was applied. After any other error the run may be partly applied, and only
+    /// [`Adapter::install`] may follow.
     async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError>;
 
-    /// Those who wait to hear what the runs do.
+    /// The listeners for events that applied commands emit.
     fn listeners(&self) -> &Listeners;
 
-    /// Takes the bytes of a long argument as they arrive, before the batch that they belong to is applied
-    /// ([`Batch::upload`]). Nobody sees them until then, and the batch has all of them again: a storage may write them
-    /// ahead, or do nothing. Called between runs, as `apply` is.
+    /// Receives the bytes of a long argument as they arrive, before their batch is applied ([`Batch::upload`]). They
+    /// stay invisible until then. The batch contains them too, so a storage may write them ahead or ignore them. Called
+    /// between runs, as `apply` is.
     async fn stage(&self, _arrived: LongArgument<'_>) -> Result<(), StorageError> {
         Ok(())
     }
@@ -166,52 +166,51 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
-    /// Takes an upload that has arrived, before its batch is applied. A storage may start to execute its long commands
-    /// in the background, so that applying the batch takes little time once the returned future has ended. Called
-    /// between runs, as `apply` is.
+    /// Receives a complete upload before its batch is applied. A storage may start to execute its slow commands in the
+    /// background, so that applying the batch is fast once the returned future has resolved. Called between runs, as
+    /// `apply` is.
     async fn speculate(&self, _upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
         Ok(None)
     }
 
-    /// The upload whose arguments were staged was given up.
+    /// Discards the staged arguments of an abandoned upload.
     async fn unstage(&self) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// Runs a reading command of a database on what is applied. `now_ms` is the reader's clock: keys that are due at
-    /// the later of it and the last batch's time are hidden.
+    /// Runs a read command against the applied state of a database. `now_ms` is the reader's clock: keys that have
+    /// expired by the later of `now_ms` and the last batch's time are hidden.
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome;
 
-    /// The same with arguments that are only lent, if the read does not have to wait; none otherwise.
+    /// A synchronous `read` with borrowed arguments. Returns `None` if the read would have to wait.
     fn read_now(&self, _database: u8, _args: &[&[u8]], _now_ms: u64) -> Option<ReadOutcome> {
         None
     }
 
-    /// Runs reading commands on one view of the content, which no write changes meanwhile; one outcome for each, in their
-    /// order. `now_ms` is as for [`Self::read`].
+    /// Runs read commands against one consistent view and returns their outcomes in order. `now_ms` is as for
+    /// [`Self::read`].
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome>;
 
-    /// The length of the string at a key; 0 if there is nothing or something else. None if the string is long, or if it
-    /// takes longer to say.
+    /// The length of the string at a key; 0 if the key is missing or has another type. `None` if the string is long or
+    /// the lookup would be slow.
     fn string_len(&self, _database: u8, _key: &[u8]) -> Option<u64> {
         None
     }
 
-    /// Whether a read may have to wait for another process: then it pays to begin several at once.
+    /// Whether reads may wait for another process, in which case it pays to issue several concurrently.
     fn reads_wait(&self) -> bool {
         false
     }
 
-    /// Keys of all databases that are due at `now_ms` by the deadlines that are stored, at most `limit`.
+    /// Up to `limit` keys, from all databases, whose stored expiry time is due at `now_ms`.
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError>;
 
-    /// Makes most of what is applied durable while more is being applied, so that the next [`Self::flush`] takes little
-    /// time.
+    /// Makes most applied data durable concurrently with `apply`, so that the next [`Self::flush`] is fast.
     async fn flush_ahead(&self) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// Makes everything applied durable and answers the position that is now safe.
+    /// Makes all applied data durable and returns the durable position.
     async fn flush(&self) -> Result<Position, StorageError>;
 
     /// Takes a snapshot of the current content, to be written to a stream later while writes go on.
@@ -223,7 +222,7 @@ pub trait Adapter: Send + Sync + 'static {
     }
 
     /// Durably creates a checkpoint of the last flushed position in the new directory `path`, and returns that
-    /// position. [`open_checkpoint`](crate::embedded::open_checkpoint) reads it. May run beside `apply`. Blocking.
+    /// position. [`open_checkpoint`](crate::embedded::open_checkpoint) reads it. May overlap `apply`. Blocking.
     fn checkpoint(&self, _path: &Path) -> Result<Applied, StorageError> {
         Err(StorageError::Engine { what: "create a checkpoint", reason: "it has none".to_owned() })
     }
@@ -235,11 +234,11 @@ pub trait Adapter: Send + Sync + 'static {
     /// The hash of the logical content at the current position.
     async fn digest(&self) -> Result<(Position, Digest), StorageError>;
 
-    /// Stops the storage's background work, while what that needs still exists. No calls follow.
+    /// Stops the storage's background work while its dependencies still exist. No calls follow.
     async fn close(&self) {}
 
-    /// Gives a storage that is a process of its own back to its user, complete and verified, and stops using it.
-    /// Fails if pending changes have not reached it within `drain_timeout`. The error is a sentence for the operator.
+    /// Hands an external storage back to the operator, complete and verified, and stops using it. Fails if pending
+    /// changes have not reached it within `drain_timeout`. The error is a message for the operator.
     async fn detach(&self, _drain_timeout: std::time::Duration) -> Result<Detached, String> {
         Err("this node's storage is not a Kiwi".to_owned())
     }
@@ -249,25 +248,25 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
-    /// The corruption that the storage has met in its files since its content was last installed.
+    /// Any corruption detected in the storage's files since the last snapshot install.
     fn corruption(&self) -> Option<String> {
         None
     }
 
-    /// Whether the storage has met a full disk, and cannot write to its files again yet.
+    /// Whether the storage has hit a full disk and has not yet resumed writing.
     fn is_out_of_space(&self) -> bool {
         false
     }
 
-    /// About how much disk space the changes will take that are only in memory so far.
+    /// An estimate of the disk space needed by changes that are still only in memory.
     fn unflushed_bytes(&self) -> u64 {
         0
     }
 
-    /// Whether the storage can serve.
+    /// Whether the storage can serve requests.
     fn health(&self) -> Health;
 
-    /// About how many bytes the data takes, as [`Health::bytes`], for who asks several times a second.
+    /// The approximate data size, as in [`Health::bytes`], for callers that poll several times a second.
     fn data_bytes(&self) -> u64 {
         self.health().bytes
     }
@@ -278,10 +277,10 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
-    /// The data takes more than it may: gives back in the background what removed data still takes.
+    /// Reclaims the space of deleted data in the background. Called when the data exceeds its size limit.
     fn reclaim(&self) {}
 
-    /// Facts about the storage, in the order in which they are shown.
+    /// The storage's status fields, in display order.
     fn facts(&self) -> Vec<Fact> {
         let Health { ok, detail, bytes } = self.health();
         vec![
@@ -291,24 +290,23 @@ pub trait Adapter: Send + Sync + 'static {
         ]
     }
 
-    /// Resolves when the storage is found to have lost data, with a sentence on how that shows. To recover,
-    /// [`Adapter::install`] an earlier position and apply what follows it.
+    /// Resolves with a description of the evidence when the storage is found to have lost data. To recover,
+    /// [`Adapter::install`] an earlier position and replay the log from there.
     async fn lost(&self) -> String {
         std::future::pending().await
     }
 
-    /// Announces that the content may go back to a position before what reads have seen, so reads are refused; or
-    /// that this is over.
+    /// Marks the start or end of a rebuild. Reads are rejected during it, because the content may be older than what
+    /// earlier reads returned.
     fn set_rebuilding(&self, _rebuilding: bool) {}
 }
 
 /// A snapshot: a storage's content at one position.
 pub trait Snapshot: Send {
-    /// What is in it.
+    /// The applied state that the snapshot captures.
     fn applied(&self) -> &Applied;
 
-    /// Writes it as a snapshot stream; answers the digest of the content. Blocking: call it on a thread that may
-    /// block.
+    /// Writes the snapshot stream and returns the digest of the content. Blocking.
     fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError>;
 
     /// Reads the digests of the keys from `from` on, as [`Slice::of`] does. Blocking.

@@ -1,4 +1,4 @@
-//! The hasher of maps keyed by byte strings: fast, and seeded per map, so that nobody can choose colliding keys.
+//! The hasher of maps keyed by byte strings: fast, and seeded per map, so that clients cannot choose colliding keys.
 
 use std::hash::{BuildHasher, Hasher};
 

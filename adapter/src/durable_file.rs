@@ -1,4 +1,4 @@
-//! Small files that are either the old or the new one after a crash, and survive it.
+//! Crash-safe file operations: atomic replacement, directory syncs and incremental writeback.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 
-/// The ending of a file that is not finished yet; whoever owns the directory removes leftovers at start.
+/// The extension of temporary files. The directory's owner removes leftovers at startup.
 pub const UNFINISHED: &str = "tmp";
 
-/// Replaces the file at `path` by one with these bytes. When this returns, a crash does not undo it; before, a crash
-/// leaves what was there.
+/// Replaces the file at `path` atomically and durably. A crash leaves either the old or the new content.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let unfinished = unfinished(path);
     let mut file = File::create(&unfinished)?;
@@ -20,7 +19,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     rename(&unfinished, path)
 }
 
-/// The name that a file has until it is finished.
+/// The temporary path under which `path` is written.
 pub fn unfinished(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
@@ -56,23 +55,23 @@ pub fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Has the system begin to put a large file on disk while it is written, and waits for nothing. All at once, at its end, it
-/// would hold up every other write to that disk for seconds.
+/// Starts asynchronous writeback of a large file while it is being written. A single sync at the end would stall all
+/// other writes to the disk for seconds.
 #[derive(Debug)]
 pub struct WriteBack {
     begun: u64,
 }
 
 impl WriteBack {
-    /// Bytes that are worth a call.
+    /// The minimum number of bytes per writeback hint.
     const EVERY: u64 = 4 * 1024 * 1024;
 
-    /// For what is written from here on.
+    /// Starts tracking at the file offset `begun`.
     pub fn behind(begun: u64) -> Self {
         Self { begun }
     }
 
-    /// The file is written up to here.
+    /// Reports that the file has been written up to the offset `upto`.
     pub fn reached(&mut self, file: impl AsFd, upto: u64) {
         let length = upto.saturating_sub(self.begun);
         if length >= Self::EVERY {
@@ -84,7 +83,7 @@ impl WriteBack {
     }
 }
 
-/// A large file that is put on disk while it is written.
+/// A large file with incremental writeback.
 #[derive(Debug)]
 pub struct LargeFile {
     file: File,
@@ -93,12 +92,12 @@ pub struct LargeFile {
 }
 
 impl LargeFile {
-    /// Makes a file, or one that is there empty.
+    /// Creates or truncates a file.
     pub fn create(path: &Path) -> io::Result<Self> {
         Ok(Self { file: File::create(path)?, written: 0, write_back: WriteBack::behind(0) })
     }
 
-    /// Puts the rest on disk; the file's length.
+    /// Syncs the file and returns its length.
     pub fn finish(&self) -> io::Result<u64> {
         self.file.sync_all()?;
         Ok(self.written)

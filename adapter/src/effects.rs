@@ -1,4 +1,4 @@
-//! What a run has changed, as the RESP commands that repeat it on a stock Redis or Valkey.
+//! The changes of a run of log entries, as RESP commands that replay them on a stock Redis or Valkey.
 //!
 //! This is the buffer. [`command::effects`](crate::command::effects) decides on the commands. The buffer is part of a
 //! run's [events](crate::events), so it is rolled back with a script and discarded with an abandoned run.
@@ -17,13 +17,13 @@ const GUARD: &[u8] = b"redis.pcall(unpack(ARGV))";
 /// Why the effects of a run are incomplete. A replica then needs a full synchronization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Gap {
-    /// They exceed the listener's limit.
+    /// The effects exceed the listener's size limit.
     #[error("the changes of one write exceed the replica limit of limits.client_output")]
     TooLarge,
     /// A snapshot has replaced the content.
     #[error("this node has installed a snapshot")]
     Replaced,
-    /// Every deadline now stands for another Unix time.
+    /// The wall clock stepped, so every expiry maps to a different Unix time.
     #[error("the wall clocks have stepped, which moves all expiry times")]
     ClockStep,
     /// No command repeats the change.
@@ -50,7 +50,7 @@ impl Encoded {
         self.field_commands.len()
     }
 
-    /// The commands for any server. One that has no field deadlines skips those, and applies the rest.
+    /// The commands for any server. One without hash field expiry skips those commands and applies the rest.
     pub fn guarded(&self) -> Bytes {
         if self.field_commands.is_empty() {
             return self.bytes.clone();
@@ -75,7 +75,7 @@ pub(crate) struct Effects {
     open: OpenCommand,
     state: State,
     limit: usize,
-    /// The lengths of `bytes` and `field_commands`, and the state, at the mark.
+    /// The lengths of `bytes` and `field_commands`, and the state, at the savepoint.
     marked: (usize, usize, State),
 }
 
@@ -119,7 +119,7 @@ impl Effects {
         self.bytes.len() + self.open.arguments.len()
     }
 
-    /// Whether this many more bytes fit. If not, that is a gap.
+    /// Whether `bytes` more fit. If not, records `Gap::TooLarge`.
     pub(crate) fn admits(&mut self, bytes: usize) -> bool {
         if self.len().saturating_add(bytes) > self.limit {
             self.fail(Gap::TooLarge);
@@ -212,7 +212,7 @@ impl Effects {
         self.marked = (self.bytes.len(), self.field_commands.len(), self.state);
     }
 
-    /// Forgets what was added since the mark.
+    /// Rolls back to the savepoint set by `mark`.
     pub(crate) fn undo(&mut self) {
         let (bytes, field_commands, state) = self.marked;
         self.open = OpenCommand::default();
@@ -221,7 +221,7 @@ impl Effects {
         self.state = state;
     }
 
-    /// All commands, unless some are missing.
+    /// Returns the commands, or the reason why they are incomplete.
     pub(crate) fn finish(mut self) -> Result<Encoded, Gap> {
         self.close();
         // Queues are limited by length, so they must not hold spare capacity.

@@ -1,4 +1,4 @@
-//! Why a command or a storage stopped.
+//! Errors of commands and storages.
 
 use std::borrow::Cow;
 use std::io;
@@ -7,7 +7,7 @@ use script::Reply;
 
 use crate::rocksdb_failure::{self, Cause};
 
-/// A storage could not do what it was asked to.
+/// A failed storage operation.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StorageError {
     /// The engine or the file system below it failed.
@@ -15,13 +15,13 @@ pub enum StorageError {
     Engine {
         /// What was being done, as a verb phrase: `write a batch`.
         what: &'static str,
-        /// What the engine said.
+        /// The engine's error message.
         reason: String,
     },
-    /// What is stored does not have the form it was written in.
+    /// Stored data is corrupt.
     #[error("storage holds damaged data: {0}")]
     Corrupt(String),
-    /// A log entry, a snapshot or a file from a peer does not have the form it must have.
+    /// A log entry, a snapshot or a file from a peer has an invalid format.
     #[error("malformed {what}: {reason}")]
     Malformed {
         /// What was read: `batch`, `snapshot`.
@@ -29,13 +29,13 @@ pub enum StorageError {
         /// What is wrong with it.
         reason: String,
     },
-    /// A storage that is a process of its own cannot be reached now. What was asked for may work later.
+    /// An external storage is unreachable. A retry may succeed.
     #[error("the storage cannot be reached: {0}")]
     Away(String),
-    /// A storage that is a process of its own has lost data that it had. It has to be given all of it again.
+    /// An external storage has lost data and must be rebuilt.
     #[error("the storage has lost data: {0}")]
     Lost(String),
-    /// The disk is full. What was asked for may work later.
+    /// The disk is full. A retry may succeed.
     #[error("the disk is full: {0}")]
     DiskFull(String),
 }
@@ -46,7 +46,7 @@ impl StorageError {
         move |error| Self::Engine { what, reason: error.to_string() }
     }
 
-    /// The same for an I/O error. It keeps the kind of a storage error that has passed through a stream.
+    /// Like `engine`, for an I/O error. Unwraps a storage error that has passed through a stream.
     pub fn io(what: &'static str) -> impl FnOnce(io::Error) -> Self {
         move |error| match error.downcast::<Self>() {
             Ok(error) => error,
@@ -55,7 +55,7 @@ impl StorageError {
         }
     }
 
-    /// The same for an error of RocksDB.
+    /// Like `engine`, for a RocksDB error. Recognizes corruption and a full disk.
     pub(crate) fn rocksdb(what: &'static str) -> impl FnOnce(rocksdb::Error) -> Self {
         move |error| match rocksdb_failure::cause(&error) {
             Cause::Damaged => Self::Corrupt(error.into_string()),
@@ -70,15 +70,15 @@ pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Why a command gave no ordinary reply.
+/// Why a command did not return a normal reply.
 ///
-/// Commands use `?` on every primitive; whoever runs the command tells these three apart.
+/// Commands propagate it with `?` from every keyspace operation, and the executor handles each case.
 #[derive(Clone, Debug)]
 pub enum Stop {
-    /// The command answers an error: the whole text, code first (`ERR syntax error`). Nothing was changed.
+    /// An error reply, starting with its code (`ERR syntax error`). Nothing was changed.
     Error(Cow<'static, str>),
-    /// A value is missing and has been recorded as such. The command runs again from its beginning once the value
-    /// has been fetched. Keyspaces that hold all values never return this.
+    /// A value must be fetched, and the miss has been recorded. The command is retried from the start once the value
+    /// has arrived. Keyspaces that hold all values locally never return this.
     Pending,
     /// The storage failed.
     Storage(StorageError),
@@ -90,14 +90,13 @@ impl Stop {
         Self::Error(Cow::Borrowed(text))
     }
 
-    /// An error reply with a text made for this case.
+    /// An error reply with a dynamic text.
     pub fn say(text: impl Into<String>) -> Self {
         Self::Error(Cow::Owned(text.into()))
     }
 }
 
-/// The reply for a command that stopped, or the storage error that no client can be told as a reply of the command.
-/// `Pending` has no reply: the caller must have run the command again.
+/// Converts the failure into an error reply. `Pending` should not get here: the caller must retry the command instead.
 impl From<Stop> for Reply {
     fn from(stop: Stop) -> Self {
         match stop {
@@ -114,5 +113,5 @@ impl From<StorageError> for Stop {
     }
 }
 
-/// What primitives and commands answer.
+/// The result of keyspace operations and commands.
 pub type Outcome<T> = Result<T, Stop>;

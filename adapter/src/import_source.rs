@@ -7,46 +7,46 @@ use tokio::sync::mpsc;
 use crate::command::adoption::Op;
 use crate::error::StorageError;
 
-/// Where the data comes from.
+/// Existing data in a storage that a new cluster can adopt.
 #[async_trait]
 pub trait ImportSource: Send + Sync {
-    /// Makes sure that there is data and that it is nobody's. From here on this node's own changes need not be tracked
-    /// for the storage one by one: it is refilled whole, whatever becomes of the import.
+    /// Checks that the storage has data and that no node owns it. From then on, this node need not track individual
+    /// changes for the storage, which is fully rewritten whether or not the import succeeds.
     async fn prepare(&self) -> Result<(), ImportError>;
 
-    /// Reads everything, and then once more without the values, to see whether somebody writes to it. Pieces of one key
-    /// come in their order. Answers how many keys there were.
+    /// Reads all data, then rescans without values to detect concurrent writers. The chunks of each key are sent in
+    /// order. Returns the number of keys.
     async fn read(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError>;
 
-    /// Declares the storage's data this node's, so that it may be written to. Only once all of the data is
-    /// applied here: that is made durable first. Idempotent.
+    /// Takes ownership of the storage, so that this node may write to it. Call it only after all imported data is
+    /// applied; that data is made durable first. Idempotent.
     async fn hand_over(&self) -> Result<(), ImportError>;
 }
 
-/// Why data is not adopted.
+/// Why an adoption failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ImportError {
-    /// Kiwi cannot be asked.
+    /// Kiwi is unreachable.
     #[error("the storage does not answer: {0}")]
     Unreachable(String),
     /// There is nothing that could be adopted.
     #[error("{0}")]
     NothingToImport(String),
-    /// Somebody writes to it.
+    /// Another client is writing to the storage.
     #[error("{0}; stop all writers and retry")]
     Changed(String),
-    /// It does not answer something whole.
+    /// A key cannot be read completely.
     #[error("key '{key}': {reason}")]
     Unreadable {
-        /// Which.
+        /// The key.
         key: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The index beside has failed.
+    /// The local index failed.
     #[error(transparent)]
     Index(#[from] StorageError),
-    /// Whoever took the data has gone.
+    /// The receiver of the data was dropped.
     #[error("it was aborted")]
     BrokenOff,
 }

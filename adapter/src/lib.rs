@@ -1,28 +1,28 @@
-//! What a command is, and the storages it can run on.
+//! The Redis commands, and the storages that they run on.
 //!
-//! | module | what it says |
+//! | module | contents |
 //! |---|---|
-//! | [`command`] | the one command table, and what every command does, written once over a [`keyspace`] |
-//! | [`acl`] | users, and what they may do |
+//! | [`command`] | the command table, and each command implemented once over a [`keyspace`] |
+//! | [`acl`] | ACL users and permissions |
 //! | [`keyspace`] | the typed primitives a storage supplies ([`Keyspace`], [`KeyspaceMut`]), and the in-memory one |
 //! | [`embedded`] | a keyspace and an [`Adapter`] on RocksDB |
-//! | [`kiwi`] | an [`Adapter`] on an unchanged Kiwi, with an index beside it |
+//! | [`kiwi`] | an [`Adapter`] on an unmodified Kiwi, with a local index |
 //! | [`mod@storage`] | the [`Adapter`] that a configuration asks for |
-//! | [`durable_file`] | small files that are either the old or the new one after a crash |
-//! | [`rocksdb_failure`] | what an error of RocksDB means to an operator |
+//! | [`durable_file`] | crash-safe file operations |
+//! | [`rocksdb_failure`] | classification of RocksDB errors |
 //! | [`snapshot`] | the engine-neutral snapshot stream and the content digest |
 //! | [`rdb`], [`aof`] | the files of Redis and Valkey |
-//! | [`batch`] | how commands travel: the body of a log entry |
-//! | [`events`] | what a storage tells while it applies the log |
+//! | [`batch`] | the encoding of commands in a log entry |
+//! | [`events`] | events emitted while the log is applied |
 //! | [`effects`], [`export`] | changes as commands, and a snapshot as an RDB file, for stock Redis and Valkey |
 //! | [`effect_hash`] | a hash of what each batch has changed, to compare replicas by |
-//! | [`activity`] | how much it has done |
-//! | [`failpoint`] | where tests have a process stop |
-//! | [`import_source`] | data that a storage has which belongs to no cluster yet |
-//! | [`position`] | how far a storage is |
-//! | [`reserved`] | keys that a storage keeps for itself |
-//! | [`running_digest`] | one number for all that scripts have written, to compare nodes by |
-//! | [`bytes_hash`] | how maps by strings of bytes hash |
+//! | [`activity`] | counters of changes, expirations and evictions |
+//! | [`failpoint`] | points at which tests can pause a process |
+//! | [`import_source`] | existing data that a new cluster can adopt |
+//! | [`position`] | a storage's applied log position |
+//! | [`reserved`] | keys reserved for internal use |
+//! | [`running_digest`] | a hash of all script writes, to detect divergence |
+//! | [`bytes_hash`] | the hasher for maps keyed by byte strings |
 //! | [`clock`] | Unix time |
 //!
 //! Nothing here knows of Raft or of client sockets. Start reading at [`Adapter`], then [`Keyspace`], then

@@ -1,20 +1,20 @@
-//! How far a storage is, and what is in it there.
+//! A storage's applied log position and content digest.
 
 use bytes::Bytes;
 
-/// How far a storage is: the place in the log up to which its data holds every effect and none beyond.
+/// A log position. The data reflects every entry up to it and none after it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     /// The index of the last applied log entry; 0 before the first.
     pub index: u64,
-    /// What the log's owner wants to find again with the data (log id, membership); opaque here.
+    /// Opaque metadata that the Raft layer stores with the data (log id, membership).
     pub mark: Bytes,
 }
 
-/// The durable facts of a storage, read at start.
+/// The applied state of a storage, persisted with its data and read at startup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// How far the data is.
+    /// The last applied position.
     pub position: Position,
     /// The time of the last applied batch, Unix milliseconds. It never goes backwards.
     pub now_ms: u64,

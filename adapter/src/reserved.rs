@@ -1,6 +1,6 @@
-//! Keys that a storage keeps for itself.
+//! Keys reserved for internal use.
 
-/// The prefix of all of them. Clients cannot write such keys.
+/// The prefix of reserved keys. Clients cannot write them.
 pub const RESERVED: &[u8] = b"__raft_proxy__:";
 
 /// The progress of an [adoption](crate::command::adoption); while this key exists, data is loading.

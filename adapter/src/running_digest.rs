@@ -1,4 +1,4 @@
-//! The running digest of what scripts have written, as whoever compares storages sees it.
+//! Reads the running digest of script writes, which nodes compare to detect divergence.
 
 use bytes::Bytes;
 
@@ -7,15 +7,15 @@ use crate::adapter::{Adapter, Run};
 use crate::command::scripting::digest::{KEY, decode};
 use crate::keyspace::DIGEST;
 
-/// In front of the names of all internal commands. Nothing else runs scripts or replaces all content.
+/// The prefix of internal commands. In the log, only they run scripts or replace the whole data set.
 const INTERNAL: &str = "raft.";
 
-/// Whether the number may be another behind a run than before it.
+/// Whether applying `run` may change the digest.
 pub fn may_change(run: &Run) -> bool {
     run.names(INTERNAL)
 }
 
-/// The number for what is applied; none if it cannot be told now. A storage has it at hand.
+/// The digest of the applied state; `None` if it cannot be read now. This is a single key lookup.
 pub async fn of(adapter: &dyn Adapter) -> Option<u64> {
     let read = adapter.read(DIGEST, vec![Bytes::from_static(b"GET"), Bytes::from_static(KEY)], 0);
     match read.await.reply {

@@ -9,8 +9,8 @@ use crate::embedded::{EmbeddedAdapter, OpenError};
 use crate::kiwi::KiwiAdapter;
 use crate::memory::MemoryAdapter;
 
-/// Opens the configured storage, with its files in the data directory. Without a cluster there is no Raft log to
-/// replay, so it keeps a log of its own. Must be called on a runtime.
+/// Opens the configured storage in the data directory. Without a cluster there is no Raft log to replay, so the storage
+/// uses its own write-ahead log. Must be called inside a Tokio runtime.
 pub fn open(config: &ClusterConfig) -> Result<Arc<dyn Adapter>, OpenError> {
     let (dir, storage, wal) = (&config.node.data_dir, &config.storage, !config.cluster.enabled);
     Ok(match storage.kind {

@@ -1,4 +1,4 @@
-//! The table `redis`.
+//! The `redis` table that scripts use.
 
 use mlua::{Lua, MultiValue, Table, Value};
 use smallvec::SmallVec;
@@ -18,9 +18,9 @@ type Texts = SmallVec<[Text; 12]>;
 /// The globals that a script sees. A log entry must be replayed with those under which it was proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Api {
-    /// Those of Redis 7.2.
+    /// The API of Redis 7.2.
     Legacy,
-    /// Those of Redis 7.4, and Valkey's name `server` for the table `redis`.
+    /// The API of Redis 7.4, plus Valkey's alias `server` for `redis`.
     Current,
 }
 
@@ -33,7 +33,7 @@ impl Api {
         }
     }
 
-    /// The names of the table.
+    /// The global names of the `redis` table.
     pub(crate) fn names(self) -> &'static [&'static str] {
         match self {
             Self::Legacy => &["redis"],
@@ -42,7 +42,7 @@ impl Api {
     }
 }
 
-/// Both changed with the same cluster version.
+/// The same cluster version selects both the cost model and the API.
 impl From<Prices> for Api {
     fn from(prices: Prices) -> Self {
         match prices {
@@ -52,10 +52,10 @@ impl From<Prices> for Api {
     }
 }
 
-/// What a command costs besides its arguments and its reply.
+/// The fixed cost of a command call, in instructions.
 const COMMAND: u64 = 600;
 
-/// Constants of the table.
+/// The numeric constants of the `redis` table.
 fn numbers(api: Api) -> [(&'static str, u32); 10] {
     [
         ("LOG_DEBUG", 0),
@@ -82,11 +82,11 @@ pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
     ("acl_check_cmd", may_call),
 ];
 
-/// Functions that EVAL has and functions of libraries have not.
+/// Functions available to EVAL scripts but not to libraries.
 pub(crate) const EVAL_FUNCTIONS: &[(&str, crate::sandbox::Native)] =
     &[("breakpoint", breakpoint), ("debug", nothing), ("replicate_commands", replicate_commands)];
 
-/// Functions while a library is loaded.
+/// Functions available while a library is loading.
 pub(crate) const LOAD_FUNCTIONS: &[(&str, crate::sandbox::Native)] =
     &[("register_function", register), ("log", log)];
 
@@ -105,7 +105,7 @@ fn fail(args: &Args<'_>, text: &str) -> mlua::Error {
     }
 }
 
-/// An error that is returned.
+/// An error table that is returned instead of raised.
 fn refusal(lua: &Lua, text: &str) -> Results {
     Ok(one(Value::Table(error_table(lua, text.as_bytes())?)))
 }
@@ -120,7 +120,7 @@ pub(crate) fn protected_call(args: &Args<'_>) -> mlua::Result<Value> {
     Ok(run_command(args)?.unwrap_or_else(Value::Table))
 }
 
-/// The inner error is the table of a command that failed, or was not called.
+/// Runs a command. The inner `Err` is the error table of a failed or invalid call.
 fn run_command(args: &Args<'_>) -> mlua::Result<Result<Value, Table>> {
     let mut texts = Texts::new();
     if let Err(text) = command(args, &mut texts) {
@@ -234,7 +234,7 @@ fn set_resp(args: &Args<'_>) -> Results {
     Ok(MultiValue::new())
 }
 
-/// Checked, and without effect: the log replicates scripts, not their commands.
+/// Validates its argument but has no effect: the log replicates scripts, not their commands.
 fn set_repl(args: &Args<'_>) -> Results {
     if args.count() != 1 {
         return Err(fail(args, "redis.set_repl() requires one argument."));

@@ -1,4 +1,4 @@
-//! The arguments of a library function, checked and refused as Lua's own library does.
+//! Argument checks for library functions, with the same errors as Lua's standard library.
 
 use std::ops::Deref;
 
@@ -12,7 +12,7 @@ pub(crate) struct Args<'a> {
     pub(crate) lua: &'a Lua,
     pub(crate) run: &'a Run,
     values: &'a [Value],
-    /// The level of the stack at which the script has made the call.
+    /// The stack level of the script's calling frame.
     caller: usize,
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn as_text(value: &Value) -> Option<Text> {
     }
 }
 
-/// The number of a value, or of a string that reads as one.
+/// Converts a number or a numeric string.
 pub(crate) fn to_number(value: &Value) -> Option<f64> {
     match value {
         Value::String(text) => number::parse(&text.as_bytes()),
@@ -107,7 +107,7 @@ impl<'a> Args<'a> {
         to_number(self.get(at)).ok_or_else(|| self.type_error(at, "number"))
     }
 
-    /// Lua truncates.
+    /// Truncates a numeric argument, as Lua does.
     pub(crate) fn integer(&self, at: usize) -> mlua::Result<i64> {
         Ok(number::truncate(self.number(at)?))
     }
@@ -123,13 +123,13 @@ impl<'a> Args<'a> {
         }
     }
 
-    /// Refuses an argument of a wrong type.
+    /// The error for an argument of the wrong type.
     pub(crate) fn type_error(&self, at: usize, expected: &str) -> mlua::Error {
         let got = if at > self.values.len() { "no value" } else { type_name(self.get(at)) };
         self.refuse(at, &format!("{expected} expected, got {got}"))
     }
 
-    /// Refuses an argument, by the name under which the function was called.
+    /// A `bad argument` error, with the name under which the function was called.
     pub(crate) fn refuse(&self, at: usize, reason: &str) -> mlua::Error {
         let names = self.lua.inspect_stack(0, |frame| {
             let names = frame.names();
@@ -144,7 +144,7 @@ impl<'a> Args<'a> {
         self.fail(format!("bad argument #{at} to '{name}' ({reason})"))
     }
 
-    /// An error with the position of the caller before it.
+    /// An error prefixed with the caller's source position.
     pub(crate) fn fail(&self, text: impl AsRef<[u8]>) -> mlua::Error {
         let mut message = position(self.lua, self.caller);
         message.extend_from_slice(text.as_ref());

@@ -9,14 +9,14 @@ use crate::args::{as_number, as_text, type_name};
 use crate::run::Run;
 use crate::{Reply, number};
 
-/// Nesting up to which a script's table becomes a reply. Redis stops where Lua's stack ends, a few thousand deep;
-/// whatever walks a reply takes native stack for each level.
+/// The maximum nesting of a script's reply. Redis allows a few thousand levels, until Lua's stack is full, but code
+/// that traverses a reply uses native stack for each level.
 const MAX_DEPTH: usize = 300;
-/// What a value of a reply costs besides its bytes, and a table more: it is asked for eight fields.
+/// The fixed cost of converting a value, and the extra cost of a table, which is probed for special fields.
 const VALUE: u64 = 20;
 const TABLE: u64 = 200;
 
-/// What `redis.call` gives a script for a reply.
+/// Converts a reply into the return value of `redis.call`.
 pub(crate) fn to_lua(lua: &Lua, run: &Run, reply: Reply) -> mlua::Result<Value> {
     run.check_memory(lua)?;
     let resp3 = run.resp3.get();
@@ -46,7 +46,7 @@ pub(crate) fn to_lua(lua: &Lua, run: &Run, reply: Reply) -> mlua::Result<Value> 
         Reply::Set(items) => list(lua, run, items)?,
         Reply::Pairs(entries) if resp3 => nested(lua, run, entries)?,
         Reply::Lists(entries) => nested(lua, run, entries)?,
-        // No command that a script can call has any.
+        // No command that a script can call returns attributes.
         Reply::Attributed(both) => to_lua(lua, run, both.1)?,
         Reply::ByProtocol(both) => to_lua(lua, run, if resp3 { both.1 } else { both.0 })?,
         Reply::Map(entries) | Reply::Pairs(entries) => {
@@ -55,7 +55,7 @@ pub(crate) fn to_lua(lua: &Lua, run: &Run, reply: Reply) -> mlua::Result<Value> 
     })
 }
 
-/// A list of lists of two.
+/// A list of two-element lists.
 fn nested(lua: &Lua, run: &Run, entries: Vec<(Reply, Reply)>) -> mlua::Result<Value> {
     list(lua, run, entries.into_iter().map(|(key, value)| Reply::Array(vec![key, value])).collect())
 }
@@ -119,7 +119,7 @@ pub(crate) fn command_error(lua: &Lua, text: &[u8]) -> mlua::Result<Table> {
     Ok(table)
 }
 
-/// `{err = 'CODE text'}`. A text with `-` before it has its code in it, if it has two words; else the code is ERR.
+/// Builds `{err = 'CODE text'}`. A text of the form `-CODE text` supplies its own code; otherwise the code is ERR.
 pub(crate) fn error_table(lua: &Lua, text: &[u8]) -> mlua::Result<Table> {
     let text = until_nul(text);
     let (code, message) = match text.strip_prefix(b"-") {
@@ -146,13 +146,13 @@ fn trim_lines(mut text: &[u8]) -> &[u8] {
     text
 }
 
-/// A text as one line of the protocol.
+/// Replaces line breaks with spaces, so that the text fits on one RESP line.
 fn line(text: &[u8]) -> Cow<'static, str> {
     let text: Vec<u8> = text.iter().map(|b| if matches!(b, b'\r' | b'\n') { b' ' } else { *b }).collect();
     Cow::Owned(String::from_utf8_lossy(&text).into_owned())
 }
 
-/// An error reply of a script: one line, without line ends after it.
+/// A single-line error reply, with trailing line breaks removed.
 pub(crate) fn error_reply(text: &[u8]) -> Reply {
     let mut text = until_nul(text);
     while let [rest @ .., b'\r' | b'\n'] = text {
@@ -161,14 +161,14 @@ pub(crate) fn error_reply(text: &[u8]) -> Reply {
     Reply::Error(line(text))
 }
 
-/// A table of a script whose reply is not whole yet. Kept in a list and not on the native stack, which is small.
+/// A partly converted table. An explicit stack of these avoids recursion on the small native stack.
 enum Open {
     List { table: Table, items: Vec<Reply> },
     Map { table: Table, keys: std::vec::IntoIter<Key>, value: Option<Value>, flat: Vec<Reply> },
     Set { keys: std::vec::IntoIter<Key>, items: Vec<Reply> },
 }
 
-/// What the reply for one value is.
+/// The first step of converting a value: a complete reply, or a table to descend into.
 enum Begun {
     Whole(Reply),
     Open(Open),
@@ -178,7 +178,7 @@ enum Begun {
 pub(crate) fn to_reply(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Reply> {
     let mut open: SmallVec<[Open; 4]> = SmallVec::new();
     let mut begun = begin(run, value, 0)?;
-    // A table can be in it many times, and is written out each time.
+    // A table may be referenced many times and is copied each time, so the total size is checked.
     let mut size = 0;
     loop {
         let mut whole = match begun {
@@ -297,7 +297,7 @@ fn begin_table(run: &Run, table: &Table) -> mlua::Result<Begun> {
     Ok(Begun::Open(Open::List { table: table.clone(), items: Vec::new() }))
 }
 
-/// A key of a table, out of Lua: Rust can hold a few thousand of Lua's values only.
+/// A table key copied out of Lua, because Rust can hold only a few thousand handles to Lua values.
 pub(crate) enum Key {
     Text(Vec<u8>),
     Number(f64),
@@ -335,8 +335,8 @@ pub(crate) fn keys(run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
     Ok(keys)
 }
 
-/// The keys of a table in an order that is the same on every node: it is not where a key is an object, whose hash is
-/// its address.
+/// The keys of a table, in an order that is the same on every node. Fails if a key is an object, because objects are
+/// hashed by address.
 pub(crate) fn ordered(run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
     let keys = keys(run, table)?;
     if keys.iter().any(|key| matches!(key, Key::Object(_))) {
@@ -345,11 +345,11 @@ pub(crate) fn ordered(run: &Run, table: &Table) -> mlua::Result<Vec<Key>> {
     Ok(keys)
 }
 
-/// Why a table cannot be walked.
+/// The error for iterating over a table with objects as keys.
 pub(crate) const UNORDERED: &str = "a table with tables, functions or coroutines as keys has no order that is the \
                                     same on every node";
 
-/// The error reply for what a script has raised, after the handler.
+/// Converts an error raised by a script, as returned by the error handler, into a reply.
 pub(crate) fn raised_reply(value: &Value, name: &str) -> Reply {
     let Value::Table(table) = value else {
         let text = as_text(value).map_or_else(|| b"execution failure".to_vec(), |text| text.to_vec());

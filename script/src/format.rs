@@ -17,9 +17,9 @@ struct Spec {
     precision: Option<usize>,
 }
 
-/// What a conversion costs besides its bytes.
+/// The fixed cost of a conversion, in instructions.
 const CONVERSION: u64 = 20;
-/// What a digit of a float costs.
+/// The cost of each digit of a float.
 const DIGIT: u64 = 10;
 
 pub(crate) fn format(args: &Args<'_>) -> mlua::Result<MultiValue> {
@@ -89,7 +89,7 @@ fn convert(args: &Args<'_>, at: usize, conversion: u8, spec: &Spec, into: &mut V
     args.run.charge(CONVERSION)?;
     match conversion {
         b'c' => {
-            // What is added ends at a zero, as in C.
+            // The output is truncated at a NUL byte, as in C.
             let mut text = Vec::new();
             pad(spec, b"", &[args.number(at)? as i64 as u8], false, &mut text);
             into.extend(text.into_iter().take_while(|byte| *byte != 0));
@@ -101,7 +101,7 @@ fn convert(args: &Args<'_>, at: usize, conversion: u8, spec: &Spec, into: &mut V
         b'o' | b'u' | b'x' | b'X' => unsigned(spec, conversion, args.number(at)?, into),
         b'e' | b'E' | b'f' | b'g' | b'G' => {
             let n = args.number(at)?;
-            // Three bits of the exponent make a digit before the dot.
+            // About three powers of two make one decimal digit before the point.
             let exponent = (n.to_bits() >> 52 & 0x7ff).saturating_sub(1023) as usize;
             let digits = spec.precision.unwrap_or(6) + exponent / 3;
             args.run.charge(digits as u64 * DIGIT)?;
@@ -153,7 +153,7 @@ fn unsigned(spec: &Spec, conversion: u8, n: f64, into: &mut Vec<u8>) {
     integer(spec, if spec.alternate && n != 0 { prefix } else { "" }, &digits, into);
 }
 
-/// A precision is the least count of digits, and then zeros do not fill the width.
+/// Formats an integer. A precision sets the minimum number of digits and disables zero padding.
 fn integer(spec: &Spec, prefix: &str, digits: &str, into: &mut Vec<u8>) {
     let digits = match spec.precision {
         Some(0) if digits == "0" => String::new(),
@@ -194,7 +194,7 @@ fn pad(spec: &Spec, prefix: &[u8], text: &[u8], zero: bool, into: &mut Vec<u8>) 
     }
 }
 
-/// A text that Lua reads back.
+/// `%q`: writes a Lua string literal.
 fn quote(text: &[u8], into: &mut Vec<u8>) {
     into.push(b'"');
     for byte in text {

@@ -14,48 +14,48 @@ use crate::{
     Aborted, Api, Function, Host, Library, Limit, Limits, LogLevel, Prices, Reply, Script, meters, random,
 };
 
-/// Compiled scripts and libraries that are kept, and the bytes of their sources. Their constants take memory that
-/// equal strings of a script do not take again: [`Run`](crate::run::Run) must not begin to collect for these.
+/// Limits of the compiled code cache: entries and source bytes. Lua interns strings, so cached constants reduce what a
+/// script allocates; the cache must stay too small to trigger a collection in [`Run`](crate::run::Run).
 const MAX_CHUNKS: usize = 512;
 const MAX_SOURCES: usize = 8 << 20;
 
 /// Why a run has no result.
 #[derive(Debug, thiserror::Error)]
 pub enum Failed {
-    /// The script raised an error, which is the reply. What it had written stays, as in Redis.
+    /// The script raised an error, which becomes the reply. Its earlier writes are kept, as in Redis.
     #[error("{0:?}")]
     Reply(Reply),
-    /// The script passed a limit, whatever it caught. To be undone whole; the text is the reply.
+    /// The script exceeded a limit, which it cannot catch. The caller must roll it back and reply with this error.
     #[error("{0}")]
     OverLimit(#[from] Limit),
-    /// The host gave the run up.
+    /// The host aborted the run.
     #[error("the run was given up")]
     Aborted,
-    /// The warm state has no room for it. To be undone whole and run again with [`Room::Fresh`].
+    /// The script does not fit the warm state. The caller must roll it back and retry with [`Room::Fresh`].
     #[error("the script needs more memory than the warm state gives")]
     NeedsRoom,
-    /// Lua itself failed; nothing of the run is to be kept.
+    /// Lua itself failed. The caller must roll the script back.
     #[error("ERR the interpreter failed: {0}")]
     Broken(#[from] mlua::Error),
 }
 
 impl Failed {
-    /// Whether there was no more memory, whatever the limits: only this process knows of that.
+    /// Whether the process itself ran out of memory. Unlike a script limit, that is local to this node.
     pub fn is_out_of_memory(&self) -> bool {
         matches!(self, Self::Broken(mlua::Error::MemoryError(_)))
     }
 }
 
-/// Which state a script runs in.
+/// Which Lua state a script runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
-    /// The state that is kept from script to script: fast, with little room.
+    /// The state that is reused across scripts: fast, but with a small memory allowance.
     Warm,
     /// A state made for this run alone, with all the memory of [`Limits`].
     Fresh,
 }
 
-/// Runs scripts, one after the other. Not to be sent between threads: each worker has its own.
+/// Runs scripts one at a time. It is not `Send`, so each worker thread has its own.
 pub struct Interpreter {
     limits: Limits,
     /// A warm state for each of the [`Prices`], once it is needed.
@@ -75,11 +75,11 @@ struct Warm {
 struct Kept {
     code: Code,
     source: usize,
-    /// The number of its last use.
+    /// The value of `Warm::uses` at the last use, for LRU eviction.
     used: u64,
 }
 
-/// What is ready to run.
+/// Compiled code.
 #[derive(Clone)]
 enum Code {
     /// A script, or a library that is run again for each call.
@@ -88,7 +88,7 @@ enum Code {
     Functions(Table),
 }
 
-/// What a run calls.
+/// The script or function to run.
 enum Called<'a> {
     Script(&'a Script),
     Function(&'a Library, &'a [u8]),
@@ -109,7 +109,7 @@ impl Interpreter {
         })
     }
 
-    /// From here on these limits hold.
+    /// Sets the limits for subsequent runs.
     pub fn limit(&mut self, limits: Limits) {
         self.limits = limits;
     }
@@ -135,8 +135,8 @@ impl Interpreter {
         self.run(&Called::Script(script), keys, args, room, host)
     }
 
-    /// Runs a function of a library. The library's own code runs before each call, so that no state of it lasts
-    /// from call to call on one node and not on another, unless the library cannot have any.
+    /// Runs a library function. Unless the library is provably stateless, its top-level code runs again before each
+    /// call, so that no node keeps state between calls that another node lacks.
     pub fn call_function(
         &mut self,
         library: &Library,
@@ -154,8 +154,8 @@ impl Interpreter {
         self.load_with(source, Api::Current)
     }
 
-    /// The same with no API after `newest`. The legacy one is tried first, so that a stored library registers the
-    /// functions that it registered when it was stored.
+    /// Like `load`, with an API no newer than `newest`. The legacy API is tried first, so that a stored library
+    /// registers the same functions as when it was stored.
     pub fn load_with(&mut self, source: Bytes, newest: Api) -> Result<Library, Failed> {
         match Self::load_once(source.clone(), Api::Legacy) {
             Err(Failed::Reply(_)) if newest != Api::Legacy => Self::load_once(source, newest),
@@ -263,7 +263,7 @@ impl Warm {
         Ok(Self { sandbox, chunks: HashMap::new(), sources: 0, uses: 0, live })
     }
 
-    /// The code, from the cache or into it.
+    /// Returns the cached code, compiling it on a miss.
     fn code(&mut self, called: &Called<'_>, limits: &Limits) -> Result<Code, Failed> {
         self.uses += 1;
         if let Some(kept) = self.chunks.get_mut(called.sha()) {
@@ -291,7 +291,7 @@ impl Warm {
         if !stays_loaded {
             return Ok(Code::Chunk(chunk));
         }
-        // The caller pays nothing for this: another node may have the library loaded already.
+        // The call is not charged for loading, because another node may already have the library loaded.
         self.limited(&Limits::LOAD, true, |sandbox| {
             let functions = sandbox.lua.create_table()?;
             for function in register(sandbox, &chunk)? {
@@ -312,7 +312,7 @@ impl Warm {
         };
         let lua = &self.sandbox.lua;
         lua.set_globals(env.clone())?;
-        // What is compiled in the warm state is small; a large source runs in a state of its own, the same anywhere.
+        // Small sources need no limit. A large one is compiled in a fresh state, where the limit is deterministic.
         let source = called.source().len();
         lua.set_memory_limit(if source > limits.source { lua.used_memory() + limits.memory } else { 0 })?;
         let compiled = compile(lua, code, name.as_bytes());
@@ -365,7 +365,7 @@ impl Warm {
         })
     }
 
-    /// Runs `body` within limits, and tells a death from a result.
+    /// Runs `body` within limits. If the run was terminated, the reason overrides the result.
     fn limited<T>(
         &mut self,
         limits: &Limits,
@@ -382,7 +382,7 @@ impl Warm {
         sandbox.run.clear();
         let result = match (dead, result) {
             (Some(death), _) => Err(failed(death)),
-            // The limit met outside of any function of the script.
+            // The memory limit was hit outside the script's own code.
             (None, Err(Failed::Broken(mlua::Error::MemoryError(_)))) => {
                 sandbox.run.out_of_memory();
                 Err(sandbox.run.dead().map_or(Failed::NeedsRoom, failed))
@@ -393,7 +393,7 @@ impl Warm {
         result
     }
 
-    /// Collects what scripts have left once it is a quarter of the room.
+    /// Collects garbage once the heap has both doubled and grown by a quarter of `limits.room`.
     fn collect(&mut self, limits: &Limits) -> Result<(), Failed> {
         let lua = &self.sandbox.lua;
         if lua.used_memory() > self.live + (limits.room / 4).max(self.live) {
@@ -443,12 +443,12 @@ fn call(
             other => Ok(other?),
         };
     }
-    // What is left of an error that the handler could not take is memory that ran out, or text.
+    // An error that bypassed the handler is either an out-of-memory error or a string.
     let value = sandbox.run.caught(&sandbox.lua, value)?;
     Err(Failed::Reply(raised_reply(&value, &String::from_utf8_lossy(called.name()))))
 }
 
-/// Runs a library's code and takes what it registers.
+/// Runs a library's top-level code and returns the functions that it registers.
 fn register(sandbox: &Sandbox, chunk: &Chunk) -> Result<Vec<Registered>, Failed> {
     sandbox.lua.set_globals(sandbox.library_env.clone())?;
     sandbox.show_to_library(&sandbox.load_globals)?;
@@ -470,7 +470,7 @@ fn register(sandbox: &Sandbox, chunk: &Chunk) -> Result<Vec<Registered>, Failed>
     Err(Failed::Reply(error_reply(&text)))
 }
 
-/// A host that hears nothing.
+/// A host that discards log messages and aborts on any command.
 struct Silent;
 
 impl Host for Silent {

@@ -1,4 +1,4 @@
-//! The module `cjson`: settings, and text from values. [`decode`](mod@decode) is the other way.
+//! The `cjson` module: settings and encoding. Decoding is in [`decode`](mod@decode).
 
 use mlua::{MultiValue, Table, Value};
 
@@ -10,11 +10,11 @@ mod decode;
 
 type Results = mlua::Result<MultiValue>;
 
-/// What a value costs besides its bytes.
+/// The fixed cost of encoding a value, in instructions.
 const VALUE: u64 = 40;
-/// Bytes of a string between two looks at the length of the text: it grows sixfold at most.
+/// Input bytes escaped between checks of the output size. Escaping expands them at most sixfold.
 const PART: usize = 64 << 10;
-/// Nesting that settings cannot raise: Lua's stack would hold a little more.
+/// A hard nesting limit that settings cannot raise. Lua's stack would hold only a little more.
 const MAX_DEPTH: i32 = 1000;
 
 pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
@@ -146,7 +146,7 @@ fn encode(args: &Args<'_>) -> Results {
     args.one_string(text)
 }
 
-/// A table whose end is not written yet. Kept in a list and not on the native stack, which is small.
+/// A partly encoded table. An explicit stack of these avoids recursion on the small native stack.
 enum Open {
     Array { table: Table, at: i64, length: i64 },
     Object { table: Table, keys: std::vec::IntoIter<Key>, first: bool },
@@ -172,8 +172,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// The next value of the innermost open table, once what comes before it is written. Closes tables that have
-    /// no more.
+    /// Writes the next separator and key of the innermost open table, and returns the value. Closes exhausted tables.
     fn next(&mut self) -> mlua::Result<Option<Value>> {
         loop {
             match self.open.last_mut() {
@@ -294,7 +293,7 @@ impl Encoder<'_> {
             return Err(self.args.fail(format!("Cannot serialise, excessive nesting ({depth})")));
         }
         let keys = convert::keys(self.args.run, table)?;
-        // Which of them comes first depends on addresses, so the error must not wait for it.
+        // The order of object keys depends on addresses, so fail up front with a deterministic error.
         let object =
             keys.iter().filter_map(|key| if let Key::Object(kind) = key { Some(*kind) } else { None });
         if let Some(kind) = object.min() {

@@ -1,18 +1,18 @@
 //! Redis 7.4's Lua scripts, made deterministic and bounded.
 //!
-//! Every node of a cluster runs each script from the replicated log, and all must get the same bytes. So nothing
-//! in here asks a clock, an address or the system's randomness, and limits are counted, never timed: instructions
-//! of the virtual machine, work done by library functions, bytes of memory.
+//! Every node runs each script from the replicated log, and all must produce the same bytes. So nothing here depends on
+//! a clock, a memory address or system randomness, and limits are counted rather than timed: VM instructions, work done
+//! by library functions, and bytes of memory.
 //!
-//! Start with [`Interpreter`]: it runs a [`Script`] or a function of a [`Library`] against a [`Host`], which runs
-//! the commands that the script calls. `sandbox` builds what a script sees; `prelude.lua` is the part of it that
-//! calls back into scripts; `run` holds what is counted; `text`, `json`, `msgpack`, `pack` and `bits` are the
-//! libraries, written anew so that their work is counted. `bytecode` inserts calls to `meters` around the
-//! instructions whose time depends on their operands.
+//! Start with [`Interpreter`]: it runs a [`Script`] or a function of a [`Library`] against a [`Host`], which executes
+//! the script's commands. `sandbox` builds the script's environment, and `prelude.lua` is the part of it that calls
+//! back into scripts. `run` does the accounting. `text`, `json`, `msgpack`, `pack` and `bits` reimplement the libraries
+//! so that their work is metered. `bytecode` inserts calls to `meters` around the instructions whose time depends on
+//! their operands.
 //!
-//! A script runs in a warm state first, which is kept from script to script. There memory may grow by a small
-//! constant only; past it the answer is [`Failed::NeedsRoom`], and the caller, who has undone the effects, runs
-//! the script again in a fresh state, where the limit on memory is exact.
+//! A script first runs in a warm Lua state, which is reused across scripts and allows only a little memory growth.
+//! Beyond that, the run fails with [`Failed::NeedsRoom`]. The caller then rolls back its effects and runs it again in a
+//! fresh state, where the memory limit is exact.
 
 mod api;
 mod args;

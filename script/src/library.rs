@@ -1,4 +1,4 @@
-//! A library of functions: its source, and what it has registered.
+//! A function library: its source and its registered functions.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use crate::{Flags, Reply};
 /// A function of a library.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Function {
-    /// By which it is called.
+    /// The name that `FCALL` uses.
     pub name: Bytes,
-    /// What it says of itself.
+    /// The declared flags.
     pub flags: Flags,
-    /// A text for people.
+    /// The description shown by `FUNCTION LIST`.
     pub description: Option<Bytes>,
 }
 
@@ -66,7 +66,7 @@ impl Library {
         &self.source
     }
 
-    /// What it has registered, in that order.
+    /// The functions, in order of registration.
     pub fn functions(&self) -> &[Function] {
         &self.functions
     }
@@ -76,7 +76,7 @@ impl Library {
     }
 }
 
-/// Redis says the same of a function's name.
+/// Redis uses this message for invalid function names too.
 pub(crate) const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or underscores(_) and must \
                                    be at least one character long";
 

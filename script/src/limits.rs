@@ -1,6 +1,6 @@
-//! What a script may use.
+//! Resource limits of scripts.
 
-/// What a script may use at most. The same on every node, or nodes disagree.
+/// The resource limits of a run. They must be the same on every node, or replicas diverge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Instructions of the virtual machine, and the work of library functions in the same unit: about 5 ns.
@@ -9,21 +9,21 @@ pub struct Limits {
     pub memory: usize,
     /// Bytes by which Lua's memory may grow in the warm state.
     pub room: usize,
-    /// Bytes of the source of a script that may be compiled in the warm state. Constants of cached scripts are
-    /// memory that another script's equal strings do not take again, so they are kept small beside `memory`.
+    /// The size of the largest source that is compiled in the warm state. Lua interns strings, so cached constants
+    /// reduce what other scripts allocate, and must stay small relative to `memory`.
     pub source: usize,
-    /// How work is counted.
+    /// The cost model.
     pub prices: Prices,
 }
 
-/// How work is counted. A log entry must be replayed with the prices under which it was proposed.
+/// The cost model. A log entry must be replayed with the one under which it was proposed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Prices {
     /// Every instruction costs more in proportion to the longest string or list seen so far.
     ///
     /// The count includes the size of Lua's heap, so this sandbox must keep allocating exactly what it does now.
     Legacy,
-    /// Long strings and lists are paid for where they are used.
+    /// Long strings and lists are charged for by the operations that use them.
     #[default]
     Current,
 }
@@ -46,7 +46,7 @@ impl Default for Limits {
     }
 }
 
-/// A limit that a script has passed.
+/// A limit that a script has exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Limit {
     /// Too many instructions, or too much work in library functions.

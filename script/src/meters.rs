@@ -11,12 +11,12 @@ use mlua::{Function, Lua, RegistryKey, Table, Value};
 use crate::bytecode::{COMPARE, CONCAT, Chunk, VARARG};
 use crate::run::{PRELUDE, Run};
 
-/// What a concatenation costs besides its bytes: it often has to format a number.
+/// The fixed cost of a concatenation, which often has to format a number.
 const PER_CONCAT: u64 = 100;
-/// The same for a metered comparison.
+/// The fixed cost of a metered comparison.
 const PER_COMPARE: u64 = 10;
 
-/// What a run needs of the meters.
+/// The Lua values used for metering during a run.
 ///
 /// Unlike a registry key, a handle takes one of the 8,000 stack slots that also hold the arguments of `redis.call`.
 pub(crate) struct Meters {

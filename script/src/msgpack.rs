@@ -13,9 +13,9 @@ pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] =
 
 /// Tables nested deeper than this are packed as nil.
 const MAX_NESTING: usize = 16;
-/// Results of one call; Lua's stack holds no more.
+/// The limit on return values of one call, set by the size of Lua's stack.
 const MAX_RESULTS: usize = 7900;
-/// Nesting of what is unpacked; it takes native stack.
+/// The maximum nesting when unpacking, which recurses on the native stack.
 const MAX_DEPTH: usize = 200;
 
 /// The module's constants.
@@ -149,7 +149,7 @@ fn unpack_limit(args: &Args<'_>) -> Results {
     decode_all(args, limit, offset)
 }
 
-/// Without limit and offset, everything; else the results after the next offset, which is -1 at the end.
+/// With no limit and no offset, returns all values. Otherwise returns the next offset (-1 at the end), then the values.
 fn decode_all(args: &Args<'_>, limit: i64, offset: i64) -> Results {
     let data = args.text(1)?;
     if offset < 0 || limit < 0 {
@@ -189,7 +189,7 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    /// A number of this many bytes, the highest first.
+    /// Reads a big-endian unsigned integer.
     fn unsigned(&mut self, bytes: usize) -> mlua::Result<u64> {
         Ok(self.take(bytes)?.iter().fold(0, |n, b| (n << 8) | u64::from(*b)))
     }

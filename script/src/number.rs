@@ -29,7 +29,8 @@ pub(crate) fn lua_text(n: f64) -> Digits {
     general(n, 14, false).into_bytes().into()
 }
 
-/// How Redis passes a number to a command: whole if it can be, else the shortest text that reads back.
+/// Formats a command argument as Redis does: as an integer if possible, otherwise as the shortest text that
+/// round-trips.
 pub(crate) fn command_text(n: f64) -> Digits {
     const HALF: f64 = 4_611_686_018_427_387_904.0;
     if (-HALF..=HALF).contains(&n) && n == n.trunc() {
@@ -38,7 +39,7 @@ pub(crate) fn command_text(n: f64) -> Digits {
     shortest(n).into_bytes().into()
 }
 
-/// The shortest text that reads back, laid out as Redis 7.2 does.
+/// The shortest text that round-trips, formatted as in Redis 7.2.
 pub(crate) fn shortest(n: f64) -> String {
     if !n.is_finite() {
         return special(n);
@@ -180,7 +181,7 @@ fn hex_digit(byte: u8) -> u8 {
     }
 }
 
-/// A string that reads as a number, with blanks around it.
+/// Parses a number, allowing surrounding white space.
 pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     let blank = |b: &u8| b.is_ascii_whitespace() || *b == 0x0b;
     let start = text.iter().take_while(|b| blank(b)).count();

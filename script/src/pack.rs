@@ -12,7 +12,7 @@ pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] =
 
 /// Bytes of the widest integer.
 const MAX_INTEGER: usize = 32;
-/// Results of one call; Lua's stack holds no more.
+/// The limit on return values of one call, set by the size of Lua's stack.
 const MAX_RESULTS: usize = 7900;
 
 /// A format that is being read, and what its control characters have set.
@@ -110,7 +110,7 @@ fn is_integer(option: u8) -> bool {
 
 fn pack(args: &Args<'_>) -> Results {
     let text = args.text(1)?;
-    // A nil stands behind the arguments, so that one too few is a nil in errors, as in Redis.
+    // Append a nil, so that errors report a missing argument as nil, as in Redis.
     let values: Vec<Value> = args.all().iter().cloned().chain([Value::Nil]).collect();
     let args = &Args::new(args.lua, args.run, &values);
     let mut format = Format::new(args, &text);
@@ -217,7 +217,7 @@ fn eight(bytes: &[u8]) -> [u8; 8] {
     bytes.try_into().unwrap_or_default()
 }
 
-/// Little-endian bytes as a number; those past the eighth fall off the end.
+/// Decodes a little-endian integer, ignoring bytes after the eighth.
 fn integer(bytes: &[u8], option: u8) -> f64 {
     let value = bytes.iter().rev().fold(0u64, |n, b| (n << 8) | u64::from(*b));
     if !option.is_ascii_lowercase() {

@@ -1,10 +1,10 @@
-//! Lua 5.1's patterns. Written anew, so that each step is counted and the depth is bounded.
+//! Lua 5.1 patterns, reimplemented so that each step is metered and recursion is bounded.
 
 use crate::run::Run;
 
 /// Captures in one pattern.
 const MAX_CAPTURES: usize = 32;
-/// Items of a pattern that can wait for the rest of it to match; each takes native stack.
+/// The maximum backtracking depth. Each level uses native stack.
 const MAX_DEPTH: usize = 400;
 /// What a step costs, in instructions.
 const STEP: u64 = 3;
@@ -14,9 +14,9 @@ const BATCH: u32 = 1024;
 /// Why a pattern cannot be matched.
 #[derive(Debug)]
 pub(crate) enum Problem {
-    /// The pattern is wrong; the text is Lua's.
+    /// The pattern is invalid; the message is Lua's.
     Pattern(&'static str),
-    /// The run is over.
+    /// The run was terminated.
     Run(mlua::Error),
 }
 
@@ -54,7 +54,7 @@ impl<'a> Matcher<'a> {
         Self { subject, pattern, captures: Vec::new(), run, steps, depth: 0 }
     }
 
-    /// Matches at this place only; the end of the match.
+    /// Tries to match at `start` only, ignoring the first `skip` bytes of the pattern. Returns the end of the match.
     pub(crate) fn match_at(&mut self, start: usize, skip: usize) -> Step<Option<usize>> {
         self.captures.clear();
         self.depth = 0;
@@ -158,7 +158,7 @@ impl<'a> Matcher<'a> {
         self.most_after(s, p, end, s)
     }
 
-    /// As many as possible, but not back before `least`.
+    /// Greedy repetition, which backtracks no further than `least`.
     fn most_after(&mut self, s: usize, p: usize, end: usize, least: usize) -> Step<Option<usize>> {
         let mut last = s;
         while self.single(last, p, end)? {
@@ -236,7 +236,7 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// `%f[set]`: what comes after the set in the pattern.
+    /// `%f[set]`: on a match, returns the pattern offset after the set.
     fn frontier(&mut self, s: usize, p: usize) -> Step<Option<usize>> {
         if self.at(p) != b'[' {
             return Err(Problem::Pattern("missing '[' after '%f' in pattern"));
@@ -247,12 +247,12 @@ impl<'a> Matcher<'a> {
         Ok((!self.in_set(before, p, end - 1) && self.in_set(here, p, end - 1)).then_some(end))
     }
 
-    /// `%1`: a capture once more.
+    /// `%1`: a back-reference.
     fn again(&mut self, s: usize, digit: u8) -> Step<Option<usize>> {
         let captured = usize::from(digit).checked_sub(usize::from(b'1')).and_then(|at| self.captures.get(at));
         let (from, length) = match captured {
             None | Some((_, Length::Open)) => return Err(Problem::Pattern("invalid capture index")),
-            // A position has no text: Lua takes its length for a very long one.
+            // A position capture never matches, because Lua treats its length as huge.
             Some((_, Length::Position)) => return Ok(None),
             Some((from, Length::Bytes(length))) => (*from, *length),
         };

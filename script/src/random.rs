@@ -1,5 +1,5 @@
-//! Redis's `math.random`: the 48-bit linear congruential generator of `drand48`. In Redis it goes on from script to
-//! script; here each run begins it with the seed of its entry in the log.
+//! Redis's `math.random`: the 48-bit linear congruential generator of `drand48`. Redis keeps its state across scripts;
+//! here each run seeds it from its log entry.
 
 use mlua::{MultiValue, Value};
 
@@ -12,7 +12,7 @@ const ADDEND: u64 = 0xb;
 const MASK: u64 = (1 << 48) - 1;
 const RANGE: u64 = 0x7fff_ffff;
 
-/// The state for a seed of which any bits may be alike for runs that follow each other.
+/// The initial state. The seed is mixed, because consecutive runs may have similar seeds.
 pub(crate) fn begin(seed: u64) -> u64 {
     seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16
 }

@@ -1,4 +1,4 @@
-//! What a command answers, independent of the protocol version of the client.
+//! The reply to a command, independent of the protocol version of the client.
 //!
 //! A reply is made once, with RESP3's types; the connection writes it as RESP2 or RESP3. So a log entry and a
 //! forwarded write need not say which protocol the client speaks.
@@ -24,11 +24,11 @@ pub enum Reply {
     Boolean(bool),
     /// A bulk string.
     Bulk(Bytes),
-    /// A text for people (`txt` verbatim string); in RESP2 a bulk string.
+    /// Human-readable text (a `txt` verbatim string); in RESP2 a bulk string.
     Verbatim(Bytes),
-    /// Nothing; in RESP2 the null bulk string `$-1`.
+    /// Null; in RESP2 the null bulk string `$-1`.
     Null,
-    /// Nothing where a list was expected; in RESP2 the null array `*-1`.
+    /// Null in place of an array; in RESP2 the null array `*-1`.
     NullArray,
     /// An array.
     Array(Vec<Reply>),
@@ -40,13 +40,13 @@ pub enum Reply {
     Set(Vec<Reply>),
     /// Out-of-band data; in RESP2 an array.
     Push(Vec<Reply>),
-    /// The digits of a number of any length, from a script alone; in RESP2 a bulk string.
+    /// The digits of an arbitrarily large integer, as scripts can return; in RESP2 a bulk string.
     BigNumber(Bytes),
-    /// A double with more digits than are needed to tell it from others (coordinates); in RESP2 a bulk string.
+    /// A preformatted double, with more digits than a round trip needs (coordinates); in RESP2 a bulk string.
     Decimal(Bytes),
     /// A map; in RESP2 an array of two-element arrays (`XREAD`).
     Lists(Vec<(Reply, Reply)>),
-    /// A reply with what a client may know of it besides (`DEBUG PROTOCOL attrib`); in RESP2 the reply alone.
+    /// A reply with RESP3 attributes (`DEBUG PROTOCOL attrib`); in RESP2 the reply alone.
     Attributed(Box<(Vec<(Reply, Reply)>, Reply)>),
     /// A reply for RESP2 and one for RESP3, where neither follows from the other (`JSON.TYPE`). From cluster version 5.
     ByProtocol(Box<(Reply, Reply)>),

@@ -1,4 +1,4 @@
-//! What one run of a script counts and remembers. All of it starts anew with each run.
+//! Instruction and memory accounting, and other state that is reset for each run of a script.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashSet;
@@ -9,7 +9,7 @@ use crate::json::Config;
 use crate::meters::Meters;
 use crate::{Limit, Limits, Prices};
 
-/// Instructions between two looks at the limits.
+/// VM instructions between checks of the limits.
 pub(crate) const TICK: u64 = 1000;
 /// What a call of a library function costs, in instructions.
 const CALL: u64 = 30;
@@ -23,31 +23,30 @@ const BYTES_CONCATENATED: u64 = 32;
 /// Comparisons are metered once a run has a string of this length.
 const LONG_STRING: usize = 1024;
 
-/// Under legacy prices nothing counts the bytes that an instruction copies or compares. Instead, each instruction
-/// costs one more for each of these bytes of the longest string.
+/// Legacy prices do not count the bytes that an instruction copies or compares. Instead, the cost of every instruction
+/// rises by one per this many bytes of the longest string.
 const BYTES_BESIDE_INSTRUCTION: usize = 2048;
-/// What copying a value of a list takes, in bytes of a string.
+/// The cost of copying a list element, expressed in string bytes.
 const BYTES_PER_VALUE: usize = 12;
 
-/// Bytes of Lua's memory that cost one instruction when they are allocated and freed again, and when they are still
-/// in use after garbage was collected.
+/// Bytes of Lua memory per charged instruction: for allocating and freeing them, and for surviving a collection.
 const BYTES_ALLOCATED: u64 = 3;
 const LEGACY_BYTES_ALLOCATED: u64 = 8;
 const BYTES_COLLECTED: u64 = 4;
-/// What looking at a metatable costs before garbage is collected.
+/// The cost of inspecting a metatable before a collection.
 const METATABLE: u64 = 100;
 
-/// Elements for which a new list has room at most.
+/// The maximum preallocated capacity of a list.
 const MAX_RESERVED: usize = 1 << 14;
 
-/// How many times its memory a script may give to commands and the log.
+/// The limit on bytes passed to commands and `redis.log`, as a multiple of the memory limit.
 const MOST_SENT: usize = 4;
 
-/// Calls from native code back into Lua that may be nested. Lua counts them, but not across coroutines, and not how
-/// much stack ours take.
+/// The limit on nested calls from native code into Lua. Lua's own limit neither spans coroutines nor accounts for the
+/// size of Rust's frames.
 const MAX_NESTING: u32 = 120;
 
-/// Why a run cannot go on, whatever the script catches.
+/// Why a run was terminated. Scripts cannot catch this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Death {
     Over(Limit),
@@ -55,7 +54,7 @@ pub(crate) enum Death {
     Aborted,
 }
 
-/// The error that carries a Lua value, or a death, through mlua; the value lies in [`Run::thrown`].
+/// Propagates a Lua error or a termination through mlua. The error value is stored in [`Run::thrown`].
 #[derive(Debug, thiserror::Error)]
 #[error("raised by a script")]
 pub(crate) struct Thrown;
@@ -75,9 +74,9 @@ pub(crate) struct Run {
     /// Not set under legacy prices.
     pub(crate) meters: OnceCell<Meters>,
     has_long_string: Cell<bool>,
-    /// Bytes of strings charged since memory was last looked at. Their allocation is not charged again.
+    /// String bytes charged since the last memory check. Their allocation is not charged again.
     paid: Cell<usize>,
-    /// All other bytes that were allocated. Collecting takes time for these, and next to none for the text of strings.
+    /// All other allocated bytes. Collection time depends on these, and hardly at all on string contents.
     structure: Cell<usize>,
     used: Cell<u64>,
     limit: Cell<u64>,
@@ -87,7 +86,8 @@ pub(crate) struct Run {
     pub(crate) resp3: Cell<bool>,
     pub(crate) random: Cell<u64>,
     pub(crate) json: RefCell<Config>,
-    /// Numbers in place of addresses: a table of Lua, which keeps its keys, so that no address is given twice.
+    /// Maps objects to deterministic substitutes for their addresses. The table keeps them alive, so no address is
+    /// reused.
     addresses: RefCell<Option<Table>>,
     addressed: Cell<usize>,
     /// Filled while a library is loaded; `None` otherwise.
@@ -103,7 +103,7 @@ pub(crate) struct Run {
     free_bytes: Cell<usize>,
     longest: Cell<usize>,
     nesting: Cell<u32>,
-    /// The metatables that the script has set, as keys; the value is the mode while it is taken out.
+    /// The script's metatables, as keys. During a collection, the value holds the metatable's `__mode`.
     metatables: RefCell<Option<Table>>,
     sent: Cell<usize>,
     most_sent: Cell<usize>,
@@ -152,12 +152,12 @@ impl Run {
         }
     }
 
-    /// Notes a string that the script can get hold of.
+    /// Notes a string that the script can access. A long one turns on metering of comparisons.
     pub(crate) fn note_string(&self, bytes: usize) -> mlua::Result<()> {
         if bytes < LONG_STRING { Ok(()) } else { self.set_has_long_string(true) }
     }
 
-    /// Lets go of every Lua value.
+    /// Releases the run's Lua values.
     pub(crate) fn clear(&self) {
         self.thrown.borrow_mut().take();
         self.addresses.borrow_mut().take();
@@ -180,7 +180,7 @@ impl Run {
         self.used.get()
     }
 
-    /// Ends the run. The first reason stays.
+    /// Terminates the run. The first reason is kept.
     pub(crate) fn kill(&self, death: Death) -> mlua::Error {
         if self.dead.get().is_none() {
             self.dead.set(Some(death));
@@ -188,12 +188,12 @@ impl Run {
         mlua::Error::external(Thrown)
     }
 
-    /// The death for memory that ran out: in the warm state a fresh one may have enough.
+    /// Terminates the run for lack of memory. In the warm state, this requests a retry in a fresh one.
     pub(crate) fn out_of_memory(&self) -> mlua::Error {
         self.kill(if self.fresh.get() { Death::Over(Limit::Memory) } else { Death::NeedsRoom })
     }
 
-    /// Counts work.
+    /// Charges instructions, and terminates the run if that exceeds its limit.
     pub(crate) fn charge(&self, instructions: u64) -> mlua::Result<()> {
         if self.dead.get().is_some() {
             return Err(mlua::Error::external(Thrown));
@@ -279,7 +279,8 @@ impl Run {
         self.charge(values as u64)
     }
 
-    /// Counts bytes that the host gets: it keeps what is written, and one string can be given to it many times.
+    /// Counts bytes passed to the host. They have their own limit, because the host buffers writes and a script can
+    /// pass one string many times.
     pub(crate) fn send(&self, bytes: usize) -> mlua::Result<()> {
         self.charge_bytes(bytes)?;
         let sent = self.sent.get().saturating_add(bytes);
@@ -287,7 +288,7 @@ impl Run {
         if sent > self.most_sent.get() { Err(self.kill(Death::Over(Limit::Memory))) } else { Ok(()) }
     }
 
-    /// Enters a call back into Lua that takes this much of the native stack; whether there is any left.
+    /// Reserves `weight` units of native stack for a callback into Lua. Returns false if too few are left.
     pub(crate) fn enter(&self, weight: u32) -> bool {
         let fits = self.nesting.get() + weight <= MAX_NESTING;
         if fits {
@@ -300,12 +301,12 @@ impl Run {
         self.nesting.set(self.nesting.get().saturating_sub(weight));
     }
 
-    /// Refuses a string that has grown too long to fit. Whoever makes it charges for it.
+    /// Terminates the run if `bytes` exceeds its memory limit. The caller charges for the bytes.
     pub(crate) fn check_fits(&self, bytes: usize) -> mlua::Result<()> {
         if bytes > self.memory.get() { Err(self.out_of_memory()) } else { Ok(()) }
     }
 
-    /// Refuses a string that cannot fit before any of it is made.
+    /// Checks and charges for a string before it is allocated.
     pub(crate) fn check_size(&self, bytes: usize) -> mlua::Result<()> {
         if bytes > self.memory.get() {
             return Err(self.out_of_memory());
@@ -335,7 +336,7 @@ impl Run {
         let string = if !self.is_legacy() || looks_like_table(grown) { 0 } else { grown };
         let free = self.free_bytes.get();
         if !self.fresh.get() {
-            // What costs more in a fresh state is not run here, well before it does: else nodes would count otherwise.
+            // Leave the warm state well before a fresh one would start charging, or nodes would count differently.
             let costs_more = allocated > free / 2 || string > free / 16;
             return if costs_more { Err(self.out_of_memory()) } else { Ok(()) };
         }
@@ -366,8 +367,8 @@ impl Run {
         Ok(())
     }
 
-    /// Remembers a metatable of the script: its tables are not to be weak when garbage is collected, which nodes do
-    /// at different moments. Only a fresh state collects while a script runs.
+    /// Records a metatable, so that weak references can be disabled during collections, whose timing differs between
+    /// nodes. Only a fresh state collects while a script runs.
     pub(crate) fn remember(&self, lua: &Lua, metatable: &Table) -> mlua::Result<()> {
         if !self.fresh.get() {
             return Ok(());
@@ -380,7 +381,7 @@ impl Run {
         known.raw_set(metatable, true)
     }
 
-    /// Takes the modes out of the metatables. The keys stay, and with them the order of keys.
+    /// Disables `__mode` in the recorded metatables. The key stays, which preserves iteration order.
     fn hold_modes(&self) -> mlua::Result<()> {
         let metatables = self.metatables.borrow();
         let Some(known) = &*metatables else { return Ok(()) };
@@ -424,7 +425,7 @@ impl Run {
         }
     }
 
-    /// What a script sees of an error that was caught; an error again if the run is over.
+    /// Converts a caught error into the value that the script sees. Raises it again if the run was terminated.
     pub(crate) fn caught(&self, lua: &Lua, value: Value) -> mlua::Result<Value> {
         if self.dead.get().is_some() {
             return Err(mlua::Error::external(Thrown));
@@ -453,7 +454,7 @@ impl Run {
         while let mlua::Error::CallbackError { cause, .. } = error {
             error = cause;
         }
-        // How many values Rust can hold beside each other depends on how many scripts are kept.
+        // The number of free value handles depends on the script cache, so running out is treated as lack of memory.
         if let mlua::Error::MemoryError(_) | mlua::Error::StackError = error {
             return Err(self.out_of_memory());
         }
@@ -485,19 +486,19 @@ impl Run {
     }
 }
 
-/// Whether memory grew by what tables take that double: powers of two of elements, 16 bytes each in an array part and
-/// 40 in a hash part, and little beside. Else it is taken for a long string.
+/// Whether a memory increase is close to that of a table doubling: a power of two of elements, at 16 bytes each in the
+/// array part and 40 in the hash part. Any other increase is assumed to be a long string.
 fn looks_like_table(grown: usize) -> bool {
     let sizes = |unit: usize| std::iter::once(0).chain((10..26).map(move |power| unit << power));
     sizes(16)
         .any(|array| sizes(40).map(|hash| array + hash).any(|sum| sum <= grown && grown - sum <= sum / 8))
 }
 
-/// The name of the prelude, for which no script has a reason.
+/// The chunk name of the prelude, which no script has a reason to use.
 pub(crate) const PRELUDE: &str = "=?prelude";
 
-/// A text without the place in the prelude that Lua has put before it: to scripts, what is in there are library
-/// functions, which have no lines.
+/// Strips a prelude source position from an error message. Prelude functions must look like C library functions, which
+/// have no line numbers.
 pub(crate) fn without_prelude(text: &[u8]) -> Option<&[u8]> {
     let rest = text.strip_prefix(&PRELUDE.as_bytes()[1..])?.strip_prefix(b":")?;
     let digits = rest.iter().take_while(|b| b.is_ascii_digit()).count();

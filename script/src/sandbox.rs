@@ -1,4 +1,4 @@
-//! Builds what a script sees: the globals that Redis leaves, behind read-only tables.
+//! Builds the environment of scripts: the globals that Redis exposes, wrapped in read-only proxy tables.
 
 use std::rc::Rc;
 
@@ -17,19 +17,19 @@ use crate::{Api, Prices, api, bits, convert, json, msgpack, pack, random, tables
 /// A library function.
 pub(crate) type Native = fn(&Args<'_>) -> mlua::Result<MultiValue>;
 
-/// A Lua state with everything in place.
+/// A fully initialized Lua state.
 pub(crate) struct Sandbox {
     pub(crate) lua: Lua,
     pub(crate) run: Rc<Run>,
     /// Lua's own `xpcall`.
     xpcall: Function,
-    /// Turns what was raised into an error table with a position, as Redis's handler does.
+    /// Converts a raised value into an error table with a source position, as Redis's handler does.
     pub(crate) handler: Function,
-    /// What `_G` of EVAL reads from; KEYS and ARGV are set in here.
+    /// The table that backs `_G` in EVAL. KEYS and ARGV are set here.
     pub(crate) globals: Table,
     /// The environment of scripts.
     pub(crate) eval_env: Table,
-    /// The environment of libraries: it shows the first of these while one loads, and the second in its functions.
+    /// The environment of libraries. It exposes `load_globals` during loading and `function_globals` during calls.
     pub(crate) library_env: Table,
     pub(crate) load_globals: Table,
     pub(crate) function_globals: Table,
@@ -53,8 +53,8 @@ impl Sandbox {
         builder.build()
     }
 
-    /// Lua's `xpcall`, with the limit on memory. Only here, because mlua does everything the long way while there
-    /// is one; what happens before and after is bounded by what was given and returned.
+    /// Calls Lua's `xpcall` under the memory limit. The limit is set only here, because it forces mlua onto a slow
+    /// path. Allocations before and after are bounded by the arguments and the result.
     pub(crate) fn call(&self, function: &Function, handler: &Function) -> mlua::Result<MultiValue> {
         self.lua.set_memory_limit(self.run.ceiling())?;
         let results = self.xpcall.call((function, handler));
@@ -62,7 +62,7 @@ impl Sandbox {
         results
     }
 
-    /// Changes what libraries see.
+    /// Selects the globals that libraries see.
     pub(crate) fn show_to_library(&self, globals: &Table) -> mlua::Result<()> {
         match self.library_env.metatable() {
             Some(metatable) => metatable.raw_set("__index", globals),
@@ -70,7 +70,7 @@ impl Sandbox {
         }
     }
 
-    /// Counts instructions from here on.
+    /// Installs the hook that counts instructions.
     pub(crate) fn set_hook(&self) -> mlua::Result<()> {
         let run = self.run.clone();
         self.lua.set_global_hook(HookTriggers::new().every_nth_instruction(TICK as u32), move |lua, _| {
@@ -80,9 +80,9 @@ impl Sandbox {
     }
 }
 
-/// How much of the native stack a library function takes that calls a script, where a coroutine takes 1.
+/// The native stack weight of a library function that calls back into the script. A coroutine weighs 1.
 const GUARDED: u32 = 4;
-/// Lua's words.
+/// Lua's message for excessive nesting.
 const DEEP: &str = "C stack overflow";
 
 struct Builder {
@@ -101,7 +101,7 @@ impl Builder {
         let strings: Table = shared.get("string")?;
         self.set_string_metatable(&protect, &strings)?;
         let globals = self.globals(&shared, &prelude, true)?;
-        // They have their places from the first run on: making room for them would be work of that run alone.
+        // Reserve the slots now. Otherwise only the first run would be charged for allocating them.
         globals.raw_set("KEYS", false)?;
         globals.raw_set("ARGV", false)?;
         let function_globals = self.globals(&shared, &prelude, false)?;
@@ -150,7 +150,7 @@ impl Builder {
         functions.iter().try_for_each(|(name, function)| table.raw_set(*name, self.native(*function)?))
     }
 
-    /// What the prelude calls.
+    /// The native functions that the prelude calls.
     fn natives(&self) -> mlua::Result<Table> {
         let native = self.lua.create_table()?;
         let run = self.run.clone();
@@ -260,7 +260,7 @@ impl Builder {
         json::describe(&cjson)?;
         let new = {
             let cjson = cjson.clone();
-            // Settings are of the run, not of the module.
+            // Settings belong to the run, so all copies of the module share them.
             self.lua.create_function(move |lua, ()| copy(lua, &cjson))?
         };
         cjson.raw_set("new", new)?;
@@ -285,7 +285,8 @@ impl Builder {
         Ok(to)
     }
 
-    /// A function that does all by itself, or has the prelude call the script and raises what that raised.
+    /// Wraps a native function that may need to call back into the script. If it returns `CALL_BACK`, the prelude
+    /// function `inner` finishes the call, and its errors are raised again.
     fn guarded(&self, function: Native, inner: Function) -> mlua::Result<Function> {
         let run = self.run.clone();
         self.lua.create_function(move |lua, values: MultiValue| {
@@ -307,7 +308,7 @@ impl Builder {
                 _ => {
                     let raised = run.caught(lua, results.pop_front().unwrap_or(Value::Nil))?;
                     match &raised {
-                        // The library's own errors carry the place of the caller.
+                        // The library's own errors carry the caller's source position.
                         Value::String(text) if text::is_own_error(text) => Err(args.fail(text.as_bytes())),
                         Value::String(text) if without_prelude(&text.as_bytes()).is_some() => {
                             Err(args.fail(without_prelude(&text.as_bytes()).unwrap_or_default()))
@@ -343,7 +344,7 @@ impl Builder {
         Ok(globals)
     }
 
-    /// A library sees only `redis` while it loads, and there only what registers and logs.
+    /// The globals while a library loads: only `redis`, with `register_function`, `log` and constants.
     fn load_globals(&self, prelude: &Table) -> mlua::Result<Table> {
         let redis = self.lua.create_table()?;
         self.define(&redis, api::LOAD_FUNCTIONS)?;
@@ -360,7 +361,7 @@ impl Builder {
         self.api.names().iter().try_for_each(|name| globals.raw_set(*name, &protected))
     }
 
-    /// What is not in the table raises an error.
+    /// Makes reading a missing field of `table` raise an error.
     fn missing(&self, table: &Table, prelude: &Table) -> mlua::Result<()> {
         let metatable = self.lua.create_table()?;
         metatable.raw_set("__index", prelude.get::<Function>("nonexistent")?)?;
@@ -399,7 +400,7 @@ impl Builder {
     }
 }
 
-/// A plain text error of Rust becomes one that scripts can see; memory that ran out ends the run.
+/// Converts a Rust runtime error into one that scripts can catch. A memory error terminates the run.
 fn reraise(lua: &Lua, run: &Run, error: mlua::Error) -> mlua::Error {
     match error {
         mlua::Error::MemoryError(_) => run.out_of_memory(),
@@ -414,7 +415,7 @@ fn copy(lua: &Lua, table: &Table) -> mlua::Result<Table> {
     Ok(copy)
 }
 
-/// `tostring` of something raised.
+/// `tostring` of a raised value.
 fn written(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Vec<u8>> {
     Ok(match value {
         Value::Nil => b"nil".to_vec(),
@@ -438,7 +439,7 @@ fn place(lua: &Lua) -> Option<(String, i64)> {
     while prelude(level)? {
         level += 1;
     }
-    // A tail call has left no line; where the caller was called from is nearer than nothing.
+    // A tail call has no line number, so use the next frame as the best approximation.
     let is =
         |level, what: &str| lua.inspect_stack(level, |frame| frame.source().what == what).unwrap_or(false);
     if is(level, "tail") && !is(level + 1, "C") {
@@ -455,12 +456,12 @@ fn is_lua_function(args: &Args<'_>) -> mlua::Result<MultiValue> {
     Ok(one(Value::Boolean(is)))
 }
 
-/// Time is what was counted.
+/// `os.clock`, derived from the instruction count.
 fn clock(args: &Args<'_>) -> mlua::Result<MultiValue> {
     Ok(one(Value::Number((args.run.used() / 1000) as f64 / 200_000.0)))
 }
 
-/// Answers constants: what is collected when is nobody's business.
+/// `collectgarbage` returns constants, because scripts must not observe or control collection.
 fn collect_garbage(args: &Args<'_>) -> mlua::Result<MultiValue> {
     const OPTIONS: &[&str] = &["stop", "restart", "collect", "count", "step", "setpause", "setstepmul"];
     let option = if args.is_none_or_nil(1) { b"collect".to_vec() } else { args.text(1)?.to_vec() };
@@ -475,11 +476,11 @@ fn collect_garbage(args: &Args<'_>) -> mlua::Result<MultiValue> {
     }
 }
 
-/// Compiles text; bytecode is refused as the syntax error that it is in Redis.
+/// `loadstring`. As in Redis, bytecode is rejected with a syntax error.
 fn load_string(args: &Args<'_>) -> mlua::Result<MultiValue> {
     let code = args.text(1)?;
     let name = if args.is_none_or_nil(2) { code.to_vec() } else { args.text(2)?.to_vec() };
-    // A long chain of conditions is walked again for each of them.
+    // Compiling a chain of conditions takes quadratic time.
     args.run.charge(10 * code.len() as u64 + (code.len() as u64 / 9).pow(2))?;
     args.run.charge_scan(name.len())?;
     let compiled = compile(args.lua, &code, &name).and_then(|function| {
@@ -502,12 +503,12 @@ pub(crate) fn compile(lua: &Lua, code: &[u8], name: &[u8]) -> mlua::Result<Funct
     let name = String::from_utf8_lossy(&name[..memchr::memchr(0, name).unwrap_or(name.len())]).into_owned();
     let load = |code: &[u8]| lua.load(code).set_name(&*name).set_mode(ChunkMode::Text).into_function();
     let loaded = match code.first() {
-        // A blank before bytecode makes it text, which does not compile.
+        // A leading space makes Lua treat bytecode as text, which fails to compile.
         Some(&0x1b) => load(&[b" ", code].concat()),
         _ => load(code),
     };
     loaded.map_err(|error| match error {
-        // What Lua has no more room for in a function: local variables, constants.
+        // A function exceeds a compiler limit, such as that on local variables or constants.
         mlua::Error::RuntimeError(text) => {
             let message = text.split("\nstack traceback:").next().unwrap_or_default().to_owned();
             mlua::Error::SyntaxError { message, incomplete_input: false }

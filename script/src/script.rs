@@ -1,11 +1,11 @@
-//! A script: its source, its name, and what its first line says.
+//! A script's source, SHA-1 and shebang flags.
 
 use bytes::Bytes;
 use sha1::{Digest, Sha1};
 
 use crate::Reply;
 
-/// What a script or a function says of itself.
+/// The flags that a script or function declares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flags {
     /// It writes nothing.
@@ -21,7 +21,7 @@ pub struct Flags {
 }
 
 impl Flags {
-    /// Sets a flag by its name; whether there is one.
+    /// Sets a flag by name. Returns false if the name is unknown.
     pub(crate) fn set(&mut self, name: &[u8]) -> bool {
         let flag = match name {
             b"no-writes" => &mut self.no_writes,
@@ -46,8 +46,8 @@ pub struct Script {
 }
 
 impl Script {
-    /// Reads the first line. Whether the rest compiles, [`Interpreter::compile`](crate::Interpreter::compile)
-    /// tells. The error is the reply for the client.
+    /// Parses the shebang line. [`Interpreter::compile`](crate::Interpreter::compile) checks the rest. The error is the
+    /// reply for the client.
     pub fn parse(body: Bytes) -> Result<Self, Reply> {
         check_source(&body)?;
         let sha = sha1_hex(&body);
@@ -68,24 +68,24 @@ impl Script {
         &self.body
     }
 
-    /// What the first line says; `None` if there is no such line, which older scripts lack.
+    /// The flags of the shebang line; `None` if the script has no shebang.
     pub fn flags(&self) -> Option<Flags> {
         self.flags
     }
 
-    /// What is compiled: without the first line, but with its line feed, so that lines keep their numbers.
+    /// The source without the shebang. Its line feed is kept, to preserve line numbers.
     pub(crate) fn code(&self) -> &[u8] {
         &self.body[self.code_at..]
     }
 }
 
-/// Bytes of a source.
+/// The maximum size of a source, in bytes.
 const MAX_SOURCE: usize = 1 << 20;
-/// Words that make a jump. Lua goes through a chain of them again for each that it adds, which nothing counts.
+/// Keywords that compile to a jump. Lua takes quadratic time for a chain of them, and compilation is not metered.
 const JUMPS: &[&[u8]] = &[b"and", b"or", b"elseif", b"break"];
 const MAX_JUMPS: usize = 20_000;
 
-/// Refuses a source that would take long to compile.
+/// Rejects a source that would take too long to compile.
 pub(crate) fn check_source(source: &[u8]) -> Result<(), Reply> {
     if source.len() > MAX_SOURCE {
         return Err(Reply::error("ERR the script is longer than 1 MB"));
@@ -144,8 +144,8 @@ fn flags(words: &[Vec<u8>]) -> Result<Flags, Reply> {
     Ok(flags)
 }
 
-/// Splits a line into words as Redis's configuration does: blanks, and quotes of both kinds. `None` if a quote is
-/// left open or followed by something else than a blank.
+/// Splits a line into words as Redis's configuration parser does, with single and double quotes. `None` if a quote is
+/// unclosed or not followed by white space.
 pub(crate) fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     let mut rest = line;
@@ -167,7 +167,7 @@ pub(crate) fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     }
 }
 
-/// Reads up to the closing quote; what comes after it.
+/// Reads up to the closing quote and returns the rest of the line.
 fn quoted<'a>(quote: u8, mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         let (byte, after) = rest.split_first()?;

@@ -6,7 +6,7 @@ use crate::args::{Args, as_text, one, type_name};
 
 type Results = mlua::Result<MultiValue>;
 
-/// Redis's words; its Lua has a flag for such tables, ours has empty tables before them.
+/// Redis's error message. Redis patches Lua with a read-only flag; this sandbox uses empty proxy tables instead.
 pub(crate) const READ_ONLY: &str = "Attempt to modify a readonly table";
 
 /// What it costs to move an element of a list by one place.
@@ -169,7 +169,7 @@ pub(crate) fn set_metatable(args: &Args<'_>) -> Results {
     Ok(one(args.get(1).clone()))
 }
 
-/// The metamethod `__tostring`, or how an object without one is written.
+/// Returns the `__tostring` metamethod or, without one, nil and the object's default text.
 pub(crate) fn describe(args: &Args<'_>) -> Results {
     let value = args.get(1);
     if let Value::Table(table) = value

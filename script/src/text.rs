@@ -1,4 +1,4 @@
-//! The functions of `string` whose work must be counted, and the checks of functions that call scripts.
+//! The metered functions of `string`, and argument checks for functions that call back into the script.
 
 use std::cell::Cell;
 
@@ -9,7 +9,7 @@ use crate::pattern::{Captured, Matcher, Problem};
 
 type Results = mlua::Result<MultiValue>;
 
-/// The functions; `gsub` is apart, because it can call scripts.
+/// `gsub` is registered separately, because it can call back into the script.
 pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
     ("find", find),
     ("match", match_),
@@ -24,10 +24,10 @@ pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
     ("format", crate::format::format),
 ];
 
-/// Results of one call; Lua's stack holds no more.
+/// The limit on return values of one call, set by the size of Lua's stack.
 const MAX_RESULTS: usize = 7900;
 
-/// What a checked function answers to have the prelude do the rest with the arguments that follow.
+/// As a first return value, delegates the call to the prelude, with the remaining values as its arguments.
 pub(crate) const CALL_BACK: Value = Value::NULL;
 
 pub(crate) const SORT_ERROR: &str = "invalid order function for sorting";
@@ -142,7 +142,7 @@ fn has_specials(pattern: &[u8]) -> bool {
 
 fn gmatch(args: &Args<'_>) -> Results {
     let Some(meters) = args.run.meters.get() else { return legacy_gmatch(args) };
-    // For the errors about their types.
+    // Check the argument types up front.
     args.text(1).and_then(|_| args.text(2))?;
     args.lua.registry_value::<Function>(&meters.matches)?.call((args.get(1), args.get(2)))
 }
@@ -209,7 +209,7 @@ fn search_from(
     if start > length { Ok(None) } else { search(args, matcher, start, length, anchored) }
 }
 
-/// Replaces by a text here; by a table or a function, the prelude does.
+/// Handles string replacements directly, and delegates table and function replacements to the prelude.
 pub(crate) fn gsub(args: &Args<'_>) -> Results {
     let (subject, pattern) = (args.text(1)?, args.text(2)?);
     let by_script = match args.get(3) {
@@ -342,7 +342,7 @@ fn reverse(args: &Args<'_>) -> Results {
     args.one_string(args.text(1)?.iter().rev().copied().collect::<Vec<_>>())
 }
 
-/// `table.sort`, before the prelude sorts.
+/// Checks the arguments of `table.sort`, which the prelude implements.
 pub(crate) fn check_sort(args: &Args<'_>) -> Results {
     args.table(1)?;
     if !args.is_none_or_nil(2) && !matches!(args.get(2), Value::Function(_)) {
@@ -358,7 +358,7 @@ pub(crate) fn check_sort(args: &Args<'_>) -> Results {
     Ok(MultiValue::from_iter([CALL_BACK, args.get(1).clone(), less]))
 }
 
-/// `table.foreach` and `table.foreachi`, before the prelude walks.
+/// Checks the arguments of `table.foreach` and `table.foreachi`, which the prelude implements.
 pub(crate) fn check_each(args: &Args<'_>) -> Results {
     args.table(1)?;
     match args.get(2) {

@@ -1,18 +1,18 @@
-//! Which commands somebody may call: one bit for each command and each subcommand of the table.
+//! The commands that a user may call: one bit for each command and subcommand in the command table.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use crate::command::{self, Flags, Spec};
 
-/// The numbers of all commands, by where they stand in memory, where each is once.
+/// The bit index of each command, keyed by the address of its spec, which is unique.
 static NUMBERS: LazyLock<HashMap<usize, usize>> = LazyLock::new(|| {
     let each = command::all().flat_map(|spec| std::iter::once(spec).chain(spec.subcommands));
     each.enumerate().map(|(number, spec)| (std::ptr::from_ref(spec).addr(), number)).collect()
 });
 
 fn number_of(spec: &'static Spec) -> usize {
-    // Whatever is in no table, no bit allows.
+    // A spec outside the table has no bit, so it is never allowed.
     NUMBERS.get(&std::ptr::from_ref(spec).addr()).copied().unwrap_or(usize::MAX)
 }
 
@@ -30,7 +30,7 @@ impl Set {
         self.0.get(number / 64).is_some_and(|word| word & (1 << (number % 64)) != 0)
     }
 
-    /// Adds a command with all its subcommands, or takes it out.
+    /// Allows or denies a command and all its subcommands.
     pub(super) fn put(&mut self, spec: &'static Spec, is_allowed: bool) {
         for spec in std::iter::once(spec).chain(spec.subcommands) {
             let number = number_of(spec);
@@ -42,7 +42,7 @@ impl Set {
         }
     }
 
-    /// The same for all commands of a category.
+    /// Allows or denies all commands of an ACL category.
     pub(super) fn put_category(&mut self, category: &str, is_allowed: bool) {
         for spec in command::all().filter(|spec| !spec.flags.has(Flags::INTERNAL)) {
             let each = std::iter::once(spec).chain(spec.subcommands);

@@ -1,13 +1,12 @@
-//! Users and their rights, as Redis has them: what `ACL SETUSER` makes of its rules, how `ACL LIST` writes them, and who
-//! may call what.
+//! Redis-compatible ACL users: parsing `ACL SETUSER` rules, formatting them for `ACL LIST`, and checking permissions.
 //!
-//! | module | what it does |
+//! | module | contents |
 //! |---|---|
-//! | [`rules`] | the rules, one after the other |
-//! | [`selector`] | one set of rights: commands, keys, channels |
-//! | [`permission`] | whether a user may make a call |
+//! | [`rules`] | applying rules to a user, in order |
+//! | [`selector`] | one set of permissions: commands, keys, channels |
+//! | [`permission`] | checking a call against a user's permissions |
 //!
-//! A user is kept as the text that `ACL LIST` shows of it ([`User::description`]), which gives the same user again.
+//! A user is stored as its `ACL LIST` text ([`User::description`]), which parses back to the same user.
 
 mod commands;
 mod permission;
@@ -24,33 +23,33 @@ use selector::Selector;
 use crate::Reply;
 use crate::error::Outcome;
 
-/// The name of the user that a connection is before it says who it is.
+/// The user of a connection that has not authenticated.
 pub const DEFAULT: &[u8] = b"default";
 
-/// A user.
+/// An ACL user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    /// Its name.
+    /// The user name.
     pub name: Bytes,
-    /// Somebody can log in as it.
+    /// The `on` flag: clients can authenticate as this user.
     pub is_on: bool,
-    /// It takes any password, and needs none.
+    /// The `nopass` flag: any password is accepted.
     pub has_no_password: bool,
-    /// What it restores is not looked at closely: of no matter here, where all is.
+    /// The `skip-sanitize-payload` flag. It has no effect, because `RESTORE` payloads are always validated.
     skips_sanitizing: bool,
     /// The SHA-256 of each password, in hexadecimal digits.
     passwords: Vec<String>,
-    /// Its own rights first, then others that it has beside them: a call that one of them allows is allowed.
+    /// The root selector, followed by any additional ones. A call is allowed if any one selector allows it.
     selectors: Vec<Selector>,
 }
 
 impl User {
-    /// The cluster version from which every node can read its rules.
+    /// The lowest cluster version at which every node can parse this user's rules.
     pub fn version(&self) -> u16 {
         self.selectors.iter().map(Selector::version).max().unwrap_or(1)
     }
 
-    /// A new user, who may do nothing.
+    /// Creates a disabled user with no permissions.
     pub fn new(name: &[u8]) -> Self {
         Self {
             name: Bytes::copy_from_slice(name),
@@ -62,7 +61,7 @@ impl User {
         }
     }
 
-    /// The user that everybody is who does not say who he is: he may do everything. An empty password is none.
+    /// Creates the `default` user, with all permissions. An empty password means `nopass`.
     pub fn of_everybody(password: &str) -> Self {
         let mut user = Self { is_on: true, has_no_password: password.is_empty(), ..Self::new(DEFAULT) };
         user.selectors = vec![Selector::of_everything()];
@@ -72,23 +71,23 @@ impl User {
         user
     }
 
-    /// Whether somebody with this password is the user.
+    /// Whether `password` authenticates this user.
     pub fn is(&self, password: &[u8]) -> bool {
         if !self.is_on || self.has_no_password {
             return self.is_on;
         }
         let given = hash(password);
-        // In a time that does not tell where two of them differ.
+        // Compare in constant time, so that timing does not reveal where the hashes differ.
         let differ = |known: &String| known.bytes().zip(given.bytes()).fold(0, |sum, (a, b)| sum | (a ^ b));
         self.passwords.iter().fold(false, |found, known| found | (std::hint::black_box(differ(known)) == 0))
     }
 
-    /// Whether it may do everything that there is, and will be.
+    /// Whether the user has all permissions, including those for future commands.
     pub fn may_do_everything(&self) -> bool {
         self.selectors.iter().any(Selector::is_everything)
     }
 
-    /// What it may do, in rules that give the same rights again.
+    /// The user's permissions, as rules that recreate them.
     pub fn rights(&self) -> Vec<u8> {
         let mut text = self.selectors[0].describe();
         for selector in &self.selectors[1..] {
@@ -97,7 +96,7 @@ impl User {
         text
     }
 
-    /// All of it but for its name, in rules that give the same user again.
+    /// The user's flags, password hashes and permissions, as rules that recreate the user.
     pub fn description(&self) -> Vec<u8> {
         let mut words: Vec<Vec<u8>> = self.flags().map(|flag| flag.as_bytes().to_vec()).collect();
         words.extend(self.passwords.iter().map(|hash| [b"#", hash.as_bytes()].concat()));
@@ -105,7 +104,7 @@ impl User {
         words.join(&b' ')
     }
 
-    /// Its line in `ACL LIST`, and in a file of users.
+    /// The user's line in `ACL LIST` and in an ACL file.
     pub fn line(&self) -> Vec<u8> {
         [b"user ", &self.name[..], b" ", &self.description()].concat()
     }
@@ -116,7 +115,7 @@ impl User {
         [Some(login), self.has_no_password.then_some("nopass"), Some(sanitizing)].into_iter().flatten()
     }
 
-    /// A user by what [`User::description`] says of it.
+    /// Parses the output of [`User::description`].
     pub fn parse(name: &[u8], description: &[u8]) -> Outcome<Self> {
         let words: Vec<&[u8]> = description.split(|byte| *byte == b' ').collect();
         let mut user = Self::new(name);
@@ -138,7 +137,7 @@ impl User {
     }
 }
 
-/// The SHA-256 of a password, as `ACL SETUSER` takes it behind `#`.
+/// The SHA-256 of a password, in the format of the `#hash` rule of `ACL SETUSER`.
 pub fn hash(password: &[u8]) -> String {
     Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,4 +1,4 @@
-//! Whether a user may make a call.
+//! ACL permission checks for calls.
 
 use std::borrow::Cow;
 
@@ -11,19 +11,19 @@ use crate::error::Stop;
 const NO_BY: Stop = Stop::text("ERR BY option of SORT denied due to insufficient ACL permissions.");
 const NO_GET: Stop = Stop::text("ERR GET option of SORT denied due to insufficient ACL permissions.");
 
-/// What a user may not do of a call. The later ones are told first, and of several keys the last, as in Redis.
+/// The denied part of a call. If selectors deny different parts, the greatest value is reported, as in Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Denied {
     /// The command.
     Command,
-    /// What it does to the key at this index of the arguments.
+    /// Access to the key at this argument index.
     Key(usize),
-    /// The channel at this index.
+    /// The channel at this argument index.
     Channel(usize),
 }
 
 impl Denied {
-    /// What it is about: the command, the key or the channel.
+    /// The name of the denied command, key or channel.
     pub fn object<'b>(self, (spec, parent, args): Called<'_, 'b>) -> Cow<'b, [u8]> {
         match self {
             Self::Command => Cow::Owned(spec.name_under(parent).into_bytes()),
@@ -34,7 +34,7 @@ impl Denied {
     }
 }
 
-/// A command, what it is a subcommand of, and its arguments.
+/// A command, its parent if it is a subcommand, and its arguments.
 pub type Called<'a, 'b> = (&'static Spec, Option<&'static Spec>, &'a [&'b [u8]]);
 
 /// Finds the keys of a call, and how each is used.
@@ -50,7 +50,7 @@ fn uses_in_log(spec: &Spec, args: &[&[u8]]) -> Vec<(usize, &'static str)> {
 }
 
 impl User {
-    /// Whether it may make a call. Of one that makes another, that is to be asked for too ([`User::denied`] does).
+    /// Checks whether the user may make a call. Nested calls are not checked; [`User::denied`] covers them.
     pub fn may(&self, called: Called<'_, '_>) -> Result<(), Denied> {
         self.may_by(called, Spec::keys_and_uses)
     }
@@ -66,12 +66,12 @@ impl User {
         why.map_or(Ok(()), Err)
     }
 
-    /// What the user may not do of a call, and of the calls that it makes; with the arguments that this is about.
+    /// Checks a call and its nested calls. Returns the first denial and the call that it refers to.
     pub fn denied<'a, 'b>(&self, called: Called<'a, 'b>) -> Option<(Denied, Called<'a, 'b>)> {
         self.denied_by(called, Spec::keys_and_uses)
     }
 
-    /// The same, while a log entry is applied.
+    /// Like `denied`, for use while a log entry is applied.
     pub(crate) fn denied_in_log<'a, 'b>(&self, called: Called<'a, 'b>) -> Option<(Denied, Called<'a, 'b>)> {
         self.denied_by(called, uses_in_log)
     }
@@ -90,12 +90,12 @@ impl User {
         None
     }
 
-    /// Refuses a call that the user may not make, with the text that a client is told.
+    /// Rejects a call that the user may not make, with the error for the client.
     pub fn check(&self, called: Called<'_, '_>) -> Result<(), Stop> {
         self.check_by(called, Spec::keys_and_uses)
     }
 
-    /// The same, while a log entry is applied.
+    /// Like `check`, for use while a log entry is applied.
     pub(crate) fn check_in_log(&self, called: Called<'_, '_>) -> Result<(), Stop> {
         self.check_by(called, uses_in_log)
     }
@@ -109,7 +109,8 @@ impl User {
         }
     }
 
-    /// Whether keys may be read that only the data names (`SORT … BY`, `GET`): who does that must be allowed to read all.
+    /// Checks the `BY` and `GET` options of `SORT`. The keys that they read depend on the data, so they require read
+    /// access to all keys.
     pub fn may_sort(&self, spec: &'static Spec, args: &[&[u8]]) -> Result<(), Stop> {
         if !matches!(spec.name, "sort" | "sort_ro") || self.may_do_everything() {
             return Ok(());
@@ -134,12 +135,12 @@ impl User {
         Ok(())
     }
 
-    /// Whether it may hear of a channel, or of those that match a pattern.
+    /// Whether the user may subscribe to a channel or a channel pattern.
     pub fn may_hear(&self, channel: &[u8], is_pattern: bool) -> bool {
         self.selectors.iter().any(|selector| selector.allows_channel(channel, is_pattern))
     }
 
-    /// Redis's text for what is denied; that for `ACL DRYRUN` says to what.
+    /// Redis's message for a denial. The verbose one, for `ACL DRYRUN`, names the key or channel.
     pub fn text_of(&self, denied: Denied, (spec, parent, args): Called<'_, '_>, is_verbose: bool) -> String {
         let name = String::from_utf8_lossy(&self.name);
         let at = |index: usize| String::from_utf8_lossy(args.get(index).copied().unwrap_or_default());
@@ -164,14 +165,14 @@ impl Selector {
             return Err(Denied::Command);
         }
         let uses = uses(spec, args);
-        // Channels of shards are told of as if they were keys.
+        // Key specs also list shard channels, flagged `not_key`.
         for (index, does) in uses.iter().filter(|(_, does)| !does.contains("not_key")) {
             if !self.allows_key(args[*index], Access::of(does)) {
                 return Err(Denied::Key(*index));
             }
         }
-        // Whatever the command takes for a key that no specification tells of. They tell of none where the call is
-        // malformed, which the command says itself.
+        // A key that no key spec covers requires full access. The specs yield no keys for a malformed call, which the
+        // command itself rejects.
         let is_told = |index: &usize| uses.is_empty() || uses.iter().any(|(told, _)| told == index);
         let untold = spec.key_indices(args).into_iter().find(|index| {
             !is_told(index) && args.get(*index).is_some_and(|key| !self.allows_key(key, Access::BOTH))

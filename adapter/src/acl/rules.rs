@@ -1,20 +1,20 @@
-//! The rules of `ACL SETUSER`: what each does to a user, and why it is refused.
+//! Validates `ACL SETUSER` rules and applies them to a user.
 
 use super::selector::Selector;
 use super::{User, hash};
 use crate::error::{Outcome, Stop, StorageError};
 
-/// Digits of a password's hash.
+/// Hexadecimal digits in a password hash.
 const HASH_DIGITS: usize = 64;
 
-/// What applies a rule about rights.
+/// Applies a permission rule to a selector.
 type Apply = fn(&mut Selector, &[u8]) -> Result<(), Refused>;
 
 /// Why a rule is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
     Syntax,
-    /// A command or a category that there is not.
+    /// An unknown command or category.
     Unknown,
     AllKeys,
     AllChannels,
@@ -24,7 +24,7 @@ pub(super) enum Refused {
 }
 
 impl Refused {
-    /// Redis's text.
+    /// The error message that Redis uses.
     fn text(self) -> &'static str {
         match self {
             Self::Syntax => "Syntax error",
@@ -46,12 +46,12 @@ impl Refused {
     }
 }
 
-/// Whether a name or a pattern has something in it that cannot stand in a line of words.
+/// Whether a name or pattern contains white space or NUL, which a space-separated ACL line cannot represent.
 pub(super) fn has_space(text: &[u8]) -> bool {
     text.iter().any(|byte| byte.is_ascii_whitespace() || matches!(byte, 0 | 0x0b))
 }
 
-/// Rules with those between parentheses as one each. They may come as several arguments.
+/// Joins each parenthesized selector, which may span several arguments, into one rule.
 fn merged(rules: &[&[u8]]) -> Outcome<Vec<Vec<u8>>> {
     let mut whole: Vec<Vec<u8>> = Vec::with_capacity(rules.len());
     let mut opened: Option<&[u8]> = None;
@@ -93,7 +93,7 @@ impl User {
         Ok(())
     }
 
-    /// Applies the rules that [`User::description`] gives.
+    /// Applies stored rules, as produced by [`User::description`].
     pub(super) fn set_again(&mut self, rules: &[&[u8]]) -> Outcome<()> {
         for rule in merged(rules)? {
             self.set_one(&rule, Selector::set_again).map_err(|refused| {
@@ -152,7 +152,7 @@ fn hash_in(rule: &[u8]) -> Result<String, Refused> {
     }
 }
 
-/// Refuses a name that no user can have.
+/// Rejects an invalid user name.
 pub fn check_name(name: &[u8]) -> Outcome<()> {
     if has_space(name) {
         return Err(Stop::text("ERR Usernames can't contain spaces or null characters"));

@@ -1,4 +1,4 @@
-//! One set of rights: which commands may be called, on which keys and channels.
+//! An ACL selector: which commands may be called, on which keys and channels.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +10,18 @@ use crate::Reply;
 use crate::command::spec::CATEGORIES;
 use crate::command::{Named, Spec, by_full_name, glob};
 
-/// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Selector {
     has_all_keys: bool,
     keys: Vec<KeyPattern>,
     has_all_channels: bool,
     channels: Vec<Bytes>,
-    /// It begins with `+@all`: so it allows what is not known yet.
+    /// The command rules start with `+@all`, so future commands are allowed too.
     begins_with_all: bool,
     allowed: Set,
-    /// First arguments with which a command is allowed that is not else, in lower case.
+    /// For an otherwise denied command, the first arguments that allow it, in lower case.
     first_args: BTreeMap<&'static str, Vec<Vec<u8>>>,
-    /// The rules behind the first, each with whether it allows.
+    /// The command rules after the initial `+@all` or `-@all`. The flag is true for `+`.
     rules: Vec<(bool, String)>,
 }
 
@@ -33,7 +32,7 @@ struct KeyPattern {
     access: Access,
 }
 
-/// What is done to a key.
+/// The kinds of access to a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Access {
     pub(super) reads: bool,
@@ -43,7 +42,7 @@ pub(super) struct Access {
 impl Access {
     pub(super) const BOTH: Self = Self { reads: true, writes: true };
 
-    /// What a key specification says is done.
+    /// Derives the access from the flags of a key spec.
     pub(super) fn of(uses: &str) -> Self {
         let mut access = Self::default();
         for word in uses.split_whitespace() {
@@ -133,8 +132,8 @@ impl Selector {
         Ok(())
     }
 
-    /// Applies a rule that was taken already. One about a command that this program does not know, and others of the cluster
-    /// do, is kept, and means nothing here.
+    /// Applies a rule that was accepted earlier. A rule for a command that only newer nodes know is preserved, but has
+    /// no effect on this node.
     pub(super) fn set_again(&mut self, rule: &[u8]) -> Result<(), Refused> {
         match (self.set(rule), rule) {
             (Err(Refused::Unknown), [sign, name @ ..]) => {
@@ -218,7 +217,7 @@ impl Selector {
         self.first_args.remove(spec.name);
     }
 
-    /// Keeps a rule behind the others. Those that it makes void go.
+    /// Appends a command rule and removes the rules that it overrides.
     fn note_rule(&mut self, allows: bool, rule: String) {
         let is_void =
             |old: &str| old.strip_prefix(&rule).is_some_and(|rest| rest.is_empty() || rest.starts_with('|'));
@@ -246,7 +245,7 @@ impl Selector {
         self.has_all_keys || self.keys.iter().any(|known| known.access.reads && known.pattern == "*")
     }
 
-    /// Whether a channel may be published to or subscribed to. A pattern must be allowed as it is.
+    /// Whether a channel may be published or subscribed to. A pattern must equal an allowed pattern literally.
     pub(super) fn allows_channel(&self, channel: &[u8], is_pattern: bool) -> bool {
         let takes = |known: &Bytes| if is_pattern { known == channel } else { glob::matches(known, channel) };
         self.has_all_channels || self.channels.iter().any(takes)
@@ -274,7 +273,7 @@ impl Selector {
         text
     }
 
-    /// Rules that give the same again.
+    /// Rules that recreate this selector.
     pub(super) fn describe(&self) -> Vec<u8> {
         let mut words = self.described_keys();
         words.extend((!self.has_all_channels).then(|| b"resetchannels".to_vec()));
@@ -283,7 +282,7 @@ impl Selector {
         words.join(&b' ')
     }
 
-    /// Its part of the reply to `ACL GETUSER`.
+    /// This selector's fields in the `ACL GETUSER` reply.
     pub(super) fn show(&self) -> [(Reply, Reply); 3] {
         let field = |name: &str, value: &[u8]| (Reply::bulk(name.as_bytes()), Reply::bulk(value));
         [

@@ -14,7 +14,7 @@ fn may(user: &User, line: &str) -> bool {
 }
 
 #[test]
-fn a_user_is_described_as_redis_does_and_is_the_same_again() {
+fn user_description_matches_redis_and_round_trips() {
     let hash = "148de9c5a7a44d19e56cd9ae1a554bf67847afb0c58f6e12fa29ac7ddfca9940";
     for (rules, description) in [
         ("", "off sanitize-payload resetchannels -@all"),
@@ -41,7 +41,7 @@ fn a_user_is_described_as_redis_does_and_is_the_same_again() {
 }
 
 #[test]
-fn rules_about_commands_of_a_newer_program_are_kept_and_mean_nothing() {
+fn rules_for_unknown_commands_are_preserved_and_ignored() {
     let text = "on sanitize-payload ~* resetchannels -@all +get +newer -@newest (resetchannels -@all +newer|sub +get)";
     let user = User::parse(b"ann", text.as_bytes()).unwrap();
     assert_eq!(String::from_utf8(user.description()).unwrap(), text);
@@ -74,7 +74,7 @@ fn a_refused_rule_changes_nothing_and_says_why() {
 }
 
 #[test]
-fn a_call_is_allowed_if_one_set_of_rights_allows_all_of_it() {
+fn a_call_is_allowed_if_one_selector_allows_all_of_it() {
     let ann = user("on ~app:* %R~shared:* &news.* +@read +set +config|get +select|0 (~queue +@list)");
     for (line, is_allowed) in [
         ("GET app:1", true),
@@ -117,7 +117,7 @@ fn a_call_is_allowed_if_one_set_of_rights_allows_all_of_it() {
 }
 
 #[test]
-fn a_channel_of_a_shard_is_a_channel_and_no_key() {
+fn a_shard_channel_is_checked_as_a_channel_not_a_key() {
     let ann = user("on &news.* +@pubsub");
     for line in ["SPUBLISH news.1 x", "SSUBSCRIBE news.1 news.2", "PUBLISH news.1 x", "PSUBSCRIBE news.*"] {
         assert!(may(&ann, line), "{line}");
@@ -126,7 +126,7 @@ fn a_channel_of_a_shard_is_a_channel_and_no_key() {
 }
 
 #[test]
-fn a_password_is_one_of_those_that_the_user_has() {
+fn any_password_of_an_enabled_user_authenticates() {
     let ann = user("on >one >two");
     assert!(ann.is(b"one") && ann.is(b"two") && !ann.is(b"three") && !ann.is(b""));
     assert!(!user("off >one").is(b"one") && !user("on").is(b"") && user("on nopass").is(b"any"));

@@ -8,7 +8,7 @@
 /// Why a manifest cannot be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
-    /// A line is wrong.
+    /// A line is invalid.
     #[error("line {0} of the manifest {1}")]
     Line(usize, &'static str),
     /// There is nothing to load.
@@ -19,7 +19,7 @@ pub enum ManifestError {
 /// The files of a multi-part AOF.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// Their names in the order of loading: the base file, then the incremental ones. None has a directory part.
+    /// File names without a directory, in load order: the base file, then the incremental files.
     pub files: Vec<Vec<u8>>,
 }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 pub use self::manifest::{Manifest, ManifestError};
 use crate::command::arg::{MAX_STRING, parse_i64};
 
-/// The longest line that holds a length: a mark, 20 digits and CRLF.
+/// The maximum size of a length line: a type byte, 20 digits and CRLF.
 const LONGEST_LINE: u64 = 23;
 
 /// Why the commands of an AOF cannot be read. A position is that of the start of the command.
@@ -22,7 +22,7 @@ pub enum Error {
     /// The file ends inside a command.
     #[error("the AOF is truncated: the command at byte {0} is incomplete")]
     Truncated(u64),
-    /// The file holds something else than a command.
+    /// The file contains something other than a command.
     #[error("the AOF is corrupt: there is no well-formed command at byte {0}")]
     Corrupt(u64),
 }
@@ -90,7 +90,7 @@ impl<R: BufRead> Commands<R> {
         Ok(Some(self.ends.iter().map(|end| data.slice(std::mem::replace(&mut start, *end)..*end)).collect()))
     }
 
-    /// Reads a line with a mark and a number.
+    /// Reads a line with the type byte `mark` and a number in `least..=most`.
     fn length(&mut self, mark: u8, least: u64, most: u64) -> Result<u64, Error> {
         self.line.clear();
         let read = self.reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut self.line)? as u64;

@@ -1,19 +1,19 @@
-//! Commands that come in pieces, put together again; their long arguments are told of while they arrive.
+//! Reassembles an upload: commands split into chunks across log entries. Long arguments are reported as they arrive.
 
 use bytes::{BufMut, BytesMut};
 
 use super::head::Head;
 use super::{Batch, COMMANDS, Commands, Form, HEADER, put_header};
 
-/// Arguments of at least so many bytes are told of while they arrive.
+/// Arguments of at least this many bytes are reported as they arrive.
 const LONG: usize = 1 << 20;
 
-/// The pieces of an upload that are there.
+/// The chunks of an upload received so far.
 #[derive(Debug)]
 pub struct Assembly {
     upload: u64,
     total: u64,
-    /// Begins with room for the header.
+    /// Starts with space reserved for the batch header.
     raw: BytesMut,
     scan: Scan,
     long: Vec<Long>,
@@ -21,7 +21,7 @@ pub struct Assembly {
 }
 
 impl Assembly {
-    /// Begins an upload of which nothing is there.
+    /// Starts an empty upload that expects `total` bytes.
     pub fn new(upload: u64, total: u64) -> Self {
         let room = usize::try_from(total).unwrap_or(0).saturating_add(HEADER);
         let mut raw = BytesMut::with_capacity(room);
@@ -30,12 +30,12 @@ impl Assembly {
         Self { upload, total, raw, scan, long: Vec::new(), is_announced: false }
     }
 
-    /// What it is known by.
+    /// The upload ID.
     pub fn upload(&self) -> u64 {
         self.upload
     }
 
-    /// Adds a piece; false if it does not follow what is there.
+    /// Appends a chunk. Returns false if it is not the next one or exceeds the total size.
     pub fn add(&mut self, offset: u64, bytes: &[u8]) -> bool {
         let there = (self.raw.len() - HEADER) as u64;
         let follows = there == offset && there + bytes.len() as u64 <= self.total;
@@ -48,7 +48,7 @@ impl Assembly {
         follows
     }
 
-    /// What has come of long arguments since this was called last.
+    /// The bytes of long arguments that have arrived since the previous call.
     pub fn take_arrived(&mut self) -> Vec<LongArgument<'_>> {
         let (upload, raw) = (self.upload, &self.raw);
         let arrived = self.long.iter_mut().filter_map(|long| {
@@ -78,8 +78,8 @@ impl Assembly {
         })
     }
 
-    /// The commands, as one batch with the time, the seed and the count of what ends the upload. None if a piece is
-    /// missing.
+    /// Returns the commands as one batch, with the time, seed and count of the upload's final entry `last`. Returns
+    /// `None` if a chunk is missing.
     pub fn finish(mut self, last: &Batch) -> Option<Batch> {
         let is_whole = matches!(last.form(), Form::Last { upload, total }
             if upload == self.upload && total == self.total && self.raw.len() as u64 == HEADER as u64 + total);
@@ -93,16 +93,16 @@ impl Assembly {
     }
 }
 
-/// Bytes of an argument, as they arrive.
+/// A newly received part of a long argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LongArgument<'a> {
-    /// The upload that it belongs to.
+    /// The upload ID.
     pub upload: u64,
-    /// Where the argument stands in the batch that the upload becomes, and how long it is.
+    /// The offset of the argument in the assembled batch.
     pub place: usize,
-    /// Its length, bytes.
+    /// The full length of the argument, in bytes.
     pub length: usize,
-    /// Where in the argument these bytes belong: behind those that came before.
+    /// The offset of `bytes` in the argument. Successive parts are contiguous.
     pub from: usize,
     /// The bytes.
     pub bytes: &'a [u8],
@@ -111,7 +111,7 @@ pub struct LongArgument<'a> {
 /// An upload that has arrived and has not taken effect yet.
 #[derive(Clone, Copy, Debug)]
 pub struct WholeUpload<'a> {
-    /// What it is known by.
+    /// The upload ID.
     pub upload: u64,
     /// The cluster version.
     pub version: u16,
@@ -125,34 +125,35 @@ impl<'a> WholeUpload<'a> {
         Commands { rest: &self.raw[HEADER..], left: self.count, database: None }
     }
 
-    /// The offset of one of their arguments in the batch that the upload becomes.
+    /// The offset of one of the upload's arguments in the assembled batch.
     pub fn place_of(&self, argument: &[u8]) -> usize {
         argument.as_ptr().addr() - self.raw.as_ptr().addr()
     }
 }
 
-/// A long argument that has begun.
+/// A long argument whose length prefix has arrived.
 #[derive(Debug)]
 struct Long {
     place: usize,
     length: usize,
-    /// Bytes that [`Assembly::take_arrived`] has told of.
+    /// Bytes that [`Assembly::take_arrived`] has already returned.
     told: usize,
 }
 
 /// Finds the arguments of commands that are still arriving.
 #[derive(Debug)]
 struct Scan {
-    /// Where the next number stands: a count of arguments, or the length of one.
+    /// The offset of the next argument count or argument length.
     at: usize,
-    /// Arguments to come of the present command.
+    /// Arguments remaining in the current command.
     arguments: u32,
-    /// Commands that have begun.
+    /// Command headers seen so far.
     commands: u32,
 }
 
 impl Scan {
-    /// Reads the next number, if it has come; a long argument if it is the length of one.
+    /// Reads the next count or length, or returns `None` if it has not arrived. The inner value is set for a long
+    /// argument.
     fn step(&mut self, raw: &[u8]) -> Option<Option<Long>> {
         let number = u32::from_le_bytes(*raw.get(self.at..)?.first_chunk()?);
         self.at += size_of::<u32>();

@@ -1,21 +1,20 @@
-//! What stands in front of a command's arguments: how many there are, and which database it is for.
+//! The header of an encoded command: its argument count and database.
 
-/// Bits of the number of arguments: commands have a million at most.
+/// The width of the argument count. Commands have at most about a million arguments.
 const ARGC_BITS: u32 = 24;
 
-/// See the module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
-    /// The database; none for a command from before there were any.
+    /// `None` in the legacy single-database format.
     pub(super) database: Option<u8>,
-    /// The number of arguments, the name among them.
+    /// The number of arguments, including the command name.
     pub(super) argc: u32,
 }
 
 impl Head {
     pub(super) fn encode(self) -> u32 {
         debug_assert!(self.argc >> ARGC_BITS == 0, "more arguments than a command can have");
-        // The last number stands for none: nobody has a database of that number.
+        // Zero encodes `None`. That leaves no code for database 255, which never exists.
         let database = self.database.map_or(0, |number| number.saturating_add(1));
         u32::from(database) << ARGC_BITS | self.argc
     }

@@ -1,19 +1,19 @@
-//! How commands travel: the body of a log entry, encoded once where the command arrives and sliced, never
+//! The body of a log entry. Commands are encoded once where they arrive and sliced, never
 //! copied, everywhere else.
 //!
 //! ```text
 //! batch    := commands | piece | last | raise | wrapped
 //! commands := 1 u8 | now_ms u64 | seed u64 | count u32 | command * count
 //! command  := head u32 | (length u32 | bytes) * argc
-//! head     := argc, below 2^24, and in its upper 8 bits the database: 0 for a command from before there were
-//!             databases, which is of database 0 and names no other; otherwise one more than its number
+//! head     := argc, below 2^24, and in its upper 8 bits the database: 0 for a legacy single-database
+//!             command, which uses only database 0; otherwise the database number plus one
 //! piece    := 2 u8 | 0 u64 | upload u64 | 0 u32 | total u64 | offset u64 | bytes
 //! last     := 3 u8 | now_ms u64 | seed u64 | count u32 | upload u64 | total u64
 //! raise    := 4 u8 | 0 u64 | cluster version u64 | 0 u32
 //! wrapped  := 5 u8 | now_ms u64 | seed u64 | 0 u32 | length u32 | label | (commands | last)
 //! ```
-//! Commands that are too large for one entry of the log travel in pieces of their bytes, one behind the other, so that
-//! nothing else waits for all of them. They take effect where the `last` is, and not at all without it.
+//! Commands that are too large for one log entry form an upload: a sequence of chunks (`piece`), so that
+//! other entries need not wait for all of it. They take effect at the `last` entry, and never without it.
 //!
 //! All numbers are little-endian. The log store and the network add their own checksums.
 
@@ -35,9 +35,9 @@ const RAISE: u8 = 4;
 const WRAPPED: u8 = 5;
 /// Bytes of a batch before its first command.
 pub const HEADER: usize = 1 + 8 + 8 + 4;
-/// Bytes of a piece before those that it carries.
+/// Bytes of an upload chunk before its payload.
 const PIECE_HEADER: usize = HEADER + 8 + 8;
-/// Bytes of what ends an upload.
+/// The size of an upload's final entry.
 const LAST_SIZE: usize = HEADER + 8 + 8;
 
 /// Commands of one submitter, encoded back to back, in the order in which they take effect.
@@ -49,13 +49,13 @@ pub struct CommandBuffer {
 }
 
 impl CommandBuffer {
-    /// Adds one command, its name and its arguments, in the form from before there were databases.
+    /// Appends a command (name and arguments) in the legacy single-database format.
     pub fn push(&mut self, args: &[&[u8]]) {
         self.push_in(None, args);
     }
 
-    /// Adds one command that runs in a database; without one, as [`Self::push`] does. Only for a log whose readers
-    /// all know that there are databases.
+    /// Appends a command for a database; with `None`, this equals [`Self::push`]. Pass a database only if every reader
+    /// of the log supports multiple databases.
     pub fn push_in(&mut self, database: Option<u8>, args: &[&[u8]]) {
         let size = 4 + args.iter().map(|arg| 4 + arg.len()).sum::<usize>();
         self.bytes.reserve(size);
@@ -68,7 +68,7 @@ impl CommandBuffer {
         self.args += args.len() as u64;
     }
 
-    /// Adopts commands that a peer encoded, after checking their form.
+    /// Validates and copies commands that a peer encoded.
     pub fn decode(bytes: &[u8], count: u32) -> Result<Self, StorageError> {
         let mut rest = bytes;
         let (mut args, mut all_args) = (Vec::new(), 0);
@@ -82,7 +82,7 @@ impl CommandBuffer {
         Ok(Self { bytes: BytesMut::from(bytes), count, args: all_args })
     }
 
-    /// Adds all commands of `other` behind these.
+    /// Appends all commands of `other`.
     pub fn append(&mut self, other: &Self) {
         self.bytes.extend_from_slice(&other.bytes);
         self.count += other.count;
@@ -94,7 +94,7 @@ impl CommandBuffer {
         self.count
     }
 
-    /// The number of arguments of all commands, their names among them.
+    /// The total number of arguments, including command names.
     pub fn args(&self) -> u64 {
         self.args
     }
@@ -114,7 +114,7 @@ impl CommandBuffer {
         Commands { rest: &self.bytes, left: self.count, database: None }
     }
 
-    /// The commands as they were added: the number of the database, 0 if none was named, and the arguments.
+    /// Decodes each command into its database number (0 if unspecified) and its arguments.
     pub fn calls(&self) -> Result<Vec<(u8, Vec<Bytes>)>, StorageError> {
         let batch = Batch::new(0, 0, [self]);
         let (mut commands, mut args, mut calls) = (batch.commands(), Vec::new(), Vec::new());
@@ -126,20 +126,20 @@ impl CommandBuffer {
     }
 }
 
-/// One log entry's worth of commands, with the time and the chance that all replicas share.
+/// The commands of one log entry, with the time and random seed that all replicas share.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Batch {
     raw: Bytes,
-    /// The upload in which it came.
+    /// The ID of the upload that the batch was assembled from.
     #[serde(skip)]
     upload: Option<u64>,
-    /// The revision that its commands give to what they change.
+    /// The revision assigned to the keys that the batch modifies.
     #[serde(skip)]
     revision: u64,
     /// The cluster version at which it is applied.
     #[serde(skip)]
     version: u16,
-    /// Nobody on this node waits for the replies to its commands.
+    /// No caller on this node is waiting for the replies.
     #[serde(skip)]
     is_silent: bool,
 }
@@ -176,8 +176,7 @@ impl Batch {
         Self::of(raw.freeze())
     }
 
-    /// Some bytes of commands that come in pieces: `total` is how many there are, `upload` what the pieces are known
-    /// by.
+    /// Creates one chunk of the upload with ID `upload`, whose full size is `total` bytes.
     pub fn piece(upload: u64, total: u64, offset: u64, bytes: &[u8]) -> Self {
         let mut raw = BytesMut::with_capacity(PIECE_HEADER + bytes.len());
         put_header(&mut raw, PIECE, 0, upload, 0);
@@ -187,7 +186,7 @@ impl Batch {
         Self::of(raw.freeze())
     }
 
-    /// Has the commands take effect whose pieces are all there; there are `count` of them.
+    /// Creates the final entry of an upload, which applies its `count` commands.
     pub fn last(now_ms: u64, seed: u64, count: u32, upload: u64, total: u64) -> Self {
         let mut raw = BytesMut::with_capacity(LAST_SIZE);
         put_header(&mut raw, LAST, now_ms, seed, count);
@@ -196,7 +195,8 @@ impl Batch {
         Self::of(raw.freeze())
     }
 
-    /// Raises the version of the cluster's stored and sent forms. It is the log owner's: no storage is given it.
+    /// Creates an entry that raises the cluster version, which selects the stored and wire formats. The Raft layer
+    /// handles it; it never reaches a storage.
     pub fn raise(version: u16) -> Self {
         let mut raw = BytesMut::with_capacity(HEADER);
         put_header(&mut raw, RAISE, 0, version.into(), 0);
@@ -228,7 +228,7 @@ impl Batch {
         }
     }
 
-    /// What it is.
+    /// The kind of batch.
     pub fn form(&self) -> Form<'_> {
         let number = |at: usize| (&self.raw[at..]).get_u64_le();
         match self.raw[0] {
@@ -246,22 +246,22 @@ impl Batch {
         }
     }
 
-    /// The upload in which its commands came, if they came in pieces.
+    /// The upload ID, if the batch was assembled from chunks.
     pub fn upload(&self) -> Option<u64> {
         self.upload
     }
 
-    /// The same, giving this revision to the keys that its commands change.
+    /// Sets the revision assigned to the keys that the batch modifies.
     pub fn at_revision(self, revision: u64) -> Self {
         Self { revision, ..self }
     }
 
-    /// The revision that its commands give to what they change; 0 where none are kept.
+    /// The revision assigned to modified keys; 0 if revisions are not tracked.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// The same, applied at a cluster version.
+    /// Sets the cluster version at which the batch is applied.
     pub fn at_version(self, version: u16) -> Self {
         Self { version, ..self }
     }
@@ -271,17 +271,17 @@ impl Batch {
         self.version
     }
 
-    /// The same, where nobody waits for replies: none are made, and commands that only read are not run.
+    /// Marks the replies as unneeded: none are built, and read-only commands are skipped.
     pub fn silent(self) -> Self {
         Self { is_silent: true, ..self }
     }
 
-    /// Whether nobody waits for replies.
+    /// Whether the replies are unneeded.
     pub fn is_silent(&self) -> bool {
         self.is_silent
     }
 
-    /// The encoded form.
+    /// The encoded bytes.
     pub fn raw(&self) -> &Bytes {
         &self.raw
     }
@@ -307,34 +307,34 @@ impl Batch {
     }
 }
 
-/// What a batch is.
+/// The kind of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form<'a> {
     /// Commands, to be run.
     Commands,
-    /// Bytes of commands.
+    /// A chunk of an upload.
     Piece {
-        /// What belongs together.
+        /// The upload ID.
         upload: u64,
-        /// Bytes of all pieces.
+        /// The size of the whole upload, in bytes.
         total: u64,
-        /// Where these belong.
+        /// The offset of this chunk in the upload.
         offset: u64,
-        /// These.
+        /// The payload.
         bytes: &'a [u8],
     },
     /// Another batch with a label: see [`Batch::unwrapped`].
     Wrapped,
-    /// The cluster version rises.
+    /// Raises the cluster version.
     Raise {
-        /// To what.
+        /// The new version.
         version: u16,
     },
-    /// The commands of an upload, to be run.
+    /// The final entry of an upload, which applies its commands.
     Last {
-        /// Which.
+        /// The upload ID.
         upload: u64,
-        /// Bytes of all pieces.
+        /// The size of the whole upload, in bytes.
         total: u64,
     },
 }
@@ -368,7 +368,7 @@ impl<'a> Commands<'a> {
         Ok(true)
     }
 
-    /// The database of the command that was read last; none for one from before there were databases.
+    /// The database of the last command read; `None` in the legacy single-database format.
     pub fn database(&self) -> Option<u8> {
         self.database
     }
@@ -403,7 +403,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_in_comes_out() {
+    fn a_batch_round_trips() {
         let mut first = CommandBuffer::default();
         first.push(&[b"SET", b"k", b"\r\n\0\xff"]);
         first.push(&[b"PING"]);
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_says_its_database_and_one_of_the_first_form_says_none() {
+    fn a_command_carries_its_database_except_in_the_legacy_format() {
         let mut group = CommandBuffer::default();
         group.push(&[b"GET", b"k"]);
         for database in [0, 1, 254] {
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_argument_in_a_database_is_told_of_while_it_arrives() {
+    fn a_long_argument_in_a_database_is_reported_as_it_arrives() {
         let mut group = CommandBuffer::default();
         group.push_in(Some(3), &[b"SET", b"k", &vec![7; 2 << 20]]);
         let mut assembly = Assembly::new(1, group.bytes().len() as u64);
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_in_pieces_come_out_as_they_went_in() {
+    fn chunked_commands_round_trip() {
         let mut group = CommandBuffer::default();
         group.push(&[b"SET", b"k", &[7; 1000]]);
         group.push(&[b"GET", b"k"]);
@@ -473,7 +473,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upload_with_a_hole_or_of_another_length_is_none() {
+    fn an_upload_with_a_gap_or_wrong_length_is_rejected() {
         let mut assembly = Assembly::new(1, 10);
         assert!(assembly.add(0, b"01234"));
         assert!(!assembly.add(6, b"6789"));
@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn a_raise_of_the_version_comes_back_and_has_no_commands() {
+    fn a_version_raise_round_trips_and_has_no_commands() {
         let raise = Batch::raise(7);
         let read = Batch::decode(raise.raw().clone()).unwrap();
         assert_eq!((read.form(), read.count()), (Form::Raise { version: 7 }, 0));

@@ -1,4 +1,4 @@
-//! A batch with a label that only the owner of the log reads. The storage is given the inner batch.
+//! A batch with a label that only the Raft layer reads. The storage receives the inner batch.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

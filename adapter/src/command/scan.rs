@@ -1,8 +1,8 @@
-//! What SCAN, HSCAN, SSCAN and ZSCAN share: their arguments, and the page that a call answers.
+//! Argument parsing and paging shared by SCAN, HSCAN, SSCAN and ZSCAN.
 //!
-//! A cursor is the [`Point`] in hash order where the next page starts; 0 starts, and ends. It needs no state, it
-//! means the same on every replica and after any change: what is in the collection from the first page to the
-//! last is answered. A page ends only between points, so elements of one point are never torn apart.
+//! A cursor is the [`Point`] in hash order where the next page starts; 0 both starts and ends a scan. Cursors are
+//! stateless and stay valid on every replica and after any change: every element that is present throughout the scan is
+//! returned. Elements that share a point are always on the same page.
 
 use crate::Reply;
 use crate::command::arg::{self, is, meta_of};
@@ -10,7 +10,7 @@ use crate::command::{Call, glob, recent, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Flow, Keyspace, Kind, Order, Point};
 
-/// How many elements a page looks at if the call does not say.
+/// The default `COUNT`.
 const DEFAULT_COUNT: usize = 10;
 
 /// The cluster version from which `HSCAN` accepts `NOVALUES`.
@@ -25,7 +25,7 @@ pub struct ScanArgs<'a> {
     pub from: Option<Point>,
     /// `MATCH`: the glob that names must match.
     pub pattern: Option<&'a [u8]>,
-    /// `COUNT`: how many elements to look at, at least 1.
+    /// `COUNT`: how many elements to examine, at least 1.
     pub count: usize,
     /// `TYPE`: the name of the type that keys must have. Any text: an unknown name matches nothing.
     pub kind_filter: Option<&'a [u8]>,
@@ -33,8 +33,8 @@ pub struct ScanArgs<'a> {
     pub names_only: bool,
 }
 
-/// Reads a scan's arguments; `args` starts at the cursor. `kind` is the type of the key that is scanned: without one all
-/// keys are, and only then there is `TYPE`. `NOVALUES` is for hashes.
+/// Parses a scan's arguments; `args` starts at the cursor. `kind` is the type of the scanned key, or `None` for `SCAN`,
+/// which alone accepts `TYPE`. Only hashes accept `NOVALUES`.
 pub fn parse<'a>(args: &[&'a [u8]], kind: Option<Kind>) -> Outcome<ScanArgs<'a>> {
     parse_with(args, kind, (kind == Some(Kind::Hash)).then_some("novalues"))
 }
@@ -67,8 +67,8 @@ fn parse_with<'a>(args: &[&'a [u8]], kind: Option<Kind>, names_only: Option<&str
     Ok(parsed)
 }
 
-/// Reads the arguments of a scan of one key's collection, `HSCAN key cursor …`, in Redis's order: a bad cursor,
-/// then a missing key (none: answer [`empty`], whatever the options), then a wrong type, then bad options.
+/// Parses the arguments of a collection scan (`HSCAN key cursor …`), checking in Redis's order: cursor, existence of
+/// the key, type, options. Returns `None` for a missing key; the caller then replies with [`empty`].
 pub fn parse_for_key<'a>(
     keyspace: &(impl Keyspace + ?Sized),
     call: &Call<'a>,
@@ -84,7 +84,7 @@ pub fn parse_for_key<'a>(
     }
 }
 
-/// Whether the arguments of `HSCAN`, its name included, say `NOVALUES`.
+/// Whether an `HSCAN` call has `NOVALUES`. `args` includes the command name.
 pub(super) fn has_no_values(args: &[&[u8]]) -> bool {
     let parsed = args.get(2..).map(|args| parse(args, Some(Kind::Hash)));
     parsed.is_some_and(|parsed| parsed.is_ok_and(|parsed| parsed.names_only))
@@ -109,8 +109,8 @@ fn page(cursor: u64, items: Vec<Reply>) -> Reply {
     Reply::Array(vec![cursor, Reply::Array(items)])
 }
 
-/// Whether a scan from a point returns a hash or a set whole and in its own order, whatever `COUNT` says, as Redis does
-/// with small ones. A page never ends within a point, so its elements are all offered at that one.
+/// Whether the scan returns the whole hash or set in its native order regardless of `COUNT`, as Redis does for small
+/// ones. The caller then offers all elements at one point, which keeps them on one page.
 pub(super) fn is_whole(keyspace: &dyn Keyspace, key: &[u8], from: Point) -> Outcome<bool> {
     Ok(from == Point(0) && keyspace.order(key)? != Order::Hash)
 }
@@ -142,11 +142,11 @@ impl<'a> Pager<'a> {
         Self { pattern, count: args.count, looked_at: 0, last: None, cursor: 0, items: Vec::new() }
     }
 
-    /// Takes the next element of a visit. `add` puts its replies on the page if its name matches the pattern; it
-    /// may decline (another type of key). Breaks if the page was full before this element.
+    /// Offers the next element. If its name matches the pattern, `add` appends its replies to the page, or skips it
+    /// (for the `TYPE` filter). Breaks if the page was already full.
     pub fn offer(&mut self, point: Point, name: &[u8], add: impl FnOnce(&mut Vec<Reply>)) -> Flow {
         if let Some(last) = self.last.filter(|last| *last != point && self.looked_at >= self.count) {
-            // There is a point behind `last`: `point` is not before it.
+            // `last` has a successor, because `point` is greater.
             self.cursor = last.next().unwrap_or_default().0;
             return Flow::Break(());
         }
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_arguments_are_answered_as_redis_answers_them() {
+    fn bad_arguments_return_the_same_errors_as_redis() {
         for (words, expected) in [
             ("x", "ERR invalid cursor"),
             ("\t1", "ERR invalid cursor"),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_that_do_not_match_are_looked_at_all_the_same() {
+    fn unmatched_elements_count_towards_the_page_size() {
         let parsed = parse(&[b"0", b"match", b"x*", b"count", b"2"], None).unwrap();
         let mut pager = Pager::new(&parsed);
         assert!(pager.offer(Point(1), b"a", |_| panic!("does not match")).is_continue());

@@ -1,4 +1,4 @@
-//! The commands of Redis Sentinel, which the proxy answers. Discovery needs no administrative permission.
+//! The commands of Redis Sentinel, which the proxy serves. Discovery needs no administrative permission.
 
 use crate::command::{Flags, Group, Spec};
 

@@ -1,5 +1,5 @@
-//! Commands that the proxy answers: connection, server and cluster commands. They are declared here because the
-//! table is one; what they do is in the proxy. Two of them look at the storage, and so are here whole.
+//! Connection, server and cluster commands. The proxy implements them; they are declared here so that there is a single
+//! command table. `DBSIZE` and `raft.keyspace` read the storage and are implemented here.
 
 use crate::Reply;
 use crate::command::generic::keys_of_migrate;
@@ -10,11 +10,11 @@ use crate::keyspace::Keyspace;
 /// The cluster version from which `MIGRATE` and its counterpart `RESTORE-ASKING` exist.
 pub(super) const WITH_MIGRATE: u16 = 4;
 
-/// Answered at any time and quickly: connection commands.
+/// Fast commands that are allowed at any time.
 const QUICK: Flags = Flags::LOADING.or(Flags::STALE).or(Flags::FAST);
 /// As [`QUICK`], and not for scripts.
 const SESSION: Flags = QUICK.or(Flags::NOSCRIPT).or(Flags::ALLOW_BUSY);
-/// Subcommands that look at the server: allowed at any time, not for scripts.
+/// Subcommands that inspect the server: allowed at any time, but not in scripts.
 const LOOK: Flags = Flags::NOSCRIPT.or(Flags::LOADING).or(Flags::STALE);
 /// As [`LOOK`], for administrators.
 const MANAGE: Flags = LOOK.or(Flags::ADMIN).or(Flags::DANGEROUS);
@@ -511,7 +511,7 @@ const fn connection(
     Spec::front(name, arity, Group::Connection, flags).with(Flags::NONE, since, "O(1)", summary)
 }
 
-/// These are generic to the documentation, and the connection's to ACLs.
+/// `WAIT` and `WAITAOF` are in the generic documentation group, but in the ACL category `@connection`.
 const fn waits(
     name: &'static str,
     arity: i16,
@@ -548,15 +548,15 @@ const fn server(
     Spec::front(name, arity, Group::Server, flags).with(Flags::NONE, since, "O(1)", summary)
 }
 
-/// The command that runs another at a level of consistency of its own.
+/// The command that runs a read at a given consistency level.
 pub const READ: &str = "raft.read";
 
-/// The call in `RAFT.READ level [MAXLAG ms] command …`, and where it begins.
+/// The inner call of `RAFT.READ level [MAXLAG ms] command …`, and its argument index.
 pub(super) fn call_of_read<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(usize, InnerCall<'a, 'b>)> {
     let before = if args.get(2).is_some_and(|arg| arg::is(arg, "maxlag")) { 4 } else { 2 };
     let inner = args.get(before..)?;
     let spec = resolve(inner).ok()?;
-    // A `RAFT.READ` in a `RAFT.READ` is none that can be run.
+    // Commands that the proxy serves, including `RAFT.READ` itself, cannot be nested.
     (!matches!(spec.handler, Handler::Front)).then_some((before, (spec, inner)))
 }
 
@@ -569,7 +569,7 @@ fn dbsize(keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply> {
     Ok(Reply::count(keyspace.key_count()?))
 }
 
-/// A number, a count of keys, and one of deadlines for each database that has keys, those that are not clients' too.
+/// For each non-empty database, including internal ones: its number, its key count and its count of keys with a TTL.
 fn keyspace(keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply> {
     let sizes = keyspace.database_sizes()?;
     let shown = sizes

@@ -1,5 +1,4 @@
-//! Redis Cluster's hash slots: every key belongs to one of 16384. Here they all are in one place, but clients that know
-//! clusters think in them.
+//! Redis Cluster hash slots. All 16384 are served by one shard, but cluster-aware clients still route by slot.
 
 use crate::Reply;
 use crate::command::{Call, arg};
@@ -9,16 +8,15 @@ use crate::keyspace::{Flow, Keyspace, Point};
 /// How many slots there are.
 pub const SLOTS: u16 = 16384;
 
-/// The name of the internal command that looks into a slot.
+/// The internal command that counts or lists the keys of a slot.
 pub const LOOK: &str = "raft.slot";
 
-/// The slot of a key: the CRC16 of what stands between its first `{` and the `}` behind it, if that is something, or of
-/// the whole key.
+/// The slot of a key: the CRC16 of its non-empty hash tag (`{…}`) or else of the whole key, modulo 16384.
 pub fn of(key: &[u8]) -> u16 {
     redis_protocol::redis_keyslot(key)
 }
 
-/// `raft.slot slot [most]`: how many keys are in a slot, or at most so many of them.
+/// `raft.slot slot [limit]`: counts the keys in a slot or, with `limit`, lists up to that many.
 pub(super) fn look(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let slot = arg::int(call.arg(1))?;
     let most = call.from(2).first().map(|most| arg::int(most)).transpose()?;
@@ -44,7 +42,7 @@ mod tests {
 
     #[test]
     fn slots_are_those_of_redis() {
-        // What `CLUSTER KEYSLOT` of Redis 7 answers.
+        // Replies of `CLUSTER KEYSLOT` in Redis 7.
         for (key, slot) in [
             ("", 0),
             ("123456789", 12739),

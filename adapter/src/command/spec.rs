@@ -1,4 +1,4 @@
-//! The form of an entry of the command table.
+//! The types that make up the command table.
 
 use crate::Reply;
 use crate::command::key_spec::{self, KeyUse};
@@ -8,59 +8,59 @@ use crate::error::Outcome;
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
-/// Everything that is known of a command.
+/// An entry of the command table.
 #[derive(Debug)]
 pub struct Spec {
-    /// Its name in lower case; of a subcommand, the subcommand's own.
+    /// The lower-case name; for a subcommand, without its parent's.
     pub name: &'static str,
     /// The number of arguments, the name included (for a subcommand: both names); negative for "at least".
     pub arity: i16,
     /// Redis's command flags.
     pub flags: Flags,
-    /// Where its keys stand.
+    /// The positions of the keys among the arguments.
     pub keys: Keys,
     /// The group that `COMMAND DOCS` names.
     pub group: Group,
-    /// The Redis version that brought it.
+    /// The Redis version that introduced the command.
     pub since: &'static str,
     /// What it does, in one sentence.
     pub summary: &'static str,
     /// Its complexity, as Redis's documentation gives it.
     pub complexity: &'static str,
-    /// What notifications say when it has changed its key; none where it tells itself what it has done.
+    /// The keyspace event emitted when the command changes its key; `None` if the handler emits its own events.
     pub event: Option<&'static str>,
-    /// What runs it.
+    /// The implementation.
     pub handler: Handler,
-    /// The cluster version from which on every node knows it. Before that it must not get into the log.
+    /// The cluster version from which every node supports the command. It must not enter the log before that.
     pub version: u16,
     /// Its subcommands; empty for most.
     pub subcommands: &'static [Spec],
-    /// Its arguments, in the form that [`syntax`] reads.
+    /// The arguments, in the notation that [`syntax`] parses.
     pub syntax: &'static str,
-    /// What it does to its keys, where that is not the usual.
+    /// Key specifications that differ from the default.
     pub(super) key_uses: [Option<KeyUse>; key_spec::MOST],
-    /// Redis's hints to clients and proxies, with blanks between them.
+    /// Redis's command tips for clients and proxies, separated by spaces.
     pub tips: &'static str,
-    /// How it has changed: versions, and what each brought.
+    /// The change history: pairs of version and description.
     pub history: &'static [(&'static str, &'static str)],
-    /// Since when there is a better way, and which, if it is so.
+    /// If the command is deprecated: since which version, and its replacement.
     pub deprecated: Option<(&'static str, &'static str)>,
-    /// Whether it is for servers and their developers, and not for applications.
+    /// A system command, not intended for applications.
     pub is_for_servers: bool,
-    /// The ACL categories that it is in instead of that of its group, with blanks between them.
+    /// Space-separated ACL categories that replace the category of the group.
     pub own_categories: Option<&'static str>,
 }
 
-/// What runs a command.
+/// The implementation of a command.
 #[derive(Clone, Copy, Debug)]
 pub enum Handler {
     /// Reads; never changes anything.
     Read(fn(&dyn Keyspace, &Call<'_>) -> Outcome<Reply>),
     /// May write; goes through the log.
     Write(fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>),
-    /// Runs other commands, reading or writing; goes through the log. The replies to those that read share a room.
+    /// Runs other commands; goes through the log. The replies of nested reads share one size budget.
     Nested(fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadRoom) -> Outcome<Reply>),
-    /// Answered by the proxy: connection, server and cluster commands, and containers of subcommands.
+    /// Served by the proxy: connection, server and cluster commands, and containers of subcommands.
     Front,
 }
 
@@ -92,21 +92,21 @@ impl Flags {
     pub const STALE: Self = Self(1 << 6);
     /// Allowed before AUTH.
     pub const NO_AUTH: Self = Self(1 << 8);
-    /// Keys cannot be told from the key specification alone.
+    /// The key positions depend on the arguments.
     pub const MOVABLE_KEYS: Self = Self(1 << 9);
     /// Not allowed in scripts.
     pub const NOSCRIPT: Self = Self(1 << 10);
-    /// Exists for replication only; clients are told that it is unknown.
+    /// Exists for replication only; clients get an unknown command error.
     pub const INTERNAL: Self = Self(1 << 11);
-    /// May take long: it never rides in a log entry with the writes around it.
+    /// May take long, so a read with this flag is never inlined into the log entry of the surrounding writes.
     pub const SLOW: Self = Self(1 << 12);
     /// ACL category `@dangerous`.
     pub const DANGEROUS: Self = Self(1 << 13);
-    /// Reads a view of the content, and cannot stand in a log entry.
+    /// Needs a read view of the storage, and cannot be part of a log entry.
     pub const VIEW_ONLY: Self = Self(1 << 14);
-    /// May wait for what it needs, outside of transactions and scripts.
+    /// May block the client, except in transactions and scripts.
     pub const BLOCKING: Self = Self(1 << 15);
-    /// Of Pub/Sub.
+    /// A Pub/Sub command.
     pub const PUBSUB: Self = Self(1 << 16);
     /// Not shown to MONITOR.
     pub const SKIP_MONITOR: Self = Self(1 << 7);
@@ -120,14 +120,14 @@ impl Flags {
     pub const NO_ASYNC_LOADING: Self = Self(1 << 20);
     /// Not allowed in transactions.
     pub const NO_MULTI: Self = Self(1 << 21);
-    /// Allowed while a script holds up all others.
+    /// Allowed while a script is busy.
     pub const ALLOW_BUSY: Self = Self(1 << 22);
-    /// Of a slot that is on its way between nodes.
+    /// Implies `ASKING`: allowed on a slot that is being migrated.
     pub const ASKING: Self = Self(1 << 23);
     /// No flag.
     pub const NONE: Self = Self(0);
 
-    /// Both sets.
+    /// The union of two sets.
     pub const fn or(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
@@ -138,10 +138,10 @@ impl Flags {
     }
 }
 
-/// Where a command's keys stand among its arguments.
+/// The positions of a command's keys among its arguments.
 #[derive(Clone, Copy, Debug)]
 pub enum Keys {
-    /// It has none.
+    /// The command has no keys.
     None,
     /// At `first`, every `step`, up to `last` (negative: from the end), as in Redis's key specification.
     Range {
@@ -152,17 +152,16 @@ pub enum Keys {
         /// The distance between keys.
         step: i16,
     },
-    /// A number of keys stands at an index, the keys right behind it; `extra` is the index of one more key in
-    /// front (a destination), 0 for none.
+    /// A `numkeys` argument followed by the keys, optionally preceded by a destination key.
     Counted {
-        /// The index of the number.
+        /// The index of `numkeys`.
         count: i16,
         /// The index of a destination key, or 0.
         extra: i16,
     },
     /// The first argument is a number of pairs, each a key and its value, which follow it.
     CountedPairs,
-    /// Found by a function, which answers the indices (`SORT … STORE dst`).
+    /// A function returns the indices (`SORT … STORE dst`).
     Found(fn(&[&[u8]]) -> Vec<usize>),
 }
 
@@ -175,7 +174,7 @@ impl Keys {
     pub const ALL: Self = Self::Range { first: 1, last: -1, step: 1 };
 }
 
-/// The ACL categories: Redis's in its order, and that of the commands that Redis does not have.
+/// Redis's ACL categories in its order, followed by those of the commands that Redis lacks.
 pub const CATEGORIES: [&str; 23] = [
     "@keyspace",
     "@read",
@@ -271,7 +270,7 @@ impl Group {
         }
     }
 
-    /// The class of notifications about what its commands do.
+    /// The keyspace notification class of the group's commands.
     pub const fn class(self) -> Class {
         match self {
             Self::Bitmap | Self::HyperLogLog | Self::String => Class::String,
@@ -318,7 +317,7 @@ impl Spec {
         Self::new(name, arity, Flags::WRITE, Keys::ONE, group, Handler::Nested(run))
     }
 
-    /// A command that the proxy answers.
+    /// A command that the proxy serves locally.
     pub const fn front(name: &'static str, arity: i16, group: Group, flags: Flags) -> Self {
         Self::new(name, arity, flags, Keys::None, group, Handler::Front)
     }
@@ -354,7 +353,7 @@ impl Spec {
         }
     }
 
-    /// Adds flags, and says since when the command exists, what it does and what it costs.
+    /// Adds flags, and sets the Redis version, complexity and summary.
     pub const fn with(
         mut self,
         flags: Flags,
@@ -369,43 +368,43 @@ impl Spec {
         self
     }
 
-    /// Says where the keys stand; one key, the first argument, if not said.
+    /// Sets the key positions. Data commands default to one key, the first argument.
     pub const fn keys(mut self, keys: Keys) -> Self {
         self.keys = keys;
         self
     }
 
-    /// Says what notifications call it when it has changed its key, the first argument.
+    /// Sets the keyspace event emitted when the command changes its key, the first argument.
     pub const fn tells(mut self, event: &'static str) -> Self {
         self.event = Some(event);
         self
     }
 
-    /// Says what its arguments are, as [`syntax`] reads them.
+    /// Sets the arguments, in the notation that [`syntax`] parses.
     pub const fn syntax(mut self, syntax: &'static str) -> Self {
         self.syntax = syntax;
         self
     }
 
-    /// Adds Redis's hints to clients and proxies, with blanks between them.
+    /// Sets Redis's command tips, separated by spaces.
     pub const fn tips(mut self, tips: &'static str) -> Self {
         self.tips = tips;
         self
     }
 
-    /// Says how it has changed: versions, and what each brought.
+    /// Sets the change history: pairs of version and description.
     pub const fn history(mut self, history: &'static [(&'static str, &'static str)]) -> Self {
         self.history = history;
         self
     }
 
-    /// Says since when there is a better way, and which.
+    /// Marks the command as deprecated.
     pub const fn deprecated(mut self, since: &'static str, replaced_by: &'static str) -> Self {
         self.deprecated = Some((since, replaced_by));
         self
     }
 
-    /// Says what it costs, where that is not said already.
+    /// Overrides the complexity.
     pub const fn costs(mut self, complexity: &'static str) -> Self {
         self.complexity = complexity;
         self
@@ -417,13 +416,13 @@ impl Spec {
         self
     }
 
-    /// Says that it is for servers and their developers, and not for applications.
+    /// Marks the command as a system command, not intended for applications.
     pub const fn for_servers(mut self) -> Self {
         self.is_for_servers = true;
         self
     }
 
-    /// Names ACL categories that it is in instead of that of its group, with blanks between them.
+    /// Sets space-separated ACL categories that replace the category of the group.
     pub const fn in_categories(mut self, categories: &'static str) -> Self {
         self.own_categories = Some(categories);
         self
@@ -431,11 +430,11 @@ impl Spec {
 
     /// Its ACL categories, in Redis's order.
     pub fn categories(&self) -> Vec<&'static str> {
-        // A container is in none of its own.
+        // A container command does not inherit its group's category.
         let of_group = if self.subcommands.is_empty() { self.group.category() } else { "" };
         let own: Vec<_> = self.own_categories.unwrap_or(of_group).split_whitespace().collect();
         let is_of = |name: &str| match name {
-            // Whoever may read may not run scripts for that.
+            // Permission to read does not imply permission to run scripts.
             "@read" => self.flags.has(Flags::READONLY) && self.group != Group::Scripting,
             "@write" => self.flags.has(Flags::WRITE),
             "@pubsub" => self.flags.has(Flags::PUBSUB),
@@ -450,12 +449,12 @@ impl Spec {
         CATEGORIES.iter().copied().filter(|name| own.contains(name) || is_of(name)).collect()
     }
 
-    /// Its arguments; none if its row is malformed.
+    /// The parsed arguments; `None` if `syntax` is malformed.
     pub fn arguments(&self) -> Option<Vec<Argument>> {
         syntax::parse(self.syntax, self.key_specs().len())
     }
 
-    /// Says which cluster version brought it.
+    /// Sets the cluster version that introduced the command.
     pub const fn brought_by(mut self, version: u16) -> Self {
         self.version = version;
         self
@@ -476,7 +475,7 @@ impl Spec {
         format!("{}|{}", parent.name, self.name)
     }
 
-    /// The name as Redis writes it, of a subcommand with that of its parent.
+    /// The name as Redis writes it: `command`, or `parent|subcommand`.
     pub fn name_under(&self, parent: Option<&Spec>) -> String {
         parent.map_or_else(|| self.name.to_owned(), |parent| self.full_name(parent))
     }

@@ -1,12 +1,12 @@
-//! What the commands share that store a result: SORT … STORE, and the STORE forms of the commands on sets.
+//! Writes the result of SORT … STORE and of the STORE variants of set operations.
 
 use crate::Reply;
 use crate::error::Outcome;
 use crate::events::Class;
 use crate::keyspace::KeyspaceMut;
 
-/// Replaces whatever a key holds by a collection, and answers the number of its items; nothing is left of the key if
-/// there are none. `event` is what notifications say of it.
+/// Overwrites `destination` with a collection, emits `event` and replies with the number of items. An empty result
+/// deletes the key.
 pub(super) fn replace<T>(
     keyspace: &mut dyn KeyspaceMut,
     destination: &[u8],

@@ -30,7 +30,7 @@ const READ_FAST: Flags = Flags::FAST;
 const WRITE: Flags = Flags::DENYOOM;
 const WRITE_FAST: Flags = Flags::DENYOOM.or(Flags::FAST);
 
-/// Keys and values in turn, from the first argument on.
+/// Alternating keys and values.
 const KEYS_AND_VALUES: Keys = Keys::Range { first: 1, last: -1, step: 2 };
 
 const RANGE_COST: &str = "O(N) where N is the length of the returned string. The complexity is ultimately \

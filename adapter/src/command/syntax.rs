@@ -1,37 +1,37 @@
-//! The arguments of a command as `COMMAND DOCS` describes them, read from the line in which its row of the table has
-//! them: as Redis's documentation writes a command's syntax, with the names that it gives to the parts.
+//! Parses the syntax lines of the command table into the argument trees of `COMMAND DOCS`. The notation is that of
+//! Redis's documentation, extended with argument names.
 //!
 //! ```text
 //! key value [condition(NX | XX)@2.6.12] [GET@6.2.0] [expiration(EX seconds | PX milliseconds | KEEPTTL@6.0.0)]
 //! ```
 //!
-//! | what stands there | what it is |
+//! | notation | meaning |
 //! |---|---|
-//! | `name`, `name:integer`, `name/shown` | a value, with its type if the name does not tell it, and as what it is shown |
-//! | `NX`, `change=CH` | a word that is given as it is, with its name if that is another |
-//! | `EX seconds` | a value behind a word |
-//! | `name(a b)`, `name(a \| b)` | several arguments, or one of them |
-//! | `LIMIT(offset count)`, `BY by(a \| b)` | the same behind a word |
-//! | `[…]`, `…...`, `[…]...` | what may be left out; what may be repeated; likewise with its word |
-//! | `…@6.2.0`, `…!2.8.12` | the version that brought it; the one since which it is deprecated |
-//! | `…#1` | which of the command's key specifications it belongs to, if that is not the next |
+//! | `name`, `name:integer`, `name/shown` | a value; with a type, if the name does not imply it; with display text |
+//! | `NX`, `change=CH` | a literal token; with a name that differs from it |
+//! | `EX seconds` | a value after a token |
+//! | `name(a b)`, `name(a \| b)` | a block of arguments; alternatives |
+//! | `LIMIT(offset count)`, `BY by(a \| b)` | the same, after a token |
+//! | `[…]`, `…...`, `[…]...` | optional; repeatable; optional and repeatable with its token |
+//! | `…@6.2.0`, `…!2.8.12` | the version that introduced it; the version that deprecated it |
+//! | `…#1` | the index of its key specification, if that is not the next one |
 
 use std::borrow::Cow;
 
 /// An argument, or a group of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Argument {
-    /// What Redis calls it.
+    /// The name that Redis uses.
     pub name: Cow<'static, str>,
-    /// What it is.
+    /// The type.
     pub kind: ArgumentKind,
-    /// As what the syntax shows it; as its name if none.
+    /// The display text, if it differs from the name.
     pub shown_as: Option<&'static str>,
-    /// The word that stands in front of it, or that it is.
+    /// The literal token that precedes or constitutes the argument.
     pub token: Option<&'static str>,
     /// The key specification of the command that it belongs to.
     pub key_spec: Option<usize>,
-    /// The version that brought it, if that is not the command's.
+    /// The version that introduced the argument, if later than the command.
     pub since: Option<&'static str>,
     /// The version since which it is deprecated.
     pub deprecated_since: Option<&'static str>,
@@ -39,13 +39,13 @@ pub struct Argument {
     pub is_optional: bool,
     /// Whether it may be repeated.
     pub is_multiple: bool,
-    /// Whether its word is repeated with it.
+    /// Whether the token is repeated with each occurrence.
     pub repeats_token: bool,
-    /// Of a group, what is in it.
+    /// The members of a block, or the alternatives.
     pub arguments: Vec<Argument>,
 }
 
-/// What an argument is.
+/// The type of an argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names say it")]
 pub enum ArgumentKind {
@@ -55,16 +55,16 @@ pub enum ArgumentKind {
     Key,
     Pattern,
     UnixTime,
-    /// A word that is given as it is.
+    /// A literal token.
     PureToken,
-    /// One of several.
+    /// One of several alternatives.
     OneOf,
-    /// Several that belong together.
+    /// A sequence of arguments.
     Block,
 }
 
 impl ArgumentKind {
-    /// As `COMMAND DOCS` says it.
+    /// The type name in `COMMAND DOCS`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::String => "string",
@@ -79,14 +79,14 @@ impl ArgumentKind {
         }
     }
 
-    /// What a type in a row says.
+    /// Parses an explicit `:type` annotation.
     fn written(text: &str) -> Option<Self> {
         [Self::String, Self::Integer, Self::Double, Self::Key, Self::Pattern, Self::UnixTime]
             .into_iter()
             .find(|kind| kind.name() == text)
     }
 
-    /// What Redis's values of a name are where a row says nothing else.
+    /// The default type of an argument with this name.
     fn usual(name: &str) -> Self {
         match name {
             "destination" | "destkey" | "dst" | "key" | "key1" | "key2" | "keys" | "newkey" | "source"
@@ -104,7 +104,7 @@ impl ArgumentKind {
     }
 }
 
-/// Reads the line of a command that has so many key specifications; none if it is malformed.
+/// Parses the syntax line of a command with `key_specs` key specifications; `None` if it is malformed.
 pub fn parse(line: &'static str, key_specs: usize) -> Option<Vec<Argument>> {
     let mut parser = Parser { rest: line, keys: 0, key_specs };
     let (arguments, _) = parser.list()?;
@@ -113,7 +113,7 @@ pub fn parse(line: &'static str, key_specs: usize) -> Option<Vec<Argument>> {
 
 struct Parser {
     rest: &'static str,
-    /// How many keys there were so far.
+    /// The number of key arguments parsed so far.
     keys: usize,
     key_specs: usize,
 }
@@ -174,7 +174,7 @@ impl Parser {
         })
     }
 
-    /// What begins with a name.
+    /// Parses an argument that starts with a name rather than a token.
     fn named(&mut self, word: &'static str) -> Option<Argument> {
         if self.rest.starts_with('(') {
             return self.group(word.into(), None);
@@ -206,7 +206,7 @@ impl Parser {
         self.marked(Argument { token, arguments, ..Argument::new(name, kind) })
     }
 
-    /// What stands right behind an argument.
+    /// Parses an argument's suffixes: `...`, `@`, `!` and `#`.
     fn marked(&mut self, mut argument: Argument) -> Option<Argument> {
         loop {
             if self.eats("...") {
@@ -279,7 +279,7 @@ mod tests {
     use crate::command::{Spec, all};
 
     #[test]
-    fn a_line_is_read_as_the_tree_that_redis_shows() {
+    fn a_syntax_line_parses_into_the_redis_argument_tree() {
         let line = "source:string key... [GET get-pattern/pattern#1]... [LIMIT(offset count)@6.2.0] [where(a | change=CH)]";
         let read = parse(line, 1).unwrap();
         let new = |name: &'static str, kind| Argument::new(name.into(), kind);
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_of_every_row_can_be_read() {
+    fn the_syntax_of_every_command_parses() {
         let check = |spec: &Spec| assert!(spec.arguments().is_some(), "{}: {}", spec.name, spec.syntax);
         for spec in all() {
             check(spec);

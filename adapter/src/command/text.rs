@@ -1,10 +1,10 @@
-//! The error texts that Redis's users know, word for word.
+//! Error messages, identical to those of Redis.
 
 use crate::error::Stop;
 
-/// A command of one type met a key of another.
+/// The key has the wrong type for the command.
 pub const WRONG_TYPE: Stop = Stop::text("WRONGTYPE Operation against a key holding the wrong kind of value");
-/// Options do not fit together.
+/// Unknown or conflicting options.
 pub const SYNTAX: Stop = Stop::text("ERR syntax error");
 /// Not a 64-bit integer.
 pub const NOT_INTEGER: Stop = Stop::text("ERR value is not an integer or out of range");
@@ -16,13 +16,13 @@ pub const NO_SUCH_KEY: Stop = Stop::text("ERR no such key");
 pub const INDEX_OUT_OF_RANGE: Stop = Stop::text("ERR index out of range");
 /// A string would grow past 512 MiB.
 pub const STRING_TOO_LONG: Stop = Stop::text("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-/// A sum that no integer holds.
+/// The result overflows a 64-bit integer.
 pub const OVERFLOW: Stop = Stop::text("ERR increment or decrement would overflow");
 
-/// There is no room for more data.
+/// The data exceeds its size limit.
 pub const OUT_OF_MEMORY: Stop = Stop::text("OOM command not allowed when used memory > 'maxmemory'.");
 
-/// A sum that no finite number holds.
+/// The result is not finite.
 pub const NAN_OR_INFINITY: Stop = Stop::text("ERR increment would produce NaN or Infinity");
 
 /// How much of the arguments the error for an unknown command repeats, in bytes.
@@ -53,7 +53,7 @@ pub fn unknown_subcommand(command: &str, sub: &[u8]) -> Stop {
     )))
 }
 
-/// A subcommand got words that it does not know.
+/// A subcommand has unrecognized arguments.
 pub fn bad_words(command: &str, sub: &[u8]) -> Stop {
     Stop::say(format!(
         "ERR unknown subcommand or wrong number of arguments for '{}'. Try {command} HELP.",
@@ -66,7 +66,7 @@ pub fn wrong_arity(name: &str) -> Stop {
     Stop::say(format!("ERR wrong number of arguments for '{name}' command"))
 }
 
-/// What a client has sent, as far as an error repeats it.
+/// A client's argument, truncated and put on one line for an error message.
 pub fn shown(bytes: &[u8]) -> String {
     one_line(beginning(bytes, SHOWN))
 }

@@ -8,7 +8,7 @@ use crate::activity::Activity;
 use crate::effect_hash::BatchHash;
 use crate::effects::{Effects, Gap};
 
-/// Those who listen to a storage.
+/// The event listeners of a storage.
 #[derive(Default)]
 pub struct Listeners {
     all: RwLock<Vec<Arc<dyn Listener>>>,
@@ -20,12 +20,12 @@ pub struct Listeners {
 }
 
 impl Listeners {
-    /// Adds one, who hears of every run that begins from now on.
+    /// Adds a listener, which receives the events of every run that starts later.
     pub fn add(&self, listener: Arc<dyn Listener>) {
         self.all.write().unwrap_or_else(PoisonError::into_inner).push(listener);
     }
 
-    /// How much the runs have done.
+    /// The storage's activity counters.
     pub fn activity(&self) -> &Activity {
         &self.activity
     }
@@ -58,7 +58,7 @@ impl Listeners {
         });
     }
 
-    /// What is gathered of a run that begins.
+    /// Creates the event buffer for a run, with the kinds of events that the listeners want.
     pub(crate) fn begin(&self) -> Gathered {
         let wants = self.each(|listener| listener.wants());
         Gathered {
@@ -70,13 +70,13 @@ impl Listeners {
         }
     }
 
-    /// How many bytes of effects a run gathers, or none if no listener wants them.
+    /// The size limit of a run's effects; `None` if no listener wants them.
     pub(crate) fn effects_limit(&self) -> Option<usize> {
         let all = self.all.read().unwrap_or_else(PoisonError::into_inner);
         all.iter().filter_map(|listener| listener.effects_limit()).max()
     }
 
-    /// Hands over the effects of a committed run, if there are any.
+    /// Delivers the effects of a committed run, if there are any.
     pub(crate) fn tell_effects(&self, gathered: &mut Gathered, index: u64) {
         *self.hashes.lock().unwrap_or_else(PoisonError::into_inner) = gathered.hashes.take();
         let Some(effects) = gathered.effects.take().map(|effects| effects.finish()) else { return };
@@ -85,8 +85,8 @@ impl Listeners {
         }
     }
 
-    /// Tells what was gathered. The effects can be read already. Who has come to wait for changes since the run began may
-    /// have read what was there before it, and is told that anything may have changed.
+    /// Delivers the events of a run whose effects are already visible. If changes were not recorded, a listener that
+    /// subscribed during the run may have read stale data, so it receives `ChangedAll`.
     pub(crate) fn tell(&self, gathered: &Gathered) {
         if self.is_replaying.load(Ordering::Relaxed) {
             return;
@@ -94,7 +94,7 @@ impl Listeners {
         self.activity.add(gathered.sum);
         gathered.calls.iter().for_each(|calls| calls.deliver());
         if gathered.has_missed {
-            // Either it is seen here, or it reads what is there now.
+            // The fence ensures that either the subscription is seen here, or the subscriber reads the new data.
             fence(Ordering::SeqCst);
             self.each(|listener| {
                 if listener.wants().changes {

@@ -1,8 +1,8 @@
-//! What a storage tells while it applies the log: which keys have changed, and what was published.
+//! Events that a storage emits while it applies the log: key changes, keyspace notifications and published messages.
 //!
-//! Whoever waits for something listens, and says [what for](Wants), so that nothing is gathered in vain. The events of
-//! a run are told once its effects can be read, and before its commands are answered. A run that is undone tells
-//! nothing.
+//! Each listener declares [which events it needs](Wants), so that no others are collected. The events of a run of log
+//! entries are delivered after its effects become visible and before its replies are sent. A run that is rolled back
+//! emits nothing.
 
 mod listeners;
 
@@ -18,12 +18,12 @@ use crate::effects::{Effects, Encoded, Gap};
 use crate::keyspace::{DatabaseKey, MOST_DATABASES};
 use crate::reserved::RESERVED;
 
-/// Something that a run has done.
+/// An event emitted while log entries are applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A key has changed: its value, an element, its deadline; or it has come or gone.
+    /// A key was created or deleted, or its value, an element or its TTL changed.
     Changed(DatabaseKey),
-    /// Any key of a database may have changed, since it was emptied or exchanged; without a number, any of all databases.
+    /// Any key of a database may have changed, after a flush or swap. `None` means all databases.
     ChangedAll(Option<u8>),
     /// A message was published by a transaction or a script.
     Published {
@@ -34,36 +34,36 @@ pub enum Event {
         /// By `SPUBLISH`.
         sharded: bool,
     },
-    /// What Redis calls a keyspace notification.
+    /// A keyspace notification.
     Notified {
-        /// What `notify-keyspace-events` chooses it by.
+        /// The event's class in `notify-keyspace-events`.
         class: Class,
-        /// What has happened: `set`, `expired`.
+        /// The event name: `set`, `expired`.
         name: &'static str,
-        /// To which key.
+        /// The affected key.
         key: DatabaseKey,
     },
-    /// What follows is done by somebody, up to the next of these.
+    /// Attributes the following events, up to the next `By`, to a writer.
     By(Writer),
-    /// The users have changed, or their rights. Always told.
+    /// ACL users or their permissions have changed. Always delivered.
     Users,
-    /// A connection has read keys of these names.
+    /// A connection with client tracking has read keys.
     Read {
-        /// Its number.
+        /// The connection ID.
         connection: u64,
-        /// The names.
+        /// The key names.
         keys: Arc<[Bytes]>,
     },
 }
 
-/// Who changes keys.
+/// The origin of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writer {
-    /// A connection that is not known, or none.
+    /// An unidentified connection, or the server itself.
     Others,
-    /// The connection of this number.
+    /// The connection with this ID.
     Connection(u64),
-    /// A script that the connection of this number has called.
+    /// A script called by the connection with this ID.
     Script(u64),
 }
 
@@ -94,7 +94,7 @@ pub enum Class {
     Evicted,
 }
 
-/// What a listener waits for. Published messages, and that users have changed, are always told.
+/// The optional events that a listener needs. Published messages and ACL changes are always delivered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Wants {
     /// [`Event::Changed`], [`Event::ChangedAll`], [`Event::By`] and [`Event::Read`].
@@ -103,36 +103,36 @@ pub struct Wants {
     pub notifications: bool,
 }
 
-/// Somebody who waits for events.
+/// A receiver of storage events.
 pub trait Listener: Send + Sync {
-    /// What it waits for now. Asked before each run.
+    /// The events currently needed. Checked before each run.
     fn wants(&self) -> Wants;
-    /// The events of a run, in their order. The log waits meanwhile: this must only take note of them.
+    /// Receives the events of a run, in order. Must return quickly, because it holds up applying the log.
     fn hear(&self, events: &[Event]);
 
-    /// How many bytes of [effects](crate::effects) it accepts of one run, or none if it wants none. Asked before each run.
+    /// The maximum size of one run's [effects](crate::effects); `None` if they are not needed. Checked before each run.
     fn effects_limit(&self) -> Option<usize> {
         None
     }
 
-    /// The effects of a run that ends at this log index. The log waits meanwhile.
+    /// Receives the effects of the run that ends at this log index. Holds up applying the log.
     fn hear_effects(&self, _index: u64, _effects: &Result<Encoded, Gap>) {}
 }
 
-/// What a storage had under a key before a change.
+/// The state of a key before a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Before {
     /// No key.
     Nothing,
-    /// One whose deadline has passed.
+    /// An expired key.
     Due,
-    /// A hash, of whose fields all have expired.
+    /// A hash whose fields have all expired.
     DueFields,
     /// A value.
     Value,
 }
 
-/// What a command has done to the key that it has changed last.
+/// The kind of a command's most recent change to a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Done {
     #[default]
@@ -147,64 +147,63 @@ pub struct Gathered {
     changes: bool,
     notifications: bool,
     events: Vec<Event>,
-    /// By the present command.
+    /// The most recent change by the current command.
     done: Done,
-    /// The next key that is made takes the place of one that was removed for it.
+    /// The next key created overwrites one that was just removed, so it emits no `new` event.
     replaces: bool,
-    /// How many there were at the mark.
+    /// The number of events at the savepoint.
     marked: usize,
-    /// Something has changed, and nobody waited for that when the run began.
+    /// A change was not recorded, because no listener wanted changes when the run started.
     has_missed: bool,
     reader: Option<Reader>,
-    /// What was done so far, and up to the mark.
+    /// The activity counts so far, and at the savepoint.
     sum: Sum,
     marked_sum: Sum,
-    /// What scripts of this node's clients have called.
+    /// The calls made by scripts of this node's clients.
     calls: Vec<Arc<dyn Report>>,
     /// The changes as commands, while a replica is attached.
     pub(crate) effects: Option<Box<Effects>>,
-    /// The hash of the running command's effects, and its value at the mark.
+    /// The hash of the running command's effects, and its value at the savepoint.
     pub(crate) hash: CommandHash,
     marked_hash: CommandHash,
     /// The hashes of the finished batches, if effects are hashed.
     pub(crate) hashes: Option<Vec<BatchHash>>,
 }
 
-/// What a command has to report once its run is committed.
+/// A report that is deferred until the run is committed.
 pub(crate) trait Report: std::fmt::Debug + Send + Sync + 'static {
-    /// Makes the report.
     fn deliver(&self);
 }
 
-/// A connection that wants to hear of changes to what its command reads.
+/// A connection that tracks the keys read by its command.
 #[derive(Clone, Debug)]
 struct Reader {
     connection: u64,
-    /// What the command reads. Of a script that is not known before it has called something.
+    /// The command's keys; `None` for a script, whose keys are known only as it calls commands.
     keys: Option<Arc<[Bytes]>>,
-    /// What it was told that was read, while nothing has changed since.
+    /// The keys already reported as read since the last change.
     told: BTreeSet<Bytes>,
 }
 
 impl Gathered {
-    /// Whether somebody waits to hear of keys.
+    /// Whether any listener wants key changes or notifications.
     pub(crate) fn is_awaited(&self) -> bool {
         self.changes || self.notifications
     }
 
-    /// A command begins.
+    /// Resets the per-command state.
     pub(crate) fn begin_command(&mut self) {
         self.done = Done::Nothing;
         self.replaces = false;
         self.hash.begin_write();
     }
 
-    /// A script of this node's clients has called these, and stays done.
+    /// Queues the report of a local client's script that was not rolled back.
     pub(crate) fn called(&mut self, calls: impl Report) {
         self.calls.push(Arc::new(calls));
     }
 
-    /// A storage writes a key, or removes it. Those of clients are counted whether somebody listens or not.
+    /// Records a write or removal of a key. Client keys are counted even without listeners.
     pub(crate) fn written(&mut self, database: u8, key: &[u8], before: Before, is_there: bool) {
         if database < MOST_DATABASES {
             self.sum.changes += 1;
@@ -237,34 +236,34 @@ impl Gathered {
         self.changed(database, key);
     }
 
-    /// A storage removes a field that has expired.
+    /// Records the removal of an expired hash field.
     pub(crate) fn field_reaped(&mut self, database: u8, key: &[u8], field: &[u8]) {
         if let Some(effects) = &mut self.effects {
             effects.extend(database, "HDEL", key, &[field]);
         }
     }
 
-    /// The key that was just removed was evicted.
+    /// Counts the key that was just removed as evicted.
     pub(crate) fn evicted(&mut self) {
         self.sum.evicted += 1;
     }
 
-    /// A script was evicted from the cache of `EVAL`.
+    /// Counts an eviction from the `EVAL` script cache.
     pub(crate) fn script_evicted(&mut self) {
         self.sum.evicted_scripts += 1;
     }
 
-    /// So many keys are gone, and their content is removed from the disk later.
+    /// Counts deleted keys whose data is freed lazily.
     pub(crate) fn frees_later(&mut self, keys: u64) {
         self.sum.freed_later += keys;
     }
 
-    /// The next key that is made takes the place of one that was removed for it: it is not new.
+    /// Suppresses the `new` event for the next key created, which overwrites one that was just removed.
     pub(crate) fn replace_next(&mut self) {
         self.replaces = true;
     }
 
-    /// The present command has done this to a key, if it has done anything; and if nothing is left, the key is gone.
+    /// Emits the notification if the current command changed a key, followed by `del` if that removed the key.
     pub(crate) fn notified_of_change(&mut self, class: Class, name: &'static str, database: u8, key: &[u8]) {
         let done = std::mem::take(&mut self.done);
         if done != Done::Nothing {
@@ -275,27 +274,27 @@ impl Gathered {
         }
     }
 
-    /// What follows is done by this connection, or by nobody who needs to be known.
+    /// Attributes the following events to `writer`.
     pub(crate) fn by(&mut self, writer: Writer) {
         if self.changes {
             self.events.push(Event::By(writer));
         }
     }
 
-    /// Once one of these keys is read, a connection wants to hear of changes to them; without any, of changes to all
-    /// that its script reads.
+    /// Starts tracking the reads of a connection's command: of `keys` or, with `None`, of all keys that its script
+    /// reads.
     pub(crate) fn await_read(&mut self, connection: u64, keys: Option<Arc<[Bytes]>>) {
         if self.changes && keys.as_ref().is_none_or(|keys| !keys.is_empty()) {
             self.reader = Some(Reader { connection, keys, told: BTreeSet::new() });
         }
     }
 
-    /// The connection's command is over.
+    /// Stops tracking reads.
     pub(crate) fn end_read(&mut self) {
         self.reader = None;
     }
 
-    /// A command has read something.
+    /// Reports the tracked command's keys as read, unless they were reported since the last change.
     pub(crate) fn read(&mut self) {
         let Some(Reader { connection, keys: Some(keys), told }) = &mut self.reader else { return };
         if told.is_empty() {
@@ -304,7 +303,7 @@ impl Gathered {
         }
     }
 
-    /// A command that a script has called has read these keys.
+    /// Reports the keys read by a command that a tracked script called.
     pub(crate) fn script_read<'k>(&mut self, keys: impl FnOnce() -> Vec<&'k [u8]>) {
         let Some(Reader { connection, told, keys: None }) = &mut self.reader else { return };
         let mut new = keys();
@@ -316,12 +315,12 @@ impl Gathered {
         }
     }
 
-    /// Something has changed that is not told key by key.
+    /// Notes a missed change, if key changes are not being recorded.
     pub(crate) fn miss(&mut self) {
         self.has_missed |= !self.changes;
     }
 
-    /// A key may have changed.
+    /// Records that a key may have changed.
     pub(crate) fn changed(&mut self, database: u8, key: &[u8]) {
         self.before_change();
         let is_last = |last: &Event| matches!(last, Event::Changed(last) if last.database == database && last.key == key);
@@ -331,7 +330,7 @@ impl Gathered {
         }
     }
 
-    /// Any key of a database may have changed, or of all.
+    /// Records that any key of a database, or of all databases, may have changed.
     pub(crate) fn changed_all(&mut self, database: Option<u8>) {
         self.sum.changes += 1;
         self.before_change();
@@ -347,25 +346,25 @@ impl Gathered {
         }
     }
 
-    /// Everything has changed, users included: another content has taken the place of this.
+    /// Records that the whole data set was replaced, including the ACL users.
     pub(crate) fn replaced(&mut self) {
         self.changed_all(None);
         self.users_changed();
         self.effects.iter_mut().for_each(|effects| effects.fail(Gap::Replaced));
     }
 
-    /// The users have changed.
+    /// Records a change of the ACL users.
     pub(crate) fn users_changed(&mut self) {
         self.events.push(Event::Users);
     }
 
-    /// A transaction or a script publishes a message.
+    /// Records a message published by a transaction or a script.
     pub(crate) fn published(&mut self, channel: &[u8], message: &[u8], sharded: bool) {
         let [channel, message] = [channel, message].map(Bytes::copy_from_slice);
         self.events.push(Event::Published { channel, message, sharded });
     }
 
-    /// Something has happened to a key. What is no client's concerns nobody.
+    /// Records a keyspace notification, unless the key is internal.
     pub(crate) fn notified(&mut self, class: Class, name: &'static str, database: u8, key: &[u8]) {
         if self.notifications && database < MOST_DATABASES && !key.starts_with(RESERVED) {
             let key = DatabaseKey { database, key: Bytes::copy_from_slice(key) };
@@ -373,7 +372,7 @@ impl Gathered {
         }
     }
 
-    /// Marks what is gathered so far.
+    /// Sets a savepoint.
     pub(crate) fn mark(&mut self) {
         self.marked = self.events.len();
         self.marked_sum = self.sum;
@@ -381,7 +380,7 @@ impl Gathered {
         self.effects.iter_mut().for_each(|effects| effects.mark());
     }
 
-    /// Forgets what was gathered since the mark.
+    /// Rolls back to the savepoint.
     pub(crate) fn undo(&mut self) {
         self.events.truncate(self.marked);
         self.sum = self.marked_sum;
@@ -392,7 +391,7 @@ impl Gathered {
         }
     }
 
-    /// Adds what a command has done elsewhere, where [everything](Self::all) was gathered.
+    /// Merges the buffer of a command that was executed separately with [all events](Self::all) enabled.
     pub(crate) fn append(&mut self, other: Self) {
         if other.sum.changes > 0 {
             self.before_change();
@@ -411,12 +410,11 @@ impl Gathered {
         }));
     }
 
-    /// Everything is gathered.
+    /// A buffer that records all events.
     pub(crate) fn all() -> Self {
         Self { changes: true, notifications: true, ..Self::default() }
     }
 
-    /// What is gathered so far.
     #[cfg(test)]
     pub(crate) fn take(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events)
@@ -468,7 +466,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_storage_tells_which_keys_have_changed_to_who_wants_to_know() {
+    async fn key_changes_are_delivered_to_listeners_that_want_them() {
         let dir = tempfile::tempdir().unwrap();
         let embedded = EmbeddedAdapter::open(dir.path(), &conf::Storage::default(), false).unwrap();
         let calls: &[(u8, &[&str])] = &[
@@ -491,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_undone_is_not_told() {
+    fn rolled_back_events_are_not_delivered() {
         let mut gathered = Gathered::all();
         gathered.changed(0, b"before");
         gathered.mark();

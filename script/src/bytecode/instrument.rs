@@ -11,7 +11,7 @@ pub(crate) const CONCAT: &str = "(concat)";
 pub(crate) const COMPARE: &str = "(compare)";
 /// The global that is called with `...` before all of it is passed on.
 pub(crate) const VARARG: &str = "(vararg)";
-/// The same as constants, in this order.
+/// The three names as NUL-terminated Lua constants.
 const NAMES: [&[u8]; 3] = [b"(concat)\0", b"(compare)\0", b"(vararg)\0"];
 
 /// Registers that a call to a meter takes, above those of the function.

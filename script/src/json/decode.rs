@@ -1,4 +1,4 @@
-//! Values from JSON text.
+//! `cjson.decode`.
 
 use mlua::{MultiValue, Table, Value};
 
@@ -135,7 +135,7 @@ impl Parser<'_> {
         }
     }
 
-    /// What C reads as a number and JSON does not allow.
+    /// Whether the next token is a number that C accepts but JSON does not.
     fn is_invalid_number(&self) -> bool {
         let at = match self.byte(self.at) {
             b'+' => return true,
@@ -203,8 +203,8 @@ impl Parser<'_> {
         Some(((((code & 0x3ff) << 10) | (low & 0x3ff)) + 0x1_0000, 12))
     }
 
-    /// The value that begins with this token. Tables that are not closed stand in a list and not on the native
-    /// stack, which is small.
+    /// Parses the value that starts with `token`. Uses an explicit stack of open tables, because the native stack is
+    /// small.
     fn value(&mut self, mut token: Token) -> mlua::Result<Value> {
         let mut open: Vec<Open> = Vec::new();
         loop {
@@ -224,7 +224,7 @@ impl Parser<'_> {
                 },
                 _ => return Err(self.fail("value", &token)),
             };
-            // The value ends the tables whose last it is.
+            // Add the value, and close every table that ends after it.
             loop {
                 match self.add(done, &mut open)? {
                     Added::Whole(value) => return Ok(value),
@@ -302,7 +302,7 @@ impl Parser<'_> {
 /// A table that is not closed yet.
 struct Open {
     table: Table,
-    /// The key that waits for its value; arrays have none.
+    /// The key of the value being parsed; `None` in an array.
     key: Option<Value>,
     count: i64,
 }

@@ -1,4 +1,4 @@
-//! What holds beside Redis's replies: the same bytes on all nodes, nothing left from script to script, functions.
+//! Properties beyond Redis compatibility: determinism, isolation between scripts, and function libraries.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
@@ -20,7 +20,7 @@ fn text(reply: &Reply) -> String {
 }
 
 #[test]
-fn interpreters_with_different_pasts_give_the_same_bytes() {
+fn results_do_not_depend_on_earlier_scripts() {
     let (mut young, mut old) = (new(), new());
     for n in 0..300 {
         run(
@@ -50,7 +50,7 @@ fn interpreters_with_different_pasts_give_the_same_bytes() {
 }
 
 #[test]
-fn each_run_draws_other_numbers_and_every_node_the_same() {
+fn math_random_depends_only_on_the_seed() {
     let draw = |seed, room| {
         let mut host = Nowhere { seed, ..Nowhere::default() };
         text(&eval(&mut new(), "return {math.random(1e9), math.random(1e9)}", room, &mut host))
@@ -61,7 +61,7 @@ fn each_run_draws_other_numbers_and_every_node_the_same() {
 }
 
 #[test]
-fn nothing_is_left_from_script_to_script() {
+fn no_state_leaks_between_scripts() {
     let mut ours = new();
     for script in [
         "cjson.encode_max_depth(1) cjson.encode_number_precision(1) return 1",
@@ -88,7 +88,7 @@ fn nothing_is_left_from_script_to_script() {
 }
 
 #[test]
-fn walks_whose_order_depends_on_addresses_are_refused() {
+fn iteration_whose_order_depends_on_addresses_is_rejected() {
     let mut ours = new();
     for script in [
         "for k in pairs({[{}] = 1}) do end",
@@ -114,7 +114,7 @@ fn a_script_that_needs_more_room_gets_the_same_reply_in_a_fresh_state() {
     assert!(matches!(ours.eval(&script, &[], &[], Room::Warm, &mut host), Err(Failed::NeedsRoom)));
     assert_eq!(ours.eval(&script, &[], &[], Room::Fresh, &mut host).unwrap(), Reply::Integer(100_000));
     assert_eq!(run(&mut ours, "return 1"), Reply::Integer(1));
-    // Garbage is collected on the way.
+    // Garbage is collected during the run.
     let garbage = "for i = 1, 2e6 do local x = {i} end return 1";
     assert_eq!(eval(&mut ours, garbage, Room::Fresh, &mut host), Reply::Integer(1));
 }
@@ -163,7 +163,7 @@ impl Host for Refuses {
 }
 
 #[test]
-fn a_host_that_gives_up_ends_the_run_whatever_the_script_catches() {
+fn an_abort_by_the_host_cannot_be_caught() {
     let mut ours = new();
     for script in [
         "return redis.call('get', 'x')",
@@ -188,7 +188,7 @@ fn load(code: &str) -> Result<script::Library, String> {
 }
 
 #[test]
-fn libraries_are_refused_with_the_texts_of_redis() {
+fn invalid_libraries_are_rejected_with_redis_errors() {
     for (code, expected) in [
         ("x", "ERR Missing library metadata"),
         ("#!lua", "ERR Invalid library metadata"),
@@ -340,7 +340,7 @@ fn sources_that_would_take_long_to_compile_are_refused() {
     assert_eq!(run(&mut ours, "return 1"), Reply::Integer(1));
 }
 
-/// Not a test of anything: prints what a call costs.
+/// A benchmark: prints the time per call.
 #[test]
 #[ignore = "a measurement"]
 fn time_of_a_small_script() {

@@ -9,7 +9,7 @@ use script::{Aborted, Host, Interpreter, Limits, LogLevel, Reply, Room};
 
 use crate::support::{Maker, eval};
 
-/// Remembers what a script has called, and answers by the arguments alone.
+/// Records a script's calls. Its replies depend only on the arguments.
 #[derive(Default)]
 struct Recorder(Vec<Vec<Vec<u8>>>);
 
@@ -40,7 +40,7 @@ impl Host for Recorder {
     }
 }
 
-/// Where an address, a moment or a past could show.
+/// Expressions that could expose addresses, timing or earlier scripts.
 const PLACES: &[&str] = &[
     "(function() local t, r = @V, {} if type(t) ~= 'table' then t = {a = t, b = 1} end \
      for k, v in pairs(t) do r[#r + 1] = tostring(k) .. type(v) end return r end)()",
@@ -70,7 +70,7 @@ const PLACES: &[&str] = &[
 fn script(maker: &mut Maker) -> String {
     let place = maker.pick(PLACES).replace("@V", &maker.value(2)).replace("@N", &maker.number());
     let other = maker.expression(1);
-    // Who has counted otherwise answers another time.
+    // `os.clock` exposes any difference in the instruction count.
     format!(
         "local a, b = {{pcall(function() return {place} end)}}, {{pcall(function() return {other} end)}} \
          redis.log(1, tostring(os.clock())) return {{a, b}}"
@@ -83,9 +83,9 @@ fn run(ours: &mut Interpreter, script: &str, room: Room) -> (String, Vec<Vec<Vec
     (reply, host.0)
 }
 
-/// A panic would end the process: what Rust can hold of Lua's values has an end.
+/// Rust can hold only a limited number of Lua values. Exceeding it must not panic, which would abort the process.
 #[test]
-fn as_many_arguments_as_lua_passes_do_no_harm() {
+fn calls_near_the_lua_stack_limit_do_not_panic() {
     static PANICKED: AtomicBool = AtomicBool::new(false);
     std::panic::set_hook(Box::new(|_| PANICKED.store(true, Ordering::Relaxed)));
     let mut old = Interpreter::new(Limits::default()).unwrap();
@@ -116,14 +116,14 @@ fn as_many_arguments_as_lua_passes_do_no_harm() {
 }
 
 #[test]
-fn a_past_does_not_show() {
+fn random_scripts_behave_the_same_in_old_new_and_fresh_states() {
     let limits = Limits::default();
     let mut old = Interpreter::new(limits).unwrap();
     let mut young = Interpreter::new(limits).unwrap();
     let mut maker = Maker(20_261_218);
     for count in 0..1000 {
         let script = script(&mut maker);
-        // Some end at a limit, wherever that falls.
+        // Some scripts hit the instruction limit at a random point.
         let instructions =
             if count % 3 == 0 { 500 + maker.below(20_000) as u64 } else { limits.instructions };
         if count % 40 == 0 {

@@ -1,11 +1,11 @@
-//! Scripts in Redis and in ours, with the same replies.
+//! Runs scripts in Redis and in this interpreter, and compares the replies.
 
 use crate::support::{Maker, Pair};
 
-/// Scripts, one a line.
+/// Scripts, one per line.
 const CASES: &str = include_str!("../cases.lua");
 
-/// Marks before scripts whose replies are meant to differ, and why.
+/// Prefixes of scripts whose replies are expected to differ, with the reasons.
 const MEANT: &[(&str, &str)] = &[
     ("[7.2]", "Redis 7.0 does otherwise than 7.2, which is followed"),
     ("[tail]", "the call is a tail call of a function that is Lua here and C there, so its line is lost"),
@@ -40,13 +40,13 @@ fn compare_cases(pair: &mut Pair) {
     assert!(differences.is_empty(), "{} of {count}:\n{}", differences.len(), differences.join("\n"));
 }
 
-/// Whether the replies differ by what is meant: 7.0 writes numbers for commands with 17 digits.
+/// Whether a difference is expected: Redis 7.0 formats numeric command arguments with 17 digits.
 fn is_meant(script: &str) -> bool {
     script.contains("redis.call('set'") || script.contains("redis.pcall")
 }
 
 #[test]
-fn scripts_made_by_chance_have_the_replies_that_redis_gives() {
+fn random_scripts_have_the_replies_that_redis_gives() {
     let mut pair = Pair::start();
     pair.hello();
     let mut differences = Vec::new();

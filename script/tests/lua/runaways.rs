@@ -1,5 +1,5 @@
-//! Scripts that would not end, or would take all memory. Each ends after counted work, whatever it catches, and the
-//! interpreter runs the next one.
+//! Scripts that would run forever or exhaust memory. Each is stopped after bounded work, regardless of `pcall`, and the
+//! interpreter stays usable.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
@@ -9,7 +9,7 @@ use script::{Interpreter, Limits, Prices, Reply, Room};
 
 use crate::support::{Nowhere, cpu_time, eval};
 
-/// What five million instructions may take. It is a fifth of that, and less in a release build.
+/// The CPU time allowed for five million instructions. They take about a fifth of it, and less in a release build.
 const MOST: Duration = Duration::from_millis(1500);
 
 fn ends(name: &str, script: &str, expected: &str) {
@@ -71,7 +71,7 @@ fn an_endless_loop_is_stopped_whatever_catches_it() {
 }
 
 #[test]
-fn memory_has_an_end() {
+fn memory_use_is_bounded() {
     ends("table", "local t = {} while true do t[#t + 1] = {} end", "OverLimit");
     ends("string", "local s = 'x' while true do s = s .. s end", "Memory");
     ends("caught string", "local s = 'x' while true do pcall(function() s = s .. s end) end", "Memory");
@@ -136,7 +136,7 @@ fn library_functions_count_their_work() {
 }
 
 #[test]
-fn instructions_cost_more_beside_a_long_string() {
+fn operations_on_long_strings_are_charged_by_length() {
     for length in ["1e4", "1e5", "4e5"] {
         let concat = format!("local s = ('x'):rep({length}) while true do local t = s .. 'a' end");
         ends(&format!("concat {length}"), &concat, "Instructions");
@@ -207,7 +207,7 @@ fn decoders_stop_at_the_memory_limit() {
 }
 
 #[test]
-fn instructions_cost_more_beside_a_long_list() {
+fn operations_on_long_lists_are_charged_by_length() {
     let list = "local t = {} for i = 1, 7000 do t[i] = 65 end ";
     ends("unpack", &format!("{list} while true do select('#', unpack(t)) end"), "Instructions");
     let passed = "local function f(...) while true do select('#', ...) end end f(unpack(t))";
@@ -217,7 +217,7 @@ fn instructions_cost_more_beside_a_long_list() {
 }
 
 #[test]
-fn one_string_given_away_many_times_is_counted_each_time() {
+fn a_string_passed_many_times_is_counted_each_time() {
     let many = "local s, t = ('x'):rep(1e6), {} for i = 1, 7000 do t[i] = s end ";
     ends("returned", &format!("{many} return t"), "OverLimit");
     ends("to a command", &format!("{many} redis.call('rpush', 'k', unpack(t))"), "OverLimit");

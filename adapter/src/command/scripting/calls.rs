@@ -1,8 +1,7 @@
-//! What scripts call: for who counts commands, and for who watches them (`MONITOR`).
+//! Records the commands that scripts call, for command statistics and `MONITOR`.
 //!
-//! Every node runs a script, and the node whose client has called it tells of it: the terms of a run name the process
-//! that has proposed it. The others neither count nor look at a clock. What a script has called is told once it cannot
-//! be undone any more.
+//! Every node runs a script, but only the process that proposed it (`Terms::origin`) reports its calls. Other nodes
+//! neither count nor time them. Calls are reported once the script can no longer be rolled back.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
@@ -14,24 +13,24 @@ use crate::acl::{Called, Denied, User};
 use crate::command::Spec;
 use crate::events::Report;
 
-/// The most bytes of arguments that are kept of one run to be shown. What is called beyond them is only counted.
+/// Once a run has recorded this many argument bytes for `MONITOR`, further calls are only counted.
 const MOST_SHOWN: usize = 8 << 20;
 
-/// The most kinds of errors that are told apart.
+/// The maximum number of distinct error codes, and of ACL denials, recorded per run.
 const MOST_ERRORS: usize = 32;
 
-/// What one run of a script has called.
+/// The calls made by one run of a script.
 #[derive(Clone, Debug, Default)]
 pub struct Calls {
-    /// How often, by command.
+    /// Statistics per command.
     pub counted: Vec<Tally>,
-    /// The calls themselves, with the database that each was for; none while nobody wants to see them.
+    /// The database and arguments of each call; empty unless the observer is monitoring.
     pub shown: Vec<(u8, Vec<Bytes>)>,
-    /// The errors that were answered, by their first words. One that has become the script's own reply is not here.
+    /// Error replies by error code, excluding an error that became the script's own reply.
     pub errors: BTreeMap<String, u64>,
-    /// What the user who has called it may not do, and it has tried.
+    /// The calls that the user's ACL denied.
     pub denials: Vec<Denial>,
-    /// The client that has called it; 0 for none.
+    /// The ID of the calling client; 0 for none.
     pub client: u64,
     /// The error of the last call, if it has failed.
     last_error: Option<String>,
@@ -39,10 +38,10 @@ pub struct Calls {
     shows: bool,
 }
 
-/// What a user may not do.
+/// An ACL denial.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Denial {
-    /// Why.
+    /// The denied part of the call.
     pub denied: Denied,
     /// The command, the key or the channel.
     pub object: Bytes,
@@ -50,45 +49,45 @@ pub struct Denial {
     pub user: Bytes,
 }
 
-/// The calls of one command.
+/// Call statistics for one command.
 #[derive(Clone, Copy, Debug)]
 pub struct Tally {
     /// The command, or the subcommand.
     pub spec: &'static Spec,
-    /// How often it was called.
+    /// Calls executed.
     pub times: u64,
-    /// How often it has answered an error.
+    /// Executed calls that returned an error.
     pub failed: u64,
-    /// How often it was refused, and so not called.
+    /// Calls rejected before execution.
     pub refused: u64,
     /// How long all calls took.
     pub took: Duration,
 }
 
-/// Somebody who wants to know what scripts call.
+/// Receives the calls that scripts make.
 pub trait Observer: Send + Sync {
-    /// Whether it wants to see the calls. Asked before each run.
+    /// Whether the arguments of each call are needed. Checked before each run.
     fn watches(&self) -> bool;
-    /// What a run has called. The log may wait meanwhile: this must only take note of it.
+    /// Receives the calls of one run. Must return quickly, because it may hold up applying the log.
     fn hear(&self, calls: &Calls);
 }
 
 static OBSERVER: RwLock<Option<Arc<dyn Observer>>> = RwLock::new(None);
 
-/// The number of this process in terms, in the upper half; 0 is nobody's.
+/// A random nonzero ID of this process, in the upper 32 bits.
 static PROCESS: LazyLock<u64> = LazyLock::new(|| u64::from(rand::random::<u32>() >> 1 | 1) << 32);
 
-/// For the terms of what this process proposes: its number, and that of the client that has called it; 0 for none.
+/// The origin of a script that this process proposes: the process ID combined with the client ID (0 for none).
 pub fn origin_of(client: u64) -> u64 {
     *PROCESS | client & u64::from(u32::MAX)
 }
 
-/// Has somebody hear of what scripts call from now on, in the place of whoever has heard of it before.
+/// Installs the process-wide observer of script calls, replacing any previous one.
 pub fn observe(observer: Arc<dyn Observer>) {
     *OBSERVER.write().unwrap_or_else(PoisonError::into_inner) = Some(observer);
 }
 
-/// Tells what a run has called.
+/// Passes the calls of a run to the observer.
 pub(crate) fn tell(calls: &Calls) {
     if let Some(observer) = &*OBSERVER.read().unwrap_or_else(PoisonError::into_inner) {
         observer.hear(calls);
@@ -102,7 +101,7 @@ impl Report for Calls {
 }
 
 impl Calls {
-    /// The script has ended, with an error or with another reply.
+    /// Finishes the run. The last call's error is counted only if the script's own reply is not an error.
     pub(super) fn end(&mut self, is_error: bool) {
         if !is_error {
             self.count_last_error();
@@ -117,7 +116,7 @@ impl Calls {
         }
     }
 
-    /// What a run that begins will have called; none if nobody here wants to know.
+    /// Starts recording a run. Returns `None` if another process proposed it or there is no observer.
     pub(super) fn of_run(origin: u64) -> Option<Self> {
         if (origin ^ *PROCESS) >> 32 != 0 {
             return None;
@@ -127,7 +126,7 @@ impl Calls {
         observer.as_ref().map(|observer| Self { shows: observer.watches(), client, ..Self::default() })
     }
 
-    /// Adds one that was refused.
+    /// Records an ACL denial.
     pub(super) fn deny(&mut self, user: &User, denied: Denied, called: Called<'_, '_>) {
         if self.denials.len() < MOST_ERRORS {
             let object = Bytes::copy_from_slice(&denied.object(called));
@@ -135,7 +134,7 @@ impl Calls {
         }
     }
 
-    /// Adds a call that was not made.
+    /// Records a call that was rejected before execution.
     pub(super) fn refuse(&mut self, spec: &'static Spec, why: &str) {
         self.answered(Some(why));
         self.tally(spec).refused += 1;
@@ -155,7 +154,7 @@ impl Calls {
         self.last_error = error.map(|text| text.split_once(' ').map_or("ERR", |(word, _)| word).to_owned());
     }
 
-    /// Adds a call that is done.
+    /// Records an executed call.
     pub(super) fn add(
         &mut self,
         spec: &'static Spec,

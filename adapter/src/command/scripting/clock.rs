@@ -9,7 +9,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut, SHARED_STATE};
 
 const KEY: &[u8] = b"script clock";
 
-/// The last time that one run was told, in microseconds of log time.
+/// The last value that `TIME` produced in this run, in microseconds of log time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Clock(Option<u64>);
 

@@ -1,40 +1,39 @@
-//! The running digest: one number for all that scripts have ever written.
+//! The running digest: a hash of all writes that scripts have ever made.
 //!
-//! Each node runs every script itself, so a node on which one of them computes something else (another libc, another
-//! build, memory that fails) has other data than the others from then on. So each run that is kept adds what it has
-//! written to a chain of hashes, which is content like any other: it takes effect with the run, is undone with it, and
-//! is in snapshots. Where two nodes have applied the same entry, they must have the same number.
+//! Each node runs every script itself, so a node that computes a different result (different libc or build, faulty
+//! memory) diverges permanently. To detect that, each run adds its writes to a hash chain. The chain is ordinary
+//! replicated data: it is committed or rolled back with the run, and included in snapshots. Nodes at the same applied
+//! index must have the same digest.
 //!
-//! What counts is what was written, not what was answered: versions of this program that word an error differently
-//! have the same number. How the number is made must stay as it is while versions run side by side that make it.
+//! Replies are not hashed, so releases that word an error differently still agree. The algorithm must be identical in
+//! all releases that can share a cluster.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error::Outcome;
 use crate::keyspace::{DIGEST, KeyspaceMut};
 
-/// Where it is.
+/// The key that stores the digest.
 pub(crate) const KEY: &[u8] = b"written by scripts";
 
-/// What one run has written so far; none if that is nothing.
+/// The hash of one run's writes so far; `None` before the first write.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Written(Option<u64>);
 
 impl Written {
-    /// Whether there was no call that has written.
     pub(super) fn is_nothing(self) -> bool {
         self.0.is_none()
     }
 
-    /// Adds a call that has written, and the database that was selected.
+    /// Adds a successful write call and its database.
     pub(super) fn add(&mut self, database: u8, args: &[&[u8]]) {
-        // Each hash is the seed of the next, so where one argument ends and the next begins makes a difference.
+        // Each hash seeds the next, so argument boundaries affect the result.
         let begin = xxh3_64_with_seed(&[database], self.0.unwrap_or(0));
         self.0 = Some(args.iter().fold(begin, |chain, arg| xxh3_64_with_seed(arg, chain)));
     }
 }
 
-/// Adds what a run has written, with the run's own effects.
+/// Chains a run's writes into the stored digest, atomically with the run's effects.
 pub(super) fn add(keyspace: &mut dyn KeyspaceMut, Written(written): Written) -> Outcome<()> {
     let Some(written) = written else { return Ok(()) };
     let selected = keyspace.selected();
@@ -47,7 +46,7 @@ pub(super) fn add(keyspace: &mut dyn KeyspaceMut, Written(written): Written) -> 
     added
 }
 
-/// The number, as it is stored: 0 where no script has written yet. None of what is no number.
+/// Decodes the stored digest: 0 if no script has written yet, `None` if it is malformed.
 pub(crate) fn decode(stored: Option<&[u8]>) -> Option<u64> {
     stored.map_or(Some(0), |bytes| bytes.try_into().ok().map(u64::from_le_bytes))
 }
@@ -60,7 +59,7 @@ mod tests {
     use crate::keyspace::Keyspace;
     use crate::memory::MemoryKeyspace;
 
-    /// What is there behind these calls.
+    /// The digest after these calls.
     fn behind(calls: &[&[&str]]) -> u64 {
         let mut keyspace = MemoryKeyspace::new(1000);
         keyspace.set_revision(1);
@@ -77,7 +76,7 @@ mod tests {
     const SET: &[&str] = &["EVAL", "redis.call('SET', KEYS[1], ARGV[1])", "1", "k", "v"];
 
     #[test]
-    fn each_run_that_writes_counts_with_what_it_writes_and_where() {
+    fn the_digest_covers_the_arguments_and_database_of_each_write() {
         let all = [
             behind(&[]),
             behind(&[SET]),
@@ -95,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_writes_nothing_is_undone_or_is_no_script_does_not_count() {
+    fn reads_rollbacks_and_plain_commands_leave_the_digest_unchanged() {
         let endless = "redis.call('SET', 'k', 'w') while true do end";
         let before = behind(&[SET]);
         for call in [

@@ -1,4 +1,4 @@
-//! EVAL, EVALSHA, FCALL and their reading forms: a run from its arguments to its reply.
+//! Execution of EVAL, EVALSHA, FCALL and their read-only variants.
 
 use bytes::Bytes;
 use script::{Failed, Library, Room, Script};
@@ -25,18 +25,18 @@ const BAD_NUMBER_OF_KEYS: Stop = Stop::text("ERR Bad number of keys provided");
 const MAY_WRITE: Stop = Stop::text("ERR Can not execute a script with write flag using *_ro command.");
 const NO_SUCH_FUNCTION: Stop = Stop::text("ERR Function not found");
 
-/// What is run, by what the call names it.
+/// How a call identifies the code to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Named {
     /// By its source.
     Source,
     /// By the SHA-1 of its source.
     Hash,
-    /// A function.
+    /// By function name.
     Function,
 }
 
-/// What is run.
+/// The script or function to run.
 enum Runs {
     Script(Script),
     Function(Library, Bytes),
@@ -70,8 +70,8 @@ pub(super) fn fcall_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
     run(Data::Read(keyspace), Named::Function, call, terms::of_reads(), &mut ReadRoom::default())
 }
 
-/// `raft.script terms (EVAL | EVALSHA | FCALL | EVAL_RO | EVALSHA_RO | FCALL_RO) …`. Those that only read are there for
-/// users who may not do everything.
+/// `raft.script terms (EVAL | EVALSHA | FCALL | EVAL_RO | EVALSHA_RO | FCALL_RO) …`. The read-only variants are wrapped
+/// for users with restricted permissions.
 pub(super) fn under_terms(
     keyspace: &mut dyn KeyspaceMut,
     call: &Call<'_>,
@@ -89,8 +89,8 @@ pub(super) fn under_terms(
     run(data, named, &Call { args, seed: call.seed }, terms, room)
 }
 
-/// `raft.reads_only (EVAL | EVALSHA | FCALL) name …`: 1 if the script says that it writes nothing (`no-writes`). One that
-/// says nothing, or is not there, may write.
+/// `raft.reads_only (EVAL | EVALSHA | FCALL) name …`: 1 if the script declares `no-writes`; 0 if it does not, or does
+/// not exist.
 pub(super) fn reads_only(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let (name, script) = (resolve(call.from(1))?.name, call.arg(2));
     let flags = with_worker(|worker| match name {
@@ -117,11 +117,11 @@ fn run(
     room: &mut ReadRoom,
 ) -> Outcome<Reply> {
     let split = keys_and_args(call, named);
-    // A function is looked for first, as in Redis.
+    // As in Redis, a missing function is reported before a bad key count.
     let split = if named == Named::Function { split } else { Ok(split?) };
     let database = data.view().selected();
     let result = with_worker(|worker| {
-        // Whatever ran in this thread before had limits of its own.
+        // The previous script on this thread may have had different limits.
         worker.interpreter.limit(terms.limits());
         let runs = find(&mut data, named, call.arg(1), terms.version, worker)?;
         if let (Data::Write(keyspace), Runs::Script(script), WITH_SHARED_STATE..) =
@@ -133,7 +133,7 @@ fn run(
         let (keys, args) = split?;
         runs.run(&mut data, worker, keys, args, call.seed, terms, room)
     });
-    // Whatever the script has selected: what runs behind it is where it was.
+    // A `SELECT` in the script must not affect later commands.
     data.view().select(database);
     room.take(result?)
 }
@@ -154,7 +154,7 @@ fn keys_and_args<'a>(call: &Call<'a>, named: Named) -> Outcome<KeysAndArgs<'a>> 
     Ok(rest.split_at(count))
 }
 
-/// Finds what a call names.
+/// Looks up or compiles the script or function that a call names.
 fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &mut Worker) -> Outcome<Runs> {
     match named {
         Named::Source => {
@@ -170,7 +170,7 @@ fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &m
         }
         Named::Hash => scripts::find(data.view(), name, worker).map(Runs::Script),
         Named::Function => {
-            // Nodes of earlier versions take the name as it is.
+            // Earlier cluster versions match the name case-sensitively.
             let name = match version {
                 ..WITH_CASELESS_FUNCTIONS => Bytes::copy_from_slice(name),
                 WITH_CASELESS_FUNCTIONS.. => {
@@ -184,7 +184,7 @@ fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &m
 }
 
 impl Runs {
-    /// What it says of itself, if it does.
+    /// The declared flags; `None` for a script without a shebang.
     fn flags(&self) -> Option<script::Flags> {
         match self {
             Self::Script(script) => script.flags(),
@@ -263,7 +263,7 @@ fn mark(data: &mut Data<'_>) {
     }
 }
 
-/// Stores what a run leaves besides the effects of its commands.
+/// Stores the running digest and the script clock after a run.
 fn record(data: &mut Data<'_>, written: digest::Written, clock: Clock) -> Outcome<()> {
     match data {
         Data::Write(keyspace) => {
@@ -273,7 +273,7 @@ fn record(data: &mut Data<'_>, written: digest::Written, clock: Clock) -> Outcom
     }
 }
 
-/// Tells what was called: of what runs in the log with all that its entry does.
+/// Reports the script's calls. Inside the log, they are delivered with the entry's other events.
 fn tell(data: &mut Data<'_>, told: Calls) {
     match data.gathered() {
         Some(gathered) => gathered.called(told),

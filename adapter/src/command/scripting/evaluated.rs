@@ -98,7 +98,7 @@ pub(super) fn contains(keyspace: &dyn Keyspace, sha: &[u8]) -> Outcome<bool> {
     in_database(keyspace, SHARED_STATE, || Ok(keyspace.zset_score(USES, sha)?.is_some()))
 }
 
-/// Exempts a script that can be evicted from eviction.
+/// Exempts a cached script from eviction.
 pub(super) fn pin(keyspace: &mut dyn KeyspaceMut, sha: &[u8]) -> Outcome<()> {
     in_database_mut(keyspace, SHARED_STATE, |keyspace| {
         let mut totals = Totals::read(keyspace)?;

@@ -1,5 +1,5 @@
-//! FUNCTION, and the replicated libraries: the source of each under its name, and the name and the hash of its library
-//! under that of each function.
+//! FUNCTION and the replicated libraries. A library's source is stored under its name. Each function has a record with
+//! the hash and name of its library.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,9 +24,9 @@ const BAD_POLICY: Stop =
 const TOO_MANY: Stop = Stop::text("ERR too many libraries: FUNCTION DELETE removes one");
 const DAMAGED: Stop = Stop::text("ERR a stored library is incomplete");
 
-/// Libraries and functions together at most.
+/// The maximum number of functions across all libraries.
 const MOST: u64 = 16 * 1024;
-/// Bytes of the name of a library's source, and of its functions, before the name.
+/// The key prefixes of library sources and of function records.
 const LIBRARY: &[u8] = b"l";
 const FUNCTION: &[u8] = b"f";
 /// Bytes of the hash in a function's record, before the name of its library.
@@ -84,7 +84,7 @@ pub(in crate::command) fn library_name(database: u8, key: &[u8]) -> Option<&[u8]
     key.strip_prefix(LIBRARY).filter(|_| database == FUNCTIONS)
 }
 
-/// The name of a function as it was registered. Upper and lower case are the same, as in Redis.
+/// The name of a function as it was registered. The lookup is case-insensitive, as in Redis.
 pub(super) fn registered(keyspace: &dyn Keyspace, function: &[u8]) -> Outcome<Option<Bytes>> {
     in_database(keyspace, FUNCTIONS, || {
         if keyspace.meta(&name_of(FUNCTION, function))?.is_some() {
@@ -93,7 +93,7 @@ pub(super) fn registered(keyspace: &dyn Keyspace, function: &[u8]) -> Outcome<Op
         let mut found: Option<Vec<u8>> = None;
         keyspace.visit_keys(Point(0), &mut |_, key, _| {
             let name = key.strip_prefix(FUNCTION).filter(|name| name.eq_ignore_ascii_case(function));
-            // Clusters of earlier versions may have several: then it is the first in the order of bytes.
+            // Names that differ only in case may coexist. Take the first in byte order.
             found = found.take().into_iter().chain(name.map(<[u8]>::to_vec)).min();
             Flow::Continue(())
         })?;
@@ -128,7 +128,7 @@ fn names(keyspace: &dyn Keyspace, kind: &[u8]) -> Outcome<Vec<Vec<u8>>> {
     Ok(names)
 }
 
-/// The sources of those of the named libraries that exist.
+/// The sources of the named libraries, skipping missing ones.
 fn sources(keyspace: &dyn Keyspace, names: &[impl AsRef<[u8]>]) -> Outcome<Vec<Bytes>> {
     in_database(keyspace, FUNCTIONS, || {
         let sources = gather(names.iter().map(|name| keyspace.string(&name_of(LIBRARY, name.as_ref()))))?;
@@ -136,7 +136,7 @@ fn sources(keyspace: &dyn Keyspace, names: &[impl AsRef<[u8]>]) -> Outcome<Vec<B
     })
 }
 
-/// Those of the named libraries that exist. Each may have to be compiled.
+/// Loads the named libraries, skipping missing ones. Each may have to be compiled.
 fn libraries(keyspace: &dyn Keyspace, names: &[impl AsRef<[u8]>]) -> Outcome<Vec<Library>> {
     let sources = sources(keyspace, names)?;
     with_worker(|worker| {
@@ -187,7 +187,7 @@ pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     Ok(name)
 }
 
-/// What becomes of libraries that are there already.
+/// How existing libraries are treated.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Policy {
     Flush,
@@ -338,7 +338,7 @@ fn described_function(function: &Function) -> Reply {
     ])
 }
 
-/// `FUNCTION STATS`: nobody can ask while a function runs.
+/// `FUNCTION STATS`. It never reports a running function.
 pub(super) fn stats(keyspace: &dyn Keyspace, _: &Call<'_>) -> Outcome<Reply> {
     let count = |kind| names(keyspace, kind).map(|names| Reply::count(names.len() as u64));
     let lua = vec![

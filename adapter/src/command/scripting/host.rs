@@ -37,21 +37,21 @@ const WITH_SCRIPT_SORT: u16 = 4;
 /// The cluster version from which scripts may call `WAIT`.
 const WITH_WAIT: u16 = 4;
 
-/// The cluster version from which on scripts may call all commands that wait, which do not wait there.
+/// The cluster version from which scripts may call all blocking commands. In a script they return at once.
 const WITH_ALL_THAT_WAIT: u16 = 4;
-/// Those that they may not call before.
+/// The blocking commands that scripts may not call before that version.
 const NOT_BEFORE: [&str; 6] = ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
 
 /// `INFO` in a script: the fields that are equal on all nodes. Changing it needs a new cluster version.
 const INFO: &str = "# Server\r\nredis_version:7.4.0\r\n\r\n# Replication\r\nrole:master\r\n";
 
-/// The content, as a run may use it.
+/// A script's access to the keyspace.
 pub(super) enum Data<'k> {
-    /// To look at.
+    /// Read-only, outside the log.
     Read(&'k dyn Keyspace),
-    /// To look at in an entry of the log, where others hear of what is read.
+    /// Read-only, in a log entry, where reads are reported to listeners.
     ReadInLog(&'k mut dyn KeyspaceMut),
-    /// To change as well.
+    /// Read-write.
     Write(&'k mut dyn KeyspaceMut),
 }
 
@@ -67,7 +67,7 @@ impl Data<'_> {
         matches!(self, Self::Write(_))
     }
 
-    /// Where that is noted which others wait to hear of. None outside the log.
+    /// The event buffer of the log entry; `None` outside the log.
     pub(super) fn gathered(&mut self) -> Option<&mut Gathered> {
         match self {
             Self::Read(_) => None,
@@ -81,20 +81,20 @@ pub(super) struct Commands<'r, 'k> {
     data: &'r mut Data<'k>,
     room: &'r mut ReadRoom,
     terms: Terms,
-    /// It must not write, whatever the data allows.
+    /// The script declares `no-writes`, which applies even if `data` is writable.
     is_read_only: bool,
     seed: u64,
     calls: u32,
-    /// What the last call has cost, in instructions of Lua.
+    /// The cost of the last call, in Lua instructions.
     work: u64,
-    /// Values are missing that a remote storage has. The script goes on, to find out what else it lacks; then all of
-    /// it is undone, and it runs again.
+    /// Values must first be fetched from a remote storage. The script continues, to discover other missing values; it
+    /// is then rolled back and run again.
     pub(super) is_pending: bool,
-    /// Why it was given up.
+    /// The storage error that aborted the script.
     pub(super) failure: Option<StorageError>,
     pub(super) written: Written,
     pub(super) clock: Clock,
-    /// What it has called, if that is to be told here.
+    /// The script's calls, if this node reports them.
     pub(super) told: Option<Calls>,
 }
 
@@ -153,7 +153,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         }
     }
 
-    /// Refuses what no script may call, or its user may not.
+    /// Rejects a call with the wrong arity, or one that scripts or the user may not make.
     fn admit(&mut self, spec: &'static Spec, args: &[&[u8]]) -> Outcome<()> {
         if !spec.arity_allows(args.len()) {
             return Err(ARITY);
@@ -177,7 +177,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         Ok(())
     }
 
-    /// Refuses a write that the script may not do now.
+    /// Rejects a write that the script may not make now.
     fn admit_write(&self, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
         if self.is_read_only || !self.data.may_be_written() {
             return Err(READ_ONLY);
@@ -187,7 +187,7 @@ impl<'r, 'k> Commands<'r, 'k> {
             return Err(RESERVED_KEY);
         }
         command::check_databases(spec.name, args, self.terms.databases)?;
-        // As in Redis, a script that has written may go on.
+        // As in Redis, a script that has already written may continue.
         if self.terms.is_full && self.written.is_nothing() && spec.flags.has(Flags::DENYOOM) {
             return Err(text::OUT_OF_MEMORY);
         }
@@ -198,7 +198,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         match spec.handler {
             Handler::Front => self.front(spec, args),
             Handler::Read(_) if spec.flags.has(Flags::VIEW_ONLY) => Err(NOT_ALLOWED),
-            // Since Redis 7.4, they return at once instead.
+            // Since Redis 7.4, blocking stream reads in a script return at once instead.
             _ if self.terms.version < recent::VERSION && stream::waits(args, false) => {
                 Err(Stop::say(format!(
                     "ERR {} command is not allowed with BLOCK option from scripts",
@@ -206,7 +206,7 @@ impl<'r, 'k> Commands<'r, 'k> {
                 )))
             }
             Handler::Read(run) => {
-                // What a script reads decides what it writes: every node must read the same.
+                // A script's reads determine its writes, so they must be identical on every node.
                 let run = match (spec.name, self.terms.version) {
                     ("zscan", ..WITH_ORDERED_ZSCAN) => zscan_in_hash_order,
                     ("sort_ro", WITH_SCRIPT_SORT..) => sort_ro_for_script,
@@ -237,7 +237,7 @@ impl<'r, 'k> Commands<'r, 'k> {
                     _ => run,
                 };
                 if spec.group == Group::PubSub {
-                    // Messages are in memory until the whole run is done, as replies are.
+                    // Like replies, messages stay in memory until the whole run is applied.
                     self.room.fill(args.iter().map(|arg| arg.len()).sum())?;
                 }
                 let database = keyspace.selected();
@@ -249,12 +249,12 @@ impl<'r, 'k> Commands<'r, 'k> {
                 }
                 reply
             }
-            // What it runs would have to be looked at as this call was.
+            // The nested call would bypass the checks made for this one.
             _ => Err(NOT_ALLOWED),
         }
     }
 
-    /// What the proxy answers to clients, and has a meaning inside a script.
+    /// Runs the commands that the proxy normally serves locally and that make sense in a script.
     fn front(&mut self, spec: &Spec, args: &[&[u8]]) -> Outcome<Reply> {
         let has_shared_state = self.terms.version >= WITH_SHARED_STATE;
         match (spec.name, args) {
@@ -271,7 +271,7 @@ impl<'r, 'k> Commands<'r, 'k> {
                 self.work = keyspace.work();
                 self.room.take(reply?)
             }
-            // It does not wait there, and no other node can be asked.
+            // In a script, `WAIT` does not block and cannot query other nodes.
             ("wait", [_, count, timeout]) if self.terms.version >= WITH_WAIT => {
                 arg::int(count).and(arg::int(timeout)).map(|_| Reply::Integer(0))
             }

@@ -1,8 +1,8 @@
-//! A keyspace that counts what a script's commands do to it.
+//! A keyspace wrapper that meters the work of a script's commands.
 //!
-//! Lua's own instructions say nothing of the work of a command: `KEYS` looks at every key, `BITCOUNT` at half a gigabyte.
-//! Without this, a script that calls such a command over and over would hold up everybody's writes for hours, on every
-//! node. What is counted is what commands ask for, and that is the same on all nodes and all storages.
+//! Lua's instruction count does not reflect the cost of a command: `KEYS` visits every key, and `BITCOUNT` may read
+//! half a gigabyte. Unmetered, a script that repeats such a command would block all writes for hours, on every node.
+//! The meter counts the operations that commands request, which are the same on all nodes and storages.
 
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
@@ -17,25 +17,25 @@ use crate::keyspace::{
     Point, RecordVisitor, ScoreStart, ScoreVisitor,
 };
 
-/// What a look at a key costs, or a change of it, in instructions of Lua.
+/// The cost of one lookup or modification, in Lua instructions.
 const STEP: u64 = 40;
-/// What each further key, field, member or element costs.
+/// The cost of each further key, field, member or element.
 const ITEM: u64 = 10;
-/// Bytes that are read, written or moved for one.
+/// Bytes read, written or moved per Lua instruction.
 const BYTES: u64 = 32;
-/// A string that is written so far behind its end is filled up to there.
+/// A string write beyond this offset is also charged for its zero padding. Also caps the cost of a range removal.
 const FAR: u64 = 64 * 1024;
 
-/// From this cluster version on, ranks in sorted sets have a price of their own, whatever a node's storage does for them.
+/// The cluster version from which sorted set rank lookups have a fixed cost, however the storage implements them.
 const WITH_RANKS: u16 = 5;
 /// The cluster version from which testing for a hash field is not charged for the size of its value.
 const WITH_CHEAP_FIELD_LOOKUP: u16 = 4;
 
-/// See the module. `K` borrows a keyspace.
+/// Meters the operations on the keyspace that `K` borrows.
 pub(super) struct Metered<K> {
     inner: K,
     work: Cell<u64>,
-    /// The cluster version. A script must stop at the same point with every program that knows it.
+    /// The cluster version. A script must exhaust its budget at the same point on every release that supports it.
     version: u16,
 }
 
@@ -44,7 +44,7 @@ impl<K> Metered<K> {
         Self { inner, work: Cell::new(0), version }
     }
 
-    /// What was done so far, in instructions of Lua.
+    /// The work so far, in Lua instructions.
     pub(super) fn work(&self) -> u64 {
         self.work.get()
     }
@@ -177,7 +177,7 @@ where
     }
 
     fn hash_has(&self, key: &[u8], field: &[u8]) -> Outcome<bool> {
-        // The value was looked at as well.
+        // Earlier cluster versions charge for reading the value.
         if self.version < WITH_CHEAP_FIELD_LOOKUP {
             Ok(self.hash_get(key, field)?.is_some())
         } else {
@@ -187,8 +187,8 @@ where
 
     fn hash_len(&self, key: &[u8]) -> Outcome<u64> {
         let len = self.inner.hash_len(key)?;
-        // It is found by a look at all that have expired. Where none have, it costs nothing besides the look at the key: a
-        // script must stop at the same point as on a program that knows no deadlines.
+        // Computing the length visits every expired field. Without any, there is no extra charge: a script must exhaust
+        // its budget at the same point as on a release without field expiry.
         let stored = self.inner.meta(key)?.map_or(0, |meta| meta.len);
         self.count(ITEM * stored.saturating_sub(len));
         Ok(len)
@@ -391,7 +391,7 @@ where
     }
 
     fn stream_remove_range(&mut self, key: &[u8], from: &[u8], to: &[u8], count: u64) -> Outcome<()> {
-        // Many go at once.
+        // Large ranges are removed in bulk, so the cost is capped.
         self.count(STEP + ITEM * count.min(FAR / ITEM));
         self.inner.stream_remove_range(key, from, to, count)
     }
@@ -405,7 +405,7 @@ mod tests {
     use crate::memory::MemoryKeyspace;
 
     #[test]
-    fn whether_a_field_is_there_is_told_without_a_look_at_its_value() {
+    fn a_field_existence_check_is_not_charged_for_the_value() {
         let value = vec![b'v'; 1 << 20];
         for (version, is_cheap) in [(3, false), (4, true)] {
             for call in ["HEXISTS h f", "HSETNX h f x", "HDEL h f", "HSET h f x g y"] {
@@ -414,7 +414,7 @@ mod tests {
                 let mut metered = Metered::new(&mut keyspace, version);
                 let args: Vec<&[u8]> = call.split(' ').map(str::as_bytes).collect();
                 write(&mut metered, &args, 1).unwrap();
-                // Nodes with the program of an earlier version count the value, and must go on to agree.
+                // Older releases charge for the value, and all nodes must agree at their cluster version.
                 assert_eq!(metered.work() < 1000, is_cheap, "{call} {version}: {}", metered.work());
             }
         }

@@ -1,22 +1,23 @@
-//! Scripts and functions: EVAL and its kin, SCRIPT, FUNCTION.
+//! Scripts and functions: the EVAL and FCALL families, SCRIPT and FUNCTION.
 //!
-//! | module | what it does |
+//! | module | contents |
 //! |---|---|
-//! | [`eval`] | EVAL, EVALSHA, FCALL and their reading forms: a run from its arguments to its reply |
-//! | [`host`] | the commands that a script calls |
-//! | [`metered`] | what those cost |
-//! | [`calls`] | which those were, for who counts commands |
-//! | [`worker`] | the interpreter of a thread, and what it has compiled |
+//! | [`eval`] | execution of EVAL, EVALSHA, FCALL and their read-only variants |
+//! | [`host`] | dispatch of the commands that a script calls |
+//! | [`metered`] | the cost of those commands |
+//! | [`calls`] | a record of those commands, for statistics and MONITOR |
+//! | [`worker`] | the per-thread interpreter and its caches |
 //! | [`scripts`] | SCRIPT, and the replicated scripts |
 //! | [`evaluated`] | eviction of the scripts that EVAL has cached |
 //! | [`clock`] | TIME in a script |
 //! | [`functions`] | FUNCTION, and the replicated libraries |
-//! | [`terms`] | what a script may use, as the log says it |
-//! | [`digest`] | one number for all that scripts have written, to compare nodes by |
+//! | [`terms`] | a script's limits and permissions, as recorded in the log |
+//! | [`digest`] | a hash of all script writes, to detect divergence |
 //!
-//! Every node runs each script from the log: its clock and its chance are the log's, and what it may use is counted.
-//! Scripts and libraries are keys of databases of their own, so they are replicated, in snapshots and in digests, and
-//! `EVALSHA` works on any node after any failover. A script that passes a limit is undone whole.
+//! Every node runs each script from the log. Time and randomness come from the log entry, and resource use is metered
+//! deterministically. Scripts and libraries are keys in internal databases, so they are replicated and included in
+//! snapshots and digests, and `EVALSHA` works on any node after a failover. A script that exceeds a limit is rolled
+//! back completely.
 
 pub mod calls;
 mod clock;
@@ -44,18 +45,18 @@ const WITH_SHARED_STATE: u16 = 5;
 
 const G: Group = Group::Scripting;
 const NONE: Flags = Flags::NONE;
-/// Of whatever runs scripts.
+/// The flags of commands that run scripts.
 const RUNS: Flags = Flags::NOSCRIPT.or(Flags::STALE).or(Flags::SKIP_MONITOR).or(Flags::NO_MANDATORY_KEYS);
-/// The script is compiled, and the number of keys stands behind it.
+/// `numkeys` follows the script, its hash or the function name.
 const SCRIPT_KEYS: Keys = Keys::Counted { count: 2, extra: 0 };
 const DEPENDS: &str = "Depends on the script that is executed.";
 const DEPENDS_ON_FUNCTION: &str = "Depends on the function that is executed.";
 const CONTAINER: &str = "Depends on subcommand.";
 const HELP: &str = "Returns helpful text about the different subcommands.";
 
-/// The internal command in front of one that runs a script: with what it may use.
+/// The internal command that wraps a script call with its limits and permissions.
 pub const SCRIPT: &str = "raft.script";
-/// The internal command that answers whether a script says of itself that it writes nothing.
+/// The internal command that reports whether a script declares `no-writes`.
 pub const READS_ONLY: &str = "raft.reads_only";
 
 /// The commands of this group.
@@ -179,7 +180,7 @@ static SUB_SCRIPT: &[Spec] = &[
 ];
 
 const LOOK: Flags = Flags::LOADING.or(Flags::STALE);
-/// Of commands that change libraries.
+/// The flags of commands that modify libraries.
 const CHANGES: Flags = Flags::NOSCRIPT.or(Flags::WRITE);
 
 static SUB_FUNCTION: &[Spec] = &[
@@ -252,7 +253,7 @@ fn keys_under_terms(args: &[&[u8]]) -> Vec<usize> {
     keys.into_iter().map(|index| index + 2).collect()
 }
 
-/// The call that runs a script, behind what the log says that it may use.
+/// Strips the `raft.script` wrapper from a call, if it has one.
 pub fn called<'a, 'b>(args: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     match args {
         [name, _, inner @ ..] if *name == SCRIPT.as_bytes() => inner,
@@ -260,7 +261,7 @@ pub fn called<'a, 'b>(args: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     }
 }
 
-/// Whether the options of a FLUSH are some that it has.
+/// Whether `options` are valid for `SCRIPT FLUSH` and `FUNCTION FLUSH`.
 fn is_flush(options: &[&[u8]]) -> bool {
     match options {
         [] => true,

@@ -15,12 +15,12 @@ const BAD_FLUSH: Stop = Stop::text("ERR SCRIPT FLUSH only support SYNC|ASYNC opt
 const TOO_MANY: Stop = Stop::text("ERR too many scripts: SCRIPT FLUSH removes them");
 pub(super) const NOT_BUSY: Stop = Stop::text("NOTBUSY No scripts in execution right now.");
 
-/// With so many scripts, those that EVAL runs are not kept any more: applications that put values into their scripts
-/// would fill the disks. SCRIPT LOAD keeps more.
+/// Before cluster version 5, EVAL stops caching once this many scripts are stored. Applications that interpolate values
+/// into their scripts would otherwise fill the disks.
 const MOST_EVALUATED: u64 = 1024;
-/// Nor are those that are larger, bytes.
+/// Before cluster version 5, EVAL does not cache larger scripts.
 const MOST_EVALUATED_BYTES: usize = 64 * 1024;
-/// Scripts that SCRIPT LOAD keeps.
+/// The maximum number of scripts that SCRIPT LOAD stores.
 const MOST: u64 = 64 * 1024;
 
 const HELP: &[&str] = &[
@@ -43,7 +43,7 @@ const HELP: &[&str] = &[
     "    Prints this help.",
 ];
 
-/// The script of a name.
+/// Looks up a script by its SHA-1.
 pub(super) fn find(keyspace: &dyn Keyspace, name: &[u8], worker: &mut Worker) -> Outcome<Script> {
     let mut name: [u8; 40] = name.try_into().map_err(|_| NO_SCRIPT)?;
     name.make_ascii_lowercase();
@@ -57,7 +57,7 @@ pub(super) fn find(keyspace: &dyn Keyspace, name: &[u8], worker: &mut Worker) ->
     })
 }
 
-/// Keeps a script that EVAL has brought before cluster version 5, unless there are too many.
+/// Caches an EVAL script if the limits allow it. Used before cluster version 5.
 pub(super) fn add_evaluated(keyspace: &mut dyn KeyspaceMut, script: &Script) -> Outcome<()> {
     let selected = keyspace.selected();
     keyspace.select(SCRIPTS);
@@ -67,7 +67,7 @@ pub(super) fn add_evaluated(keyspace: &mut dyn KeyspaceMut, script: &Script) -> 
     result.map(drop)
 }
 
-/// Adds a script to the selected database; whether it is in there then.
+/// Adds a script to the selected database, which may hold up to `most`. Returns whether the script is now stored.
 fn add(keyspace: &mut dyn KeyspaceMut, script: &Script, most: u64) -> Outcome<bool> {
     if keyspace.meta(script.sha())?.is_some() {
         return Ok(true);
@@ -130,7 +130,7 @@ pub(super) fn flush(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
     in_database_mut(keyspace, SCRIPTS, |keyspace| keyspace.clear_database()).map(|()| Reply::OK)
 }
 
-/// `SCRIPT KILL`: a script stops by itself where it passes its limits, on all nodes at the same point.
+/// `SCRIPT KILL` always returns `NOTBUSY`. Only its limits can stop a script at the same point on all nodes.
 pub(super) fn kill(_: &dyn Keyspace, _: &Call<'_>) -> Outcome<Reply> {
     Err(NOT_BUSY)
 }

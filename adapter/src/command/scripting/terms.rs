@@ -1,5 +1,5 @@
-//! What a script may use. Who proposes it says so in the log, as its own options are: so all nodes stop a script at
-//! the same point, whatever theirs are.
+//! The limits and permissions of a script. The proposing node writes its own settings into the log entry, so all nodes
+//! stop a script at the same point regardless of their configuration.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,31 +15,31 @@ use crate::keyspace::MOST_DATABASES;
 
 const MALFORMED: Stop = Stop::text("ERR malformed raft.script");
 
-/// How many numbers terms have at most; the name and the rules of a user stand behind them.
+/// The maximum number of numeric fields in the encoding. The user's name and rules follow them.
 const NUMBERS: usize = 6;
 
-/// The cluster version of which terms say nothing.
+/// The cluster version implied by an encoding without a version field.
 const UNSAID: u16 = 3;
 
-/// The cluster version from which on long strings and lists are paid for where they are used.
+/// The cluster version from which long strings and lists are charged for by the operations that use them.
 const WITH_CURRENT_PRICES: u16 = 5;
 
-/// What one run may use.
+/// The limits and permissions of one run of a script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// Databases that it can select.
+    /// The number of databases that the script can select.
     pub databases: u8,
-    /// Instructions, and the work of library functions in the same unit.
+    /// The budget of Lua instructions, which also covers the work of library functions.
     pub instructions: u64,
-    /// Bytes of Lua's memory.
+    /// The limit on Lua memory, in bytes.
     pub memory: u64,
-    /// The cluster version, which decides which commands there are.
+    /// The cluster version, which determines the available commands.
     pub version: u16,
-    /// The process that has proposed it, and the client ([`origin_of`]): it tells what the script calls. 0 for none.
+    /// The proposing process and client ([`origin_of`]); 0 for none. That process reports the script's calls.
     pub origin: u64,
-    /// The data takes more than it may: it must not add to it.
+    /// The data exceeds its size limit, so the script must not add to it.
     pub is_full: bool,
-    /// Who has called it, if not everybody may do everything: it may do no more than he.
+    /// The calling user, whose ACL applies to the script's commands. `None` means unrestricted.
     pub user: Option<Arc<User>>,
 }
 
@@ -59,7 +59,7 @@ impl Default for Terms {
 }
 
 impl Terms {
-    /// As the log has them.
+    /// Encodes the first argument of `raft.script`.
     pub fn encode(&self) -> Vec<u8> {
         let Self { databases, instructions, memory, version, origin, is_full, .. } = *self;
         let numbers = [databases.into(), instructions, memory, version.into(), origin, is_full.into()];
@@ -113,13 +113,13 @@ impl Terms {
 static READ_INSTRUCTIONS: AtomicU64 = AtomicU64::new(0);
 static READ_MEMORY: AtomicU64 = AtomicU64::new(0);
 
-/// Says what scripts may use that only read, on this node: nobody else runs them.
+/// Sets the limits of read-only scripts, which run only on this node.
 pub fn limit_reads(instructions: u64, memory: u64) {
     READ_INSTRUCTIONS.store(instructions, Ordering::Relaxed);
     READ_MEMORY.store(memory, Ordering::Relaxed);
 }
 
-/// What they may use.
+/// The context of a read-only script on this node.
 pub(super) fn of_reads() -> Terms {
     let (instructions, memory) =
         (READ_INSTRUCTIONS.load(Ordering::Relaxed), READ_MEMORY.load(Ordering::Relaxed));

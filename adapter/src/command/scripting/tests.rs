@@ -53,7 +53,7 @@ fn a_script_reads_and_writes_and_is_found_by_its_hash_from_then_on() {
 }
 
 #[test]
-fn a_script_that_passes_a_limit_is_undone_whole() {
+fn a_script_that_exceeds_a_limit_is_rolled_back() {
     let mut keyspace = keyspace();
     call(&mut keyspace, &["SET", "k", "v"]).unwrap();
     let terms = String::from_utf8(Terms { instructions: 1_000_000, ..Terms::default() }.encode()).unwrap();
@@ -67,14 +67,14 @@ fn a_script_that_passes_a_limit_is_undone_whole() {
     let greedy = "local t = {} for i = 1, 1e7 do t[i] = 'x' .. i redis.call('SET', 'l', i) end";
     assert!(says(call(&mut keyspace, &["EVAL", greedy, "0"])).starts_with("ERR script "));
     assert_eq!(call(&mut keyspace, &["EXISTS", "l"]).unwrap(), Reply::Integer(0));
-    // An error of its own undoes nothing.
+    // An error raised by the script itself causes no rollback.
     let text = says(call(&mut keyspace, &["EVAL", "redis.call('SET', 'l', 'w') error('no')", "0"]));
     assert!(text.starts_with("ERR user_script:1: no"), "{text}");
     assert_eq!(call(&mut keyspace, &["GET", "l"]).unwrap(), Reply::bulk(b"w"));
 }
 
 #[test]
-fn a_script_pays_for_what_its_commands_go_through() {
+fn a_script_is_charged_for_the_work_of_its_commands() {
     let mut keyspace = keyspace();
     let fill = "for i = 1, 5000 do redis.call('SET', i, i) redis.call('RPUSH', 'list', i) \
                 redis.call('GEOADD', 'places', i / 100, i / 100, i) end";
@@ -110,7 +110,7 @@ fn a_script_pays_for_what_its_commands_go_through() {
 }
 
 #[test]
-fn what_a_script_may_not_call_is_refused_in_redis_words() {
+fn forbidden_calls_are_rejected_with_redis_errors() {
     let mut keyspace = keyspace();
     for (command, why) in [
         ("'NO'", "ERR Unknown Redis command called from script"),
@@ -131,7 +131,7 @@ fn what_a_script_may_not_call_is_refused_in_redis_words() {
 }
 
 #[test]
-fn a_reading_script_writes_nothing_and_the_clock_is_that_of_the_log() {
+fn a_read_only_script_cannot_write_and_time_comes_from_the_log() {
     let mut keyspace = keyspace();
     call(&mut keyspace, &["SET", "k", "v"]).unwrap();
     let read = |keyspace: &MemoryKeyspace, args: &[&str]| {
@@ -152,7 +152,7 @@ fn a_reading_script_writes_nothing_and_the_clock_is_that_of_the_log() {
 }
 
 #[test]
-fn a_script_selects_for_itself_alone() {
+fn select_in_a_script_does_not_affect_the_caller() {
     let mut keyspace = keyspace();
     let source = "redis.call('SELECT', 3) redis.call('SET', 'k', 'three') redis.call('SELECT', 0) return redis.call('GET', 'k')";
     assert_eq!(call(&mut keyspace, &["EVAL", source, "0"]).unwrap(), Reply::Null);
@@ -260,7 +260,7 @@ fn the_cluster_version_of_an_entry_decides_its_prices() {
 }
 
 #[test]
-fn what_is_wrong_with_a_library_is_said_as_redis_says_it() {
+fn function_errors_match_redis() {
     let mut keyspace = keyspace();
     call(&mut keyspace, &["FUNCTION", "LOAD", LIBRARY]).unwrap();
     let Reply::Bulk(payload) = read(&keyspace, &[b"FUNCTION", b"DUMP"], 1).unwrap() else { panic!() };
@@ -289,7 +289,7 @@ fn what_is_wrong_with_a_library_is_said_as_redis_says_it() {
 }
 
 #[test]
-fn terms_come_back_as_written_and_others_are_refused() {
+fn script_contexts_round_trip_and_malformed_ones_are_rejected() {
     let origin = super::calls::origin_of(7);
     for (version, origin, is_full) in [(3, 0, false), (4, 0, false), (4, origin, true)] {
         for user in [None, Some(Arc::new(User::of_everybody("pw")))] {
@@ -318,7 +318,7 @@ fn terms_come_back_as_written_and_others_are_refused() {
 }
 
 #[test]
-fn what_a_script_may_do_is_what_its_terms_say_on_every_node() {
+fn the_logged_context_decides_what_a_script_may_do() {
     let mut keyspace = keyspace();
     let mut under = |terms: Terms, source: &str| {
         let terms = String::from_utf8(terms.encode()).unwrap();
@@ -345,7 +345,7 @@ fn what_a_script_may_do_is_what_its_terms_say_on_every_node() {
 }
 
 #[test]
-fn a_script_may_do_what_the_user_may_who_has_called_it_also_where_it_only_reads() {
+fn the_callers_acl_applies_to_scripts_including_read_only_ones() {
     let mut keyspace = keyspace();
     let mut ann = User::new(b"ann");
     ann.set(&[b"~a", b"+@all", b"-set"]).unwrap();
@@ -366,7 +366,7 @@ fn a_script_may_do_what_the_user_may_who_has_called_it_also_where_it_only_reads(
 }
 
 #[test]
-fn a_script_of_an_earlier_cluster_version_reads_what_it_has_read_then() {
+fn a_script_at_an_earlier_cluster_version_keeps_its_results() {
     let mut keyspace = keyspace();
     call(&mut keyspace, &["ZADD", "z", "1", "first", "2", "second", "3", "third"]).unwrap();
     call(&mut keyspace, &["HSET", "h", "f", "v"]).unwrap();

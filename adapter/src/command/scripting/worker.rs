@@ -1,4 +1,4 @@
-//! The interpreter of a thread, and what it has compiled.
+//! The per-thread Lua interpreter, with its caches of scripts and libraries.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -11,15 +11,14 @@ use script::{Api, Failed, Interpreter, Library, Limit, Limits, Script};
 use crate::Reply;
 use crate::error::{Outcome, Stop, StorageError};
 
-/// Scripts that a worker keeps ready.
+/// The capacity of a worker's script cache.
 const MOST_KEPT: usize = 512;
-/// Bytes of the libraries that a worker keeps ready, and what each library and function takes besides its source.
+/// The size of a worker's library cache. Each library and function counts `OVERHEAD` bytes on top of the source.
 const LIBRARY_BYTES: u64 = 8 << 20;
 const OVERHEAD: usize = 128;
 
 const LOAD_TIMEOUT: Stop = Stop::text("ERR Error registering functions: ERR FUNCTION LOAD timeout");
 
-/// See the module.
 pub(super) struct Worker {
     pub(super) interpreter: Interpreter,
     scripts: HashMap<[u8; 40], Script>,
@@ -27,7 +26,7 @@ pub(super) struct Worker {
     /// How often a library was compiled to learn its functions.
     #[cfg(test)]
     pub(super) loads: usize,
-    /// Lua itself has failed in it.
+    /// The interpreter had an internal failure and must be discarded.
     is_broken: bool,
 }
 
@@ -44,7 +43,7 @@ thread_local! {
     static WORKER: RefCell<Option<Worker>> = const { RefCell::new(None) };
 }
 
-/// Runs something with the worker of this thread, which is started if there is none, and not kept if it has broken.
+/// Runs `work` with this thread's worker, which is created on demand and discarded if it breaks.
 pub(super) fn with_worker<T>(work: impl FnOnce(&mut Worker) -> Outcome<T>) -> Outcome<T> {
     WORKER.with(|slot| {
         let mut worker = slot.take().map_or_else(Worker::start, Ok)?;
@@ -70,18 +69,18 @@ impl Worker {
         })
     }
 
-    /// The result, or what a run says that has none.
+    /// Converts an interpreter result into a command outcome.
     pub(super) fn settle<T>(&mut self, result: Result<T, Failed>) -> Outcome<T> {
         result.map_err(|failed| self.stop(failed))
     }
 
-    /// What a run says that has no result.
+    /// Converts an interpreter failure into an error reply or a storage error.
     pub(super) fn stop(&mut self, failed: Failed) -> Stop {
         self.is_broken |= matches!(failed, Failed::Broken(_));
         match failed {
             Failed::Reply(Reply::Error(text)) => Stop::Error(text),
             Failed::OverLimit(limit) => Stop::say(limit.to_string()),
-            // Other nodes may have had the memory. Who went on would have other data than they.
+            // Other nodes may have had enough memory, so continuing would make this node diverge.
             failed if failed.is_out_of_memory() => {
                 Stop::Storage(StorageError::Engine { what: "run a script", reason: failed.to_string() })
             }
@@ -89,7 +88,7 @@ impl Worker {
         }
     }
 
-    /// The script of this name, read once.
+    /// The script with this SHA-1. Calls `read` on a cache miss.
     pub(super) fn script(
         &mut self,
         name: [u8; 40],
@@ -98,13 +97,13 @@ impl Worker {
         kept(&mut self.scripts, name, read)
     }
 
-    /// Keeps a script ready.
+    /// Caches a script.
     pub(super) fn keep(&mut self, script: &Script) {
         // It cannot fail.
         let _ = kept(&mut self.scripts, *script.sha(), || Ok(script.clone()));
     }
 
-    /// The library whose source has this hash, loaded once.
+    /// The library whose source has this hash. Loads it on a cache miss.
     pub(super) fn library(
         &mut self,
         hash: [u8; 40],
@@ -118,7 +117,7 @@ impl Worker {
         Ok(library)
     }
 
-    /// Loads a library. What that may use is the same everywhere, and always: it is in no option.
+    /// Loads a library. The load limits are not configurable, so the result is the same on every node.
     pub(super) fn load(&mut self, source: Bytes, newest: Api) -> Outcome<Library> {
         #[cfg(test)]
         {

@@ -1,4 +1,4 @@
-//! SINTER, SINTERCARD, SUNION, SDIFF, and their STORE forms.
+//! SINTER, SINTERCARD, SUNION, SDIFF, and their STORE variants.
 
 use std::collections::HashSet;
 
@@ -50,7 +50,7 @@ pub(super) fn sdiffstore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
     store(keyspace, call, "sdiffstore", difference)
 }
 
-/// Replaces whatever the destination holds by the result, which may have come from the destination itself.
+/// Overwrites the destination with the result. The destination may also be a source.
 fn store(
     keyspace: &mut dyn KeyspaceMut,
     call: &Call<'_>,
@@ -157,7 +157,7 @@ fn union(keyspace: &dyn Keyspace, keys: &[&[u8]]) -> Outcome<Vec<Bytes>> {
             Ok(Flow::Continue(()))
         })
     }))?;
-    // Redis collects a union of integer sets in another one.
+    // Redis builds a small union of intsets as an intset, which is sorted.
     let orders = gather(present.iter().map(|key| keyspace.order(key)))?;
     if result.len() as u64 <= INTSET_ENTRIES && orders.iter().all(|order| *order == Order::Natural) {
         result.sort_by_key(|member| parse_i64(member));

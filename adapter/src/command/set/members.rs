@@ -34,8 +34,8 @@ pub(super) fn srem(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     Ok(Reply::count(removed))
 }
 
-/// Has the keyspace look at several members before the first of them is changed. A single change needs no look:
-/// it is the first write.
+/// Prefetches the members, because a remote storage can fetch only before a command's first write. A single member
+/// needs no prefetch: its change is the first write.
 fn learn(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<()> {
     if members.len() > 1 {
         gather(members.iter().map(|member| keyspace.set_has(key, member)))?;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`members`] | SADD, SREM, SISMEMBER, SMISMEMBER, SMEMBERS, SCARD, SMOVE |
 //! | [`random`] | SPOP, SRANDMEMBER, SSCAN |
-//! | [`algebra`] | SINTER, SUNION, SDIFF, their STORE forms, SINTERCARD |
+//! | [`algebra`] | SINTER, SUNION, SDIFF, their STORE variants, SINTERCARD |
 //!
 //! The sorted-set commands share [`pages`] and [`picks`].
 

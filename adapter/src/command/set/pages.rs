@@ -1,15 +1,14 @@
-//! Walking a set in pages, so that members can be looked up elsewhere in one wave, and a set of any size takes
-//! bounded memory.
+//! Iterates over a set in pages, which batches lookups of its members in other keys and bounds memory use.
 
 use bytes::Bytes;
 
 use crate::error::Outcome;
 use crate::keyspace::{Flow, Keyspace, Order, Point};
 
-/// How many members a page holds. A page ends between points, so it may hold a few more.
+/// Members per page. Members with the same hash point stay together, so a page may hold a few more.
 pub(in crate::command) const PAGE: usize = 1024;
 
-/// Gives all members of a set to `page`, a page at a time and in the set's order, until it breaks.
+/// Passes the members of a set to `page`, one page at a time in the set's order, until it breaks.
 pub(in crate::command) fn visit(
     keyspace: &dyn Keyspace,
     key: &[u8],

@@ -6,7 +6,6 @@ use crate::command::arg;
 use crate::command::random::{Chance, Visit, pick_distinct, pick_with_repeats};
 use crate::error::{Outcome, Stop};
 
-/// Reads the count.
 pub(in crate::command) fn parse(count: &[u8]) -> Outcome<i64> {
     match arg::int(count)? {
         i64::MIN => Err(Stop::text(
@@ -16,7 +15,7 @@ pub(in crate::command) fn parse(count: &[u8]) -> Outcome<i64> {
     }
 }
 
-/// Picks as many members as the count says from a collection of `len`.
+/// Picks `|count|` random members from a collection of `len` members.
 pub(in crate::command) fn pick(
     chance: &mut Chance,
     len: u64,

@@ -1,4 +1,4 @@
-//! The set commands against transcripts of a real Redis, and where a transcript cannot show it.
+//! Tests of the set commands: a transcript of a real Redis, and properties that it cannot show.
 
 use std::collections::HashSet;
 
@@ -9,7 +9,7 @@ use crate::memory::transcript::{replay, run};
 use super::pages::PAGE;
 
 #[test]
-fn every_command_answers_as_redis_7_0_does() {
+fn every_command_replies_as_redis_7_0_does() {
     replay(include_str!("transcript.txt"));
 }
 

@@ -28,12 +28,12 @@ const TWO_PRODUCERS: Stop = Stop::text("ERR syntax error, IDMP/IDMPAUTO specifie
 const NOT_AUTOMATIC: Stop =
     Stop::text("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
 const TOO_LARGE: Stop = Stop::text("ERR Elements are too large to be stored");
-/// What an entry may hold, bytes.
+/// The maximum total size of an entry's fields and values.
 const MOST_BYTES: usize = 1 << 30;
-/// How many entries go at once where a stream is trimmed roughly and the call does not say.
+/// The default `LIMIT` of approximate (`~`) trimming.
 const ROUGH_LIMIT: u64 = 10_000;
 
-/// What XADD and XTRIM are told before the id.
+/// The options of XADD and XTRIM.
 #[derive(Default)]
 struct Options<'a> {
     policy: Option<Policy>,
@@ -43,13 +43,13 @@ struct Options<'a> {
     kept: Option<Kept>,
     is_rough: bool,
     limit: Option<u64>,
-    /// XADD: the id. None if the words have ended before it.
+    /// The id argument of XADD; `None` if it is missing.
     id: Option<Wanted>,
 }
 
 impl<'a> Options<'a> {
-    /// Reads options up to the id of XADD, or all of them; answers what is behind. `is_recent`: those of
-    /// [`recent::VERSION`] are accepted.
+    /// Parses the options, for XADD (`adds`) up to and including the id, and returns the remaining arguments.
+    /// `is_recent` enables the options of [`recent::VERSION`].
     fn parse<'c>(adds: bool, is_recent: bool, mut words: &'c [&'a [u8]]) -> Outcome<(Self, &'c [&'a [u8]])> {
         let mut options = Self::default();
         while let [word, rest @ ..] = words {
@@ -184,7 +184,7 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     if fields.iter().map(|field| field.len()).sum::<usize>() > MOST_BYTES {
         return Err(TOO_LARGE);
     }
-    // The stream must be there before its first entry.
+    // The stream must exist before its first entry is written.
     if head == Head::default() {
         head.save(keyspace, key)?;
     }

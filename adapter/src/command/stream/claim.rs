@@ -12,18 +12,18 @@ use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::KeyspaceMut;
 
-/// How many entries XAUTOCLAIM claims if the call does not say.
+/// The default `COUNT` of XAUTOCLAIM.
 const AUTO_COUNT: u64 = 100;
-/// It looks at so many for each that it may claim.
+/// XAUTOCLAIM scans at most this many times `COUNT` pending entries.
 const ATTEMPTS: u64 = 10;
-/// What it claims at most, whatever the call says: all nodes have it in memory at once.
+/// The cap on XAUTOCLAIM's `COUNT`, because every node holds all claimed entries in memory at once.
 const MOST_CLAIMED: u64 = 16 * 1024;
 
 fn number(text: &[u8], error: &'static str) -> Outcome<i64> {
     arg::parse_i64(text).ok_or(Stop::text(error))
 }
 
-/// How claimed entries are pending from then on.
+/// The parameters of a claim, including the new owner, delivery time and delivery count.
 struct Claim {
     least_idle: u64,
     caller: u64,
@@ -33,7 +33,7 @@ struct Claim {
 }
 
 impl Claim {
-    /// Gives an entry that is there to the caller; the reply for it.
+    /// Assigns an existing entry to the calling consumer, and returns its part of the reply.
     fn take(
         &self,
         keyspace: &mut dyn KeyspaceMut,
@@ -41,7 +41,7 @@ impl Claim {
         entry: &entries::Entry,
         before: Option<Pending>,
     ) -> Outcome<Reply> {
-        // One that was pending for nobody counts as delivered once before.
+        // An entry that was not pending (`FORCE`) starts with a delivery count of 1.
         let count = before.map_or(1, |before| before.count);
         let count = if self.only_ids { count } else { Pending::count_after(keyspace, count) };
         let count = self.count.unwrap_or(count);
@@ -53,7 +53,7 @@ impl Claim {
     }
 }
 
-/// What stands behind the ids of XCLAIM.
+/// The options after the ids of XCLAIM.
 #[derive(Default)]
 struct Options {
     delivered: Option<i64>,
@@ -180,20 +180,20 @@ pub(super) fn xautoclaim(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
     ]))
 }
 
-/// A search for entries that have been pending for long.
+/// XAUTOCLAIM's scan for idle pending entries.
 struct Search {
     claim: Claim,
-    /// How many may still be answered.
+    /// How many more entries may be returned.
     left: u64,
-    /// How many may still be looked at.
+    /// How many more entries may be scanned.
     attempts: u64,
     claimed: Vec<Reply>,
-    /// Those that are in the stream no more, and so pending no more.
+    /// Pending entries that were dropped because they are no longer in the stream.
     deleted: Vec<Id>,
 }
 
 impl Search {
-    /// Claims what it may from an id on; answers where the next search begins, which is the least id at the end.
+    /// Claims eligible entries from `start` on. Returns the next cursor, or `0-0` when the scan is complete.
     fn run(
         &mut self,
         keyspace: &mut dyn KeyspaceMut,

@@ -6,12 +6,11 @@ use super::records::behind;
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Meta, STREAM_END};
 
-/// A page is full at so many records …
+/// A page ends at this many records or at `PAGE_BYTES`, whichever comes first.
 const PAGE_RECORDS: usize = 1024;
-/// … or so many bytes, whichever comes first.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Copies a stream or a JSON document to a key that is missing. Both say their databases.
+/// Copies a stream or JSON document to a key that does not exist. Each key is paired with its database.
 pub(in crate::command) fn copy(
     keyspace: &mut dyn KeyspaceMut,
     (source, from): (u8, &[u8]),

@@ -1,4 +1,4 @@
-//! The entries of a stream: finding them, adding one, removing some.
+//! Reading, appending, deleting and trimming stream entries.
 
 use bytes::Bytes;
 
@@ -14,14 +14,14 @@ pub(in crate::command) type Entry = (Id, Bytes);
 /// Which entries are read.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::command) struct Range {
-    /// The first, if it is there.
+    /// The inclusive lower bound.
     pub(in crate::command) from: Id,
-    /// The last, if it is there.
+    /// The inclusive upper bound.
     pub(in crate::command) to: Id,
     pub(in crate::command) direction: Direction,
-    /// How many at most.
+    /// The maximum number of entries.
     pub(in crate::command) count: u64,
-    /// It ends behind the entry with which there are so many bytes.
+    /// Reading stops after the entry that brings the total size to this many bytes.
     pub(in crate::command) bytes: usize,
 }
 
@@ -36,7 +36,7 @@ impl Range {
     };
 }
 
-/// Visits entries. What was trimmed at the beginning is not stepped over.
+/// Visits the entries of a range. Starts no earlier than the first live entry, to avoid the tombstones of trimmed ones.
 fn visit(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -83,12 +83,12 @@ pub(in crate::command) fn read(
     Ok(entries)
 }
 
-/// The id of the first entry of a range, from the side where it starts.
+/// The first id of a range, in the range's direction.
 fn first_id(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Range) -> Outcome<Option<Id>> {
     nth_id(keyspace, key, head, range, 0)
 }
 
-/// The same for the entry behind the first `skipped`.
+/// The id that follows the first `skipped` entries of a range.
 fn nth_id(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -108,7 +108,7 @@ fn nth_id(
     Ok(found)
 }
 
-/// How many entries there are in a range, whose bytes do not matter.
+/// Counts the entries of a range, ignoring `range.bytes`.
 pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Range) -> Outcome<u64> {
     let mut count = 0;
     visit(keyspace, key, head, range, &mut |_, _| {
@@ -118,7 +118,7 @@ pub(super) fn count(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Ra
     Ok(count)
 }
 
-/// The ids of a range, whose bytes do not matter.
+/// The ids of a range, ignoring `range.bytes`.
 pub(super) fn ids(keyspace: &dyn Keyspace, key: &[u8], head: &Head, range: &Range) -> Outcome<Vec<Id>> {
     let mut ids = Vec::new();
     visit(keyspace, key, head, range, &mut |id, _| {
@@ -138,17 +138,17 @@ pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8], id: Id) -> O
     keyspace.stream_get(key, &entry_name(id))
 }
 
-/// An entry as replies have it.
+/// Formats an entry for a reply.
 pub(super) fn reply((id, record): &Entry) -> Outcome<Reply> {
     Ok(Reply::Array(vec![Reply::Bulk(id.text()), Reply::bulks(unpack_fields(record)?)]))
 }
 
-/// Several of them.
+/// Formats entries as an array reply.
 pub(super) fn replies(entries: &[Entry]) -> Outcome<Reply> {
     entries.iter().map(reply).collect::<Outcome<_>>().map(Reply::Array)
 }
 
-/// Adds an entry, whose id is greater than all that were given. The head is not saved.
+/// Appends an entry, whose id must exceed the last generated id. The head is not saved.
 pub(in crate::command) fn append(
     keyspace: &mut dyn KeyspaceMut,
     key: &[u8],
@@ -166,7 +166,7 @@ pub(in crate::command) fn append(
     keyspace.stream_insert(key, &entry_name(id), &pack_fields(fields))
 }
 
-/// Stores an entry, and nothing else.
+/// Stores an entry without updating the head.
 pub(in crate::command) fn put(
     keyspace: &mut dyn KeyspaceMut,
     key: &[u8],
@@ -176,7 +176,7 @@ pub(in crate::command) fn put(
     keyspace.stream_put(key, &entry_name(id), &pack_fields(fields))
 }
 
-/// Removes an entry; whether it was there. The first id of the head is not right then: see [`find_first`].
+/// Deletes an entry and returns whether it existed. `head.first` may be stale until [`find_first`] is called.
 pub(super) fn delete(keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head, id: Id) -> Outcome<bool> {
     if find(keyspace, key, id)?.is_none() {
         return Ok(false);
@@ -198,24 +198,25 @@ pub(super) fn find_first(keyspace: &dyn Keyspace, key: &[u8], head: &mut Head) -
     Ok(())
 }
 
-/// How far a stream is trimmed at its beginning.
+/// The trimming options of XADD and XTRIM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Trim {
     pub(super) to: Kept,
-    /// `~`: whole hundreds go, or all, and no more than this number. 0 is no limit.
+    /// The `LIMIT` of approximate (`~`) trimming, which removes whole nodes of 100 entries, or all entries. 0 is no
+    /// limit.
     pub(super) roughly: Option<u64>,
 }
 
-/// What stays of a stream that is trimmed.
+/// The entries that trimming keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kept {
-    /// So many entries, the last ones.
+    /// `MAXLEN`: the last N entries.
     Last(u64),
-    /// Those from an id on.
+    /// `MINID`: the entries from this id on.
     From(Id),
 }
 
-/// Entries that go together where a stream is trimmed roughly: as many as Redis has in a node.
+/// The granularity of approximate trimming: Redis's default `stream-node-max-entries`.
 const TOGETHER: u64 = 100;
 
 impl Trim {
@@ -224,7 +225,7 @@ impl Trim {
         self.roughly.filter(|limit| *limit > 0).unwrap_or(u64::MAX)
     }
 
-    /// Removes what is to go; answers how many entries that were. The head is not saved.
+    /// Trims the stream and returns the number of removed entries. The head is not saved.
     pub(super) fn run(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head) -> Outcome<u64> {
         let limit = self.limit();
         let excess = match self.to {
@@ -249,13 +250,13 @@ impl Trim {
     }
 }
 
-/// Of the entries that could go, as many as make the number of all that have gone one of whole hundreds.
+/// Rounds `excess` down so that the number of entries ever removed becomes a multiple of `TOGETHER`.
 fn whole_hundreds(head: &Head, excess: u64) -> u64 {
     let gone = head.added.saturating_sub(head.len);
     (gone.saturating_add(excess) / TOGETHER * TOGETHER).saturating_sub(gone)
 }
 
-/// The first entry once the first `count` have gone; none if none is left. Looked for from the nearer end.
+/// The first entry that remains after removing `count` entries, if any. Scans from the nearer end.
 fn first_left(keyspace: &dyn Keyspace, key: &[u8], head: &Head, count: u64) -> Outcome<Option<Id>> {
     let left = head.len.checked_sub(count).ok_or_else(damaged)?;
     if left == 0 {

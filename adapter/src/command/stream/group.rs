@@ -1,4 +1,4 @@
-//! A group while a command reads or changes it: its consumers, and what is pending for whom.
+//! Access to a consumer group: its consumers and its pending entries list (PEL).
 
 use std::collections::BTreeMap;
 
@@ -10,31 +10,31 @@ use crate::error::Outcome;
 use crate::events::Class;
 use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
 
-/// A group that is changed. Consumers are looked up once, and stored in the end.
+/// A consumer group that is being modified. Consumers are cached, and written back by `close`.
 pub(in crate::command) struct OpenGroup<'a> {
     key: &'a [u8],
     name: &'a [u8],
     pub(in crate::command) group: Group,
-    /// By their numbers.
+    /// Keyed by consumer number.
     consumers: BTreeMap<u64, (Bytes, Consumer)>,
-    /// What was the first that is pending is so no more.
+    /// The first pending entry was removed, so `group.first_pending` is stale.
     has_lost_first: bool,
 }
 
 impl<'a> OpenGroup<'a> {
-    /// Opens a group that is there.
+    /// Opens an existing group.
     pub(in crate::command) fn new(key: &'a [u8], name: &'a [u8], group: Group) -> Self {
         Self { key, name, group, consumers: BTreeMap::new(), has_lost_first: false }
     }
 
-    /// The number of a consumer; none if there is none of this name.
+    /// Looks up a consumer's number by its name.
     pub(in crate::command) fn find_consumer(
         &mut self,
         keyspace: &dyn Keyspace,
         name: &[u8],
     ) -> Outcome<Option<u64>> {
         let Some(consumer) = consumer(keyspace, self.key, &self.group, name)? else { return Ok(None) };
-        // What was changed since is not stored yet.
+        // Keep the cached copy, which may have unsaved changes.
         self.consumers.entry(consumer.number).or_insert_with(|| (Bytes::copy_from_slice(name), consumer));
         Ok(Some(consumer.number))
     }
@@ -55,7 +55,7 @@ impl<'a> OpenGroup<'a> {
         Ok(number)
     }
 
-    /// The number of the consumer that makes a call, who is added if need be.
+    /// Returns the number of the calling consumer, creating it if needed, and updates its seen time.
     pub(super) fn caller(&mut self, keyspace: &mut dyn KeyspaceMut, name: &[u8]) -> Outcome<u64> {
         let number = match self.find_consumer(keyspace, name)? {
             Some(number) => number,
@@ -70,7 +70,7 @@ impl<'a> OpenGroup<'a> {
         Ok(number)
     }
 
-    /// The consumer of a number.
+    /// Looks up a consumer by its number.
     pub(in crate::command) fn consumer(
         &mut self,
         keyspace: &dyn Keyspace,
@@ -84,7 +84,7 @@ impl<'a> OpenGroup<'a> {
         self.consumers.get_mut(&number).map(|(_, consumer)| consumer).ok_or_else(damaged)
     }
 
-    /// Removes a consumer with all that is pending for it; answers how much that was.
+    /// Removes a consumer and its pending entries, and returns how many it had.
     pub(super) fn remove_consumer(&mut self, keyspace: &mut dyn KeyspaceMut, number: u64) -> Outcome<u64> {
         let pending = self.consumer(keyspace, number)?.pending;
         let all = ids_of(keyspace, self.key, &self.group, number, Id::MIN, u64::MAX)?;
@@ -103,12 +103,12 @@ impl<'a> OpenGroup<'a> {
         Ok(pending)
     }
 
-    /// What is known of an entry that is pending.
+    /// The PEL record of an entry, if it is pending.
     pub(in crate::command) fn pending(&self, keyspace: &dyn Keyspace, id: Id) -> Outcome<Option<Pending>> {
         pending(keyspace, self.key, &self.group, id)
     }
 
-    /// An entry is pending, as it was for `before`, or is so from now on.
+    /// Adds or updates a PEL record. `before` is the existing record, if any.
     pub(in crate::command) fn put(
         &mut self,
         keyspace: &mut dyn KeyspaceMut,
@@ -151,7 +151,7 @@ impl<'a> OpenGroup<'a> {
         self.put(keyspace, id, before, now)
     }
 
-    /// An entry is pending no more.
+    /// Removes an entry from the PEL.
     pub(super) fn remove(&mut self, keyspace: &mut dyn KeyspaceMut, id: Id, before: Pending) -> Outcome<()> {
         self.disown(keyspace, id, before)?;
         self.group.pending = self.group.pending.checked_sub(1).ok_or_else(damaged)?;
@@ -171,7 +171,7 @@ impl<'a> OpenGroup<'a> {
         if self.group.pending == 0 {
             self.group.first_pending = Id::MIN;
         } else if self.has_lost_first {
-            // So that nobody steps over all that was acknowledged to find what is pending.
+            // Advance the start of the PEL, so that later scans skip the tombstones of acknowledged entries.
             let first = page(keyspace, self.key, &self.group, self.group.first_pending, 1)?;
             self.group.first_pending = first.first().ok_or_else(damaged)?.0;
         }
@@ -183,7 +183,7 @@ impl<'a> OpenGroup<'a> {
     }
 }
 
-/// The consumer of a name.
+/// Looks up a consumer by its name.
 pub(super) fn consumer(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -209,7 +209,7 @@ pub(in crate::command) fn owner_of(
     pending.owner().map_or(Ok(Bytes::new()), |owner| name_of(keyspace, key, group, owner))
 }
 
-/// What is known of an entry that is pending.
+/// The PEL record of an entry, if it is pending.
 pub(super) fn pending(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -239,7 +239,7 @@ pub(in crate::command) fn groups(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome
     })
 }
 
-/// The first `count` entries from an id on that are pending.
+/// Up to `count` pending entries, starting at `from`.
 pub(in crate::command) fn page(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -267,7 +267,7 @@ pub(super) fn last_pending(keyspace: &dyn Keyspace, key: &[u8], group: &Group) -
     last
 }
 
-/// The first `count` entries from an id on that are pending for a consumer.
+/// The ids of up to `count` of a consumer's pending entries, starting at `from`.
 pub(in crate::command) fn ids_of(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -281,7 +281,7 @@ pub(in crate::command) fn ids_of(
     decoded(keyspace, key, (&from, &to), count, |name, _| id_of(name))
 }
 
-/// The same with what is known of them.
+/// Like `ids_of`, with the PEL records.
 pub(super) fn page_of(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -316,7 +316,7 @@ fn decoded<T>(
     found.into_iter().collect()
 }
 
-/// How many entries a group has read, by the id that it has read last; none if that cannot be told.
+/// Derives a group's `entries-read` from its last delivered id; `None` if it cannot be determined.
 pub(in crate::command) fn estimate_read(head: &Head, id: Id) -> Option<u64> {
     let len_before = head.added.saturating_sub(head.len);
     if head.added == 0 {
@@ -344,7 +344,7 @@ pub(super) fn has_gaps_from(head: &Head, id: Id) -> bool {
     head.len > 0 && head.max_deleted != Id::MIN && id <= head.max_deleted
 }
 
-/// A group reads an entry.
+/// Advances a group's last delivered id and its `entries-read` counter.
 pub(super) fn note_read(group: &mut Group, head: &Head, id: Id) {
     if id <= group.last {
         return;

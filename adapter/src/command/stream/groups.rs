@@ -42,7 +42,7 @@ pub(super) fn help(_keyspace: &dyn Keyspace, _call: &Call<'_>) -> Outcome<Reply>
     Ok(Reply::Array(HELP.iter().copied().map(Reply::status).collect()))
 }
 
-/// The group that a call names is not there.
+/// The error for a missing consumer group.
 pub(super) fn no_group(key: &[u8], group: &[u8]) -> Stop {
     Stop::say(format!(
         "NOGROUP No such consumer group '{}' for key name '{}'",
@@ -51,7 +51,7 @@ pub(super) fn no_group(key: &[u8], group: &[u8]) -> Stop {
     ))
 }
 
-/// What stands behind the id.
+/// The options after the id.
 #[derive(Default)]
 struct Options {
     makes_stream: bool,

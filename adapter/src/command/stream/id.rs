@@ -1,4 +1,4 @@
-//! The ids of entries: a time and a number, written `1526919030474-55`.
+//! Stream entry ids: a timestamp and a sequence number, written `1526919030474-55`.
 
 use bytes::Bytes;
 
@@ -8,25 +8,25 @@ use crate::error::{Outcome, Stop};
 const INVALID: Stop = Stop::text("ERR Invalid stream ID specified as stream command argument");
 const INVALID_START: Stop = Stop::text("ERR invalid start ID for the interval");
 const INVALID_END: Stop = Stop::text("ERR invalid end ID for the interval");
-/// Redis reads no longer text as an id.
+/// The maximum length of an id argument, as in Redis.
 const LONGEST: usize = 127;
 
 /// The id of an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// Unix milliseconds, as a rule.
+    /// The timestamp, usually in Unix milliseconds.
     pub ms: u64,
-    /// Tells apart those of one time.
+    /// The sequence number within one timestamp.
     pub seq: u64,
 }
 
 impl Id {
-    /// The least, which no entry has.
+    /// The smallest id, `0-0`, which no entry has.
     pub const MIN: Self = Self { ms: 0, seq: 0 };
-    /// The greatest.
+    /// The largest id.
     pub const MAX: Self = Self { ms: u64::MAX, seq: u64::MAX };
 
-    /// The id behind this one; none behind the last.
+    /// The next id; `None` for the largest.
     pub fn next(self) -> Option<Self> {
         match (self.seq.checked_add(1), self.ms.checked_add(1)) {
             (Some(seq), _) => Some(Self { seq, ..self }),
@@ -35,7 +35,7 @@ impl Id {
         }
     }
 
-    /// The id before this one; none before the first.
+    /// The previous id; `None` for the smallest.
     pub fn previous(self) -> Option<Self> {
         match (self.seq.checked_sub(1), self.ms.checked_sub(1)) {
             (Some(seq), _) => Some(Self { seq, ..self }),
@@ -44,31 +44,31 @@ impl Id {
         }
     }
 
-    /// Its bytes, which sort as ids do.
+    /// An order-preserving encoding.
     pub fn to_bytes(self) -> [u8; 16] {
         (u128::from(self.ms) << 64 | u128::from(self.seq)).to_be_bytes()
     }
 
-    /// The id of such bytes.
+    /// The inverse of `to_bytes`.
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         let both = u128::from_be_bytes(bytes);
         Self { ms: (both >> 64) as u64, seq: both as u64 }
     }
 
-    /// As replies have it.
+    /// Formats the id as `ms-seq`.
     pub fn text(self) -> Bytes {
         format!("{}-{}", self.ms, self.seq).into()
     }
 }
 
-/// An id that is to be given to a new entry.
+/// The id argument of XADD.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
     /// `*`
     Any,
     /// `ms-*`
     At(u64),
-    /// A whole one.
+    /// An explicit id.
     Exactly(Id),
 }
 
@@ -84,12 +84,12 @@ impl Wanted {
     }
 }
 
-/// Reads an id; `seq` is its second part if there is none.
+/// Parses an id; `seq` is the default sequence number.
 pub(super) fn parse(text: &[u8], seq: u64) -> Outcome<Id> {
     if matches!(c_string(text), b"-" | b"+") { Err(INVALID) } else { parse_any(text, seq) }
 }
 
-/// The same, where `-` and `+` are the least and the greatest.
+/// Like `parse`, but also accepts `-` and `+` for the smallest and largest ids.
 pub(super) fn parse_any(text: &[u8], seq: u64) -> Outcome<Id> {
     if text.len() > LONGEST {
         return Err(INVALID);
@@ -104,7 +104,7 @@ pub(super) fn parse_any(text: &[u8], seq: u64) -> Outcome<Id> {
     id.ok_or(INVALID)
 }
 
-/// Where an interval starts: `(` in front leaves the id itself out.
+/// Parses the start of an interval. A leading `(` makes it exclusive.
 pub(super) fn parse_start(text: &[u8]) -> Outcome<Id> {
     match text {
         [b'(', id @ ..] if !id.is_empty() => parse(id, 0)?.next().ok_or(INVALID_START),
@@ -112,7 +112,7 @@ pub(super) fn parse_start(text: &[u8]) -> Outcome<Id> {
     }
 }
 
-/// Where it ends.
+/// Parses the end of an interval. A leading `(` makes it exclusive.
 pub(super) fn parse_end(text: &[u8]) -> Outcome<Id> {
     match text {
         [b'(', id @ ..] if !id.is_empty() => parse(id, u64::MAX)?.previous().ok_or(INVALID_END),
@@ -125,8 +125,8 @@ fn c_string(text: &[u8]) -> &[u8] {
     text.split(|byte| *byte == 0).next().unwrap_or_default()
 }
 
-/// A number as Redis's `string2ull` reads it: strictly if it can, else as C's `strtoull` does, with blanks, signs and
-/// zeros in front.
+/// Parses a number like Redis's `string2ull`: strictly first, then like C's `strtoull`, which allows leading white
+/// space, signs and zeros.
 fn number(text: &[u8]) -> Option<u64> {
     if let Some(number) = arg::parse_i64(text) {
         return u64::try_from(number).ok();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_leave_out_what_they_exclude() {
+    fn exclusive_bounds_skip_their_id() {
         assert_eq!(parse_start(b"(5").unwrap(), id(5, 1));
         assert_eq!(parse_start(b"(5-18446744073709551615").unwrap(), id(6, 0));
         assert_eq!(parse_end(b"(5").unwrap(), id(5, u64::MAX - 1));

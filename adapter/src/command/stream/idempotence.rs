@@ -79,7 +79,7 @@ impl Message<'_> {
         name_under(MESSAGES, self.pid, self.iid)
     }
 
-    /// The entry that is stored for it, expired or not.
+    /// The entry id stored for this message, even if it has expired.
     fn stored(self, keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Id>> {
         keyspace.stream_get(key, &self.name())?.map(|stored| id_of(&stored)).transpose()
     }
@@ -102,7 +102,7 @@ pub(super) fn iid_of_content(fields: &[&[u8]]) -> [u8; 16] {
 }
 
 impl Tracker {
-    /// That of a stream which exists; none if it has never used idempotence.
+    /// Loads the tracker of an existing stream; `None` if the stream has never used idempotence.
     pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Self>> {
         const NUMBERS: usize = 6 * 8;
         let Some(stored) = keyspace.stream_get(key, TRACKER)? else { return Ok(None) };
@@ -245,7 +245,7 @@ struct Queue<'p> {
     pid: &'p [u8],
     first: u64,
     next: u64,
-    /// The two numbers as they are stored.
+    /// `first` and `next` as stored, if the producer has a record.
     stored: Option<[u64; 2]>,
 }
 

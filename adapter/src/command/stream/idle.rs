@@ -12,7 +12,7 @@ use crate::command::Call;
 use crate::error::Outcome;
 use crate::keyspace::Keyspace;
 
-/// Pending entries that are read together.
+/// Pending entries per page of the scan.
 const PAGE: u64 = 1024;
 
 /// Up to `count` entries that are still in the stream and have been idle for `least_idle` milliseconds: the released ones

@@ -12,9 +12,9 @@ use crate::command::{Call, recent, text};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Keyspace};
 
-/// Entries in a node of Redis's, as far as a stream has nodes here.
+/// Entries per radix tree node in Redis. Used only to emulate the `radix-tree-*` fields.
 const NODE: u64 = 100;
-/// How many entries `FULL` shows if the call does not say.
+/// The default `COUNT` of `XINFO STREAM … FULL`.
 const SHOWN: u64 = 10;
 
 const HELP: &[&str] = &[
@@ -42,13 +42,13 @@ fn count_or_null(count: Option<u64>) -> Reply {
     count.map_or(Reply::Null, Reply::count)
 }
 
-/// -1 if it never was.
+/// Replies with -1 for a time that is not set.
 fn time(time: Option<u64>) -> Reply {
     time.map_or(Reply::Integer(-1), Reply::count)
 }
 
-/// How many entries a group has not read yet, if that is known; negative if it was said to have read more. What it was
-/// said to have read counts from the first entry on, as in Redis 7.2.
+/// The number of entries that a group has not read, if known. An excessive `ENTRIESREAD` can make it negative. As in
+/// Redis 7.2, the stored counter is trusted only once the group has reached the first entry.
 fn lag(head: &Head, group: &Group) -> Reply {
     let known = group.read.filter(|_| group.last >= head.first && !group::has_gaps_from(head, group.last));
     let read =
@@ -96,7 +96,7 @@ pub(super) fn stream(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
             fields.push(("last-entry", edge(Direction::Backward)?));
         }
         Some(count) => {
-            // 0 is for all.
+            // `COUNT 0` means no limit.
             let count = if count == 0 { u64::MAX } else { count };
             let shown = entries::read(keyspace, key, &head, Range { count, ..Range::ALL })?;
             fields.push(("entries", entries::replies(&shown)?));

@@ -1,4 +1,4 @@
-//! Groups and producers as a payload of RESTORE has them.
+//! Consumer groups and idempotent producers decoded from a RESTORE payload.
 
 use bytes::Bytes;
 
@@ -20,13 +20,13 @@ pub(in crate::command) struct LoadedGroup {
     pub(in crate::command) released: Vec<(Id, u64)>,
 }
 
-/// A consumer, with all that is pending for it. Times are Unix milliseconds.
+/// A consumer and its pending entries. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::command) struct LoadedConsumer {
     pub(in crate::command) name: Bytes,
     pub(in crate::command) seen: u64,
     pub(in crate::command) active: Option<u64>,
-    /// The id, when it was delivered last, and how often.
+    /// The id, last delivery time and delivery count of each entry.
     pub(in crate::command) pending: Vec<(Id, u64, u64)>,
 }
 
@@ -69,9 +69,10 @@ pub(in crate::command) struct LoadedProducers {
 }
 
 impl LoadedProducers {
-    /// Adds it to a stream that exists. A stream that has never used idempotence gets no records.
+    /// Adds this state to an existing stream. A stream that has never used idempotence gets no records.
     pub(in crate::command) fn add_to(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<()> {
-        // Older payloads take no step here, so scripts that restore them cost what they did.
+        // Payloads without producers must not access the keyspace, so that their cost in a script is the same on all
+        // releases.
         if self.limits.is_none() && self.messages.is_empty() && self.counters.is_none() {
             return Ok(());
         }

@@ -16,11 +16,11 @@
 //! | [`info`] | XINFO |
 //! | [`restore`] | RAFT.XRESTORE |
 //!
-//! A stream is a sorted map of records to a storage; [`records`] says what they are. [`entries`] and [`group`] are all
-//! that changes them, and [`load`] makes a stream from a payload of RESTORE.
+//! To a storage, a stream is a sorted map of records, which [`records`] defines. [`entries`] and [`group`]
+//! modify them, and [`load`] builds a stream from a RESTORE payload.
 //!
-//! What consumers do to a group is no change of the key, as in Redis: `WATCH`, client-side caching and revisions are
-//! about entries.
+//! As in Redis, consumer activity does not count as modifying the key: `WATCH`, client-side caching and revisions
+//! track only the entries.
 
 mod add;
 mod claim;

@@ -15,7 +15,7 @@ pub(in crate::command) enum Name<'a> {
     Consumer(u64, &'a [u8]),
     ConsumerByNumber(u64),
     Pending(u64, Id),
-    /// With the number of the consumer.
+    /// A pending entry in a consumer's index. The second number is the consumer's.
     Owned(u64, u64, Id),
     /// Another index of a group.
     Index,
@@ -51,7 +51,7 @@ fn number(bytes: &[u8]) -> Outcome<(u64, &[u8])> {
 
 /// A [`Name`] with what its record holds, unless that is plain bytes.
 pub(in crate::command) enum Record<'a> {
-    /// Its length is 0, because the key holds that.
+    /// `len` is 0 here, because the length is stored in the key's metadata.
     Head(Head),
     Idempotence,
     Entry(Id),

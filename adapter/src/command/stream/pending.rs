@@ -14,12 +14,12 @@ use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
-/// Entries that are looked at together.
+/// Pending entries per page of a scan.
 const PAGE: u64 = 256;
 /// From this cluster version on, scripts read no more pending entries than they need.
 const WITH_SHORT_PAGES: u16 = 5;
 
-/// The sizes of the pages in which to look for `wanted` pending entries: as many as that at first, then full ones.
+/// Page sizes for finding `wanted` pending entries: a first page just large enough, then full pages.
 pub(super) fn page_sizes(keyspace: &dyn Keyspace, wanted: u64) -> impl Iterator<Item = u64> + use<> {
     let is_short = keyspace.metered_version().is_none_or(|version| version >= WITH_SHORT_PAGES);
     let first = is_short.then(|| wanted.saturating_add(1).min(PAGE));
@@ -44,7 +44,7 @@ pub(super) fn xack(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     Ok(Reply::Integer(acknowledged))
 }
 
-/// The key or the group that a call names is not there.
+/// The error for a missing key or consumer group.
 pub(super) fn no_such_group(key: &[u8], group: &[u8]) -> Stop {
     Stop::say(format!(
         "NOGROUP No such key '{}' or consumer group '{}'",
@@ -53,13 +53,13 @@ pub(super) fn no_such_group(key: &[u8], group: &[u8]) -> Stop {
     ))
 }
 
-/// The group that a call names behind the key.
+/// Loads the group named by the argument after the key.
 pub(super) fn group_of(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Group> {
     let (key, name) = (call.key(), call.arg(2));
     Group::of_stream(keyspace, key, name)?.ok_or_else(|| no_such_group(key, name))
 }
 
-/// What of the pending entries is asked for.
+/// The filter of an extended XPENDING call.
 struct Asked<'a> {
     from: Id,
     to: Id,

@@ -31,10 +31,10 @@ const NO_DOLLAR: Stop = Stop::text(
 const NO_NEW: Stop = Stop::text(
     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
 );
-/// What one XREADGROUP delivers of a stream at most, entries and bytes: all nodes have it in memory at once.
+/// The caps on entries and bytes that one XREADGROUP delivers per stream, because every node holds them in memory.
 const MOST_DELIVERED: (u64, usize) = (16 * 1024, 64 << 20);
 
-/// More consumers than this have no turn at once.
+/// The cap on a group's unread count, which limits how many blocked consumers are woken at once.
 const MOST_UNREAD: u64 = 128;
 
 /// The arguments of XREAD and XREADGROUP.
@@ -42,20 +42,20 @@ const MOST_UNREAD: u64 = 128;
 pub(in crate::command) struct ReadArgs<'a> {
     /// The streams.
     pub(in crate::command) keys: &'a [&'a [u8]],
-    /// Behind which entry each is read.
+    /// For each stream, the id after which to read.
     pub(in crate::command) ids: &'a [&'a [u8]],
     /// The group and the consumer.
     pub(in crate::command) group: Option<(&'a [u8], &'a [u8])>,
-    /// For how long it waits if there is nothing; without a time for ever.
+    /// The `BLOCK` timeout; `Some(None)` blocks indefinitely.
     pub(in crate::command) waits: Option<Option<Duration>>,
-    /// `CLAIM`: it first takes the entries that have been pending for so many milliseconds.
+    /// `CLAIM`: first claim the entries that have been idle for this many milliseconds.
     pub(in crate::command) claims: Option<u64>,
     count: u64,
     is_read_once: bool,
 }
 
 impl<'a> ReadArgs<'a> {
-    /// Reads them; the name of the command stands in front. `has_claim`: that option is accepted.
+    /// Parses a call, including the command name. `has_claim` enables the `CLAIM` option.
     pub(in crate::command) fn parse(args: &'a [&'a [u8]], has_claim: bool) -> Outcome<Self> {
         let in_group = args.first().is_some_and(|name| is(name, "xreadgroup"));
         let mut parsed = Self {
@@ -74,7 +74,7 @@ impl<'a> ReadArgs<'a> {
                 parsed.waits = Some(timeout(rest[0])?);
                 words = &rest[1..];
             } else if is(word, "count") && !rest.is_empty() {
-                // 0 and less are no limit.
+                // Zero or a negative count means no limit.
                 parsed.count = u64::try_from(arg::int(rest[0])?).ok().filter(|n| *n > 0).unwrap_or(u64::MAX);
                 words = &rest[1..];
             } else if has_claim && is(word, "claim") && !rest.is_empty() {
@@ -112,7 +112,7 @@ impl<'a> ReadArgs<'a> {
     }
 }
 
-/// Whether a call of XREAD or XREADGROUP asks to wait.
+/// Whether a call is an XREAD or XREADGROUP with `BLOCK`.
 pub(in crate::command) fn waits(args: &[&[u8]], has_claim: bool) -> bool {
     let is_meant = args.first().is_some_and(|name| is(name, "xread") || is(name, "xreadgroup"));
     is_meant && ReadArgs::parse(args, has_claim).is_ok_and(|args| args.waits.is_some())
@@ -123,7 +123,7 @@ fn least_idle(text: &[u8]) -> Outcome<u64> {
     u64::try_from(ms).map_err(|_| Stop::text("ERR min-idle-time must be a positive integer"))
 }
 
-/// Milliseconds; 0 is for ever.
+/// Parses a timeout in milliseconds; 0 means no timeout.
 fn timeout(text: &[u8]) -> Outcome<Option<Duration>> {
     const MOST_MS: u64 = i64::MAX as u64 / 2;
     let ms = arg::parse_i64(text).ok_or(Stop::text("ERR timeout is not an integer or out of range"))?;
@@ -141,7 +141,7 @@ fn unbalanced(in_group: bool) -> Stop {
     ))
 }
 
-/// Where the keys stand among the arguments of XREAD and XREADGROUP.
+/// The indices of the keys in an XREAD or XREADGROUP call.
 pub(super) fn keys(args: &[&[u8]]) -> Vec<usize> {
     let mut at = 1;
     while let Some(word) = args.get(at) {
@@ -163,7 +163,7 @@ pub(super) fn keys(args: &[&[u8]]) -> Vec<usize> {
     Vec::new()
 }
 
-/// The answer for the streams that have something; null if none has.
+/// The reply for the streams that returned entries; null if none did.
 fn answer(served: Vec<(Reply, Reply)>) -> Reply {
     if served.is_empty() { Reply::NullArray } else { Reply::Lists(served) }
 }
@@ -196,7 +196,7 @@ pub(super) fn xread(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     Ok(answer(served))
 }
 
-/// The entry behind which XREAD reads.
+/// The id after which XREAD reads.
 pub(in crate::command) fn read_behind(head: Option<&Head>, id: &[u8]) -> Outcome<Id> {
     match id {
         b"$" => Ok(head.map_or(Id::MIN, |head| head.last)),
@@ -219,13 +219,13 @@ pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
             b"$" => return Err(NO_DOLLAR),
             b"+" if recent::enabled(keyspace) => return Err(NO_PLUS),
             b">" => None,
-            // The greatest stands for new entries in Redis, too.
+            // As in Redis, the maximum id is equivalent to `>`.
             id => Some(parse(id, 0)?).filter(|id| *id != Id::MAX),
         });
     }
     let mut served = Vec::new();
     for (key, behind) in args.keys.iter().zip(places) {
-        // Read again: the same key may have come before.
+        // Reload, because the call may name the same key twice.
         let (Some(head), Some(group)) = (Head::find(keyspace, key)?, Group::find(keyspace, key, name)?)
         else {
             continue;
@@ -273,7 +273,7 @@ fn with_history((id, record): &Entry, idle: u64, deliveries: u64) -> Outcome<Rep
     Ok(Reply::Array(vec![Reply::Bulk(id.text()), fields, Reply::count(idle), Reply::count(deliveries)]))
 }
 
-/// What a consumer gets of one stream.
+/// The delivery of one stream's entries to a consumer.
 struct Delivery<'a> {
     key: &'a [u8],
     head: &'a Head,
@@ -282,7 +282,7 @@ struct Delivery<'a> {
 }
 
 impl Delivery<'_> {
-    /// The entries that it claims, then new ones; none if there are none.
+    /// Delivers claimed entries, then new ones. Returns `None` if there are neither.
     fn of_available(
         &self,
         keyspace: &mut dyn KeyspaceMut,
@@ -301,7 +301,7 @@ impl Delivery<'_> {
         Ok((!replies.is_empty()).then_some(Reply::Array(replies)))
     }
 
-    /// Claims idle entries, and subtracts them from the room.
+    /// Claims idle entries, and deducts them from the count and byte budget in `room`.
     fn of_idle(
         &self,
         keyspace: &mut dyn KeyspaceMut,
@@ -331,7 +331,7 @@ impl Delivery<'_> {
         Ok(replies)
     }
 
-    /// Entries that nobody in the group has got yet.
+    /// Delivers the entries after the group's last delivered id.
     fn of_new(
         &self,
         keyspace: &mut dyn KeyspaceMut,
@@ -347,7 +347,7 @@ impl Delivery<'_> {
         for (id, _) in &entries {
             group::note_read(&mut open.group, self.head, *id);
             if !self.args.is_read_once {
-                // It may be pending already, if the group was set back.
+                // The entry may already be pending, if `XGROUP SETID` rewound the group.
                 let before = open.pending(keyspace, *id)?;
                 let now = Pending { consumer: self.caller, delivered: now_ms, count: 1 };
                 open.put(keyspace, *id, before, now)?;
@@ -359,7 +359,7 @@ impl Delivery<'_> {
         Ok(entries)
     }
 
-    /// Entries that the consumer has got and not acknowledged.
+    /// Redelivers the consumer's pending entries after an id.
     fn again(&self, keyspace: &mut dyn KeyspaceMut, open: &mut OpenGroup<'_>, behind: Id) -> Outcome<Reply> {
         let Some(from) = behind.next() else { return Ok(Reply::Array(Vec::new())) };
         let count = self.args.count.min(MOST_DELIVERED.0);

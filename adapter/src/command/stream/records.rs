@@ -1,4 +1,4 @@
-//! How a stream is stored: the names and the forms of its records. Numbers are 64 bits, big-endian; an id is two.
+//! How a stream is stored: the names and formats of its records. Numbers are 64 bits, big-endian; an id is two.
 //!
 //! | name | record |
 //! |---|---|
@@ -9,7 +9,7 @@
 //! | 3, number of the group, 0, name of a consumer | [`Consumer`] |
 //! | 3, number of the group, 1, number of a consumer | its name |
 //! | 3, number of the group, 2, id | [`Pending`] |
-//! | 3, number of the group, 3, number of a consumer, id | nothing: the entry is pending for it |
+//! | 3, number of the group, 3, number of a consumer, id | empty: the consumer owns this pending entry |
 //!
 //! Numbers of groups and consumers are never used again.
 
@@ -21,20 +21,20 @@ use crate::command::recent;
 use crate::error::{Outcome, Stop, StorageError};
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, STREAM_ENTRY};
 
-/// The name of the head.
+/// The name of the metadata record.
 const HEAD: &[u8] = &[0];
 const ENTRY: u8 = STREAM_ENTRY;
 const GROUP: u8 = 2;
 const OF_GROUP: u8 = 3;
 
-/// What is known of a whole stream.
+/// The metadata of a stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::command) struct Head {
-    /// The number of entries. Kept with the key.
+    /// The number of entries. Stored in the key's metadata, not in this record.
     pub(in crate::command) len: u64,
     /// The first entry; zero if there is none.
     pub(in crate::command) first: Id,
-    /// The greatest id that was given.
+    /// The last generated id.
     pub(in crate::command) last: Id,
     /// The greatest id of those that XDEL has removed.
     pub(in crate::command) max_deleted: Id,
@@ -42,12 +42,12 @@ pub(in crate::command) struct Head {
     pub(in crate::command) added: u64,
     /// The number of groups.
     pub(in crate::command) groups: u64,
-    /// What the next group is numbered.
+    /// The number to assign to the next group.
     pub(in crate::command) next_group: u64,
 }
 
 impl Head {
-    /// That of a stream; none if the key is missing.
+    /// Loads a stream's metadata; `None` if the key is missing.
     pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Self>> {
         let Some(meta) = meta_of(keyspace, key, Kind::Stream)? else { return Ok(None) };
         let stored = keyspace.stream_get(key, HEAD)?.ok_or_else(damaged)?;
@@ -67,7 +67,7 @@ impl Head {
         })
     }
 
-    /// Stores it, and makes the stream if the key is missing.
+    /// Stores the metadata, creating the stream if the key is missing.
     pub(in crate::command) fn save(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<()> {
         let Self { len, first, last, max_deleted, added, groups, next_group } = *self;
         keyspace.stream_save(key, len)?;
@@ -86,16 +86,16 @@ impl Head {
     }
 }
 
-/// A group of consumers.
+/// A consumer group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::command) struct Group {
     pub(in crate::command) number: u64,
     /// The greatest id that was delivered.
     pub(in crate::command) last: Id,
-    /// How many entries of the stream it has read, as far as that is known.
+    /// The `entries-read` counter, if known.
     pub(in crate::command) read: Option<u64>,
     pub(in crate::command) consumers: u64,
-    /// What the next consumer is numbered.
+    /// The number to assign to the next consumer.
     pub(in crate::command) next_consumer: u64,
     /// The number of entries that are pending.
     pub(in crate::command) pending: u64,
@@ -106,7 +106,7 @@ pub(in crate::command) struct Group {
 }
 
 impl Group {
-    /// The group of a key that may be missing, or of another kind.
+    /// Loads a group after checking that the key exists and is a stream.
     pub(super) fn of_stream(keyspace: &dyn Keyspace, key: &[u8], name: &[u8]) -> Outcome<Option<Self>> {
         match meta_of(keyspace, key, Kind::Stream)? {
             Some(_) => Self::find(keyspace, key, name),
@@ -114,7 +114,7 @@ impl Group {
         }
     }
 
-    /// The group of a stream that there is.
+    /// Loads a group of a stream that is known to exist.
     pub(in crate::command) fn find(
         keyspace: &dyn Keyspace,
         key: &[u8],
@@ -160,7 +160,7 @@ impl Group {
         keyspace.stream_put(key, &group_name(name), &pack(numbers))
     }
 
-    /// Removes its record; what else is stored for it is in [`all_of_group`].
+    /// Removes the group's own record. Its other records are in the range [`all_of_group`].
     pub(super) fn forget(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], name: &[u8]) -> Outcome<()> {
         keyspace.stream_remove(key, &group_name(name))
     }
@@ -170,11 +170,11 @@ impl Group {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) struct Consumer {
     pub(in crate::command) number: u64,
-    /// When it has asked for something.
+    /// The time of the last attempted read or claim.
     pub(in crate::command) seen: u64,
-    /// When it has got something.
+    /// The time of the last successful read or claim.
     pub(in crate::command) active: Option<u64>,
-    /// The number of entries that are pending for it.
+    /// The number of pending entries that the consumer owns.
     pub(in crate::command) pending: u64,
 }
 
@@ -189,14 +189,14 @@ impl Consumer {
     }
 }
 
-/// An entry that a consumer has got and not acknowledged.
+/// An entry that was delivered but not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::command) struct Pending {
     /// The number of the consumer; see [`Pending::owner`].
     pub(in crate::command) consumer: u64,
     /// When it was delivered last, Unix milliseconds.
     pub(in crate::command) delivered: u64,
-    /// How often.
+    /// The delivery count.
     pub(in crate::command) count: u64,
 }
 
@@ -232,13 +232,13 @@ impl Pending {
         pack([self.consumer, self.delivered, self.count])
     }
 
-    /// For how long it has been idle, milliseconds. A released entry has been idle for ever.
+    /// The idle time in milliseconds; `u64::MAX` for a released entry.
     pub(super) fn idle(&self, now_ms: u64) -> u64 {
         self.owner().map_or(u64::MAX, |_| now_ms.saturating_sub(self.delivered))
     }
 }
 
-/// Stands for a number that there is not.
+/// The stored encoding of `None`.
 const NONE: u64 = u64::MAX;
 
 pub(super) fn pack<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
@@ -255,7 +255,7 @@ pub(in crate::command) fn damaged() -> Stop {
     Stop::Storage(StorageError::Corrupt("a stream record has an unknown format".to_owned()))
 }
 
-/// The name of an entry.
+/// The record name of an entry.
 pub(super) fn entry_name(id: Id) -> Vec<u8> {
     [&[ENTRY][..], &id.to_bytes()].concat()
 }
@@ -265,20 +265,20 @@ pub(super) fn id_of(name: &[u8]) -> Outcome<Id> {
     name.last_chunk().map(|bytes| Id::from_bytes(*bytes)).ok_or_else(damaged)
 }
 
-/// The name of a group.
+/// The record name of a group.
 fn group_name(name: &[u8]) -> Vec<u8> {
     [&[GROUP][..], name].concat()
 }
 
-/// The names of all groups are in this range, the last not included.
+/// The half-open range of the record names of all groups.
 pub(in crate::command) const GROUPS: (&[u8], &[u8]) = (&[GROUP], &[OF_GROUP]);
 
-/// The name in the name of a group's record.
+/// Extracts the group name from its record name.
 pub(super) fn name_of_group(name: &[u8]) -> Bytes {
     Bytes::copy_from_slice(name.get(1..).unwrap_or_default())
 }
 
-/// What is stored for a group beside its own record.
+/// The records that belong to a group, other than its own.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Part<'a> {
     /// A consumer, by its name.
@@ -308,23 +308,23 @@ impl Part<'_> {
 /// Where the name of a consumer begins in the name of its record.
 const CONSUMER_NAME: usize = 1 + 8 + 1;
 
-/// The name in the name of a consumer's record.
+/// Extracts the consumer name from its record name.
 pub(super) fn name_of_consumer(name: &[u8]) -> Bytes {
     Bytes::copy_from_slice(name.get(CONSUMER_NAME..).unwrap_or_default())
 }
 
-/// The names of all that is stored for a group, beside its own record.
+/// The range of record names that belong to a group, other than its own record.
 pub(super) fn all_of_group(group: u64) -> (Vec<u8>, Vec<u8>) {
     let start = |group: u64| [&[OF_GROUP][..], &group.to_be_bytes()].concat();
     (start(group), start(group.saturating_add(1)))
 }
 
-/// The names of all consumers of a group.
+/// The range of record names of a group's consumers.
 pub(super) fn consumers(group: u64) -> (Vec<u8>, Vec<u8>) {
     (Part::Consumer(b"").name(group), Part::Name(0).name(group))
 }
 
-/// The name that comes right behind one.
+/// The immediate successor of `name` in byte order.
 pub(super) fn behind(mut name: Vec<u8>) -> Vec<u8> {
     name.push(0);
     name

@@ -10,7 +10,7 @@ use crate::command::arg::is;
 use crate::error::Outcome;
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
-/// The most entries that trimming looks at together.
+/// Entries per page of a trimming scan.
 const PAGE: u64 = 256;
 
 /// `KEEPREF`, `DELREF` or `ACKED`.
@@ -45,13 +45,13 @@ impl<'a> References<'a> {
         Ok(Self { key, policy, groups })
     }
 
-    /// The highest id that the policy may allow to go.
+    /// The highest id that the policy could allow to be deleted.
     fn ceiling(&self) -> Id {
         let read_by_all = self.groups.iter().map(|(_, group)| group.last).min();
         read_by_all.filter(|_| self.policy == Policy::Acknowledged).unwrap_or(Id::MAX)
     }
 
-    /// Whether they keep an entry from being deleted.
+    /// Whether, under `ACKED`, a group has yet to read or acknowledge the entry.
     pub(super) fn protect(&self, keyspace: &dyn Keyspace, id: Id) -> Outcome<bool> {
         if self.policy != Policy::Acknowledged {
             return Ok(false);
@@ -65,7 +65,7 @@ impl<'a> References<'a> {
         Ok(false)
     }
 
-    /// Removes ids from all pending lists, if the policy says so.
+    /// Under `DELREF`, removes the ids from every group's pending entries list.
     pub(super) fn forget(&mut self, keyspace: &mut dyn KeyspaceMut, ids: &[Id]) -> Outcome<()> {
         if self.policy != Policy::Delete {
             return Ok(());

@@ -13,7 +13,7 @@ use crate::keyspace::KeyspaceMut;
 
 const TOO_FEW_IDS: Stop = Stop::text("ERR number of IDs doesn't match numids");
 
-/// What becomes of the delivery count.
+/// How XNACK changes the delivery count.
 #[derive(Clone, Copy)]
 enum Count {
     /// `SILENT`: the last delivery does not count.

@@ -4,7 +4,7 @@ use crate::command::{Flags, Group, Keys, Spec, recent};
 
 use super::{add, claim, delete, groups, idempotence, idle, info, pending, range, read, release};
 
-/// The cluster version that brought streams.
+/// The cluster version that introduced streams.
 pub(in crate::command) const VERSION: u16 = 4;
 const G: Group = Group::Stream;
 const NONE: Flags = Flags::NONE;
@@ -264,7 +264,7 @@ pub static COMMANDS: &[Spec] = &[
         .history(&[("6.2.0", "Added the `MINID` trimming strategy and the `LIMIT` option.")]),
 ];
 
-/// The internal command that tells which groups have something to read.
+/// The internal command that reports which groups have unread entries.
 pub(super) const UNREAD: &str = "raft.unread";
 /// The internal command that tells a blocked `XREADGROUP … CLAIM` when to try again.
 pub(in crate::command) const CLAIMABLE: &str = "raft.claimable";

@@ -1,4 +1,4 @@
-//! The stream commands, where the differential test cannot show it.
+//! Stream behaviour that the differential test cannot cover.
 
 use crate::command::write;
 use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
@@ -6,7 +6,7 @@ use crate::memory::MemoryKeyspace;
 use crate::memory::transcript::run;
 use crate::snapshot::digest_keyspace;
 
-/// Runs calls that are to succeed; the answer to the last.
+/// Runs calls that must succeed, and returns the last reply.
 fn all(keyspace: &mut MemoryKeyspace, calls: &[&str]) -> String {
     let mut last = String::new();
     for call in calls {
@@ -31,12 +31,12 @@ fn ids_come_from_the_time_of_the_log_and_never_go_back() {
 }
 
 #[test]
-fn what_is_trimmed_roughly_goes_by_whole_hundreds() {
+fn approximate_trimming_removes_whole_nodes() {
     let mut keyspace = MemoryKeyspace::new(1);
     for _ in 0..250 {
         all(&mut keyspace, &["XADD s MAXLEN ~ 120 * f v"]);
     }
-    // 130 could have gone.
+    // Exact trimming would have removed 130.
     assert_eq!(run(&mut keyspace, "XLEN s"), ":150");
     assert_eq!(run(&mut keyspace, "XTRIM s MAXLEN ~ 60"), ":0");
     assert_eq!(run(&mut keyspace, "XTRIM s MAXLEN ~ 50 LIMIT 99"), ":0");
@@ -45,7 +45,7 @@ fn what_is_trimmed_roughly_goes_by_whole_hundreds() {
 }
 
 #[test]
-fn what_consumers_do_is_no_change_of_the_key() {
+fn consumer_activity_does_not_change_the_revision() {
     let mut keyspace = MemoryKeyspace::new(1);
     keyspace.set_revision(1);
     all(&mut keyspace, &["XADD s 1 f v", "XGROUP CREATE s g 0"]);
@@ -60,7 +60,7 @@ fn what_consumers_do_is_no_change_of_the_key() {
 }
 
 #[test]
-fn a_copy_and_a_restored_stream_are_the_same_to_their_readers() {
+fn copied_and_restored_streams_equal_the_original() {
     let mut keyspace = MemoryKeyspace::new(1);
     let long = "x".repeat(5000);
     all(
@@ -94,7 +94,7 @@ fn a_copy_and_a_restored_stream_are_the_same_to_their_readers() {
     assert_eq!(digest_keyspace(&keyspace.at(0)).unwrap(), digest_keyspace(&MemoryKeyspace::new(0)).unwrap());
 }
 
-/// What XINFO says of the one group of `s`.
+/// A field of `XINFO GROUPS` for the only group of `s`.
 fn of_group(keyspace: &mut MemoryKeyspace, name: &str) -> String {
     let groups = run(keyspace, "XINFO GROUPS s");
     let (_, value) = groups.split_once(&format!("b\"{name}\"), ")).unwrap_or_else(|| panic!("{groups}"));
@@ -102,8 +102,8 @@ fn of_group(keyspace: &mut MemoryKeyspace, name: &str) -> String {
 }
 
 #[test]
-fn a_group_has_read_what_stands_before_its_place_whatever_was_said_or_deleted() {
-    // As the last releases of Redis 7.2. Those before count up from what they were told, and leave out what was deleted.
+fn entries_read_follows_the_position_despite_deletions_and_entriesread() {
+    // Matches late Redis 7.2 releases. Earlier ones count up from `ENTRIESREAD` and omit deleted entries.
     let mut keyspace = MemoryKeyspace::new(1);
     let read = "XREADGROUP GROUP g c COUNT 1 STREAMS s >";
     let entries = ["XADD s 1 f v", "XADD s 2 f v", "XADD s 3 f v"];
@@ -117,7 +117,7 @@ fn a_group_has_read_what_stands_before_its_place_whatever_was_said_or_deleted() 
 }
 
 #[test]
-fn a_group_is_behind_by_what_it_has_not_read() {
+fn lag_is_the_number_of_unread_entries() {
     let mut keyspace = MemoryKeyspace::new(1);
     let lag = |keyspace: &mut MemoryKeyspace| of_group(keyspace, "lag");
     all(&mut keyspace, &["XGROUP CREATE s g 3 MKSTREAM ENTRIESREAD 5", "XADD s 20 f v"]);

@@ -1,4 +1,4 @@
-//! Values that are numbers.
+//! INCR, DECR, INCRBY, DECRBY, INCRBYFLOAT.
 
 use crate::Reply;
 use crate::command::arg::{meta_of, parse_i64};
@@ -7,7 +7,7 @@ use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{KeyspaceMut, Kind, Meta};
 
-/// No number that can be read is longer, bytes; a longer value is not worth reading.
+/// A value with more bytes cannot be a number, so it is rejected without being read.
 const LONGEST_NUMBER: u64 = 5 * 1024;
 
 pub(super) fn incr(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {

@@ -4,19 +4,18 @@ use crate::command::{arg, wall_clock};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::Keyspace;
 
-/// A time as a client gave it, not yet read: Redis reports unknown options before bad times.
+/// An unparsed expiry argument. Parsing is deferred because Redis reports unknown options before invalid times.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Expiry<'a> {
-    /// The number.
     pub(super) text: &'a [u8],
-    /// Whether it counts seconds; milliseconds if not.
+    /// The unit is seconds rather than milliseconds.
     pub(super) seconds: bool,
-    /// Whether it is Unix time; from now on if not.
+    /// The value is a Unix time rather than a duration.
     pub(super) absolute: bool,
 }
 
 impl<'a> Expiry<'a> {
-    /// The form of the option of this name.
+    /// Recognizes `EX`, `PX`, `EXAT` or `PXAT`.
     pub(super) fn option(name: &[u8], text: &'a [u8]) -> Option<Self> {
         [("ex", true, false), ("px", false, false), ("exat", true, true), ("pxat", false, true)]
             .into_iter()

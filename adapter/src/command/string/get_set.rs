@@ -1,4 +1,4 @@
-//! Whole values of one key.
+//! GET, SET and their single-key variants.
 
 use bytes::Bytes;
 
@@ -16,7 +16,7 @@ pub(super) fn get(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     value_of(keyspace, call.key()).map(|(_, value)| Reply::bulk_or_null(value))
 }
 
-/// The meta and the value of a key that must be a string if it is there.
+/// The metadata and value of a string. Fails with `WRONGTYPE` for another type.
 pub(super) fn value_of(
     keyspace: &(impl Keyspace + ?Sized),
     key: &[u8],
@@ -26,7 +26,7 @@ pub(super) fn value_of(
     Ok((meta, value))
 }
 
-/// Says that a string was set, and whether it was given a deadline.
+/// Emits the `set` event, followed by `expire` if a TTL was set.
 pub(super) fn notify_set(keyspace: &mut dyn KeyspaceMut, key: &[u8], expires: bool) {
     keyspace.notify(Class::String, "set", key);
     if expires {
@@ -41,7 +41,7 @@ pub(super) fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Re
     let options = SetOptions::parse(call.from(3), recent::enabled(keyspace))?;
     let deadline = options.expiry.map(|expiry| expiry.deadline(&*keyspace, "set")).transpose()?;
     if !options.reads_key() {
-        // The common form needs to read nothing.
+        // The common case needs no read.
         keyspace.string_put(key, value, deadline)?;
         notify_set(keyspace, key, deadline.is_some());
         return Ok(Reply::OK);

@@ -115,8 +115,7 @@ impl Table {
         self.cells[left * self.width + right]
     }
 
-    /// Walks back from the ends, as Redis does, so that of several subsequences it is the same one: the
-    /// subsequence, and its runs, the last first.
+    /// Returns the subsequence and its matches, last first. Backtracks as Redis does, so ties resolve the same way.
     fn trace(&self, left: &[u8], right: &[u8]) -> (Vec<u8>, Vec<Match>) {
         let (mut common, mut matches): (Vec<u8>, Vec<Match>) = (Vec::new(), Vec::new());
         let (mut i, mut j) = (left.len(), right.len());

@@ -1,4 +1,4 @@
-//! Whole values of several keys.
+//! MGET, MSET, MSETNX, MSETEX.
 
 use super::get_set::notify_set;
 use super::options::SetOptions;
@@ -9,7 +9,7 @@ use crate::error::{Outcome, Stop};
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, gather};
 
-/// `MGET key [key …]`: null for a key that is missing or no string.
+/// `MGET key [key …]`: null for a key that is missing or not a string.
 pub(super) fn mget(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let read = |key: &&[u8]| match keyspace.meta(key)? {
         Some(meta) if meta.kind == Kind::String => keyspace.string(key),

@@ -19,7 +19,7 @@ pub(super) struct SetOptions<'a> {
 }
 
 impl<'a> SetOptions<'a> {
-    /// Parses them. `compares`: `IFEQ` and the other comparisons are accepted.
+    /// Parses the options. `compares` enables `IFEQ` and the other comparisons.
     ///
     /// Redis accepts `NX` or `XX` after a comparison, but not before it, and replicates such calls verbatim.
     pub(super) fn parse(mut args: &[&'a [u8]], compares: bool) -> Outcome<Self> {

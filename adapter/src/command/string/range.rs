@@ -1,4 +1,4 @@
-//! Parts of a value.
+//! GETRANGE, SETRANGE, STRLEN, APPEND.
 
 use crate::Reply;
 use crate::command::arg::{MAX_STRING, meta_of};
@@ -9,11 +9,11 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
 
 const OFFSET_OUT_OF_RANGE: Stop = Stop::text("ERR offset is out of range");
 
-/// The bytes of a string that are read at a time where all of a big one may have to be looked at.
+/// The chunk size for scanning a large string, in bytes.
 pub(crate) const PIECE: u64 = 64 * 1024;
 
-/// The half-open range that `start` and `end` of GETRANGE and BITCOUNT mean; none if it is empty. Unlike those
-/// of lists, an `end` before the first element means the first: `GETRANGE k 0 -100` answers one byte.
+/// Converts `start` and `end` of GETRANGE and BITCOUNT to a half-open range; `None` if it is empty. Unlike in lists, an
+/// `end` before the first element is clamped to it: `GETRANGE k 0 -100` returns one byte.
 pub(crate) fn clip(start: i64, end: i64, len: u64) -> Option<(u64, u64)> {
     let len = i64::try_from(len).ok()?;
     if start < 0 && end < 0 && start > end {
@@ -61,7 +61,7 @@ pub(super) fn append(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     };
     let end = end_of(meta.len, value)?;
     if value.is_empty() {
-        // Redis tells of it all the same.
+        // Redis emits the event even though nothing changes.
         keyspace.notify(Class::String, "append", call.key());
     } else {
         keyspace.string_write(call.key(), meta.len, value)?;

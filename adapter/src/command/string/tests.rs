@@ -1,4 +1,4 @@
-//! What the string commands answer. The expectations are those of a Redis 7.0 server.
+//! Tests of the string commands. The expected replies are those of Redis 7.0.
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
@@ -78,7 +78,7 @@ fn set_obeys_its_options() {
 }
 
 #[test]
-fn deadlines_are_those_that_were_given_and_kept_where_redis_keeps_them() {
+fn ttls_are_set_and_preserved_as_in_redis() {
     let mut keyspace = MemoryKeyspace::new(NOW);
     for (line, deadline) in [
         ("SET k 1 EX 10", Some(NOW + 10_000)),
@@ -102,7 +102,7 @@ fn deadlines_are_those_that_were_given_and_kept_where_redis_keeps_them() {
 }
 
 #[test]
-fn getex_looks_at_the_key_before_the_time() {
+fn getex_checks_the_key_before_the_expiry() {
     script(
         "GETEX missing EX 0 -> (nil)
         GETEX missing FOO -> ERR syntax error
@@ -135,7 +135,7 @@ fn several_keys_are_set_together_or_not_at_all() {
 }
 
 #[test]
-fn parts_are_read_and_written_as_in_redis() {
+fn ranges_are_read_and_written_as_in_redis() {
     script(
         "GETRANGE string 1 -2 -> alu
         GETRANGE string 0 -100 -> v
@@ -157,7 +157,7 @@ fn parts_are_read_and_written_as_in_redis() {
 }
 
 #[test]
-fn counters_count_and_refuse_what_is_no_number() {
+fn counters_increment_and_reject_non_numbers() {
     script(
         "INCR n -> 1
         DECRBY n 3 -> -2

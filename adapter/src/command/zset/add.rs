@@ -21,20 +21,20 @@ pub(super) fn zincrby(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
 struct Options {
     /// Only new members.
     nx: bool,
-    /// Only members that are there.
+    /// Only existing members.
     xx: bool,
-    /// Members that are there only get greater scores.
+    /// Update an existing member only to a greater score.
     gt: bool,
-    /// Members that are there only get smaller scores.
+    /// Update an existing member only to a smaller score.
     lt: bool,
     /// Count changed members too.
     ch: bool,
-    /// Add to the score, and answer the sum.
+    /// Add to the score, and return the sum.
     incr: bool,
 }
 
 impl Options {
-    /// Reads options up to the first argument that is none; answers the scores and members.
+    /// Parses the leading options and returns the remaining score-member pairs.
     fn parse<'c, 'a>(&mut self, mut args: &'c [&'a [u8]]) -> Outcome<&'c [&'a [u8]]> {
         while let [word, rest @ ..] = args {
             let flag = match *word {
@@ -64,7 +64,7 @@ impl Options {
         Ok(args)
     }
 
-    /// Whether a new score is always just put, whatever the old one.
+    /// Whether scores are written regardless of their old values.
     fn is_plain(&self) -> bool {
         !(self.nx || self.xx || self.gt || self.lt || self.incr)
     }
@@ -94,7 +94,6 @@ fn add(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, mut options: Options) ->
     Ok(reply)
 }
 
-/// Puts scores and members.
 fn put_all(keyspace: &mut dyn KeyspaceMut, key: &[u8], args: &[&[u8]], options: Options) -> Outcome<Reply> {
     let mut pairs = Vec::with_capacity(args.len() / 2);
     for pair in args.chunks_exact(2) {

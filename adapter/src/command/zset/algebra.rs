@@ -1,4 +1,4 @@
-//! ZUNION, ZINTER, ZDIFF, ZINTERCARD, and the STORE forms.
+//! ZUNION, ZINTER, ZDIFF, ZINTERCARD, and the STORE variants.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,6 @@ use crate::keyspace::{Flow, Keyspace, KeyspaceMut, gather};
 use super::source::{Source, number};
 use super::{Scored, members, sort, store, with_scores};
 
-/// What is made of the sources.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
     Union,
@@ -23,7 +22,7 @@ enum Operation {
     InterCard,
 }
 
-/// How the scores of one member in several sources become one.
+/// How a member's scores from several sources are combined.
 #[derive(Clone, Copy)]
 enum Aggregate {
     Sum,
@@ -124,7 +123,7 @@ struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Reads the arguments from `numkeys` on. Redis looks at the keys' types before the options.
+    /// Parses the arguments from `numkeys` on. As in Redis, key types are checked before the options.
     fn parse(
         keyspace: &dyn Keyspace,
         args: &[&'a [u8]],
@@ -243,7 +242,7 @@ impl<'a> Request<'a> {
                     .into_iter()
                     .zip(scores)
                     .filter_map(|((member, score), other_score)| {
-                        // Not a number stays so here: Redis lets a sum become 0 by it, and MIN and MAX pass it by.
+                        // NaN is kept here: as in Redis, it turns a sum into 0, and MIN and MAX ignore it.
                         let other_score = other.weight * self.aggregate.input(other_score?);
                         Some((member, self.aggregate.of(score, other_score)))
                     })

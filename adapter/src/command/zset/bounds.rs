@@ -13,7 +13,7 @@ pub(super) struct ScoreRange {
     pub(super) min: f64,
     /// The highest score, likewise.
     pub(super) max: f64,
-    /// Nothing is in it, whatever `min` and `max` say: an open bound beyond the last double.
+    /// The range is empty regardless of `min` and `max`: it starts at `(+inf` or ends at `(-inf`.
     nothing: bool,
 }
 
@@ -41,8 +41,8 @@ impl ScoreRange {
     }
 }
 
-/// A score and whether it is excluded. Redis reads it with C's `strtod`, which is laxer than the reading of
-/// scores that are stored: leading blanks are passed over, nothing at all is 0, and too large is infinite.
+/// Parses a score and whether it is exclusive. Redis uses C's `strtod`, which is laxer than the parser for stored
+/// scores: leading white space is skipped, an empty string is 0, and overflow gives infinity.
 fn parse_score(bytes: &[u8]) -> Outcome<(f64, bool)> {
     let (text, open) = match bytes {
         [b'(', text @ ..] => (text, true),
@@ -67,7 +67,7 @@ fn parse_out_of_range(text: &[u8]) -> Option<f64> {
 pub(super) enum LexBound<'a> {
     /// `-`: before every member.
     Lowest,
-    /// `+`: behind every member.
+    /// `+`: after every member.
     Highest,
     /// `[member`
     Closed(&'a [u8]),
@@ -95,7 +95,7 @@ impl<'a> LexBound<'a> {
     }
 }
 
-/// A range of members, which sorts as Redis sorts it if all scores are equal.
+/// A lexicographical range of members. As in Redis, it is well defined only if all scores are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LexRange<'a> {
     /// The lower bound.
@@ -105,7 +105,6 @@ pub(super) struct LexRange<'a> {
 }
 
 impl<'a> LexRange<'a> {
-    /// Reads the bounds.
     pub(super) fn parse(min: &'a [u8], max: &'a [u8]) -> Outcome<Self> {
         Ok(Self { min: LexBound::parse(min)?, max: LexBound::parse(max)? })
     }

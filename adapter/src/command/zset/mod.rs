@@ -5,12 +5,12 @@
 //! | [`add`] | ZADD, ZINCRBY |
 //! | [`read`] | ZCARD, ZSCORE, ZMSCORE, ZCOUNT, ZLEXCOUNT, ZSCAN, ZRANDMEMBER |
 //! | [`rank`] | ZRANK, ZREVRANK |
-//! | [`range`] | ZRANGE and its older forms, ZRANGESTORE |
+//! | [`range`] | ZRANGE and its older variants, ZRANGESTORE |
 //! | [`remove`] | ZREM, ZREMRANGEBYRANK, ZREMRANGEBYSCORE, ZREMRANGEBYLEX |
 //! | [`pop`] | ZPOPMIN, ZPOPMAX, ZMPOP |
-//! | [`algebra`] | ZUNION, ZINTER, ZDIFF, their STORE forms, ZINTERCARD |
+//! | [`algebra`] | ZUNION, ZINTER, ZDIFF, their STORE variants, ZINTERCARD |
 //!
-//! [`bounds`] reads the bounds of ranges, [`walk`] walks them, [`source`] is what the algebra reads.
+//! [`bounds`] parses ranges, [`walk`] iterates over them, and [`source`] reads the inputs of set operations.
 
 mod add;
 mod algebra;
@@ -65,7 +65,7 @@ fn sort(found: &mut [Scored]) {
     });
 }
 
-/// Replaces whatever `destination` holds by the members, and answers their number.
+/// Overwrites `destination` with the members, and replies with their number.
 pub(super) fn store(
     keyspace: &mut dyn KeyspaceMut,
     destination: &[u8],
@@ -77,7 +77,7 @@ pub(super) fn store(
     })
 }
 
-/// Removes members that are there from a sorted set with `len` of them.
+/// Removes existing members from a sorted set of size `len`.
 fn remove_members(keyspace: &mut dyn KeyspaceMut, key: &[u8], len: u64, members: &[Scored]) -> Outcome<()> {
     if members.len() as u64 == len {
         return keyspace.remove(key).map(drop);

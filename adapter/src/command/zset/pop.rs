@@ -59,7 +59,7 @@ pub(in crate::command) fn parse_end(word: &[u8]) -> Option<Direction> {
     }
 }
 
-/// Takes members from the first key that is there; none if none is.
+/// Pops from the first key that exists; `None` if no key does.
 pub(in crate::command) fn pop_first_present<'a>(
     keyspace: &mut dyn KeyspaceMut,
     MultiPop { keys, end, count }: MultiPop<'a, Direction>,
@@ -72,7 +72,7 @@ pub(in crate::command) fn pop_first_present<'a>(
     Ok(Some((key, popped)))
 }
 
-/// Takes up to `count` of a sorted set's `len` members from the end that `end` starts from.
+/// Pops up to `count` members from a sorted set of size `len`. `Forward` pops the lowest scores.
 fn take(
     keyspace: &mut dyn KeyspaceMut,
     key: &[u8],

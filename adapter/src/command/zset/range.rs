@@ -1,4 +1,4 @@
-//! ZRANGE and its older forms, ZRANGESTORE.
+//! ZRANGE and its older variants, ZRANGESTORE.
 
 use crate::Reply;
 use crate::command::arg::{self, is, meta_of};
@@ -10,7 +10,7 @@ use super::bounds::{LexRange, ScoreRange};
 use super::walk::{self, Limit, Range};
 use super::{members, store, with_scores};
 
-/// What the range is over.
+/// The kind of range.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum By {
     Rank,
@@ -18,7 +18,7 @@ enum By {
     Lex,
 }
 
-/// What a command's name has already said; the rest is said by options.
+/// The options implied by the command name. The arguments supply the rest.
 #[derive(Clone, Copy, Default)]
 struct Form {
     by: Option<By>,
@@ -82,7 +82,7 @@ pub(super) fn zrangestore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Ou
     store(keyspace, destination, "zrangestore", &found)
 }
 
-/// A range and how to answer it.
+/// A parsed range query.
 struct Wanted<'a> {
     range: Range<'a>,
     direction: Direction,

@@ -8,7 +8,7 @@ use crate::command::{Call, text};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Keyspace, Kind, ScoreStart};
 
-/// How many members the first stride of a search looks at.
+/// The number of members in the first stride of a rank search.
 const FIRST_STRIDE: u64 = 64;
 
 /// `ZRANK key member [WITHSCORE]`
@@ -81,7 +81,7 @@ impl Search {
         Self { direction, at: (Bytes::copy_from_slice(member), score), passed: 0 }
     }
 
-    /// Goes on by up to `most` elements. Answers how many there were in all, if the end is reached.
+    /// Advances by up to `most` elements. At the end of the set, returns the total number passed.
     fn stride(&mut self, keyspace: &dyn Keyspace, key: &[u8], most: u64) -> Outcome<Option<u64>> {
         let mut seen = 0;
         let mut last = None;

@@ -58,8 +58,8 @@ pub(super) fn zlexcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Rep
     }
 }
 
-/// `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`: Redis answers a small sorted set whole and by score,
-/// whatever `COUNT` says. Here too, at the beginning of an iteration: one that has begun goes on in hash order.
+/// `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`. As in Redis, cursor 0 returns a small sorted set whole
+/// and in score order, regardless of `COUNT`. A scan already in progress continues in hash order.
 pub(super) fn zscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let Some(args) = scan::parse_for_key(keyspace, call, Kind::SortedSet)? else {
         return Ok(scan::empty());
@@ -94,7 +94,7 @@ fn add_scored(items: &mut Vec<Reply>, member: &[u8], score: f64, names_only: boo
     }
 }
 
-/// `ZSCAN` as it was before cluster version 4, small or not: what scripts of that time have read.
+/// `ZSCAN` in hash order even for small sets, as scripts see it before cluster version 4.
 pub(in crate::command) fn zscan_in_hash_order(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     match scan::parse_for_key(keyspace, call, Kind::SortedSet)? {
         Some(args) => page_in_hash_order(keyspace, call.key(), &args),

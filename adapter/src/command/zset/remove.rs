@@ -16,7 +16,7 @@ pub(super) fn zrem(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     if meta_of(keyspace, key, Kind::SortedSet)?.is_none() {
         return Ok(Reply::Integer(0));
     }
-    // A single removal needs no look before: it is the first write.
+    // Prefetch all members before the first write. A single removal needs no prefetch.
     if members.len() > 1 {
         gather(members.iter().map(|member| keyspace.zset_score(key, member)))?;
     }
@@ -53,7 +53,7 @@ fn remove_range(keyspace: &mut dyn KeyspaceMut, key: &[u8], range: &Range<'_>) -
         keyspace.remove(key)?;
         return Ok(Reply::count(meta.len));
     }
-    // All of them before the first removal: reads come before writes.
+    // Collect all members first, because a command's reads must precede its writes.
     let found = walk::collect(keyspace, key, meta.len, range, Direction::Forward, Limit::ALL)?;
     remove_members(keyspace, key, meta.len, &found)?;
     Ok(Reply::count(found.len() as u64))

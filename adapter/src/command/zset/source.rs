@@ -1,4 +1,4 @@
-//! What a union, an intersection or a difference reads: sorted sets, and sets, whose members count as scored 1.
+//! The inputs of a union, intersection or difference: sorted sets, and plain sets with an implied score of 1.
 
 use bytes::Bytes;
 
@@ -9,10 +9,9 @@ use crate::keyspace::{Flow, Keyspace, Kind, Meta, Point, gather};
 
 use super::Scored;
 
-/// One key that is read; a missing one has no members.
+/// An input key. A missing key is an empty set.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Source<'a> {
-    /// The key.
     pub(super) key: &'a [u8],
     /// How many members it has.
     pub(super) len: u64,
@@ -22,7 +21,7 @@ pub(super) struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// The source for a key of which `meta` is known.
+    /// Fails with `WRONGTYPE` unless the key is a set, a sorted set or missing.
     pub(super) fn new(key: &'a [u8], meta: Option<Meta>) -> Outcome<Self> {
         let (kind, len) = match meta {
             None => (Kind::SortedSet, 0),
@@ -32,7 +31,7 @@ impl<'a> Source<'a> {
         Ok(Self { key, len, weight: 1.0, kind })
     }
 
-    /// The score with which a member goes into a result. What is not a number counts as 0.
+    /// Applies the weight to a score. NaN becomes 0.
     pub(super) fn weighted(&self, score: f64) -> f64 {
         number(self.weight * score)
     }
@@ -46,7 +45,7 @@ impl<'a> Source<'a> {
         }))
     }
 
-    /// Gives all members with their scores, unweighted, to `page`, a page at a time, until it breaks.
+    /// Passes the members and their unweighted scores to `page`, one page at a time, until it breaks.
     pub(super) fn visit(
         &self,
         keyspace: &dyn Keyspace,
@@ -62,7 +61,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// What is not a number counts as 0: infinity times 0, infinity less infinity.
+/// Maps NaN (from `inf * 0` or `inf - inf`) to 0.
 pub(super) fn number(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }

@@ -1,4 +1,4 @@
-//! The zset commands against transcripts of a real Redis, and where a transcript cannot show it.
+//! Tests of the sorted set commands: a transcript of a real Redis, and properties that it cannot show.
 
 use crate::Reply;
 use crate::command;
@@ -7,11 +7,11 @@ use crate::memory::MemoryKeyspace;
 use crate::memory::transcript::{replay, run};
 
 #[test]
-fn every_command_answers_as_redis_7_0_does() {
+fn every_command_replies_as_redis_7_0_does() {
     replay(include_str!("transcript.txt"));
 }
 
-/// A sorted set of the members m0000, m0001 …, each scored by its number, a few of them alike.
+/// A sorted set of the members m0000, m0001 …, in which each three consecutive members share a score.
 fn filled(count: u64) -> MemoryKeyspace {
     let mut keyspace = MemoryKeyspace::new(0);
     for number in 0..count {
@@ -21,7 +21,7 @@ fn filled(count: u64) -> MemoryKeyspace {
 }
 
 #[test]
-fn the_rank_of_every_member_is_its_place() {
+fn the_rank_of_every_member_is_its_index() {
     let mut keyspace = filled(700);
     for number in 0..700 {
         assert_eq!(run(&mut keyspace, &format!("ZRANK z m{number:04}")), format!(":{number}"));
@@ -30,7 +30,7 @@ fn the_rank_of_every_member_is_its_place() {
 }
 
 #[test]
-fn the_score_that_redis_7_2_gives_with_a_rank_is_there() {
+fn zrank_supports_withscore() {
     let mut keyspace = filled(9);
     for (call, expected) in [
         ("ZRANK z m0004 WITHSCORE", "*[:4 ,1]"),
@@ -114,7 +114,7 @@ fn a_small_set_is_scanned_whole_and_by_score_as_redis_does() {
     ] {
         assert_eq!(run(&mut keyspace, call), expected, "{call}");
     }
-    // One whose member is long is none, and neither is one of many.
+    // A set with a long member, or with many members, is not small.
     run(&mut keyspace, &format!("ZADD z 4 {}", "x".repeat(65)));
     assert!(!run(&mut keyspace, "ZSCAN z 0 COUNT 1").starts_with("*['0'"));
     assert!(!run(&mut filled(129), "ZSCAN z 0 COUNT 100").starts_with("*['0'"));

@@ -11,10 +11,10 @@ use crate::keyspace::{Direction, Flow, Keyspace, ScoreStart, gather};
 use super::Scored;
 use super::bounds::{LexBound, LexRange, ScoreRange};
 
-/// Up to this many members are passed over by walking; more by rank.
+/// Up to this many members are skipped by iterating. Larger offsets use the rank index.
 const NEAR: u64 = 16;
 
-/// Which members of a sorted set.
+/// A selection of a sorted set's members.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Range<'a> {
     /// From one index to another, negative ones from the end; index 0 is where the walk starts.
@@ -26,7 +26,7 @@ pub(super) enum Range<'a> {
 }
 
 impl Range<'_> {
-    /// Whether the whole of a sorted set with `len` members is known to be in the range without a look at it.
+    /// Whether the bounds alone show that the range covers a whole sorted set of size `len`.
     pub(super) fn is_everything(&self, len: u64) -> bool {
         match self {
             Self::Rank(start, stop) => index_range(*start, *stop, len) == Some((0, len)),
@@ -39,7 +39,7 @@ impl Range<'_> {
 /// A part of a range: `LIMIT offset count`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limit {
-    /// Members to pass over.
+    /// Members to skip.
     pub(super) skip: u64,
     /// Members to take.
     pub(super) take: u64,
@@ -58,7 +58,7 @@ impl Limit {
     }
 }
 
-/// The members of the sorted set `key`, which has `len` of them, that are in a range.
+/// The members in a range of the sorted set `key`, whose size is `len`.
 pub(super) fn collect(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -215,8 +215,9 @@ fn visit_scores(
     })
 }
 
-/// The range is looked for as Redis looks for it in a small sorted set, also if scores differ: from the first
-/// member inside one bound to the last before the other, if the ends of the set do not tell that there is none.
+/// Visits a lexicographical range as Redis does in a listpack, even if scores differ: from the first member within the
+/// starting bound until one passes the other bound. Visits nothing if the set's first and last members rule the range
+/// out.
 fn visit_lex(
     keyspace: &dyn Keyspace,
     key: &[u8],
@@ -251,8 +252,7 @@ fn visit_lex(
         if !inside && !entered {
             return Flow::Continue(());
         }
-        // It shows only if scores differ: behind the first member, those that the offset passes over may be
-        // outside the range.
+        // Matters only if scores differ: after the first match, members skipped by the offset may be outside the range.
         let ends = left && (!inside || alike || window.limit.skip == 0);
         inside = true;
         if ends { Flow::Break(()) } else { window.offer(member, score) }
@@ -269,7 +269,7 @@ fn edge(keyspace: &dyn Keyspace, key: &[u8], direction: Direction) -> Outcome<Op
     Ok(found)
 }
 
-/// Lets the part of a range through that `LIMIT` asks for.
+/// Applies `LIMIT` to the members of a range.
 struct Window<'t> {
     limit: Limit,
     take: &'t mut dyn FnMut(&[u8], f64),

@@ -1,6 +1,6 @@
-//! Scripts made by chance.
+//! A generator of random scripts.
 
-/// Scripts made by chance from a seed, so that a failure comes again.
+/// Generates scripts from a seed, so that failures are reproducible.
 pub struct Maker(pub u64);
 
 impl Maker {
@@ -66,7 +66,7 @@ impl Maker {
         let conversion = self.pick(&["d", "i", "u", "x", "X", "o", "c", "e", "E", "f", "g", "G", "s", "q"]);
         let flags = self.pick(&["", "", "-", "+", "0", "#", " "]);
         let (width, precision) = (self.pick(&["", "", "5", "12"]), self.pick(&["", "", ".0", ".3", ".10"]));
-        // What C does with a zero flag for texts is not defined.
+        // In C, the zero flag is undefined for strings.
         let flags = if "csq".contains(conversion) { "" } else { flags };
         let value =
             if "csq".contains(conversion) && self.below(2) == 0 { self.string() } else { self.number() };

@@ -1,6 +1,6 @@
-//! A real Redis to compare with, and a host that has another one run the commands.
+//! A real Redis as the reference, and a host that forwards commands to a second one.
 
-// Each test uses its part; a helper stops at the first surprise, as a test does.
+// Each test uses only some helpers, and helpers fail by panicking.
 #![allow(
     dead_code,
     unreachable_pub,
@@ -23,7 +23,7 @@ mod maker;
 #[allow(unused_imports, reason = "not every test needs it")]
 pub use maker::Maker;
 
-/// A server of our own, ended with the value.
+/// A `redis-server` process, killed on drop.
 pub struct Server {
     child: Child,
     port: u16,
@@ -33,7 +33,7 @@ static STARTING: Mutex<()> = Mutex::new(());
 
 impl Server {
     pub fn start() -> Self {
-        // A port is free until somebody listens there: two servers that start at once could be given the same.
+        // A port is not reserved until the server listens, so concurrent starts could pick the same one.
         let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let child = Command::new("redis-server")
@@ -120,7 +120,7 @@ impl Client {
     }
 }
 
-/// Has another server run the commands, and says what Redis says to a script about those that it does not run.
+/// Forwards commands to a Redis server, and translates its rejections into the errors that scripts get.
 pub struct Forward {
     client: Client,
 }
@@ -184,7 +184,7 @@ impl Host for Nowhere {
     fn log(&mut self, _: LogLevel, _: &[u8]) {}
 }
 
-/// Redis with a script, and ours with the same data in another Redis.
+/// The reference Redis, and this interpreter backed by a second Redis with the same data.
 pub struct Pair {
     pub theirs: Client,
     pub forward: Forward,
@@ -203,7 +203,7 @@ impl Pair {
         Self { theirs, forward, ours, resp3: false, _servers: servers }
     }
 
-    /// Clients speak RESP3, which says most of what a script has returned.
+    /// Switches to RESP3, which preserves more of a script's return types.
     pub fn hello(&mut self) {
         self.theirs.call(&[b"HELLO", b"3"]);
         self.resp3 = true;
@@ -242,7 +242,7 @@ pub fn in_resp2(reply: Reply) -> Reply {
     }
 }
 
-/// Equal but for nulls, which RESP3 has one of, and numbers that are not.
+/// Compares replies. RESP3 has a single null, so both nulls are equal, and NaN equals NaN.
 fn same(theirs: &Reply, ours: &Reply) -> bool {
     format!("{theirs:?}").replace("NullArray", "Null") == format!("{ours:?}").replace("NullArray", "Null")
 }
@@ -266,7 +266,7 @@ fn eval_again(ours: &mut Interpreter, script: &Script, host: &mut dyn Host) -> R
     }
 }
 
-/// The processor's time that this thread has taken; where the system does not say, the time of day.
+/// This thread's CPU time, or elapsed time if the system does not report it.
 pub fn cpu_time() -> Duration {
     static START: std::sync::OnceLock<Instant> = std::sync::OnceLock::new();
     let taken = std::fs::read_to_string("/proc/thread-self/schedstat").ok();
