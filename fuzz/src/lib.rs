@@ -1,22 +1,22 @@
-//! What takes bytes from strangers, peers and disks, given any bytes.
+//! Fuzz targets for the parsers that read bytes from clients, peers and disks.
 //!
-//! Each target takes whatever it is given and fails by panicking: where the code panics, and where what was accepted
-//! does not come out again as it went in. `make fuzz` runs them under a fuzzer that follows the code's branches; the
-//! test of this crate runs the seeds and many mutations of them.
+//! Each target accepts arbitrary input and fails by panicking: either the parser panics, or accepted input does not
+//! survive a round trip. `make fuzz` runs the targets under a coverage-guided fuzzer. This crate's test runs the seeds
+//! and many mutations of them.
 //!
-//! | target | reads what | who sends it |
+//! | Target | Input | Source |
 //! |---|---|---|
-//! | [`request`] | the requests of a connection, in any pieces | any client, before it has said who it is |
+//! | [`request`] | a connection's requests, split anywhere | any client, before authentication |
 //! | [`batch`] | a batch of commands | the log; peers |
-//! | [`append`] | an append request, with its entries | peers that have proved the secret |
-//! | [`frames`] | questions in frames | peers that have proved the secret |
-//! | [`snapshot`](fn@snapshot) | a snapshot stream | a file of a backup; the leader |
-//! | [`rdb`] | a value as `DUMP` writes it, with a checksum that fits | any client, by `RESTORE` |
-//! | [`rdb_file`], [`aof`], [`manifest`] | the files of Redis and Valkey | an operator, by `import`; the source of `REPLICAOF` |
+//! | [`append`] | an append request, with its entries | authenticated peers |
+//! | [`frames`] | framed requests | authenticated peers |
+//! | [`snapshot`](fn@snapshot) | a snapshot stream | a backup file; the leader |
+//! | [`rdb`] | a `DUMP` payload with a valid checksum | any client, by `RESTORE` |
+//! | [`rdb_file`], [`aof`], [`manifest`] | Redis and Valkey files | an operator, by `import`; the source of `REPLICAOF` |
 //! | [`json`](fn@json), [`json_path`], [`cbor`] | JSON documents and paths | any client, by `JSON.*` and `RESTORE` |
-//! | [`pubsub`] | what a member's proxy asks about Pub/Sub | peers that have proved the secret |
-//! | [`handshake`] | the first words at the Raft port, and those of whoever a node calls | anybody |
-//! | [`certificate`] | what a certificate says of who shows it | whoever has one of the authority |
+//! | [`pubsub`] | Pub/Sub requests from another member | authenticated peers |
+//! | [`handshake`] | either side of the handshake on the Raft port | any host |
+//! | [`certificate`] | the identity fields of a certificate | any holder of a certificate signed by the CA |
 
 mod files;
 mod json;
@@ -36,14 +36,14 @@ use raft_proxy::resp::{ProtocolError, RequestLimits, RequestParser, Requests};
 pub use files::{aof, manifest, rdb_file};
 pub use json::{cbor, json, json_path};
 
-/// What is given any bytes.
+/// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name.
+    /// The name that selects the target on the command line.
     pub name: &'static str,
-    /// Takes some bytes.
+    /// Runs the target on one input.
     pub run: fn(&[u8]),
-    /// What a fuzzer begins with.
+    /// Returns the initial corpus.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
@@ -66,11 +66,11 @@ pub const TARGETS: &[Target] = &[
     Target { name: "certificate", run: certificate, seeds: certificate_seeds },
 ];
 
-/// What a stranger may send before it is refused.
+/// The request limits for an unauthenticated client.
 const STRANGER: RequestLimits =
     RequestLimits { bulk_bytes: 1 << 20, args: 1 << 16, request_bytes: 1 << 20, authenticated: false };
 
-/// Requests mean the same whether they come at once or in two pieces; the first byte says where they are cut.
+/// Requests parse the same whether they arrive whole or in two chunks. The first byte is the split offset.
 pub fn request(bytes: &[u8]) {
     let Some((cut, bytes)) = bytes.split_first() else { return };
     for limits in [STRANGER, RequestLimits { authenticated: true, ..STRANGER }] {
@@ -92,7 +92,7 @@ fn parsed(pieces: &[&[u8]], limits: &RequestLimits) -> Parsed {
             commands.extend(
                 (0..requests.len()).map(|index| requests.args(index).map(<[u8]>::to_vec).collect::<Vec<_>>()),
             );
-            // What is only announced takes no memory.
+            // A declared length must not cause an allocation before the data arrives.
             assert!(parser.memory() + requests.memory() < 8 << 20, "{} bytes", parser.memory());
             match result {
                 Err(error) => return (commands, Err(error)),
@@ -118,10 +118,10 @@ fn request_seeds() -> Vec<Vec<u8>> {
     whole.iter().map(|bytes| bytes.to_vec()).collect()
 }
 
-/// A batch whose commands can be read is the same when it is made anew of them.
+/// A batch with decodable commands is identical when rebuilt from them.
 pub fn batch(bytes: &[u8]) {
     let Ok(batch) = Batch::decode(Bytes::copy_from_slice(bytes)) else { return };
-    // Whatever it is, it can be looked at.
+    // Inspecting any decoded batch must not panic.
     assert!(!format!("{:?}", batch.form()).is_empty());
     if batch.form() != adapter::batch::Form::Commands {
         return;
@@ -156,13 +156,13 @@ fn batch_seeds() -> Vec<Vec<u8>> {
     batches.iter().map(|batch| batch.raw().to_vec()).collect()
 }
 
-/// An append request that is taken is the same when it is encoded anew. The first byte is the version of the protocol.
+/// An accepted append request survives a round trip. The first byte selects the protocol version.
 pub fn append(bytes: &[u8]) {
     let Some((version, body)) = bytes.split_first() else { return };
     let version = u16::from(*version) % 2 + 1;
     let body = Bytes::copy_from_slice(body);
     if let Some(again) = raft::network::fuzz::append_again(version, body.clone()) {
-        // Some bytes say the same as others: whether a log id is there is any number but 0.
+        // The input may not be canonical: any nonzero byte marks a log ID as present.
         assert_eq!(raft::network::fuzz::append_again(version, again.clone()), Some(again));
     }
 }
@@ -177,7 +177,7 @@ fn append_seeds() -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// Frames are the same wherever they are cut, and when they are encoded anew. The first byte says where that is.
+/// Frames decode the same wherever the input is split, and survive a round trip. The first byte is the split offset.
 pub fn frames(bytes: &[u8]) {
     let Some((cut, bytes)) = bytes.split_first() else { return };
     let (first, second) = bytes.split_at(usize::from(*cut).min(bytes.len()));
@@ -186,14 +186,14 @@ pub fn frames(bytes: &[u8]) {
     assert_eq!(raft::network::fuzz::frames_again([bytes, b""]), again, "in one piece");
 }
 
-/// Two questions, one of them with a body; and one that is too long.
+/// Two requests, one with a body; and an oversized request.
 fn frames_seeds() -> Vec<Vec<u8>> {
     let whole: [&[u8]; 2] =
         [b"\x0c\x02\0\0\0\x01\0\0\0\x04\0ab\0\0\0\0\x02\0\0\0\x05\0", b"\x03\x01\0\x01\0\x01\0\0\0\x01\0"];
     whole.iter().map(|bytes| bytes.to_vec()).collect()
 }
 
-/// A snapshot that is taken for whole is written again to one with the same digest.
+/// A snapshot that passes validation can be loaded and yields the same digest.
 pub fn snapshot(bytes: &[u8]) {
     let Ok(survey) = snapshot::survey(bytes) else { return };
     let mut keyspace = MemoryKeyspace::new(0);
@@ -239,7 +239,7 @@ fn values() -> Vec<Vec<&'static [u8]>> {
     ]
 }
 
-/// What a member asks is answered once.
+/// A peer's Pub/Sub request is processed only once.
 pub fn pubsub(bytes: &[u8]) {
     let (heard, subscriptions) = (Heard::default(), Subscriptions::default());
     let answer = heard.answer(&subscriptions, 1, bytes);
@@ -247,15 +247,15 @@ pub fn pubsub(bytes: &[u8]) {
     assert!(heard.answer(&subscriptions, 1, bytes).is_empty(), "twice");
 }
 
-/// A message, a question for names, one for counts; and a number of questions that do not follow.
+/// A message, a channel query and a subscriber count query; and a request count with no requests after it.
 fn pubsub_seeds() -> Vec<Vec<u8>> {
     let whole: [&[u8]; 2] =
         [b"\x07\x01\x03\x00\x01c\x01m\x00\x01\x00\x01\x02c*\x02\x02\x01\x01c", b"\x07\x02\xff\xff\x03"];
     whole.iter().map(|bytes| bytes.to_vec()).collect()
 }
 
-/// A value that `RESTORE` takes is dumped, restored and dumped to the same bytes. What is given are the bytes before
-/// the version and the checksum, which are put behind it.
+/// A value that `RESTORE` accepts dumps to the same bytes after another restore. The input is the payload without the
+/// version and checksum, which the target appends.
 pub fn rdb(bytes: &[u8]) {
     let mut keyspace = MemoryKeyspace::new(0);
     let Some(dumped) = restored_and_dumped(&mut keyspace, b"first", &sealed(bytes)) else { return };
@@ -274,7 +274,7 @@ fn restored_and_dumped(keyspace: &mut MemoryKeyspace, key: &[u8], payload: &[u8]
     }
 }
 
-/// The version of the payload that is written here, and the checksum, behind a value.
+/// Appends the RDB version and the checksum to a value.
 fn sealed(value: &[u8]) -> Vec<u8> {
     let mut payload = [value, &10_u16.to_le_bytes()].concat();
     payload.extend_from_slice(&crc64(&payload).to_le_bytes());
@@ -290,7 +290,7 @@ fn crc64(bytes: &[u8]) -> u64 {
     })
 }
 
-/// Bytes behind a dumped value: the version and the checksum.
+/// The length of the trailer of a `DUMP` payload: the version and the checksum.
 const SEAL: usize = 2 + 8;
 
 fn rdb_seeds() -> Vec<Vec<u8>> {
@@ -315,7 +315,7 @@ fn rdb_seeds() -> Vec<Vec<u8>> {
         panic!("a stream is not dumped")
     };
     seeds.push(stream[..stream.len() - SEAL].to_vec());
-    // What Redis writes of small values: an integer, a compressed string, an intset, listpacks, a ziplist.
+    // Redis encodings of small values: an integer, a compressed string, an intset, listpacks, a ziplist.
     let encoded: [&[u8]; 6] = [
         b"\x00\xc0\x07",
         b"\x00\xc3\x09\x40\x64\x00a\xe0\x59\x00\x01aa",
@@ -328,7 +328,7 @@ fn rdb_seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Who does not know the secret proves nothing, whatever he says. The first byte says whether he has called, or is called.
+/// No input authenticates a peer that lacks the secret. The first byte selects the client or server role.
 pub fn handshake(bytes: &[u8]) {
     static NODE: LazyLock<Option<Node>> = LazyLock::new(|| Node::new("a secret that is nowhere else"));
     let (Some((side, said)), Some(node)) = (bytes.split_first(), &*NODE) else { return };
@@ -338,9 +338,9 @@ pub fn handshake(bytes: &[u8]) {
 fn handshake_seeds() -> Vec<Vec<u8>> {
     let name = b"KIWI-RAFT PEER\r\n";
     let (versions, nonce, proof) = ([1, 0, 2, 0], [7; 32], [9; 32]);
-    // A claim: its node, whom it looks for, and its cluster.
+    // A claim: the caller's node ID, the target node ID and the cluster ID.
     let claim = [&2_u64.to_le_bytes()[..], &1_u64.to_le_bytes(), b"\x04fuzz"].concat();
-    // A welcome: a verdict, a node, and its cluster.
+    // A welcome: the verdict, the node ID and the cluster ID.
     let welcome = [&b"\0"[..], &2_u64.to_le_bytes(), b"\x04fuzz"].concat();
     vec![
         [&[0], &name[..], &versions, &nonce, &claim, &proof].concat(),
@@ -351,7 +351,7 @@ fn handshake_seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-/// A certificate may say anything.
+/// Parsing an arbitrary certificate does not panic.
 pub fn certificate(bytes: &[u8]) {
     tls::fuzz::read(bytes);
 }

@@ -1,4 +1,4 @@
-//! The seeds of every target, whole, cut anywhere, with each byte changed, and mutated at random.
+//! Runs every target on its seeds: intact, truncated at each offset, with each byte changed, and randomly mutated.
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -6,7 +6,7 @@ use rand::{Rng, SeedableRng};
 /// Mutations of each seed.
 const MUTATIONS: usize = 50_000;
 
-/// A few changes, as a fuzzer makes them: a byte set, a bit flipped, bytes removed, repeated or put in.
+/// Applies a few random mutations: sets a byte, flips a bit, or removes, repeats or inserts bytes.
 fn mutate(seed: &[u8], rng: &mut SmallRng) -> Vec<u8> {
     let mut bytes = seed.to_vec();
     for _ in 0..rng.random_range(1..=4) {

@@ -1,4 +1,4 @@
-//! What a certificate says: until when it is valid, and which node or which user it is for.
+//! Extracts a certificate's validity period, node ID and user names.
 
 use std::time::SystemTime;
 
@@ -12,20 +12,20 @@ use x509_cert::name::Name;
 use x509_cert::time::Validity;
 use x509_cert::{Certificate, Version};
 
-/// The attribute of a subject that is its common name.
+/// The OID of the subject's common name (CN).
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 
-/// What is known of a certificate.
+/// The certificate fields that a node uses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Facts {
     validity: Validity,
     pub(crate) is_version_1: bool,
-    /// The id of the node that it is for: that of a URI which ends in `/node/ID`, as SPIFFE's may. Many name none.
+    /// The node ID from a URI SAN that ends in `/node/ID`, such as a SPIFFE ID, if there is one.
     pub(crate) node: Option<u64>,
 }
 
 impl Facts {
-    /// Reads them. None for what is no certificate.
+    /// Parses a certificate. Returns `None` if it is malformed.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let certificate = Certificate::from_der(certificate).ok()?.tbs_certificate;
         let names = certificate.get::<SubjectAltName>().ok()?;
@@ -53,8 +53,7 @@ fn node(name: &GeneralName) -> Option<u64> {
     uri.as_str().rsplit_once("/node/").and_then(|(_, id)| id.parse().ok())
 }
 
-/// The names of the users that a certificate may stand for, the first one first. A common name is one; there may be
-/// several URIs.
+/// The user names that a certificate may map to, in order: its common name, or each of its URI SANs.
 pub(crate) fn users(certificate: &CertificateDer<'_>, by: CertificateUser) -> Vec<String> {
     let Ok(certificate) = Certificate::from_der(certificate) else { return Vec::new() };
     let certificate = certificate.tbs_certificate;
@@ -70,7 +69,7 @@ pub(crate) fn users(certificate: &CertificateDer<'_>, by: CertificateUser) -> Ve
     names
 }
 
-/// The first one, if there are several.
+/// The subject's first common name.
 fn common_name(subject: &Name) -> Option<String> {
     let attribute = subject.0.iter().flat_map(|part| part.0.iter()).find(|part| part.oid == COMMON_NAME)?;
     Some(match DirectoryString::from_der(&attribute.value.to_der().ok()?).ok()? {

@@ -1,4 +1,4 @@
-//! Connections of the command line to a node: blocking ones.
+//! Blocking TLS connections from the command-line tools to a node.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -12,10 +12,10 @@ use crate::files::{self, TlsError};
 use crate::loaded::versions;
 use crate::peer::name_of;
 
-/// A connection that is encrypted.
+/// A blocking TLS connection.
 pub type Encrypted = StreamOwned<ClientConnection, TcpStream>;
 
-/// What a client of a node says, and whom it believes.
+/// A TLS client configuration: the trusted CAs and an optional client certificate.
 #[derive(Clone)]
 pub struct Client(Arc<ClientConfig>);
 
@@ -26,7 +26,7 @@ impl std::fmt::Debug for Client {
 }
 
 impl Client {
-    /// Believes the authorities of `ca`, and shows the certificate if there is one.
+    /// Trusts the CAs in `ca`, and presents the certificate and key in `own`, if given.
     pub fn new(ca: &Path, own: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_protocol_versions(versions(TlsVersion::V1_2))?
@@ -41,7 +41,7 @@ impl Client {
         Ok(Self(Arc::new(config)))
     }
 
-    /// Encrypts a connection to `address` (`host:port`). The handshake is a part of what is written first.
+    /// Wraps a connection to `address` (`host:port`). The handshake runs on the first write.
     pub fn encrypt(&self, stream: TcpStream, address: &str) -> Result<Encrypted, TlsError> {
         let name = name_of(address).map_err(|error| rustls::Error::General(error.to_string()))?;
         Ok(StreamOwned::new(ClientConnection::new(Arc::clone(&self.0), name)?, stream))

@@ -1,4 +1,4 @@
-//! The files of TLS: certificates, keys, authorities, all in PEM. And why one of them is none.
+//! Loads certificates, private keys and CA bundles from PEM files.
 
 use std::fs::{self, Metadata};
 use std::io;
@@ -14,7 +14,7 @@ use rustls::sign::CertifiedKey;
 
 use crate::certificate::Facts;
 
-/// What others than the owner and the group may do.
+/// The permission bits for users other than the owner and group.
 const OTHERS: u32 = 0o007;
 
 /// The largest PEM file. A system's whole CA bundle is a fraction of it.
@@ -24,7 +24,7 @@ const MAX_BYTES: u64 = 16 << 20;
 pub(crate) const VERSION_1: &str = "the certificate is X.509 version 1, which is not supported; issue it again with a \
     subjectAltName extension, as with `openssl x509 -req -extfile FILE` or `raft-proxy cert`";
 
-/// Why there is no TLS.
+/// Why TLS cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
@@ -32,10 +32,10 @@ pub enum TlsError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         error: io::Error,
     },
-    /// A file is not what it should be.
+    /// A file has invalid content.
     #[error("{}: {reason}", path.display())]
     Content {
         /// The file.
@@ -43,10 +43,10 @@ pub enum TlsError {
         /// What is wrong with it.
         reason: String,
     },
-    /// The files do not go together, or are of a kind that is not spoken.
+    /// rustls rejected the configuration as inconsistent or unsupported.
     #[error("{0}")]
     Rustls(#[from] rustls::Error),
-    /// There are no certificates of authorities to check others by.
+    /// A certificate verifier cannot be built from the CA certificates.
     #[error("{0}")]
     Verifier(#[from] rustls::server::VerifierBuilderError),
 }
@@ -71,7 +71,7 @@ pub(crate) fn identity(
     }
 }
 
-/// A certificate and those that lead from it to its authority.
+/// Loads a certificate and its intermediates.
 fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = read(path)?;
     let chain = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
@@ -82,7 +82,7 @@ fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     }
 }
 
-/// A private key.
+/// Loads a private key, and warns if other users can access its file.
 fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let text = read(path)?;
     if fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & OTHERS != 0) {
@@ -98,7 +98,7 @@ fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     })
 }
 
-/// The authorities of a file: there may be several, as while one takes the place of another.
+/// Loads a CA bundle. It may hold several CAs, for example during a rotation.
 pub(crate) fn authorities(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in chain(path)? {
@@ -107,7 +107,7 @@ pub(crate) fn authorities(path: &Path) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// What a file looks like from outside; another one, or other content, looks different.
+/// File metadata that changes when the file is modified or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     inode: u64,
@@ -116,7 +116,7 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
-    /// None where there is no file, as between the two renames of an editor.
+    /// Returns `None` if the file is missing, for example while an editor replaces it.
     pub(crate) fn of(path: &Path) -> Option<Self> {
         fs::metadata(path).ok().map(|metadata: Metadata| Self {
             inode: metadata.ino(),

@@ -1,4 +1,4 @@
-//! What is read of certificates, for the fuzz targets.
+//! Certificate parsing entry points for the fuzz targets.
 
 use conf::CertificateUser;
 use rustls::pki_types::CertificateDer;
@@ -7,7 +7,7 @@ use rustls::pki_types::pem::PemObject;
 use crate::certificate::{Facts, users};
 use crate::issue::Authority;
 
-/// Reads all that is ever read of a certificate (DER). Answers how many names of users were found.
+/// Parses every field of a DER certificate that a node uses. Returns the number of user names and node IDs found.
 pub fn read(certificate: &[u8]) -> usize {
     let certificate = CertificateDer::from(certificate);
     let node = Facts::of(&certificate).and_then(|facts| facts.node);
@@ -15,7 +15,7 @@ pub fn read(certificate: &[u8]) -> usize {
     names.iter().sum::<usize>() + usize::from(node.is_some())
 }
 
-/// A certificate with names of all kinds; none if it cannot be made.
+/// Generates a certificate with every kind of name. Returns `None` on failure.
 pub fn sample() -> Option<Vec<u8>> {
     let names = ["127.0.0.1", "localhost", "urn:user:one", "urn:user:two"].map(str::to_owned);
     let issued =

@@ -1,4 +1,4 @@
-//! An authority and certificates of one's own, to try things out, and for clusters without a public key infrastructure.
+//! Generates a private CA and certificates, for experiments and for clusters without a public key infrastructure.
 
 use rcgen::string::Ia5String;
 use rcgen::{
@@ -6,10 +6,10 @@ use rcgen::{
     KeyUsagePurpose, SanType, date_time_ymd,
 };
 
-/// Why there is none.
+/// A certificate generation error.
 pub use rcgen::Error;
 
-/// An authority.
+/// A certificate authority.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     issued: Issued,
@@ -25,7 +25,7 @@ pub struct Issued {
 }
 
 impl Authority {
-    /// A new one, by this name.
+    /// Generates a self-signed CA with this common name.
     pub fn new(name: &str) -> Result<Self, Error> {
         let params = of_authority(name);
         let key = KeyPair::generate()?;
@@ -33,12 +33,12 @@ impl Authority {
         Ok(Self { issuer: Issuer::new(params, key), issued })
     }
 
-    /// One that was made before, by this name.
+    /// Loads a CA that was generated with this common name.
     pub fn again(name: &str, issued: Issued) -> Result<Self, Error> {
         Ok(Self { issuer: Issuer::new(of_authority(name), KeyPair::from_pem(&issued.key)?), issued })
     }
 
-    /// Its own certificate and key.
+    /// The CA's certificate and key.
     pub fn issued(&self) -> &Issued {
         &self.issued
     }
@@ -81,7 +81,7 @@ fn params(name: &str, names: Vec<SanType>) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     params.subject_alt_names = names;
-    // One that expires stops a cluster; who wants short lives has an authority that renews them.
+    // An expired certificate stops a cluster, and nothing renews these. Short lifetimes need an external CA.
     (params.not_before, params.not_after) = (date_time_ymd(2024, 1, 1), date_time_ymd(2044, 1, 1));
     params
 }

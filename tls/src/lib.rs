@@ -1,18 +1,18 @@
-//! TLS on every port, by rustls, from files that may change while the node runs.
+//! TLS for all ports, using rustls, with certificates that are reloaded while the node runs.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`port`] | one port's certificate, key and authorities, and what is done with a connection there |
-//! | [`loaded`] | what those files hold, and what is wrong with it |
-//! | [`renewal`] | reloads them when they change |
-//! | [`stream`] | a connection that may be encrypted; which it is, its first byte says |
-//! | [`refused`] | handshakes that have failed |
-//! | [`files`] | the files, and why one of them is none |
-//! | [`certificate`] | what a certificate says: until when it is valid, and whose it is |
-//! | [`peer`] | whether a certificate is that of the node that was looked for |
-//! | [`client`] | connections of the command line to a node |
-//! | [`issue`] | an authority and certificates of one's own, to try things out |
-//! | [`fuzz`] | what is read of certificates, for the fuzz targets |
+//! | [`port`] | one port's TLS settings; accepts and initiates connections |
+//! | [`loaded`] | builds and validates the rustls configurations |
+//! | [`renewal`] | reloads the files when they change |
+//! | [`stream`] | a plaintext or TLS connection, detected from its first byte |
+//! | [`refused`] | reports failed handshakes |
+//! | [`files`] | loads PEM files |
+//! | [`certificate`] | extracts a certificate's validity period and identities |
+//! | [`peer`] | verifies peer certificates |
+//! | [`client`] | blocking connections for the command-line tools |
+//! | [`issue`] | generates a private CA and certificates |
+//! | [`fuzz`] | entry points for the fuzz targets |
 
 mod certificate;
 pub mod client;

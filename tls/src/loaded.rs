@@ -1,4 +1,4 @@
-//! What the files of a port hold, as rustls needs it, and whether peers would accept it.
+//! Builds a port's rustls configurations, and checks whether peers would accept its certificate.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::certificate::Facts;
 use crate::files::{self, TlsError};
 use crate::peer::{AnyName, name_of};
 
-/// See the module.
+/// The rustls configurations built from a port's files.
 pub(crate) struct Loaded {
     pub(crate) server: Arc<ServerConfig>,
-    /// For connections to other nodes; none without authorities to check them by.
+    /// For connections to other nodes. `None` if there is no CA to verify them with.
     pub(crate) client: Option<Arc<ClientConfig>>,
     pub(crate) facts: Option<Facts>,
     chain: Vec<CertificateDer<'static>>,
@@ -105,7 +105,7 @@ pub(crate) fn versions(least: TlsVersion) -> &'static [&'static SupportedProtoco
     }
 }
 
-/// What is asked of who connects.
+/// Builds the client certificate verifier, unless client authentication is off or there is no CA.
 fn clients(
     asked: ClientAuth,
     roots: Option<&Arc<RootCertStore>>,

@@ -1,8 +1,8 @@
-//! Whether a certificate is that of the node that was looked for.
+//! Verifies the certificates of other nodes.
 //!
-//! rustls checks that an authority of ours has signed it, and that it is valid now. The name is checked here, before
-//! anything is said on the connection: nodes are named by addresses, which change, or by their ids, in a URI that ends
-//! in `/node/ID`, as SPIFFE's do.
+//! rustls checks the chain against the configured CAs, and the validity period. A certificate identifies a node either
+//! by its address, which can change, or by its ID, in a SPIFFE-style URI that ends in `/node/ID`. The identity is
+//! checked before any application data is sent.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
 use crate::certificate::Facts;
 
-/// The name that the certificate of whoever answers at `host:port` has to have.
+/// The server name that a certificate for `host:port` must have.
 pub(crate) fn name_of(address: &str) -> Result<ServerName<'static>, InvalidDnsNameError> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     ServerName::try_from(host.trim_start_matches('[').trim_end_matches(']').to_owned())
 }
 
-/// Checks all of a certificate but its name.
+/// A verifier that waives the host name check for certificates with a node ID, which `Port::call` checks instead.
 #[derive(Debug)]
 pub(crate) struct AnyName(pub(crate) Arc<WebPkiServerVerifier>);
 
@@ -33,7 +33,7 @@ impl ServerCertVerifier for AnyName {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self.0.verify_server_cert(certificate, chain, name, ocsp, now) {
-            // The name is looked at last: everything else is right. Whose it is, its node's id may say.
+            // The name is checked last, so all other checks have passed. A node ID can replace the name.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if Facts::of(certificate).is_some_and(|facts| facts.node.is_some()) => {

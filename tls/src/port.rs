@@ -1,4 +1,4 @@
-//! One port's certificate, key and authorities, and what is done with a connection there.
+//! Accepts and initiates connections with one port's TLS settings.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use crate::peer::name_of;
 use crate::renewal::Watched;
 use crate::stream::Stream;
 
-/// See the module.
+/// A port's TLS mode, certificate, key and trusted CAs.
 #[derive(Debug)]
 pub struct Port {
-    /// What the port is called in the log.
+    /// The port's name in logs and metrics.
     name: &'static str,
     mode: TlsMode,
-    /// None where the port speaks no TLS.
+    /// `None` if TLS is off.
     files: Option<Arc<Watched>>,
 }
 
 impl Port {
-    /// Reads the files of a port by this name.
+    /// Loads a port's TLS files. `name` identifies the port in logs and metrics.
     pub fn open(name: &'static str, settings: &Tls) -> Result<Self, TlsError> {
         let files = (settings.mode != TlsMode::Off).then(|| Watched::open(name, settings)).transpose()?;
         Ok(Self { name, mode: settings.mode, files })
@@ -35,33 +35,34 @@ impl Port {
         Ok(Loaded::read(settings)?.out_of_date())
     }
 
-    /// The same for the Raft port of the node `id` at `address`, each if it is known.
+    /// Like `check`, and also verifies that members would accept the certificate for node `id` (0 if unknown) at
+    /// `address`.
     pub fn check_member(settings: &Tls, id: u64, address: Option<&str>) -> Result<Option<String>, TlsError> {
         let loaded = Loaded::read(settings)?;
         Ok(loaded.out_of_date().or_else(|| loaded.refused_by_members(id, address)))
     }
 
-    /// A port that speaks no TLS.
+    /// A port without TLS.
     pub fn plain() -> Self {
         Self { name: "", mode: TlsMode::Off, files: None }
     }
 
-    /// Puts into the metrics until when the certificate is valid, for a port that was opened before there were any.
+    /// Publishes the certificate expiry metric, for a port opened before the metrics recorder was installed.
     pub fn show(&self) {
         if let Some(files) = &self.files {
             files.publish();
         }
     }
 
-    /// What a connection that has come here speaks. Its handshake is a part of the first read.
+    /// Wraps an accepted connection. TLS detection and the handshake run on the first read.
     pub fn accept(&self, stream: TcpStream) -> Stream {
         let Some(files) = &self.files else { return Stream::plain(stream) };
         let acceptor = TlsAcceptor::from(Arc::clone(&files.current().server));
         Stream::accepted(stream, acceptor, self.mode != TlsMode::Require, self.name)
     }
 
-    /// Has whoever answers at `address` (`host:port`) prove that it is the node that is looked for, by its certificate; `node` is 0
-    /// where any will do. Without TLS between nodes the connection stays as it is.
+    /// Performs a TLS handshake with `address` (`host:port`), and rejects a certificate for a node other than `node`,
+    /// unless that is 0. Returns a plaintext stream if outgoing TLS is not enabled.
     pub async fn call(&self, stream: TcpStream, address: &str, node: u64) -> io::Result<Stream> {
         let encrypts = matches!(self.mode, TlsMode::Prefer | TlsMode::Require);
         let Some(files) = self.files.as_ref().filter(|_| encrypts) else {

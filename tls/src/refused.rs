@@ -1,17 +1,17 @@
-//! Handshakes that have failed: the count, and somebody outside who wants to hear of each.
+//! Counts failed handshakes and reports them to an observer.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
-/// A connection whose handshake has failed, as with no certificate or one that is not believed.
+/// A failed handshake, caused for example by a missing or untrusted certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct Refused<'a> {
-    /// What the port is called: `resp`, `http`, `raft`.
+    /// The port's name: `resp`, `http` or `raft`.
     pub port: &'static str,
-    /// Where the connection came from.
+    /// The client's address.
     pub address: SocketAddr,
-    /// Why.
+    /// The handshake error.
     pub reason: &'a io::Error,
 }
 
@@ -28,12 +28,12 @@ type Observer = Box<dyn Fn(Refused<'_>) + Send + Sync>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
-/// Has `observer` hear of each from now on. Only the first one counts. It must not wait.
+/// Registers a callback for failed handshakes. It must not block. Later registrations are ignored.
 pub fn observe(observer: impl Fn(Refused<'_>) + Send + Sync + 'static) {
     let _ = OBSERVER.set(Box::new(observer));
 }
 
-/// One has failed. Who only went away has tried nothing.
+/// Reports a failed handshake. A mere disconnect does not count.
 pub(crate) fn tell(port: &'static str, address: Option<SocketAddr>, reason: &io::Error) {
     if !matches!(reason.kind(), ErrorKind::InvalidData | ErrorKind::TimedOut) {
         return;

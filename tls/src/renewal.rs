@@ -53,7 +53,7 @@ struct State {
     checked: Instant,
     warned: Instant,
     stamps: [Option<Stamp>; 3],
-    /// What the files hold, while it is out of date. It is used if it becomes valid.
+    /// A reloaded certificate that is outside its validity period. It takes effect if it becomes valid.
     waiting: Option<Loaded>,
 }
 
@@ -71,7 +71,7 @@ impl Watched {
         Ok(port)
     }
 
-    /// What a new connection uses.
+    /// The configuration for a new connection.
     pub(crate) fn current(&self) -> Arc<Loaded> {
         self.check(false);
         self.loaded.load_full()

@@ -1,5 +1,5 @@
-//! A connection that may be encrypted. Which it is, its first byte says: a handshake of TLS begins with one that no
-//! request of Redis, HTTP or a node does. So one port serves both while a cluster moves from one to the other.
+//! Detects TLS from a connection's first byte, which no Redis, HTTP or peer request shares with a TLS handshake. One
+//! port can therefore serve both while a cluster migrates to TLS.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
@@ -23,16 +23,16 @@ use crate::refused;
 
 /// The type of the record that a handshake begins with.
 const HANDSHAKE: u8 = 0x16;
-/// How long a handshake may take from its first byte on. One that stops takes memory and a place until then.
+/// The handshake timeout, from the first byte. A stalled handshake holds memory and a connection slot until then.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// A plaintext or TLS connection.
 pub struct Stream(State);
 
 enum State {
     Plain(TcpStream),
     Pipe(DuplexStream),
-    /// Nothing has come yet.
+    /// Waiting for the first byte.
     New {
         stream: Option<TcpStream>,
         acceptor: TlsAcceptor,
@@ -62,12 +62,12 @@ impl Stream {
         Self(State::Plain(stream))
     }
 
-    /// A connection within this process, as a simulator makes them.
+    /// An in-process connection, as the simulator uses.
     pub fn pipe(pipe: DuplexStream) -> Self {
         Self(State::Pipe(pipe))
     }
 
-    /// One that has come to a port, and says itself what it is.
+    /// An inbound connection whose first byte selects plaintext or TLS.
     pub(crate) fn accepted(
         stream: TcpStream,
         acceptor: TlsAcceptor,
@@ -77,19 +77,18 @@ impl Stream {
         Self(State::New { stream: Some(stream), acceptor, takes_plain, port })
     }
 
-    /// One that was opened from here.
+    /// An outbound TLS connection.
     pub(crate) fn called(stream: client::TlsStream<TcpStream>) -> Self {
         Self(State::Encrypted(Box::new(stream.into())))
     }
 
-    /// The node that the certificate of the other end is for; none if it says none, or was not shown.
+    /// The node ID in the peer's certificate. `None` if there is no certificate or it has no node ID.
     pub fn node(&self) -> Option<u64> {
         let State::Encrypted(stream) = &self.0 else { return None };
         Facts::of(stream.get_ref().1.peer_certificates()?.first()?)?.node
     }
 
-    /// The names of the users that the certificate of the other end may stand for. None before the handshake, and where
-    /// no certificate was shown.
+    /// The user names that the peer's certificate may map to. `None` before the handshake or without a certificate.
     pub fn users(&self, by: CertificateUser) -> Option<Vec<String>> {
         let State::Encrypted(stream) = &self.0 else { return None };
         Some(certificate::users(stream.get_ref().1.peer_certificates()?.first()?, by))
@@ -111,7 +110,7 @@ impl Stream {
             }
     }
 
-    /// Waits until it is known what is spoken, and a handshake is done. Reading and writing wait for it as well.
+    /// Completes TLS detection and any handshake. Reads and writes do this implicitly.
     pub async fn open(&mut self) -> io::Result<()> {
         poll_fn(|cx| self.poll_open(cx)).await
     }
@@ -127,7 +126,7 @@ impl Stream {
                     let Some(new) = stream.take() else { return Poll::Ready(Err(gone())) };
                     self.0 = match (seen, first) {
                         (1, [HANDSHAKE]) => {
-                            // It cannot be asked any more once the handshake has failed.
+                            // A failed handshake consumes the socket, so get the address now.
                             let address = new.peer_addr().ok();
                             State::Accepting(Box::pin(timeout(PATIENCE, acceptor.accept(new))), port, address)
                         }
@@ -204,7 +203,7 @@ impl AsyncWrite for Stream {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
             State::Encrypted(stream) => Pin::new(stream).poll_flush(cx),
-            // Nothing was written before the handshake, and a socket keeps nothing back.
+            // Nothing is written before the handshake, and plaintext streams do not buffer.
             _ => Poll::Ready(Ok(())),
         }
     }

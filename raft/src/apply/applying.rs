@@ -1,7 +1,7 @@
-//! Whether the storage is busy with a run that takes long: then whoever waits for it, or behind it, waits on.
+//! Tracks whether the storage is applying a long run of entries, so that waiting requests can extend their deadlines.
 //!
-//! How long a command takes is not seen from its size: `COPY` and `BITOP` of a large string are a few bytes. A deadline
-//! that ends while the storage makes progress would answer that the outcome is unknown, though it is only late.
+//! A command's size does not predict its duration: `COPY` and `BITOP` of a large string are a few bytes. A timeout
+//! while the storage is making progress would report an unknown outcome for a write that is merely slow.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,33 +12,33 @@ use tokio::time::Instant;
 
 use crate::report::status::Busy;
 
-/// A run that takes longer is one to wait for, and for so long behind it those that it held up are waited for.
+/// A run that takes at least this long extends deadlines. It also counts as the cause of lag for this long afterwards.
 const LONG: Duration = Duration::from_millis(500);
-/// A run that takes longer is waited for no more: nobody knows whether it ends.
+/// A run that takes this long no longer extends deadlines, because it may never finish.
 pub(crate) const HOPELESS: Duration = Duration::from_secs(600);
-/// How much later than this node another is expected to finish a long run at most.
+/// The maximum time by which another node is expected to finish a long run later than this node.
 const MOST_BEHIND: Duration = Duration::from_secs(30);
-/// How long is waited each time before it is asked again.
+/// The interval at which a waiting request checks again for a long run.
 pub(crate) const PAUSE: Duration = Duration::from_millis(250);
 
-/// The storage's run, if one is under way, and the number of uploads that it executes speculatively beside the runs.
+/// The run being applied, if any, and the number of chunked writes that the storage is executing speculatively.
 #[derive(Debug, Default)]
 pub(crate) struct Applying(Mutex<State>, watch::Sender<usize>);
 
 #[derive(Debug, Default)]
 struct State {
     began: Option<Instant>,
-    /// When a run ended last that took long.
+    /// When the last long run ended.
     ended: Option<Instant>,
     /// How long that run took.
     took: Duration,
 }
 
-/// A run is under way until this is dropped.
+/// Marks a run as in progress until dropped.
 pub(crate) struct Running(Arc<Applying>);
 
 impl Applying {
-    /// A run begins. There is one at a time.
+    /// Records the start of a run. Runs never overlap.
     pub(crate) fn begin(self: &Arc<Self>) -> Running {
         self.lock().began = Some(Instant::now());
         Running(Arc::clone(self))
@@ -58,11 +58,12 @@ impl Applying {
 
     /// Returns when no upload is executed speculatively.
     pub(crate) async fn speculation_ended(&self) {
-        // The sender is right here.
+        // Cannot fail: `self` owns the sender.
         let _ = self.1.subscribe().wait_for(|count| *count == 0).await;
     }
 
-    /// Whether a run takes long here, or may still on the leader, which is given as much time again.
+    /// Whether a long run is in progress here, or may still be on the leader, which is allowed twice the local
+    /// duration.
     pub(crate) fn is_long(&self) -> bool {
         let State { began, ended, took } = *self.lock();
         let is_long = |began: Instant| (LONG..HOPELESS).contains(&began.elapsed());
@@ -72,7 +73,7 @@ impl Applying {
             || ended.is_some_and(|ended| ended.elapsed() < took.min(MOST_BEHIND))
     }
 
-    /// How long the current run has taken, if that is long. A storage that has failed is waited for, not busy.
+    /// The duration of the current run, if it is long. A failed storage does not count as busy.
     pub(crate) fn busy(&self, storage: &Health) -> Busy {
         let elapsed = self.lock().began.map(|began| began.elapsed());
         let long = elapsed.filter(|elapsed| *elapsed >= LONG && storage.ok).unwrap_or_default();
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_run_that_takes_long_is_waited_for() {
+    fn only_a_long_run_extends_deadlines() {
         let applying = Arc::<Applying>::default();
         assert!(!applying.is_long());
         let running = applying.begin();

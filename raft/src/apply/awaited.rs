@@ -1,10 +1,10 @@
-//! Which batches somebody on this node waits for.
+//! Tracks the batches whose replies this node needs.
 //!
-//! Every node applies every entry, but only the leader and the clients' own nodes answer it. The others spare
-//! themselves the replies, and with them the commands that do nothing but answer ([`Batch::silent`]).
+//! Every node applies every entry, but only the leader and the nodes of the issuing clients need the replies. Other
+//! nodes skip building them, and skip commands whose only effect is a reply ([`Batch::silent`]).
 //!
-//! A batch is known by its seed, which is chosen at random for each. It is in here from before it is proposed until
-//! nobody listens any more, so whoever is answered gets all replies.
+//! A batch is identified by its random seed. It is registered from before it is proposed until its waiter is dropped,
+//! so a waiter always receives every reply.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,7 @@ use adapter::Batch;
 
 use crate::dedup::{Outstanding, Ticket};
 
-/// See the module.
+/// The batches and command groups whose replies this node needs.
 #[derive(Debug, Default)]
 pub(crate) struct Awaited {
     seeds: Mutex<HashSet<u64>>,
@@ -29,13 +29,13 @@ pub(crate) struct Awaiting {
 }
 
 impl Awaited {
-    /// Says that somebody waits for a batch.
+    /// Registers a batch as awaited.
     pub(crate) fn begin(self: &Arc<Self>, batch: &Batch) -> Awaiting {
         self.lock().insert(batch.seed());
         Awaiting { awaited: Arc::clone(self), seed: batch.seed() }
     }
 
-    /// The batch as this node is to run it.
+    /// Marks the batch as silent unless this node needs its replies.
     pub(crate) fn mark(&self, batch: Batch, tickets: impl IntoIterator<Item = Ticket>) -> Batch {
         let is_proposed_here = self.lock().contains(&batch.seed());
         if is_proposed_here || tickets.into_iter().any(|ticket| self.outstanding.wants(ticket)) {
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_is_answered_while_somebody_waits_for_it() {
+    fn a_batch_produces_replies_only_while_it_is_awaited() {
         let awaited = Arc::<Awaited>::default();
         let (own, other) = (Batch::new(0, 1, []), Batch::new(0, 2, []));
         let awaiting = awaited.begin(&own);

@@ -1,7 +1,7 @@
-//! The content between two runs: now, for a backup, or when a certain index is reached, to compare replicas.
+//! Snapshots between apply runs: immediately for a backup, or at a given index to compare replicas.
 //!
-//! Whoever applies holds the turn, ends a run at every index that [`Checkpointer::is_awaited`], and tells with
-//! [`Checkpointer::reached`] how far it is. So the digest at an index is that of exactly this index, also under load.
+//! The apply task holds the `turn` lock, ends a run at every index for which [`Checkpointer::is_awaited`] is true, and
+//! reports its progress with [`Checkpointer::reached`]. A digest therefore matches its index exactly, even under load.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,27 +15,27 @@ use tokio::time::timeout;
 use crate::host;
 use crate::integrity::quarantine::Quarantine;
 
-/// The most indices that are awaited at once.
+/// The maximum number of pending digest requests.
 pub const MOST_AWAITED: usize = 16;
 
 /// Why there is no digest at an index.
 #[derive(Debug, thiserror::Error)]
 pub enum DigestError {
-    /// The node has moved on.
+    /// The node has already applied a later index.
     #[error("this node has already applied index {applied}; request a later index")]
     Passed {
-        /// How far it is.
+        /// The last applied index.
         applied: u64,
     },
-    /// The node has not come that far in time.
+    /// The node did not reach the index before the timeout.
     #[error("this node has applied up to index {applied}, not yet {index}")]
     Late {
-        /// How far it is.
+        /// The last applied index.
         applied: u64,
-        /// What was asked for.
+        /// The requested index.
         index: u64,
     },
-    /// The bound is reached.
+    /// Too many digest requests are pending.
     #[error("digests at {MOST_AWAITED} indices are already pending")]
     Busy,
     /// The storage failed.
@@ -43,7 +43,7 @@ pub enum DigestError {
     Storage(#[from] StorageError),
 }
 
-/// The content at an index that was waited for.
+/// The snapshot taken at a requested index.
 type Pinned = Result<Box<dyn Snapshot>, DigestError>;
 
 struct Awaited {
@@ -60,7 +60,7 @@ pub struct Checkpointer {
 }
 
 impl Checkpointer {
-    /// `turn` is held by whoever changes the adapter.
+    /// Creates a checkpointer. Every task that modifies the adapter must hold `turn`.
     pub fn new(adapter: Arc<dyn Adapter>, turn: Arc<tokio::sync::Mutex<()>>) -> Self {
         Self { adapter, turn, awaited: Mutex::default(), quarantine: Arc::default() }
     }
@@ -75,13 +75,13 @@ impl Checkpointer {
         Arc::clone(&self.turn).lock_owned().await
     }
 
-    /// A snapshot of the present content.
+    /// Takes a snapshot of the current data.
     pub async fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
         let _turn = self.turn().await;
         self.take()
     }
 
-    /// The digest of the content at exactly this index, which is waited for.
+    /// Waits until `index` is applied and returns the digest of the data at exactly that index.
     pub async fn digest_at(&self, index: u64, patience: Duration) -> Result<Digest, DigestError> {
         let Ok(Ok(pinned)) = timeout(patience, self.pin(index).await?).await else {
             return Err(DigestError::Late { applied: self.applied(), index });
@@ -91,7 +91,7 @@ impl Checkpointer {
         Ok(digest.map_err(StorageError::engine("compute a digest"))??)
     }
 
-    /// Has a snapshot taken when the storage is at this index, which may be now.
+    /// Requests a snapshot at `index`. It is taken immediately if that is the applied index.
     pub(crate) async fn pin(&self, index: u64) -> Result<oneshot::Receiver<Pinned>, DigestError> {
         let _turn = self.turn().await;
         let applied = self.applied();
@@ -113,12 +113,12 @@ impl Checkpointer {
         Ok(told)
     }
 
-    /// Whether somebody waits for this index.
+    /// Whether a snapshot has been requested at `index`.
     pub fn is_awaited(&self, index: u64) -> bool {
         self.awaited().iter().any(|awaited| awaited.index == index)
     }
 
-    /// Tells those who wait that the storage is at this index. The caller holds the turn.
+    /// Completes the requests for indexes up to `applied`. The caller must hold the `turn` lock.
     pub fn reached(&self, applied: u64) {
         let mut awaited = self.awaited();
         for Awaited { index, tell } in awaited.extract_if(.., |awaited| awaited.index <= applied) {
@@ -127,7 +127,7 @@ impl Checkpointer {
             } else {
                 Err(DigestError::Passed { applied })
             };
-            // Whoever has waited may be gone.
+            // The requester may have timed out.
             let _ = tell.send(answer);
         }
     }

@@ -1,12 +1,13 @@
-//! What became of writes that were committed.
+//! The results of committed writes.
 
 use adapter::Reply;
 use serde::{Deserialize, Serialize};
 
-/// What became of a group of commands.
+/// The result of a committed group of commands.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Committed {
-    /// The index of the log entry that holds them; 0 where there were none. A storage that has applied it shows them.
+    /// The index of the log entry that holds the commands, or 0 for an empty group. Their effects are visible on any
+    /// node that has applied this index.
     pub index: u64,
     /// One reply for each command.
     pub replies: Vec<Reply>,

@@ -1,9 +1,9 @@
-//! A snapshot as a backup.
+//! Snapshots used as backups.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | this one | what a backup says of the cluster that it comes from |
-//! | [`taken`] | snapshots that are taken for somebody who reads them piece by piece |
+//! | this one | a backup's metadata about its source cluster |
+//! | [`taken`] | snapshots that a client downloads in chunks |
 //! | [`source`] | a member's snapshots and committed entries, for scheduled backups |
 //! | [`unconfirmed`] | the label of a backup that was taken without a quorum |
 
@@ -25,7 +25,7 @@ use crate::types::NodeId;
 /// Where a backup's data comes from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Origin {
-    /// The index of the last log entry whose effects are in it.
+    /// The index of the last log entry included in the backup.
     pub index: u64,
     /// The term of that entry; none in a backup of a stand-alone node.
     pub term: Option<u64>,
@@ -38,16 +38,16 @@ pub struct Origin {
 /// A member of the cluster that a backup comes from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OriginMember {
-    /// Its id.
+    /// The node ID.
     pub id: NodeId,
-    /// Whether it voted.
+    /// Whether the member was a voter.
     pub voter: bool,
-    /// `host:port` for nodes.
+    /// The member's Raft address, as `host:port`.
     pub raft: String,
 }
 
 impl Origin {
-    /// Reads the position that a snapshot's header has.
+    /// Decodes the origin from the position in a snapshot header.
     pub fn of(position: &Position) -> Result<Self, MarkError> {
         if position.mark.is_empty() {
             return Ok(Self { index: position.index, ..Self::default() });

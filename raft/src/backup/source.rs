@@ -26,14 +26,14 @@ pub struct Point {
 }
 
 impl Point {
-    /// Where a backup was taken. That of a standalone node has the hash 0.
+    /// The point at which a backup was taken. The hash is 0 for a standalone node.
     pub fn of(header: &Header) -> Result<Self, MarkError> {
         let position = &header.applied.position;
         let history = if position.mark.is_empty() { None } else { Mark::of(position)?.history };
         Ok(Self { index: position.index, hash: history.unwrap_or(0) })
     }
 
-    /// The point after the entry that follows this one.
+    /// Advances the point over the next entry.
     #[must_use]
     pub fn after(self, entry: &Entry) -> Self {
         Self { index: entry.log_id.index, hash: history::chain(self.hash, entry) }
@@ -51,7 +51,7 @@ pub enum LogError {
     Diverged(u64),
 }
 
-/// A member's state machine, as far as backups need it.
+/// The parts of a member's state machine that backups use.
 pub struct Source {
     pub(crate) cluster_id: Bytes,
     pub(crate) checkpointer: Arc<Checkpointer>,
@@ -66,13 +66,13 @@ impl Source {
         self.progress.borrow().applied.map_or(0, |applied| applied.index)
     }
 
-    /// A snapshot of what this node has applied, without asking any other.
+    /// Takes a snapshot of the locally applied state, without contacting other nodes.
     pub async fn snapshot(&self) -> Result<(Box<dyn Snapshot>, Origin), TakeError> {
         let (snapshot, mark) = self.marked_snapshot().await?;
         Ok((snapshot, mark.origin(self.cluster_id.clone())))
     }
 
-    /// The same, at a point from which the log can be replayed: not between the chunks of a large write.
+    /// Takes a local snapshot at a point from which the log can be replayed: not between the chunks of a large write.
     pub async fn replayable_snapshot(&self) -> Result<(Box<dyn Snapshot>, Origin), TakeError> {
         let mut progress = self.progress.clone();
         loop {

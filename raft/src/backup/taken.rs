@@ -1,9 +1,9 @@
-//! Snapshots that are taken for somebody who reads them piece by piece.
+//! Snapshots that a client downloads in chunks.
 //!
-//! Each is written, as fast as the disk takes it, to a file without a name, which goes with the last hold on it,
-//! whatever becomes of the process. Its reader follows behind, so that nobody slow holds up the storage, and nothing
-//! is in memory but a piece. It is given up when the [`Hold`] on it is dropped, which whoever asked for it keeps as
-//! long as its client is there, and when nobody has read it within [`IDLE`].
+//! Each snapshot is written at disk speed to an unnamed temporary file, which disappears with its last handle even if
+//! the process crashes. The client reads the file as it grows, so a slow client does not stall the storage and only one
+//! chunk is in memory. A snapshot is discarded when its [`Hold`] is dropped, which happens when the client disconnects,
+//! or when it has not been read for [`IDLE`].
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -26,13 +26,13 @@ use crate::error::ReadError;
 use crate::log_store::{LogHold, LogStore};
 use crate::state_machine::reserve::Reserve;
 
-/// The most snapshots that are read at once.
+/// The maximum number of concurrent snapshot downloads.
 pub const MOST: usize = 4;
-/// A snapshot that nobody has asked for in this time is given up.
+/// A snapshot that is not read for this long is discarded.
 pub const IDLE: Duration = Duration::from_secs(60);
-/// How long a reader waits for bytes that are not written yet before it is answered none.
+/// How long a read waits for unwritten bytes before it returns an empty chunk.
 const READ_WAIT: Duration = Duration::from_secs(1);
-/// The longest piece, bytes.
+/// The maximum chunk size in bytes.
 pub const MOST_PIECE: u64 = 1 << 20;
 const BUFFER: usize = 256 * 1024;
 
@@ -42,25 +42,25 @@ pub enum TakeError {
     /// The node could not make sure that it is up to date.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// What reads have seen is not there: the storage is being given again what it has lost.
+    /// The storage is older than what reads have already observed, because it is being rebuilt after losing data.
     #[error("the storage is being rebuilt; retry later, or use another node")]
     Behind,
-    /// The bound is reached.
+    /// Too many snapshots are being read.
     #[error("{MOST} snapshots are already being read")]
     Busy,
-    /// It has another name, was not read for too long, was ended, or nobody holds it any more.
+    /// No snapshot has this name: it never existed, timed out, or was released.
     #[error(
         "there is no such snapshot; its connection was closed, or it was not read for {} seconds",
         IDLE.as_secs()
     )]
     Unknown,
-    /// The reader has asked for what is behind the end.
+    /// The requested offset is past the end of the snapshot.
     #[error("the offset is past the end of the snapshot")]
     Beyond,
-    /// It could not be written.
+    /// Writing the snapshot failed.
     #[error("the snapshot cannot be written: {0}")]
     NotWritten(Arc<StorageError>),
-    /// It could not be read, or its file not be made.
+    /// Creating or reading the snapshot file failed.
     #[error("the snapshot's file: {0}")]
     File(#[from] io::Error),
 }
@@ -71,17 +71,17 @@ impl From<StorageError> for TakeError {
     }
 }
 
-/// A snapshot that has begun.
+/// A snapshot that is being written and can already be read.
 pub struct Begun {
-    /// The name under which it is read.
+    /// The name that identifies the snapshot in reads.
     pub name: String,
-    /// The index of the last log entry whose effects are in it.
+    /// The index of the last log entry included in the snapshot.
     pub index: u64,
-    /// The snapshot goes with it.
+    /// Keeps the snapshot available until dropped.
     pub hold: Hold,
 }
 
-/// Gives a snapshot up when it is dropped.
+/// Discards a snapshot when dropped.
 pub struct Hold {
     name: String,
     backups: Weak<Inner>,
@@ -97,22 +97,22 @@ impl Hold {
 impl Drop for Hold {
     fn drop(&mut self) {
         if let Some(backups) = self.backups.upgrade() {
-            // It may have been ended before.
+            // The snapshot may already have been discarded.
             drop(Backups(backups).end(&self.name));
         }
     }
 }
 
-/// A piece of a snapshot.
+/// A chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// The bytes; none if they are not written yet, or at the end.
+    /// The data. Empty at the end of the snapshot, or if the range is not written yet.
     pub bytes: Bytes,
     /// The length of the whole snapshot, once it is known.
     pub length: Option<u64>,
 }
 
-/// How far a snapshot is written.
+/// The progress of writing a snapshot.
 #[derive(Clone, Default)]
 struct Written {
     bytes: u64,
@@ -138,12 +138,12 @@ struct Inner {
 }
 
 impl Backups {
-    /// Their files will be in this directory.
+    /// Creates a registry that keeps its temporary files in `directory`.
     pub fn new(directory: &Path) -> Self {
         Self::archiving(directory, None)
     }
 
-    /// The same, for a node whose log is kept until `log_hold` releases it.
+    /// Like `new`, for a node whose log is retained until `log_hold` releases it.
     pub(crate) fn archiving(directory: &Path, log_hold: Option<Arc<LogHold>>) -> Self {
         let (taken, source) = Default::default();
         Self(Arc::new(Inner { directory: directory.to_owned(), taken, source, log_hold }))
@@ -157,7 +157,7 @@ impl Backups {
         *self.0.source.lock().unwrap_or_else(PoisonError::into_inner) = source;
     }
 
-    /// Has a snapshot written, and answers at once. Must be called on a runtime.
+    /// Starts writing a snapshot in the background and returns immediately. Must be called on a Tokio runtime.
     pub fn begin(&self, snapshot: Box<dyn Snapshot>, origin: Origin) -> Result<Begun, TakeError> {
         let taken = Arc::new(Taken {
             file: tempfile::tempfile_in(&self.0.directory)?,
@@ -187,7 +187,7 @@ impl Backups {
         Ok(begun)
     }
 
-    /// The member of this node; none for a standalone node, or before its state machine is open.
+    /// This member's backup source. `None` on a standalone node, or before the state machine is open.
     pub fn source(&self) -> Option<Arc<Source>> {
         self.0.source.lock().unwrap_or_else(PoisonError::into_inner).upgrade()
     }
@@ -208,13 +208,13 @@ impl Backups {
         Ok(taken.file.try_clone()?)
     }
 
-    /// Reads a piece. One that is not written yet is waited for, for a second.
+    /// Reads a chunk, waiting up to a second for it to be written.
     pub async fn read(&self, name: &str, offset: u64, length: u64) -> Result<Piece, TakeError> {
         let taken = self.taken().get(name).cloned().ok_or(TakeError::Unknown)?;
         taken.note();
         let mut written = taken.written.subscribe();
         let further = written.wait_for(|written| written.bytes > offset || written.end.is_some());
-        // Neither an end of the time nor anything else: what there is, is answered.
+        // A timeout is not an error: return the bytes that are available.
         drop(timeout(READ_WAIT, further).await);
         let Written { bytes, end } = written.borrow().clone();
         let whole = match end {
@@ -234,7 +234,7 @@ impl Backups {
         Ok(Piece { bytes: piece.into(), length: whole })
     }
 
-    /// Gives a snapshot up.
+    /// Discards a snapshot.
     pub fn end(&self, name: &str) -> Result<(), TakeError> {
         let taken = self.taken().remove(name).ok_or(TakeError::Unknown)?;
         taken.given_up.store(true, Ordering::Relaxed);
@@ -242,14 +242,14 @@ impl Backups {
     }
 
     async fn give_up_when_idle(self, name: String, taken: Weak<Taken>) {
-        // Ended, it is gone.
+        // The upgrade fails once the snapshot has been dropped.
         while let Some(until) = taken.upgrade().map(|taken| *taken.asked() + IDLE) {
             if !self.taken().contains_key(&name) {
                 return;
             }
             if until <= Instant::now() {
                 tracing::warn!(name, "discarding a backup snapshot that is no longer being read");
-                // It may have been ended at this moment.
+                // The snapshot may have been discarded concurrently.
                 drop(self.end(&name));
                 return;
             }
@@ -278,7 +278,7 @@ fn write(out: Followed<'_>, snapshot: Box<dyn Snapshot>, origin: Origin) -> Resu
     out.flush().map_err(StorageError::engine("write a snapshot"))
 }
 
-/// Writes to the file and lets the reader follow.
+/// Writes to the snapshot file and publishes the progress to the reader.
 struct Followed<'a>(&'a Taken, Reserve);
 
 impl Write for Followed<'_> {

@@ -1,4 +1,4 @@
-//! A backup that was taken without a quorum says so in its header.
+//! Labels the header of a backup that was taken without a quorum.
 //!
 //! The label follows the position's mark. Every version ignores bytes there, and a restore writes a new mark.
 

@@ -1,8 +1,7 @@
-//! Which data directory: a random number that is made with a node's Raft log.
+//! The random ID of a data directory, generated when the node's Raft log is created.
 //!
-//! It stands in the identity file, in the log, in the file that says how far the log has been, and in the membership.
-//! So a log that was exchanged or lost is noticed on the node itself, and a directory that was made anew by every
-//! other member.
+//! It is stored in the identity file, the log, the log extent file and the membership. A node can therefore detect a
+//! swapped or lost log, and the other members can detect a recreated directory.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,12 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::host;
 
-/// See the module. Written as 32 hex digits.
+/// The random ID of a data directory, formatted as 32 hex digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DataId(pub(crate) u128);
 
 impl DataId {
-    /// One that nobody else has.
     pub(crate) fn random() -> Self {
         Self(host::random())
     }
@@ -28,7 +26,7 @@ impl fmt::Display for DataId {
     }
 }
 
-/// A text that is no data id.
+/// The error for a string that is not a valid data ID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a data id: expected 32 hex digits")]
 pub struct NoDataId(String);
@@ -49,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_data_id_is_read_as_it_is_written_and_nothing_else_is_one() {
+    fn a_data_id_round_trips_and_malformed_ids_are_rejected() {
         let id = DataId(0xab);
         assert_eq!(id.to_string(), "000000000000000000000000000000ab");
         assert_eq!(id.to_string().parse::<DataId>().unwrap(), id);

@@ -1,15 +1,15 @@
-//! Whose data directory this is, and which log belongs to it.
+//! The node, cluster and log that a data directory belongs to.
 //!
-//! A node that starts on the data of another one, or of another cluster, could vote twice in one term or bring
-//! strange entries into the log. So the directory says whose it is, in `identity`, and nobody else may use it. It also
-//! says which Raft log is its own ([`DataId`]): a log that is gone, or another one in its place, is noticed.
+//! A node started on the data of another node or cluster could vote twice in one term or introduce foreign log entries.
+//! The `identity` file therefore records the owner, and other nodes refuse the directory. It also records the
+//! [`DataId`] of the Raft log, so that a missing or replaced log is detected.
 //!
-//! | version | |
+//! | Version | Fields |
 //! |---|---|
-//! | 1 | node, cluster, when it was made |
-//! | 2 | also the data id of the log, once there is one, and what the data was restored from |
+//! | 1 | node ID, cluster ID, creation time |
+//! | 2 | also the log's data ID, once assigned, and the fingerprint of the restored backup |
 //!
-//! Version 1 is read, and becomes version 2 when the log has been given its id.
+//! A version 1 file is upgraded to version 2 when the log is assigned its ID.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,20 +21,19 @@ use crate::data_dir::data_id::{DataId, NoDataId};
 use crate::types::NodeId;
 use adapter::durable_file;
 
-/// What stands in the place of the cluster's id in the directory of a node without one. The blank keeps it from being
-/// any cluster's id.
+/// The placeholder cluster ID of a standalone node. The space makes it invalid as a real cluster ID.
 pub(crate) const STANDALONE: &str = "(stand alone)";
 
 const FILE: &str = "identity";
-/// Says how far the Raft log has been; see [`crate::log_store`].
+/// Records how far the Raft log is known to have reached; see [`crate::log_store`].
 pub(crate) const EXTENT_FILE: &str = "log-extent";
-/// Stands in a directory that a backup is being restored to, until that is done.
+/// A marker file that exists while a backup is being restored into the directory.
 pub(crate) const RESTORING: &str = "restoring";
-/// Stands in a directory that is being made a cluster of its own, until that is done.
+/// A marker file that exists while the directory is being recovered into a single-node cluster.
 pub(crate) const RECOVERING: &str = "recovering";
 const VERSION: u32 = 2;
 
-/// Whose data directory this is.
+/// The owner of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The node's id.
@@ -43,31 +42,31 @@ pub struct Identity {
     pub cluster_id: String,
     /// When the directory was first used, Unix seconds.
     pub created: u64,
-    /// Which log belongs to the directory; none until it has one.
+    /// The ID of the directory's log. `None` until one is assigned.
     pub data: Option<DataId>,
-    /// What the data was restored from, as a fingerprint that all members of the new cluster share; empty if it was
-    /// not.
+    /// The fingerprint of the backup that the data was restored from, shared by all members of the new cluster. Empty
+    /// if the data was not restored.
     pub origin: String,
-    /// The version of the file: in version 1 a directory with a log has no data id either.
+    /// The file format version. Version 1 has no data ID even if the directory has a log.
     pub version: u32,
 }
 
 /// What is wrong with an identity file.
 #[derive(Debug, thiserror::Error)]
 pub enum Damage {
-    /// It is not UTF-8.
+    /// The file is not UTF-8.
     #[error("it is not text")]
     NotText,
-    /// It is not what a program of that version has written.
+    /// The file does not match the schema of its version.
     #[error("{}", .0.message())]
     Form(#[from] toml::de::Error),
-    /// Versions begin with 1.
+    /// The version is 0, which is invalid.
     #[error("it has the version 0")]
     NoVersion,
-    /// Its data id is none.
+    /// The data ID is malformed.
     #[error(transparent)]
     DataId(#[from] NoDataId),
-    /// Something in it was changed.
+    /// The checksum does not match.
     #[error("its checksum does not match")]
     Checksum,
 }
@@ -75,7 +74,7 @@ pub enum Damage {
 /// The directory cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// It belongs to somebody else.
+    /// The directory belongs to another node or cluster.
     #[error(
         "data directory {} belongs to node {} of cluster {}; this is node {node_id} of cluster {cluster_id}",
         directory.display(), found.node_id, found.cluster_id
@@ -83,61 +82,61 @@ pub enum IdentityError {
     Other {
         /// The data directory.
         directory: PathBuf,
-        /// Whose it is.
+        /// The identity stored in the directory.
         found: Box<Identity>,
-        /// Who wants it.
+        /// This node's ID.
         node_id: NodeId,
-        /// Whose member that is.
+        /// This node's cluster ID.
         cluster_id: String,
     },
-    /// The file does not say whose it is.
+    /// The identity file is corrupt.
     #[error("{} is damaged: {reason}; restore it, or restart this node with an empty data directory and a new id", path.display())]
     Damaged {
         /// The identity file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The kind of corruption.
         reason: Damage,
     },
-    /// Written by a newer program.
+    /// The file was written by a newer binary.
     #[error("{} has format version {found}; this binary supports versions up to {VERSION}", path.display())]
     Version {
         /// The identity file.
         path: PathBuf,
-        /// Its version.
+        /// The file's format version.
         found: u32,
     },
-    /// The directory has a log and no identity: it was lost, and with it who may use the log.
+    /// The directory has a log but no identity file, so the log's owner is unknown.
     #[error("data directory {} holds a Raft log and no identity file: it is damaged, or does not belong to \
          raft-proxy", directory.display())]
     Missing {
         /// The data directory.
         directory: PathBuf,
     },
-    /// A restore into it was begun and not finished.
+    /// A restore into the directory did not finish.
     #[error("data directory {} is half restored from a backup: run raft-proxy restore again to start over", directory.display())]
     HalfRestored {
         /// The data directory.
         directory: PathBuf,
     },
-    /// A recovery of it was begun and not finished.
+    /// A recovery of the directory did not finish.
     #[error("data directory {} is half recovered: run raft-proxy recover again to resume", directory.display())]
     HalfRecovered {
         /// The data directory.
         directory: PathBuf,
     },
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("{} cannot be {what}: {source}", path.display())]
     Io {
-        /// What was being done: `read`, `created`, `written`.
+        /// The operation: `read`, `created` or `written`.
         what: &'static str,
-        /// To what.
+        /// The affected path.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// The file's form, version 2.
+/// File format version 2.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Stored {
@@ -153,7 +152,7 @@ struct Stored {
     crc: u32,
 }
 
-/// The file's form, version 1.
+/// File format version 1.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct StoredV1 {
@@ -165,7 +164,7 @@ struct StoredV1 {
     crc: u32,
 }
 
-/// Only what every version has.
+/// The field common to all format versions.
 #[derive(Deserialize)]
 struct Versioned {
     version: u32,
@@ -183,7 +182,7 @@ impl Identity {
         Self::read(directory)
     }
 
-    /// The same, though something may be half done to the directory.
+    /// Like `load`, but ignores an unfinished restore or recovery.
     pub(crate) fn read(directory: &Path) -> Result<Option<Self>, IdentityError> {
         let path = directory.join(FILE);
         match std::fs::read_to_string(&path) {
@@ -196,8 +195,8 @@ impl Identity {
         }
     }
 
-    /// Checks that the directory belongs to this node of this cluster. A directory without identity is made this
-    /// node's, durably; one that does not exist is created.
+    /// Checks that the directory belongs to this node and cluster. Durably creates the directory and its identity if
+    /// they do not exist.
     pub fn load_or_create(
         directory: &Path,
         node_id: NodeId,
@@ -212,12 +211,12 @@ impl Identity {
     }
 }
 
-/// Makes a directory without identity this node's, durably.
+/// Durably writes this node's identity to a directory that has none.
 pub(crate) fn create(directory: &Path, node_id: NodeId, cluster_id: &str) -> Result<Identity, IdentityError> {
     create_restored(directory, node_id, cluster_id, "")
 }
 
-/// The same, of a directory to which a backup with this fingerprint was restored.
+/// Like `create`, for a directory restored from the backup with the fingerprint `origin`.
 pub(crate) fn create_restored(
     directory: &Path,
     node_id: NodeId,
@@ -232,7 +231,7 @@ pub(crate) fn create_restored(
     replace(directory, Identity { node_id, cluster_id, created, data: None, origin, version: VERSION })
 }
 
-/// Notes which log belongs to the directory, durably. A file of an earlier version becomes one of this.
+/// Durably records the log's data ID, upgrading the file to the current version.
 pub(crate) fn set_data(
     directory: &Path,
     identity: Identity,
@@ -241,7 +240,7 @@ pub(crate) fn set_data(
     replace(directory, Identity { data: Some(data), ..identity })
 }
 
-/// Writes the identity of a directory, whoever's it was, durably.
+/// Durably writes the identity file, replacing any existing one.
 pub(crate) fn replace(directory: &Path, identity: Identity) -> Result<Identity, IdentityError> {
     let failed = |what, path: &Path| {
         let path = path.to_owned();
@@ -285,7 +284,7 @@ fn read_stored(text: &str) -> Result<(Identity, u32), Damage> {
     Ok((Identity { node_id, cluster_id, created, data, origin, version }, crc))
 }
 
-/// What a file of version 1 says.
+/// Converts a version 1 file to an identity and its stored checksum.
 fn upgraded(StoredV1 { node_id, cluster_id, created, crc, .. }: StoredV1) -> (Identity, u32) {
     (Identity { node_id, cluster_id, created, data: None, origin: String::new(), version: 1 }, crc)
 }
@@ -332,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_refused_and_left_as_it_is() {
+    fn a_corrupt_file_is_refused_and_left_unchanged() {
         let directory = tempfile::tempdir().unwrap();
         Identity::load_or_create(directory.path(), 2, "ab12").unwrap();
         let path = directory.path().join(FILE);
@@ -349,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_version_is_named_and_not_called_damage() {
+    fn a_newer_version_is_not_reported_as_corruption() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join(FILE), "version = 3\nsomething = \"new\"\n").unwrap();
         let error = Identity::load_or_create(directory.path(), 2, "ab12").unwrap_err();
@@ -357,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_without_an_identity_is_not_adopted_nor_is_what_a_lost_log_has_left() {
+    fn a_log_or_extent_file_without_an_identity_is_refused() {
         for left in ["log", EXTENT_FILE] {
             let directory = tempfile::tempdir().unwrap();
             std::fs::create_dir(directory.path().join(left)).unwrap();
@@ -367,12 +366,12 @@ mod tests {
         }
     }
 
-    /// As version 1 was written, byte by byte.
+    /// The exact contents of a version 1 file.
     const V1: &str = "# Whose data directory this is. Written once; not to be edited.\nversion = 1\nnode_id = 2\n\
         cluster_id = \"ab12\"\ncreated = 1764196021\ncrc = 1690879156\n";
 
     #[test]
-    fn a_file_of_version_1_is_read_and_becomes_one_of_version_2() {
+    fn a_version_1_file_is_read_and_upgraded_to_version_2() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join(FILE), V1).unwrap();
         let old = Identity::load_or_create(directory.path(), 2, "ab12").unwrap();
@@ -389,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_data_was_restored_from_stays_in_the_identity() {
+    fn the_identity_keeps_the_backup_fingerprint() {
         let directory = tempfile::tempdir().unwrap();
         let made = create_restored(directory.path(), 2, "ab12", "f00d").unwrap();
         let made = set_data(directory.path(), made, DataId(9)).unwrap();

@@ -1,12 +1,11 @@
-//! The data directory of a node of a new cluster, made from a backup.
+//! Creates the data directory of a new cluster's node from a backup.
 //!
-//! Every member of the new cluster is made from the same backup, with the same `cluster.members`. The directory gets
-//! the backup as the node's snapshot, from which the storage is filled at the first start, whatever its kind. The
-//! snapshot's position keeps its index, so that digests can be compared, in term 0: whoever is elected begins with
-//! term 1. Log ids of the old cluster mean nothing here, and the new cluster has another id, so that no node of
-//! the old one is ever taken for a member.
+//! Every member is restored from the same backup, with the same `cluster.members`. The backup becomes the node's
+//! snapshot, which any kind of storage loads at the first start. The snapshot keeps its index, so that digests can be
+//! compared, but gets term 0, so elections start at term 1. The old cluster's log IDs no longer apply, and the new
+//! cluster has a different ID, so that old nodes are never accepted as members.
 //!
-//! A directory that is half made says so, in a file [`RESTORING`] that is there first and goes last.
+//! The [`RESTORING`] marker file is created first and removed last, so an incomplete restore is detected.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -26,57 +25,57 @@ use crate::state_machine::files::{self, Files};
 use crate::types::{LogId, Members, StoredMembership};
 use crate::version;
 
-/// What file systems have in an empty directory of their own.
+/// Present at the root of an otherwise empty file system.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Why a backup cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The configuration is not one of a node that could start.
+    /// A node could not start with this configuration.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// It could be taken for the old cluster.
+    /// The configured cluster ID is that of the backup's source cluster.
     #[error(
         "cluster.id is {0}, the id of the cluster that the backup comes from, whose nodes could contact the \
          new one. Set a different id, or none"
     )]
     SameCluster(String),
-    /// There is something already.
+    /// The data directory is not empty.
     #[error(
         "{} is not empty: a backup must be restored to an empty directory. To replace a node's data, move \
          it away first",
         .0.display()
     )]
     NotEmpty(PathBuf),
-    /// The backup cannot be read, or its copy not be written.
+    /// Reading the backup or writing its copy failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The directory cannot be made this node's.
+    /// The identity file cannot be created.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// On what.
+        /// The affected path.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// A directory that is being made.
+/// A restore in progress.
 pub struct Restore {
     directory: PathBuf,
     node: u64,
     cluster_id: String,
-    /// What all members of the new cluster begin with.
+    /// The fingerprint of the backup and member list, identical on all members of the new cluster.
     origin: String,
     header: Header,
 }
 
 impl Restore {
-    /// Checks that the directory `config` names can be made, and marks it as half made. An attempt that was not
-    /// finished is removed. `from` and `digest` are the header and the digest of the backup.
+    /// Checks that the configured data directory can be restored to, and writes the marker file. Removes the files of
+    /// an unfinished attempt. `from` and `digest` are the backup's header and digest.
     pub fn begin(config: &ClusterConfig, from: &Header, digest: Digest) -> Result<Self, RestoreError> {
         let (cluster_id, origin, header) = if config.cluster.enabled {
             let members = members(config)?;
@@ -106,12 +105,12 @@ impl Restore {
         Ok(restore)
     }
 
-    /// The backup as this node is to have it.
+    /// Returns the backup stream with its header rewritten for this node.
     pub fn stream<R: Read>(&self, backup: R) -> Result<impl Read + use<R>, StorageError> {
         with_header(backup, &self.header)
     }
 
-    /// Lays the backup down as a member's snapshot.
+    /// Stores the backup as a member's snapshot.
     pub fn lay_down(&self, backup: impl Read) -> Result<(), RestoreError> {
         let mark = Mark::of(&self.header.applied.position).map_err(malformed)?;
         let path = self.directory.join("snapshots");
@@ -125,7 +124,7 @@ impl Restore {
         snapshots.publish(&meta, file).map_err(failed)
     }
 
-    /// Makes the directory the node's; answers the id of its cluster, which is empty for a stand-alone node.
+    /// Writes the identity file and removes the marker. Returns the cluster ID, which is empty for a standalone node.
     pub fn finish(self) -> Result<String, RestoreError> {
         identity::create_restored(&self.directory, self.node, &self.cluster_id, &self.origin)?;
         let marker = self.directory.join(RESTORING);
@@ -145,14 +144,14 @@ impl Restore {
         let entries = fs::read_dir(directory).map_err(failed(directory))?;
         let entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(failed(directory))?;
         let marker = directory.join(RESTORING);
-        // The marker is made in an empty directory only, so what is beside it is from the attempt that made it.
+        // The marker is only created in an empty directory, so any other files belong to the attempt that created it.
         let began = marker.exists();
         for entry in entries {
             let (name, path) = (entry.file_name(), entry.path());
             if name == RESTORING || name == LOST_AND_FOUND {
                 continue;
             }
-            // Its own name may not be durable yet.
+            // A crash may have left the marker under its temporary name.
             if !began && name != format!("{RESTORING}.{}", durable_file::UNFINISHED).as_str() {
                 return Err(RestoreError::NotEmpty(directory.clone()));
             }
@@ -168,7 +167,7 @@ fn malformed(reason: impl ToString) -> StorageError {
     StorageError::Malformed { what: "snapshot", reason: reason.to_string() }
 }
 
-/// The same on all members, and for another backup another one.
+/// Derives a cluster ID that is identical on all members and differs between backups.
 fn derived_id(members: &Members, from: &Header, digest: Digest) -> String {
     let listed: Vec<String> = members.iter().map(|(id, peer)| format!("{id}={}", peer.raft)).collect();
     let source = format!(
@@ -185,8 +184,8 @@ fn new_header(members: &Members, cluster_id: &str, from: &Header) -> Result<Head
     let log_id = LogId::new(CommittedLeaderId::new(0, 0), from.applied.position.index);
     let voters: BTreeSet<u64> = members.keys().copied().collect();
     let membership = Membership::new(vec![voters], members.clone());
-    // The data is in the forms of the version that it was written at. A stand-alone node's position has no mark, and its
-    // data may be in any that this program knows.
+    // The data uses the formats of the cluster version that wrote it. A standalone node records no cluster version, so
+    // its data may use any format that this binary supports.
     let version = match from.applied.position.mark.is_empty() {
         true if from.version >= snapshot::Version::WithRevisions => version::newest(),
         true => version::FIRST,

@@ -8,10 +8,10 @@ use crate::apply::committed::{Committed, LateReplies};
 use crate::host;
 use crate::version::WITH_TICKETS;
 
-/// Abandoned tickets whose replies are still listened for.
+/// The maximum number of abandoned tickets whose late replies are still delivered.
 const MAX_LATE: usize = 1 << 16;
 
-/// See the module.
+/// The unresolved tickets of this process, and their replies once applied.
 #[derive(Debug)]
 pub(crate) struct Outstanding {
     origin: u64,

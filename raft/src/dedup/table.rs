@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use super::ticket::Ticket;
 use crate::host::{Bug, has_bug};
 
-/// Processes in the table.
+/// The maximum number of processes in the table.
 const MAX_ORIGINS: usize = 64;
 /// A process is evicted after this many entries without a write from it.
 const MAX_IDLE_ENTRIES: u64 = 1 << 16;
-/// Separate ranges of sequence numbers for one process.
+/// The maximum number of disjoint ranges of sequence numbers per process.
 const MAX_RANGES: usize = 1024;
 
-/// See the module.
+/// The applied tickets of each recently active process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Table {
     /// Least recently used first.

@@ -1,5 +1,5 @@
-//! Who has given a wrong password or proof lately, and waits before the next one is looked at. The node itself waits for
-//! nobody, and no other address does.
+//! Throttles authentication from addresses that recently sent a wrong password or proof. The delay blocks neither the
+//! node nor other addresses.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 
 use super::slots::origin;
 
-/// The wait before an address is answered grows by this with each wrong proof, up to the longest one. It is short
-/// enough for those at the same address who know better, and wait as well.
+/// The delay added per failure, and the maximum delay. The maximum is short because legitimate clients at the same
+/// address are delayed too.
 const DELAY: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
-/// One wrong proof is forgotten after this.
+/// An address's failure count drops by one per interval of this length.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(2);
-/// Addresses that are remembered. One more takes the place of the one that is forgotten first.
+/// The maximum number of tracked addresses. A new address evicts the one whose failures expire first.
 const MAX_REMEMBERED: usize = 1024;
 
-/// The wrong proofs of one address.
+/// The recent authentication failures of one address.
 #[derive(Clone, Copy, Debug)]
 struct Failures {
     count: u32,
@@ -30,12 +30,12 @@ impl Failures {
     }
 }
 
-/// See the module. Of IPv6, a whole /64 is one address.
+/// Delays authentication attempts by source address. An IPv6 /64 network counts as one address.
 #[derive(Debug, Default)]
 pub struct Guesses(Mutex<HashMap<IpAddr, Failures>>);
 
 impl Guesses {
-    /// Waits before something that this address gives is looked at.
+    /// Sleeps for the address's current delay. Call this before checking its credentials.
     pub async fn wait(&self, address: IpAddr) {
         let delay = self.delay(address);
         if !delay.is_zero() {
@@ -43,12 +43,12 @@ impl Guesses {
         }
     }
 
-    /// How long that would be.
+    /// The current delay for an address.
     pub fn delay(&self, address: IpAddr) -> Duration {
         self.delay_at(address, Instant::now())
     }
 
-    /// It was wrong.
+    /// Records an authentication failure.
     pub fn failed(&self, address: IpAddr) {
         self.failed_at(address, Instant::now());
     }
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_answered_later_with_each_wrong_proof_and_forgiven_with_time() {
+    fn the_delay_grows_with_each_failure_and_decays_over_time() {
         let (guesses, start) = (Guesses::default(), Instant::now());
         let (bad, good) = ([10, 0, 0, 1].into(), [10, 0, 0, 2].into());
         for _ in 0..3 {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded_and_the_worst_is_not_forgotten_first() {
+    fn the_table_is_bounded_and_keeps_the_worst_offender() {
         let (guesses, start) = (Guesses::default(), Instant::now());
         let address = |number: u32| std::net::Ipv4Addr::from_bits(number).into();
         for _ in 0..5 {

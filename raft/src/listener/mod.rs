@@ -1,15 +1,14 @@
-//! Accepting connections, on every port alike: how many there may be, from where, and for how long one may stay that
-//! says nothing.
+//! Connection admission for all ports: total and per-address limits, and eviction of silent connections.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`slots`] | the places of a port, who has one, and who gives one up |
-//! | [`guesses`] | who has given wrong passwords or proofs lately, and waits |
-//! | [`quiet`] | one log line where there could be thousands |
+//! | [`slots`] | allocates a port's connection slots, and evicts connections |
+//! | [`guesses`] | throttles addresses after failed authentication |
+//! | [`quiet`] | rate-limits log messages |
 //!
-//! A port has a number of places. A connection that has shown nothing yet keeps its place only as long as nobody else
-//! needs it, so strangers who only connect keep nobody out. Some more places are for connections from this machine, so
-//! that whoever administers a node gets in when all others are taken.
+//! A port has a fixed number of slots. An unproven connection, one that has not yet authenticated or sent a request,
+//! can be evicted when a new connection needs its slot, so idle connections cannot lock clients out. Extra slots are
+//! reserved for loopback connections, so that an operator can reach a full node.
 
 mod guesses;
 pub mod quiet;
@@ -33,18 +32,18 @@ pub use slots::{Granted, Limits, Refusal, Slot};
 /// `net.core.somaxconn`.
 pub const BACKLOG: i32 = 511;
 
-/// The wait after an `accept` that failed: mostly there are no more file descriptors, and no connection that ends says
-/// so.
+/// The delay after a failed `accept`. The usual cause is a lack of file descriptors, and nothing signals when one is
+/// freed.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How often a line tells of an `accept` that failed.
+/// The minimum interval between log messages about a failed `accept`.
 const FAILURES_EVERY: Duration = Duration::from_secs(1);
-/// How often a line tells of connections that were turned away.
+/// The minimum interval between log messages about rejected connections.
 const REFUSALS_EVERY: Duration = Duration::from_secs(10);
 
 /// Binds a port. The socket does not block.
 pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    // A restart does not wait for the connections of the process before.
+    // Lets a restarted node bind while the previous process's connections are in TIME_WAIT.
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
@@ -52,39 +51,39 @@ pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     Ok(socket.into())
 }
 
-/// A bound port. It goes on whatever `accept` says.
+/// A listening socket that retries after any `accept` error.
 pub struct Acceptor {
     port: &'static str,
     socket: TcpListener,
     failures: Quiet,
 }
 
-/// A port that takes connections up to its limits.
+/// A listening socket that enforces connection limits.
 pub struct Listener {
     acceptor: Acceptor,
     slots: Arc<Slots>,
     door: Arc<Door>,
 }
 
-/// Counts who is turned away from a port, and tells of it.
+/// Counts and logs the connections that a port rejects.
 pub struct Door {
-    /// What the port is called in the log and in metrics.
+    /// The port's name in logs and metrics.
     port: &'static str,
     turned_away: [(Refusal, Counter); Refusal::ALL.len()],
     told: Quiet,
 }
 
-/// A connection that has come.
+/// The result of accepting a connection.
 #[derive(Debug)]
 pub enum Accepted {
-    /// It has a place, which it keeps until `Slot` is dropped.
+    /// The connection was admitted, and counts against the limits until `Slot` is dropped.
     Connection(TcpStream, SocketAddr, Slot),
-    /// There is no place for it.
+    /// No slot is available for the connection.
     TurnedAway(TcpStream, Refusal),
 }
 
 impl Acceptor {
-    /// A port by this name.
+    /// Wraps a socket. `port` names it in log messages.
     pub fn new(port: &'static str, socket: TcpListener) -> Self {
         Self { port, socket, failures: Quiet::new(FAILURES_EVERY) }
     }
@@ -93,7 +92,7 @@ impl Acceptor {
         self.socket.local_addr()
     }
 
-    /// The next connection. Dropping the future loses none.
+    /// Accepts the next connection. Cancellation-safe.
     pub async fn accept(&self) -> (TcpStream, SocketAddr) {
         loop {
             match self.socket.accept().await {
@@ -104,7 +103,7 @@ impl Acceptor {
     }
 
     async fn failed(&self, error: &io::Error) {
-        // The connection broke before it was taken: nothing is wrong here, and the next one may be there already.
+        // These errors affect only one attempt, and another connection may be waiting, so retry immediately.
         let is_its_own = [ErrorKind::ConnectionAborted, ErrorKind::ConnectionReset, ErrorKind::Interrupted];
         if is_its_own.contains(&error.kind()) {
             return;
@@ -117,7 +116,8 @@ impl Acceptor {
 }
 
 impl Listener {
-    /// A port by this name (`resp`, `http`). A metrics recorder must be installed before, or nothing is counted.
+    /// Wraps a socket. `port` (`resp`, `http`) names it in logs and metrics. Install the metrics recorder first, or
+    /// nothing is counted.
     pub fn new(port: &'static str, socket: TcpListener) -> Self {
         let acceptor = Acceptor::new(port, socket);
         Self { acceptor, slots: Arc::default(), door: Arc::new(Door::new(port)) }
@@ -128,12 +128,13 @@ impl Listener {
         Self { acceptor: Acceptor::new(port, socket), slots: Arc::clone(&self.slots), door: self.door() }
     }
 
-    /// For connections that are turned away after they have got a place.
+    /// The rejection counter, for connections that are closed after they were admitted.
     pub fn door(&self) -> Arc<Door> {
         Arc::clone(&self.door)
     }
 
-    /// The next connection. `limits` is asked for each, so limits can change. Dropping the future loses no connection.
+    /// Accepts the next connection. `limits` is called for each one, so limits can change at run time.
+    /// Cancellation-safe.
     pub async fn accept(&self, limits: impl Fn() -> Limits) -> Accepted {
         self.slots.settle().await;
         let (stream, address) = self.acceptor.accept().await;
@@ -160,7 +161,7 @@ impl Door {
         Self { port, turned_away: Refusal::ALL.map(counter), told: Quiet::new(REFUSALS_EVERY) }
     }
 
-    /// Counts a connection that was closed for this reason, and tells of it now and then.
+    /// Counts a rejected connection and logs it, subject to a rate limit.
     pub fn turn_away(&self, refusal: Refusal, which: std::fmt::Arguments<'_>) {
         if let Some((_, counter)) = self.turned_away.iter().find(|(known, _)| *known == refusal) {
             counter.increment(1);
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_is_silent_makes_room_for_the_next_and_one_that_has_spoken_does_not() {
+    async fn a_silent_connection_is_evicted_and_a_proven_one_is_not() {
         let (listener, address) = listener().await;
         let _silent = TcpStream::connect(address).await.unwrap();
         let Accepted::Connection(_first, _, first) = listener.accept(|| LIMITS).await else { panic!() };
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_burst_of_silent_ones_does_not_keep_out_who_comes_behind_them() {
+    async fn a_burst_of_silent_connections_does_not_lock_out_later_ones() {
         let (listener, address) = listener().await;
         let _silent: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(address).unwrap()).collect();
         for _ in 0..100 {
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ports_are_bound_as_before_a_restart() {
+    async fn a_port_can_be_rebound_immediately_after_a_restart() {
         let (listener, address) = listener().await;
         let _there = TcpStream::connect(address).await.unwrap();
         let Accepted::Connection(stream, ..) = listener.accept(|| LIMITS).await else { panic!() };

@@ -1,5 +1,4 @@
-//! One log line where there could be thousands: what strangers can cause as often as they like is told of now and then,
-//! with how often it happened in between.
+//! Rate-limits log messages that unauthenticated clients can trigger at will, and counts the suppressed ones.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -23,7 +22,7 @@ impl Quiet {
         Self { interval, state: Mutex::default() }
     }
 
-    /// Whether a line may be written now: how many were not since the last one.
+    /// Returns the number of lines suppressed since the last one if a line may be logged now, and `None` otherwise.
     pub fn line(&self) -> Option<u64> {
         self.line_at(Instant::now())
     }
@@ -44,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_says_how_many_were_held_back_before_it() {
+    fn a_line_reports_how_many_were_suppressed_before_it() {
         let (quiet, now) = (Quiet::new(Duration::from_secs(1)), Instant::now());
         assert_eq!(quiet.line_at(now), Some(0));
         for ms in [0, 1, 999] {

@@ -1,7 +1,8 @@
-//! The places of a port: who has one, and who gives one up.
+//! Allocates a port's connection slots, and evicts unproven connections: those that have not yet authenticated or sent
+//! a request.
 //!
-//! One lock guards the table. It is taken when a connection comes and goes, and when it proves itself, which is once
-//! for a client and once for a request over HTTP.
+//! One lock guards the table. It is taken when a connection opens, closes or becomes proven, which happens once per
+//! RESP client and once per HTTP request.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -13,43 +14,43 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Connections that have been told to go and are not gone yet, at most. Beyond it nobody is told to make room: places
-/// are descriptors, and there is a bound on those.
+/// The maximum number of evicted connections that have not closed yet. Eviction pauses at this limit, because each
+/// still holds a file descriptor.
 const LEAVING: usize = 16;
-/// How long those who were told to go are waited for. They only have to be scheduled.
+/// How long to wait for evicted connections to close. Their tasks only need to be scheduled.
 const LEAVING_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// What a port takes.
+/// The connection limits of a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections at once.
+    /// The maximum number of concurrent connections.
     pub connections: usize,
-    /// How many more there may be from this machine.
+    /// Additional slots for loopback connections.
     pub reserved: usize,
-    /// Connections from one other machine; 0 for no bound.
+    /// The maximum number of connections per remote address; 0 means unlimited.
     pub per_address: usize,
-    /// How old a connection must be that makes room because it has proved nothing.
+    /// The minimum age at which an unproven connection can be evicted.
     pub patience: Duration,
 }
 
-/// Why a connection does not get a place, or loses it.
+/// Why a connection is rejected or evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// All places are taken.
+    /// All slots are in use.
     TooMany,
-    /// Its address has as many as one address may have.
+    /// The per-address limit is reached.
     TooManyFromAddress,
-    /// It has said nothing, and another one needs its place.
+    /// The connection sent nothing, and a new one needed its slot.
     Silent,
-    /// It has not proved in time who it is.
+    /// The connection did not authenticate in time.
     Unproven,
 }
 
 impl Refusal {
-    /// All of them.
+    /// Every variant.
     pub const ALL: [Self; 4] = [Self::TooMany, Self::TooManyFromAddress, Self::Silent, Self::Unproven];
 
-    /// The word for it in metrics.
+    /// The value of the `reason` metric label.
     pub const fn reason(self) -> &'static str {
         match self {
             Self::TooMany => "full",
@@ -71,22 +72,22 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// The places of one port.
+/// The connection slots of one port.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
     table: Mutex<Table>,
-    /// Rings when one that was told to go is gone.
+    /// Notified when an evicted connection closes.
     left: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Table {
-    /// Places that are taken, without the reserved ones and without those of connections that are leaving.
+    /// Slots in use, excluding reserved slots and evicted connections.
     taken: usize,
     reserved: usize,
     leaving: usize,
     by_origin: HashMap<IpAddr, usize>,
-    /// Connections that have proved nothing, the oldest first.
+    /// Evictable connections, oldest first.
     unproven: BTreeMap<u64, Unproven>,
     last_ticket: u64,
 }
@@ -97,29 +98,29 @@ struct Unproven {
     told: Arc<Notice>,
 }
 
-/// Whether a connection was told to go. Changed only while the table is locked.
+/// A connection's eviction signal. Set only while the table is locked.
 #[derive(Debug, Default)]
 struct Notice {
     to_go: AtomicBool,
     bell: Notify,
 }
 
-/// A place that was got.
+/// How a slot was obtained.
 #[derive(Debug)]
 pub enum Granted {
-    /// One was free.
+    /// The slot was free.
     Free(Slot),
-    /// A connection that was silent for so long gives its place up.
+    /// The slot was taken from a connection that had been silent for the given time.
     Evicted(Slot, Duration),
 }
 
-/// A connection's place. It is free again when this is dropped.
+/// A connection's slot, released on drop.
 #[derive(Debug)]
 pub struct Slot {
     slots: Arc<Slots>,
     origin: IpAddr,
     reserved: bool,
-    /// Its key among the unproven while it is one of them.
+    /// The connection's key in `Table::unproven`, while it is evictable.
     ticket: Mutex<Option<u64>>,
     told: Arc<Notice>,
 }
@@ -129,19 +130,18 @@ impl Slots {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until another connection can be told to go, so that a burst of silent ones keeps nobody out that comes
-    /// behind them.
+    /// Waits until another eviction is possible, so that a burst of silent connections does not lock out later ones.
     pub(super) async fn settle(&self) {
         let left = async {
             while self.table().leaving >= LEAVING {
                 self.left.notified().await;
             }
         };
-        // One that does not go costs those who come behind it their place, and no more.
+        // On timeout, the worst outcome is that the next connection is rejected.
         drop(timeout(LEAVING_TIMEOUT, left).await);
     }
 
-    /// A place for a connection from `address`.
+    /// Allocates a slot for a connection from `address`.
     pub(super) fn take(self: &Arc<Self>, address: IpAddr, limits: &Limits) -> Result<Granted, Refusal> {
         let is_local = address.to_canonical().is_loopback();
         let origin = origin(address);
@@ -180,7 +180,7 @@ impl Slots {
 }
 
 impl Table {
-    /// Tells the oldest connection that has proved nothing to go; how old it was.
+    /// Evicts the oldest unproven connection and returns its age.
     fn make_room(&mut self, patience: Duration) -> Option<Duration> {
         let oldest = self.unproven.first_entry()?;
         let silent = oldest.get().since.elapsed();
@@ -204,12 +204,12 @@ impl Table {
 }
 
 impl Slot {
-    /// Whether it is one of those for this machine alone, beyond the number of connections.
+    /// Whether this is one of the extra slots reserved for loopback connections.
     pub fn is_reserved(&self) -> bool {
         self.reserved
     }
 
-    /// The connection has shown what it is for: it keeps its place. False if it was told to go before.
+    /// Protects the connection from eviction. Returns false if it has already been evicted.
     pub fn prove(&self) -> bool {
         let mut table = self.slots.table();
         if let Some(ticket) = self.ticket().take() {
@@ -218,8 +218,8 @@ impl Slot {
         !self.told.to_go.load(Ordering::Acquire)
     }
 
-    /// The connection is idle again: from now on it makes room as one that has just come. For protocols whose clients
-    /// connect anew without being asked to.
+    /// Makes an idle connection evictable again, as if it were new. For protocols whose clients reconnect
+    /// automatically.
     pub fn rest(&self) {
         let mut table = self.slots.table();
         let mut ticket = self.ticket();
@@ -228,7 +228,7 @@ impl Slot {
         }
     }
 
-    /// Ends when the connection is to go. Whoever serves it waits for this as long as nothing is proved.
+    /// Completes when the connection is evicted. The connection's task must poll this while the connection is unproven.
     pub async fn given_up(&self) {
         while !self.told.to_go.load(Ordering::Acquire) {
             self.told.bell.notified().await;
@@ -263,7 +263,7 @@ impl Drop for Slot {
     }
 }
 
-/// Who counts as one address: of IPv6, a machine has a whole /64.
+/// The key for per-address limits. IPv6 addresses are grouped by /64, because one host controls a whole /64.
 pub(super) fn origin(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn reserved_places_are_for_this_machine_and_beyond_the_others() {
+    fn reserved_slots_are_additional_and_only_for_loopback() {
         let slots = Arc::<Slots>::default();
         let _others = [(); 2].map(|()| take(&slots, "10.0.0.1", &LIMITS).unwrap());
         assert_eq!(take(&slots, "10.0.0.2", &LIMITS).unwrap_err(), Refusal::TooMany);
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_its_share_and_gets_it_back() {
+    fn the_per_address_limit_is_enforced_and_released_on_close() {
         let limits = Limits { connections: 10, per_address: 1, ..LIMITS };
         let slots = Arc::<Slots>::default();
         let first = take(&slots, "2001:db8::1", &limits).unwrap();
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_that_is_idle_makes_room_once_it_is_old_enough() {
+    fn the_oldest_idle_connection_is_evicted_once_it_is_old_enough() {
         let limits = Limits { patience: Duration::ZERO, ..LIMITS };
         let slots = Arc::<Slots>::default();
         let first = take(&slots, "10.0.0.1", &limits).unwrap();
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_are_told_to_go_than_can_be_gone_soon() {
+    fn pending_evictions_are_bounded() {
         let limits = Limits { connections: 2 * LEAVING, patience: Duration::ZERO, ..LIMITS };
         let slots = Arc::<Slots>::default();
         let mut held: Vec<_> = (0..3 * LEAVING).map(|_| take(&slots, "10.0.0.1", &limits).unwrap()).collect();

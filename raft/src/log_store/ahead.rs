@@ -1,5 +1,5 @@
-//! Writing: first to the journal, then into the database's memory. When a file of the journal is full, the database puts
-//! all that it has in memory into files, while the other one is written.
+//! Writes each batch to the journal and then to RocksDB's memtables. When one journal file is full, the memtables are
+//! flushed in the background while writes continue in the other file.
 
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -11,23 +11,23 @@ use super::database::FAMILIES;
 use super::device::{DiskError, DiskResult};
 use super::journal::Journal;
 
-/// What is ahead of the database's files.
+/// Writes batches through the journal, and tracks which records RocksDB has flushed.
 pub(super) struct Ahead {
     db: Arc<DB>,
     journal: Journal,
-    /// Records up to this one are in the database's files.
+    /// The last journal record that has been flushed to SST files.
     kept: u64,
-    /// What puts those up to this one there.
+    /// The background flush in progress, and the last record that it covers.
     keeping: Option<(u64, JoinHandle<Result<(), rocksdb::Error>>)>,
 }
 
 impl Ahead {
-    /// Behind a journal that has just begun.
+    /// `journal` must have no unflushed records.
     pub(super) fn new(db: Arc<DB>, journal: Journal) -> Self {
         Self { db, kept: journal.last(), journal, keeping: None }
     }
 
-    /// Writes `batch` as a whole; if `sync`, it is on disk when this returns, with everything written before it.
+    /// Writes `batch` atomically. With `sync`, it and all earlier writes are durable on return.
     pub(super) fn write(&mut self, batch: WriteBatch, sync: bool) -> DiskResult<()> {
         if !self.journal.has_room(batch.size_in_bytes()) {
             self.turn()?;
@@ -40,21 +40,21 @@ impl Ahead {
         Ok(self.db.write_opt(batch, &in_memory())?)
     }
 
-    /// Puts everything that was written without a sync on disk.
+    /// Makes all earlier writes durable.
     pub(super) fn sync(&mut self) -> DiskResult<()> {
         Ok(self.journal.sync()?)
     }
 
-    /// Leaves nothing that must be read again at the next start.
+    /// Flushes everything, so that the next start has nothing to replay.
     pub(super) fn close(&mut self) -> DiskResult<()> {
         self.settle()?;
         flush(&self.db)?;
         Ok(self.journal.turn(self.journal.last())?)
     }
 
-    /// Goes on in the journal's other file. What is in this one is put into the database's files meanwhile.
+    /// Rotates to the other journal file, and flushes the current file's records in the background.
     fn turn(&mut self) -> DiskResult<()> {
-        // What the other file has was begun to be put there when this one was, so mostly nobody waits here.
+        // The flush of the other file's records started at the previous rotation, so this rarely blocks.
         self.settle()?;
         self.journal.turn(self.kept)?;
         failpoint::reached("log-turned");
@@ -64,7 +64,7 @@ impl Ahead {
         Ok(())
     }
 
-    /// Waits until the records are where they are put.
+    /// Waits for the background flush to finish.
     fn settle(&mut self) -> DiskResult<()> {
         if let Some((upto, keeping)) = self.keeping.take() {
             keeping
@@ -76,7 +76,7 @@ impl Ahead {
     }
 }
 
-/// Puts everything that is in memory into files.
+/// Flushes all memtables to SST files.
 pub(super) fn flush(db: &DB) -> Result<(), rocksdb::Error> {
     let families: Vec<_> = FAMILIES.iter().filter_map(|name| db.cf_handle(name)).collect();
     db.flush_cfs_opt(&families.iter().collect::<Vec<_>>(), &FlushOptions::default())?;
@@ -84,7 +84,7 @@ pub(super) fn flush(db: &DB) -> Result<(), rocksdb::Error> {
     Ok(())
 }
 
-/// For what is in the journal already.
+/// Write options that skip RocksDB's WAL, for batches that are already in the journal.
 pub(super) fn in_memory() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.disable_wal(true);

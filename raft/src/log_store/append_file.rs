@@ -18,14 +18,13 @@ use crate::disk_space;
 
 /// Records begin at multiples of this.
 pub(super) const ALIGNMENT: usize = 8;
-/// A new file is preallocated by writing so many zeros at a time.
+/// A new file is preallocated by writing this many zeros at a time.
 const STEP: usize = 1024 * 1024;
 /// For records that average this size, writing zeros first costs more than growing the file with each.
 const LARGE_RECORD: usize = 64 * 1024;
-/// Memory that is kept for the next record.
+/// The buffer capacity retained between records.
 const KEEP_BYTES: usize = 1024 * 1024;
 
-/// An open file.
 #[derive(Debug)]
 pub(super) struct AppendFile {
     file: File,
@@ -55,7 +54,8 @@ impl AppendFile {
                 Ok((file, length))
             })
         })?;
-        // One huge record may have made it so. It is cut only now that the header has given up the old content.
+        // A huge record can leave the file oversized. Truncate it only now that the new header has invalidated the old
+        // content.
         let is_too_long = length > 2 * size as u64;
         if is_too_long {
             file.set_len(BLOCK as u64)?;
@@ -68,12 +68,12 @@ impl AppendFile {
         Ok(Self { file, syncs, allocated, tail, at: BLOCK as u64, average: 0 })
     }
 
-    /// Continues the write pattern of the file before this one.
+    /// Carries over the average record size from the previous file.
     pub(super) fn after(self, previous: &Self) -> Self {
         Self { average: previous.average, ..self }
     }
 
-    /// Whether it has nothing but the header, so that it may just have been created.
+    /// Whether the file holds only the header, which means that it may be newly created.
     pub(super) fn is_bare(&self) -> bool {
         self.allocated <= BLOCK as u64
     }

@@ -1,18 +1,17 @@
-//! Bytes that are written in whole blocks, from a place in memory that a disk can read by itself.
+//! Block-aligned buffers for direct I/O.
 
-/// What devices and file systems read and write at least.
+/// The unit of alignment and length for direct I/O.
 pub(super) const BLOCK: usize = 4096;
 
-/// Bytes that begin at a multiple of [`BLOCK`] in memory.
+/// A byte buffer whose address is a multiple of [`BLOCK`].
 #[derive(Debug)]
 pub(super) struct Blocks {
-    /// What stands before `start` is only there to begin at the right place.
+    /// The bytes before `start` are alignment padding.
     bytes: Vec<u8>,
     start: usize,
 }
 
 impl Blocks {
-    /// None yet, and room for some.
     pub(super) fn with_capacity(capacity: usize) -> Self {
         let mut bytes: Vec<u8> = Vec::with_capacity(capacity + 2 * BLOCK);
         let start = bytes.as_ptr().align_offset(BLOCK);
@@ -20,21 +19,18 @@ impl Blocks {
         Self { bytes, start }
     }
 
-    /// So many zeros.
     pub(super) fn zeros(count: usize) -> Self {
         let mut blocks = Self::with_capacity(count);
         blocks.bytes.resize(blocks.start + count, 0);
         blocks
     }
 
-    /// How many there are.
     pub(super) fn len(&self) -> usize {
         self.bytes.len() - self.start
     }
 
-    /// Adds some.
     pub(super) fn extend(&mut self, more: &[u8]) {
-        // One block stays free for what fills up the last one.
+        // Keep one spare block, so that padding the last block never reallocates.
         if self.bytes.capacity() - self.bytes.len() < more.len() + BLOCK {
             let mut larger = Self::with_capacity((self.len() + more.len()).next_power_of_two());
             larger.bytes.extend_from_slice(&self.bytes[self.start..]);
@@ -43,24 +39,23 @@ impl Blocks {
         self.bytes.extend_from_slice(more);
     }
 
-    /// All of them, and zeros up to the end of a block.
+    /// Pads the buffer with zeros to a block boundary and returns it.
     pub(super) fn whole(&mut self) -> &[u8] {
         let len = self.len().next_multiple_of(BLOCK);
         self.bytes.resize(self.start + len, 0);
         &self.bytes[self.start..]
     }
 
-    /// All of them, to be read into.
     pub(super) fn as_mut(&mut self) -> &mut [u8] {
         &mut self.bytes[self.start..]
     }
 
-    /// All of them, without a copy.
+    /// Converts the buffer without copying.
     pub(super) fn into_bytes(self) -> bytes::Bytes {
         bytes::Bytes::from(self.bytes).slice(self.start..)
     }
 
-    /// Keeps those from `first` up to `end`, and no more memory than `most` for them.
+    /// Retains only `first..end`, and shrinks an oversized allocation to a capacity of `most`.
     pub(super) fn keep(&mut self, first: usize, end: usize, most: usize) {
         if self.bytes.capacity() > most.max(2 * (end - first)) + 2 * BLOCK {
             let mut smaller = Self::with_capacity(most);
@@ -78,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn they_begin_at_a_block_however_many_there_are_and_keep_what_they_had() {
+    fn the_buffer_stays_aligned_and_keeps_its_content_when_resized() {
         let mut blocks = Blocks::with_capacity(100);
         let mut had = Vec::new();
         for count in [10, 5000, 1, 70_000, 4096, 300_000, 8] {

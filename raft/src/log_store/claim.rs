@@ -1,4 +1,4 @@
-//! Whether a log is the one that is meant, and all there, before anything is written to it.
+//! Verifies a log's identity and completeness before anything is written to it.
 
 use std::io;
 use std::path::Path;
@@ -9,8 +9,8 @@ use super::extent::{Extent, Reach, ReadError};
 use super::options::Options;
 use crate::data_dir::data_id::DataId;
 
-/// Makes sure that the log is the one that is meant, and all there, before anything is written to it; a new one is
-/// given its id.
+/// Checks that the log belongs to the data directory and has lost nothing, then claims it for writing. A new log is
+/// assigned its data ID.
 pub(super) fn identify(
     path: &Path,
     beside: &Path,
@@ -42,7 +42,7 @@ pub(super) fn identify(
         Some(found) if reach.covers(&found.reach) => Some(found),
         Some(_) if options.accepts_losses => None,
         Some(found) => return Err(cut(path, reach, found.reach)),
-        // It is made before the identity file names the log.
+        // The extent file is created before the identity file records the log's ID, so it must exist.
         None if options.data.is_some() && !options.accepts_losses => {
             return Err(bad_extent("is missing".to_owned()));
         }
@@ -54,7 +54,7 @@ pub(super) fn identify(
         Some(found) => Extent::open(beside, found).map_err(unusable)?,
         None => Extent::create(beside, data, reach).map_err(unusable)?,
     };
-    // What is there was synced by the claim.
+    // `claim` has synced the log's content.
     extent.set(reach).map_err(unusable)?;
     Ok((data, extent))
 }

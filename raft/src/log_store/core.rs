@@ -1,4 +1,4 @@
-//! What the log's parts share.
+//! State shared by the log store, its readers and its writer thread.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,7 +14,6 @@ use crate::data_dir::data_id::DataId;
 use crate::disk_space::DiskSpace;
 use crate::types::Vote;
 
-/// See the module.
 pub(super) struct Core {
     pub(super) options: Options,
     pub(super) disk: Box<dyn Device>,
@@ -27,7 +26,7 @@ pub(super) struct Core {
     pub(super) counters: Counters,
     pub(super) timing: Timing,
     pub(super) space: Arc<DiskSpace>,
-    /// Whether a read has met corruption.
+    /// Whether a read has detected corruption.
     pub(super) is_corrupt: AtomicBool,
 }
 
@@ -36,7 +35,7 @@ impl Core {
         self.window.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes how much of the log is on disk, and tells who waits for that.
+    /// Modifies the window and publishes the resulting durable index.
     pub(super) fn change_window<T>(&self, change: impl FnOnce(&mut Window) -> T) -> T {
         let mut window = self.window();
         let result = change(&mut window);
@@ -44,7 +43,7 @@ impl Core {
         result
     }
 
-    /// Held for a moment by the thread that writes, or by who has the log offline.
+    /// Locked briefly by the writer thread or by offline operations.
     pub(super) fn extent(&self) -> MutexGuard<'_, Extent> {
         self.extent.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -52,9 +51,9 @@ impl Core {
 
 #[derive(Debug, Default)]
 pub(super) struct Counters {
-    /// Bytes of entries since the log was opened, those included that were in the journal.
+    /// The size of the entries found at open plus those appended since.
     pub(super) appended: AtomicU64,
-    /// What `appended` was at the newest snapshot.
+    /// The value of `appended` at the newest snapshot.
     pub(super) at_snapshot: AtomicU64,
     pub(super) truncations: AtomicU64,
     pub(super) writes: AtomicU64,

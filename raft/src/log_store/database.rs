@@ -1,13 +1,12 @@
-//! The log's database: a RocksDB of its own with two column families, and the [`journal`] of what is not in
-//! its files yet.
+//! The log's own RocksDB database, with two column families and a [`journal`] for unflushed writes.
 //!
-//! | column family | key | value |
+//! | Column family | Key | Value |
 //! |---|---|---|
 //! | `entries` | index, u64 big-endian | the entry's frame ([`crate::codec`]) |
 //! | `meta` | `format`, `data`, `vote`, `committed`, `purged` | postcard |
 //!
-//! Format 1 has no `data`, and format 2 no journal. What they lack is made when they are opened. From format 4 on,
-//! only `format`, `data` and the entries from before the [switch](super::disk) count.
+//! Format 1 has no `data` key, and format 2 has no journal. Both are upgraded on open. From format 4 on, only `format`,
+//! `data` and the entries written before the [switch](super::disk) are used.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -35,35 +34,33 @@ use crate::types::{Entry, LogId};
 
 const ENTRIES: &str = "entries";
 const META: &str = "meta";
-/// Both.
 pub(super) const FAMILIES: [&str; 2] = [ENTRIES, META];
 /// The format with a journal, which a log has until the switch.
 const WITH_JOURNAL: u32 = 3;
 /// The format with segments, and the newest.
 pub(super) const WITH_SEGMENTS: u32 = 4;
-/// What a batch needs for an entry besides its bytes, at most.
+/// An upper bound on a write batch's overhead per entry.
 const RECORD_BYTES: usize = 16;
-/// What a batch needs besides entries, at most.
+/// An upper bound on the bytes in a write batch that are not entries.
 const OTHER_BYTES: usize = 1024;
-/// Files kept open. What there is of the log is in a few large ones.
+/// RocksDB's open file limit. The log consists of a few large files.
 const OPEN_FILES: i32 = 64;
 
-/// The open database.
 pub(super) struct Database {
     db: Arc<DB>,
     path: PathBuf,
-    /// The bytes of entries that are in memory before they are put into files.
+    /// The bytes of entries buffered in memory before a flush.
     buffer_bytes: usize,
     /// Whether every write is synced.
     syncs: bool,
-    /// The end of the journal that was found.
+    /// The end of the journal as replayed at open.
     found: Option<End>,
     /// None until the log is claimed, and once a write has failed.
     ahead: Mutex<Option<Ahead>>,
 }
 
 impl Database {
-    /// Opens the database, or a new one, and changes nothing in one that is there. Also returns its format.
+    /// Opens or creates the database without modifying an existing one. Also returns its format.
     pub(super) fn open(path: &Path, options: &Options) -> Result<(Self, Option<u32>), OpenError> {
         let buffer_bytes = options.write_buffer_bytes;
         let column_families = [
@@ -106,7 +103,7 @@ impl Database {
         Ok(())
     }
 
-    /// Gives the database what it has not put into files yet.
+    /// Replays unflushed journal records into the memtables.
     fn replay(&self, data: DataId) -> Result<End, OpenError> {
         let each = |batch: &[u8]| self.db.write_opt(WriteBatch::from_data(batch), &in_memory());
         journal::replay(&self.path, data, each).map_err(|error| match error {
@@ -123,13 +120,13 @@ impl Database {
         })
     }
 
-    /// Notes which log this is, and proves by synced writes that it can be written. A log of an earlier format gets a
-    /// journal.
+    /// Records the log's data ID, and checks with synced writes that the log is writable. Adds a journal to a log in an
+    /// earlier format.
     pub(super) fn claim(&self, data: DataId) -> Result<(), OpenError> {
         let damaged = |reason: DiskError| OpenError::damaged(&self.path, reason);
         let refused = |error: rocksdb::Error| OpenError::from_rocksdb(&self.path, &error);
         flush(&self.db).map_err(refused)?;
-        // Before the format says that there is one.
+        // Create the journal before the stored format requires one.
         let journal = Journal::begin(&self.path, data, self.found, self.buffer_bytes, self.syncs);
         let journal = journal.map_err(|error| OpenError::from_io(&self.path, &error))?;
         let mut batch = WriteBatch::default();
@@ -140,7 +137,7 @@ impl Database {
         Ok(())
     }
 
-    /// Puts everything into the database's files. Nothing can be written through the journal afterwards.
+    /// Flushes the database. Nothing can be written through the journal afterwards.
     pub(super) fn close_journal(&self) -> DiskResult<()> {
         self.ahead().take().ok_or(DiskError::Unusable)?.close()
     }
@@ -205,7 +202,7 @@ impl Database {
         value.map(|value| postcard::from_bytes(&value).map_err(malformed)).transpose()
     }
 
-    /// Has `batch` set a value of `meta`.
+    /// Adds a write of a `meta` value to `batch`.
     pub(super) fn put_meta(
         &self,
         batch: &mut WriteBatch,
@@ -218,20 +215,20 @@ impl Database {
         Ok(())
     }
 
-    /// Has `batch` remove a value of `meta`.
+    /// Adds a deletion of a `meta` value to `batch`.
     #[cfg(test)]
     pub(super) fn remove_meta(&self, batch: &mut WriteBatch, key: &str) -> DiskResult<()> {
         batch.delete_cf(self.family(META)?, key);
         Ok(())
     }
 
-    /// The batch that makes these changes.
+    /// Builds the write batch for `changes`.
     pub(super) fn batch(&self, changes: &[Change<'_>]) -> DiskResult<WriteBatch> {
         let bytes = |change: &Change<'_>| match change {
             Change::Append(entries) => entries.iter().map(|entry| window::size(entry) + RECORD_BYTES).sum(),
             _ => 0,
         };
-        // One that grows copies everything that is in it.
+        // Preallocate, because growing a batch copies its content.
         let mut batch =
             WriteBatch::with_capacity_bytes(changes.iter().map(bytes).sum::<usize>() + OTHER_BYTES);
         let mut frame = BytesMut::new();
@@ -256,30 +253,30 @@ impl Database {
         Ok(batch)
     }
 
-    /// Has `batch` set the entry at `index` to a frame.
+    /// Adds an encoded entry to `batch`.
     pub(super) fn put_entry(&self, batch: &mut WriteBatch, index: u64, frame: &[u8]) -> DiskResult<()> {
         batch.put_cf(self.family(ENTRIES)?, index.to_be_bytes(), frame);
         Ok(())
     }
 
-    /// Has `batch` remove the entries with these indexes.
+    /// Adds a range deletion of entries to `batch`.
     fn delete_entries(&self, batch: &mut WriteBatch, indexes: Range<u64>) -> DiskResult<()> {
         batch.delete_range_cf(self.family(ENTRIES)?, indexes.start.to_be_bytes(), indexes.end.to_be_bytes());
         Ok(())
     }
 
-    /// Writes `batch` as a whole; if `sync`, it is on disk when this returns, with everything written before it.
+    /// Writes `batch` atomically. With `sync`, it and all earlier writes are durable on return.
     pub(super) fn write(&self, batch: WriteBatch, sync: bool) -> DiskResult<()> {
         let mut ahead = self.ahead();
         let result = ahead.as_mut().ok_or(DiskError::Unusable).and_then(|ahead| ahead.write(batch, sync));
         if result.is_err() {
-            // Nobody knows what is where. It is found out at the next start.
+            // The state on disk is unknown, so refuse further writes. Recovery resolves it at the next start.
             *ahead = None;
         }
         result
     }
 
-    /// Puts everything that was written without a sync on disk.
+    /// Makes all earlier writes durable.
     pub(super) fn sync(&self) -> DiskResult<()> {
         self.ahead().as_mut().ok_or(DiskError::Unusable)?.sync()
     }
@@ -288,7 +285,7 @@ impl Database {
         self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives back the files that hold nothing but entries before `end`, which are removed already.
+    /// Deletes the SST files that hold only entries before `end`, which must already be purged.
     pub(super) fn drop_files_before(&self, end: u64) -> DiskResult<()> {
         let entries = self.family(ENTRIES)?;
         // The end is inclusive.
@@ -296,8 +293,7 @@ impl Database {
         Ok(self.db.delete_file_in_range_cf(entries, 0u64.to_be_bytes(), last)?)
     }
 
-    /// Reads entries from `indexes` in order until `keep_on` says no to an entry's size in bytes. Indexes that are
-    /// not there are passed over.
+    /// Reads entries in order until `keep_on` returns false for an entry's size in bytes. Missing indexes are skipped.
     pub(super) fn read(
         &self,
         indexes: Range<u64>,
@@ -347,7 +343,7 @@ impl From<io::Error> for DiskError {
 }
 
 impl Drop for Database {
-    /// Leaves nothing that must be read again at the next start. If that fails, it is read again.
+    /// Flushes the database. If that fails, the next start replays the journal.
     fn drop(&mut self) {
         let Some(mut ahead) = self.ahead().take() else { return };
         if let Err(error) = ahead.close() {
@@ -360,11 +356,10 @@ fn database_options() -> DbOptions {
     let mut options = DbOptions::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
-    // Only what a claim writes is in its own write-ahead files. Where one ends in the middle of a record, that was being
-    // written when the machine went down.
+    // RocksDB's own WAL holds only the format and data ID. A partial last record is a write interrupted by a crash.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_background_jobs(2);
-    // A file that is written all at once holds up every sync beside it, of other nodes on the same disk too.
+    // Writing back a whole file at once would stall concurrent syncs, including those of other nodes on the same disk.
     options.set_bytes_per_sync(256 * 1024);
     options.set_max_open_files(OPEN_FILES);
     options.set_keep_log_file_num(2);
@@ -375,12 +370,12 @@ fn database_options() -> DbOptions {
 
 fn entries_options(write_buffer_bytes: usize) -> DbOptions {
     let mut options = DbOptions::default();
-    // It is emptied when a file of the journal is full. What comes meanwhile has room too.
+    // The memtable is flushed when a journal file fills up. The extra room is for writes that arrive meanwhile.
     options.set_write_buffer_size(2 * write_buffer_bytes);
     options.set_max_write_buffer_number(4);
     options.set_compression_type(rocksdb::DBCompressionType::None);
-    // Indexes only grow, so files don't overlap and move from level 0 to level 1 without being rewritten. Only
-    // files below level 0 can be given back whole, so they should move soon; and none should move any further.
+    // Indexes only grow, so files do not overlap and move from level 0 to level 1 without being rewritten. Files in
+    // level 0 cannot be deleted by range, so they should move to level 1 soon, and stay there.
     options.set_level_zero_file_num_compaction_trigger(2);
     options.set_level_compaction_dynamic_level_bytes(false);
     options.set_target_file_size_base(write_buffer_bytes as u64);

@@ -17,7 +17,7 @@ pub trait Device: Any + Send + Sync {
     /// The log's directory.
     fn path(&self) -> &Path;
 
-    /// Records which log this is, makes its content durable, and proves that it can be written.
+    /// Records the log's data ID, makes its content durable, and checks that it is writable.
     fn claim(&self, data: DataId) -> Result<(), OpenError>;
 
     /// Writes changes; a crash keeps a prefix of them. With `sync`, they are durable on completion, as is everything
@@ -57,7 +57,7 @@ pub trait Device: Any + Send + Sync {
 /// The state of a log when it is opened.
 #[derive(Debug, Default)]
 pub struct Recovered {
-    /// Which log it is. `None` for a new log, and for one of format 1.
+    /// The log's data ID. `None` for a new log and for format 1.
     pub data: Option<DataId>,
     /// The last vote.
     pub vote: Option<Vote>,
@@ -72,7 +72,7 @@ pub struct Recovered {
 }
 
 impl Recovered {
-    /// How far the log is.
+    /// The log's end index and vote.
     pub(super) fn reach(&self) -> Reach {
         Reach { end: self.last.map_or(0, |last| last.index + 1), vote: self.vote }
     }
@@ -100,26 +100,26 @@ pub enum Change<'a> {
 /// Why an operation has failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum DiskError {
-    /// RocksDB says so.
+    /// A RocksDB error.
     #[error(transparent)]
     RocksDb(#[from] rocksdb::Error),
     /// A value of `meta` cannot be written or read.
     #[error("`{key}` is malformed: {reason}")]
     Meta {
-        /// Its key.
+        /// The key of the value.
         key: String,
-        /// What is wrong.
+        /// The serialization error.
         reason: postcard::Error,
     },
-    /// What stands in the place of an entry is none, or is another one.
+    /// A stored entry cannot be decoded, or has the wrong index.
     #[error("entry {index}: {reason}")]
     Entry {
-        /// The place.
+        /// The index at which the entry is stored.
         index: u64,
-        /// What is wrong.
+        /// A description of the corruption.
         reason: String,
     },
-    /// An entry stands under something that is no index.
+    /// An entry's key is not a valid index.
     #[error("an entry's key is malformed")]
     Key,
     /// The log lacks one of its column families.
@@ -131,13 +131,13 @@ pub enum DiskError {
     /// The segments cannot be written.
     #[error("its segments cannot be written: {0}")]
     Segments(String),
-    /// Nothing may be written.
+    /// The log is not claimed yet, or an earlier write failed.
     #[error("an earlier write has failed, or the log is not claimed yet")]
     Unusable,
-    /// The file that says how far the log has been cannot be written.
+    /// The extent file cannot be written.
     #[error("its extent file cannot be written: {0}")]
     Extent(String),
-    /// A file cannot be read now, which says nothing about its content.
+    /// An I/O error prevented a read. The file is not necessarily corrupt.
     #[error("{0}")]
     Unreadable(String),
 }

@@ -35,10 +35,10 @@ use crate::types::Entry;
 /// Where changes go.
 enum Target {
     Database,
-    /// The segments are found, and the log is not claimed yet.
+    /// The segments are loaded, but the log is not claimed for writing yet.
     Loaded(Box<Loaded>),
     Segments(Box<Segments>),
-    /// A write has failed. What is on disk is found out at the next start.
+    /// A write has failed. The state on disk is unknown until recovery at the next start.
     Failed,
 }
 
@@ -51,12 +51,12 @@ pub(super) struct Disk {
     index: OnceLock<Arc<Index>>,
     may_switch: AtomicBool,
     keeps_spare: AtomicBool,
-    /// Removes files after a purge, which would hold up writes.
+    /// The thread that removes purged files, so that removal does not block writes.
     cleaner: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Disk {
-    /// Opens the log, or a new one, and changes nothing in one that is there.
+    /// Opens or creates the log without modifying an existing one.
     pub(super) fn open(path: &Path, options: &Options) -> Result<(Self, Recovered), OpenError> {
         let (database, format) = Database::open(path, options)?;
         let disk = Self {
@@ -96,7 +96,7 @@ impl Disk {
         change(&mut target).inspect_err(|_| *target = Target::Failed)
     }
 
-    /// See the module.
+    /// Switches from the database to segment files. Setting the format is the commit point.
     fn switch(&self) -> DiskResult<Segments> {
         self.database.close_journal()?;
         failpoint::reached("log-switch-flushed");
@@ -223,7 +223,7 @@ impl Device for Disk {
 }
 
 impl Drop for Disk {
-    /// The database is closed, and its lock released, only when the cleaner has ended.
+    /// Joins the cleaner thread, which keeps the database open and locked.
     fn drop(&mut self) {
         let cleaner = self.cleaner.get_mut().unwrap_or_else(PoisonError::into_inner).take();
         drop(cleaner.map(JoinHandle::join));

@@ -1,11 +1,11 @@
-//! How far the log is on disk, for who waits for it.
+//! Publishes the durable log index and the disk's write latency.
 //!
-//! **No answer that an append was taken leaves a node, or is believed by a leader, before the node's own log is on disk
-//! as far as the answer says.** Everything that openraft counts towards a majority is such an answer. Therefore a
-//! leader's own entries may be sent to the followers while they are still being written here ([`super::early`]).
+//! **A follower sends, and a leader accepts, an append acknowledgement only once its own log is durable up to the
+//! acknowledged index.** openraft learns of other nodes' progress only from these acknowledgements. A leader may
+//! therefore replicate its entries while it is still writing them ([`super::early`]).
 //!
-//! **A leader whose disk hangs must not go on leading**: nothing can be committed through it. So it sends no heartbeats
-//! while a write takes too long, and the others elect another one.
+//! **A leader whose disk hangs must lose leadership**, because it cannot commit anything. It stops sending heartbeats
+//! while a write is stalled, so the followers elect a new leader.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,9 +14,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How many writes are remembered.
+/// The number of write latency samples kept.
 const SAMPLES: usize = 5;
-/// Older writes say nothing about the disk.
+/// Older samples are ignored.
 const SAMPLE_AGE: Duration = Duration::from_secs(30);
 
 /// How long the last few writes took.
@@ -26,26 +26,26 @@ pub(crate) struct RecentWrites {
     pub(crate) median: Duration,
 }
 
-/// See the module.
+/// The durable log index and the writer's recent activity.
 #[derive(Debug, Default)]
 pub(crate) struct Durable {
-    /// The index up to which the log is on disk. With `os-cache`, in the system's hands.
+    /// The last durable index. With `os-cache`, the last index written to the page cache.
     upto: watch::Sender<u64>,
-    /// When the write began that is under way.
+    /// When the write in flight started.
     writing: Mutex<Option<Instant>>,
-    /// When the writer began its present work, which also has writes that no append waits for.
+    /// When the writer started its current work, including writes that no append waits for.
     working: Mutex<Option<Instant>>,
     /// When the last writes began, and how long they took.
     samples: Mutex<VecDeque<(Instant, Duration)>>,
 }
 
 impl Durable {
-    /// Of a log that is on disk up to this index.
+    /// Creates the state for a log that is durable up to `upto`.
     pub(super) fn at(upto: u64) -> Self {
         Self { upto: watch::Sender::new(upto), ..Self::default() }
     }
 
-    /// Notes where it is. It goes back when entries are cut off, before others can take their places.
+    /// Publishes the durable index. A truncation lowers it before replacement entries are appended.
     pub(super) fn set(&self, upto: u64) {
         self.upto.send_if_modified(|known| std::mem::replace(known, upto) != upto);
     }
@@ -58,17 +58,17 @@ impl Durable {
         self.working.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that the writer begins a piece of work, or waits for the next.
+    /// Records whether the writer is working or waiting for a job.
     pub(super) fn set_working(&self, is_working: bool) {
         *self.working() = is_working.then(Instant::now);
     }
 
-    /// Whether the writer has been busy with one piece of work for so long.
+    /// Whether the writer's current work has taken longer than `patience`.
     pub(crate) fn is_stalled(&self, patience: Duration) -> bool {
         self.working().is_some_and(|began| began.elapsed() > patience)
     }
 
-    /// Writes to the disk.
+    /// Runs a disk write and records its latency.
     pub(super) async fn during<T>(&self, write: impl Future<Output = T>) -> T {
         let began = Instant::now();
         *self.writing() = Some(began);
@@ -91,16 +91,16 @@ impl Durable {
         (times.len() == SAMPLES).then(|| RecentWrites { fastest: times[0], median: times[SAMPLES / 2] })
     }
 
-    /// Whether the disk has been busy with one write for so long.
+    /// Whether the write in flight has taken longer than `patience`.
     pub(crate) fn hangs(&self, patience: Duration) -> bool {
         self.writing().is_some_and(|began| began.elapsed() > patience)
     }
 
-    /// Returns when the log is on disk up to this index; never, if these entries are cut off, or if it cannot be written:
-    /// then the node ends.
+    /// Waits until the log is durable up to `index`. May never return if the entries are truncated, or if the write
+    /// fails, in which case the node exits.
     pub(crate) async fn reaches(&self, index: u64) {
         if *self.upto.borrow() < index {
-            // It only fails if the sender is gone, which is here.
+            // Cannot fail: `self` owns the sender.
             let _ = self.upto.subscribe().wait_for(|upto| *upto >= index).await;
         }
     }
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_is_waited_for_until_it_is_there_and_again_when_it_was_cut_off() {
+    async fn waiters_block_until_the_index_is_durable_and_again_after_truncation() {
         let durable = Durable::default();
         let waits = |index| timeout(Duration::from_millis(5), durable.reaches(index));
         durable.set(7);

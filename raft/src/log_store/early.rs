@@ -1,14 +1,14 @@
-//! Whether openraft may go on before an append is on disk.
+//! Decides whether an append may be reported to openraft as complete before it is durable.
 //!
-//! It stands still until it is told that an append is done, and only then sends the entries on: a leader's disk and those
-//! of its followers would write one after the other. So a leader's own entries are called done at once. openraft counts
-//! them as this node's voice for them from then on, and nothing is lost by it as long as that is never enough: the other
-//! voices count only when the entries are on disk here too ([`super::durable`]). It is enough where this node is the
-//! only voter. The members that count are those of the last membership in the log, committed or not. So entries are early
-//! only while that one is applied and has others, and this is known of each append before openraft hears of it.
+//! openraft waits for an append to complete before it replicates the entries, which would serialize the leader's and
+//! the followers' disk writes. A leader's own entries are therefore reported as complete immediately, and openraft
+//! counts the leader towards their quorum. This is safe as long as the leader alone is not a quorum, because follower
+//! acknowledgements count only once the entries are durable here too ([`super::durable`]). The quorum is defined by the
+//! last membership in the log, committed or not. Early completion therefore requires that this membership is applied
+//! and has other voters, which is checked for each append before it is reported.
 //!
-//! - Entries of other leaders are never early: this node acknowledges them to one that does not wait for this disk.
-//! - If the disk fails, whoever was told that all is well cannot be told anything else. The node ends.
+//! - Other leaders' entries never complete early, because those leaders rely on this node's acknowledgement.
+//! - An early completion cannot be retracted, so the node exits if the write fails.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -16,28 +16,28 @@ use openraft::EntryPayload;
 
 use crate::types::{Entry, NodeId, StoredMembership, Vote};
 
-/// What of this is known.
+/// The membership state that determines whether appends may complete early.
 #[derive(Debug)]
 pub(super) struct Early {
-    /// No entry behind this one changes the members.
+    /// No entry after this index changes the membership.
     settled_behind: AtomicU64,
-    /// The entry up to which all is applied, if the members are such there that this node alone is no majority; else 0.
+    /// The applied index, if the membership at that index has several voters; otherwise 0.
     has_others_at: AtomicU64,
 }
 
 impl Early {
-    /// Of a log whose entries up to `last` may say anything.
+    /// Assumes that any entry up to `last` may be a membership change.
     pub(super) fn new(last: u64) -> Self {
         Self { settled_behind: AtomicU64::new(last), has_others_at: AtomicU64::new(0) }
     }
 
-    /// Everything up to `index` is applied, and these are the members there.
+    /// Records the applied index and the membership at that index.
     pub(super) fn applied(&self, index: u64, members: &StoredMembership) {
         let has_others = members.membership().get_joint_config().iter().any(|voters| voters.len() > 1);
         self.has_others_at.store(if has_others { index } else { 0 }, Ordering::Release);
     }
 
-    /// Whether openraft may go on before these are on disk, which are appended by the node with this vote.
+    /// Whether an append of `entries` may complete before it is durable, given this node's ID and vote.
     pub(super) fn allows(&self, entries: &[Entry], node: NodeId, vote: Option<Vote>) -> bool {
         let changes = |entry: &&Entry| matches!(entry.payload, EntryPayload::Membership(_));
         if let Some(last) = entries.iter().rfind(changes) {
@@ -45,7 +45,7 @@ impl Early {
         }
         let term =
             vote.filter(|vote| vote.leader_id.voted_for() == Some(node)).map(|vote| vote.leader_id.term);
-        // Nobody else has proposed anything in the term in which this node leads.
+        // Only this node proposes entries in a term in which it is the leader.
         let is_own = |entry: &Entry| Some(entry.log_id.leader_id.term) == term;
         let has_others_at = self.has_others_at.load(Ordering::Acquire);
         has_others_at > 0
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leaders_own_entries_are_early_and_only_while_it_is_certain_to_need_another_voter() {
+    fn only_a_leaders_own_entries_complete_early_and_only_with_other_voters() {
         let early = Early::new(7);
         let leads = Some(Vote::new_committed(3, 1));
         let applied = |index, configs| early.applied(index, &StoredMembership::new(None, members(configs)));

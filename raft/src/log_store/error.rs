@@ -1,4 +1,4 @@
-//! Why the log cannot be opened, in words for the operator.
+//! Errors from opening the log, with advice for the operator.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -7,29 +7,29 @@ use adapter::rocksdb_failure::{self, Cause};
 
 use crate::data_dir::data_id::DataId;
 
-/// What to do about a node that has lost what it has promised.
+/// Advice for a node that has lost acknowledged entries or its vote.
 const ADVICE: &str = "A node that votes without all the entries it has acknowledged can lose committed writes. Restore the \
      data directory to its state when the node stopped, or remove this node from the cluster (RAFT.NODE \
      REMOVE) and add it back with an empty data directory and a new id";
 
-/// The log cannot be opened. Nothing of it was changed.
+/// Why the log cannot be opened. The log is left unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// Another process has it open.
+    /// Another process has the log open.
     #[error("the Raft log in {} is in use by another process; is this node running already?", path.display())]
     Locked {
         /// The log's directory.
         path: PathBuf,
     },
-    /// There is no room on the disk.
+    /// The disk is full.
     #[error("the disk of the Raft log in {} is full: {reason}", path.display())]
     DiskFull {
         /// The log's directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         reason: String,
     },
-    /// What is there is not what was written.
+    /// The log is corrupt.
     #[error(
         "the Raft log in {} is damaged: {reason}; a node with a lost or corrupt log must not vote again \
          under the same id. If a restart does not rebuild it (cluster.rejoin), remove it from the cluster and \
@@ -39,16 +39,16 @@ pub enum OpenError {
     Damaged {
         /// The log's directory.
         path: PathBuf,
-        /// What is damaged.
+        /// A description of the corruption.
         reason: String,
     },
-    /// It was there, and is no more.
+    /// The identity file refers to a log that is missing or empty.
     #[error("the Raft log in {} is missing or was emptied, but the identity file refers to one. {ADVICE}", path.display())]
     Lost {
         /// The log's directory.
         path: PathBuf,
     },
-    /// It is not the one that belongs here.
+    /// The log belongs to another data directory.
     #[error(
         "the Raft log in {} has id {}, but the data directory belongs to log {expected}: they come from \
          different copies. {ADVICE}",
@@ -57,12 +57,12 @@ pub enum OpenError {
     Foreign {
         /// The log's directory.
         path: PathBuf,
-        /// Which one is there.
+        /// The log's data ID.
         found: Option<DataId>,
-        /// Which one belongs there.
+        /// The data ID that the directory expects.
         expected: DataId,
     },
-    /// The directory that it is in does not know of it.
+    /// The log is not empty, but the identity file records no data ID.
     #[error(
         "the Raft log in {}, {found}, is not empty, but the identity file belongs to a node that never had \
          a log: they come from different copies. {ADVICE}",
@@ -71,10 +71,10 @@ pub enum OpenError {
     Unnamed {
         /// The log's directory.
         path: PathBuf,
-        /// Which one is there.
+        /// The log's data ID.
         found: DataId,
     },
-    /// It is not all there.
+    /// The log lacks entries or a vote that it once had.
     #[error(
         "the Raft log in {} was truncated, or is an older copy: it ends with {found}, but this node had \
          {known}. {ADVICE}",
@@ -83,27 +83,27 @@ pub enum OpenError {
     Cut {
         /// The log's directory.
         path: PathBuf,
-        /// How far it is.
+        /// The log's current last index and vote.
         found: String,
-        /// How far it was.
+        /// The last index and vote recorded in the extent file.
         known: String,
     },
-    /// What says how far it was is not there.
+    /// The extent file is missing or unusable.
     #[error("{} {reason}: this file records how far the Raft log has been written. {ADVICE}", path.display())]
     Extent {
-        /// The file.
+        /// The extent file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the problem.
         reason: String,
     },
-    /// Written by a newer program.
+    /// The log was written by a newer binary.
     #[error("the Raft log in {} has format {found}; this binary supports formats up to {known}", path.display())]
     Format {
         /// The log's directory.
         path: PathBuf,
         /// The format on disk.
         found: u32,
-        /// The newest one this program reads.
+        /// The newest format that this binary supports.
         known: u32,
     },
     /// Anything else, such as missing permissions.
@@ -111,7 +111,7 @@ pub enum OpenError {
     Other {
         /// The log's directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         reason: String,
     },
 }
@@ -128,7 +128,6 @@ impl OpenError {
         }
     }
 
-    /// An error of RocksDB.
     pub(super) fn from_rocksdb(path: &Path, error: &rocksdb::Error) -> Self {
         let (path, reason) = (path.to_owned(), error.to_string());
         match rocksdb_failure::cause(error) {
@@ -139,7 +138,6 @@ impl OpenError {
         }
     }
 
-    /// An error of the file system.
     pub(super) fn from_io(path: &Path, error: &io::Error) -> Self {
         let (path, reason) = (path.to_owned(), error.to_string());
         match error.kind() {

@@ -1,21 +1,20 @@
-//! How far the log has been, in a file of its own beside the log's directory.
+//! The extent file: a high-water mark of the log, stored outside the log's directory.
 //!
-//! Nobody can tell a log whose last record was cut off from one whose last record was being written when the machine went
-//! down, nor a directory that was emptied from a new one. So behind each sync of the log it is written here up
-//! to where it was synced, and with which vote. What is written here is a lower bound: it is written *behind* the
-//! log, and lowered, durably, *before* a truncation. A log that ends before it, or that has an older vote, was cut or
-//! is an older copy.
+//! A log that has lost its last record looks like one whose last write was interrupted by a crash, and an emptied
+//! directory looks like a new one. So after each log sync, the synced end index and the vote are recorded here. The
+//! record is a lower bound: it is raised *after* the log is written, and durably lowered *before* a truncation. A log
+//! that ends earlier or has an older vote has lost data or is an old copy.
 //!
-//! Nothing waits for this file to be on disk, but a truncation: a write into the system's cache survives the process,
-//! which is the common case, at the cost of a system call for each sync of the log. A power cut may take back what the
-//! system had not written yet (mostly up to half a minute); then a smaller loss than that goes unnoticed here.
+//! Only a truncation waits for this file to be synced. A write to the page cache survives a process crash, the common
+//! case, and costs one system call per log sync. A power failure can roll the file back, typically by up to half a
+//! minute, and log data lost within that window is not detected here.
 //!
 //! ```text
 //! file := slot, padded to 512 bytes | slot
 //! slot := magic | version u32 | data id u128 | sequence u64 | end u64
-//!         | has a vote u8 | term u64 | node u64 | committed u8 | CRC-32C of all before
+//!         | has a vote u8 | term u64 | node u64 | committed u8 | CRC-32C of the preceding fields
 //! ```
-//! Little-endian. The slots are written in turns; the one with the higher sequence counts, unless it was torn.
+//! Little-endian. The slots are written alternately. The intact slot with the higher sequence number is current.
 
 use std::fs::File;
 use std::io;
@@ -36,26 +35,25 @@ const SLOT_BYTES: usize = 512;
 /// A slot without its padding and its checksum.
 const CONTENT_BYTES: usize = 4 + 4 + 16 + 8 + 8 + 1 + 8 + 8 + 1;
 
-/// How far a log has been.
+/// A log's high-water mark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Reach {
-    /// The index behind its last entry.
+    /// One past the last entry's index.
     pub(super) end: u64,
-    /// Its vote.
     pub(super) vote: Option<Vote>,
 }
 
 impl Reach {
-    /// Whether a log that is here now has all that one had that was there.
+    /// Whether both the end index and the vote are at least those of `other`.
     pub(super) fn covers(&self, other: &Self) -> bool {
-        // What a node has voted only grows.
+        // A node's vote never decreases.
         let leader = |reach: &Self| reach.vote.map(|vote| vote.leader_id);
         let has_vote = leader(self) >= leader(other);
         self.end >= other.end && has_vote
     }
 }
 
-/// What a file says.
+/// The decoded content of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Found {
     pub(super) data: DataId,
@@ -63,7 +61,7 @@ pub(super) struct Found {
     sequence: u64,
 }
 
-/// Why there is nothing to be had from a file.
+/// Why the extent file cannot be read.
 #[derive(Debug)]
 pub(super) enum ReadError {
     Io(io::Error),
@@ -71,7 +69,7 @@ pub(super) enum ReadError {
     Version(u32),
 }
 
-/// The file, open.
+/// The open extent file.
 #[derive(Debug)]
 pub(super) struct Extent {
     file: File,
@@ -81,7 +79,7 @@ pub(super) struct Extent {
 }
 
 impl Extent {
-    /// What the file says; none if there is none.
+    /// Reads the current slot. Returns `None` if the file does not exist.
     pub(super) fn read(path: &Path) -> Result<Option<Found>, ReadError> {
         let bytes = match std::fs::read(path) {
             Ok(bytes) => bytes,
@@ -96,27 +94,27 @@ impl Extent {
         }
     }
 
-    /// Makes the file anew, durably.
+    /// Durably creates or replaces the file.
     pub(super) fn create(path: &Path, data: DataId, reach: Reach) -> io::Result<Self> {
         let mut bytes = encode(&Found { data, reach, sequence: 1 }).to_vec();
-        // The second slot is damaged until it is written for the first time.
+        // The second slot is invalid until its first write.
         bytes.resize(2 * SLOT_BYTES, 0);
         durable_file::write(path, &bytes)?;
         Self::open(path, Found { data, reach, sequence: 1 })
     }
 
-    /// Goes on with a file that says this.
+    /// Opens an existing file for writing, given its current slot.
     pub(super) fn open(path: &Path, Found { data, reach, sequence }: Found) -> io::Result<Self> {
         let file = File::options().write(true).open(path)?;
         Ok(Self { file, data, sequence, reach })
     }
 
-    /// What the file says.
+    /// The recorded high-water mark.
     pub(super) fn reach(&self) -> Reach {
         self.reach
     }
 
-    /// Has the file say this. It is in the system's hands when this returns.
+    /// Records a high-water mark without syncing it.
     pub(super) fn set(&mut self, reach: Reach) -> io::Result<()> {
         if reach == self.reach {
             return Ok(());
@@ -129,13 +127,12 @@ impl Extent {
         Ok(())
     }
 
-    /// Puts what it says on disk.
     pub(super) fn sync(&self) -> io::Result<()> {
         self.file.sync_data()
     }
 }
 
-/// Where the file is, in a data directory.
+/// The extent file's path in a data directory.
 pub(super) fn path(data_dir: &Path) -> PathBuf {
     data_dir.join(crate::data_dir::identity::EXTENT_FILE)
 }
@@ -187,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_set_last_is_read_and_a_torn_slot_gives_way_to_the_one_before() {
+    fn the_latest_slot_is_read_and_a_torn_slot_falls_back_to_the_previous_one() {
         let directory = tempfile::tempdir().unwrap();
         let path = path(directory.path());
         assert!(Extent::read(&path).unwrap().is_none());
@@ -224,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_covers_what_it_was_if_neither_end_nor_vote_is_less() {
+    fn covering_requires_that_neither_end_nor_vote_is_lower() {
         let vote = |term| Some(Vote::new(term, 1));
         let was = Reach { end: 10, vote: vote(3) };
         assert!(Reach { end: 10, vote: vote(3) }.covers(&was));

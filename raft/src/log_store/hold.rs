@@ -29,7 +29,7 @@ impl LogHold {
 /// The purges that wait for a [`LogHold`].
 pub(super) struct Postponed {
     hold: Arc<LogHold>,
-    /// Oldest first, each with the number of appended bytes at which it waits no longer.
+    /// Oldest first, each with the appended-bytes count at which it is forced.
     purges: Mutex<VecDeque<(LogId, u64)>>,
 }
 
@@ -50,7 +50,7 @@ impl Postponed {
         purges.drain(..=due).next_back().map(|(upto, _)| upto)
     }
 
-    /// A snapshot has replaced the log.
+    /// Drops all postponed purges, after a snapshot has replaced the log.
     pub(super) fn clear(&self) {
         self.purges().clear();
     }

@@ -1,40 +1,40 @@
 //! The Raft log, in `<data_dir>/log`.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`claim`] | whether the log is the one that is meant, and all there |
-//! | [`options`] | how the log behaves |
-//! | [`core`] | what the log's parts share |
-//! | [`key`] | the names under which the log keeps what it knows of itself |
-//! | [`device`] | the interface of the files, which a simulator replaces |
+//! | [`claim`] | verifies the log's identity and completeness at open |
+//! | [`options`] | configuration |
+//! | [`core`] | state shared by the store, its readers and its writer |
+//! | [`key`] | metadata keys |
+//! | [`device`] | the disk interface, which the simulator replaces |
 //! | [`disk`] | the two layouts on disk, and the switch between them |
 //! | [`segments`] | the layout from cluster version 5 on: append-only files |
-//! | [`database`], [`journal`], [`ahead`] | the layout before: RocksDB, behind a journal |
-//! | [`append_file`], [`blocks`] | files that take a durable record in one system call |
-//! | [`extent`] | how far the log has been, in a file of its own |
+//! | [`database`], [`journal`], [`ahead`] | the earlier layout: RocksDB with a write-ahead journal |
+//! | [`append_file`], [`blocks`] | durable appends in one system call |
+//! | [`extent`] | the log's high-water mark, in a separate file |
 //! | [`hold`] | purges that wait for the log archive |
-//! | [`offline`] | what is done to the log of a node that does not run |
-//! | [`window`] | the end of the log in memory |
-//! | [`early`] | whether openraft may go on before an append is on disk |
-//! | [`durable`] | how far the log is on disk, for who waits for it |
-//! | [`writer`], [`queue`] | one thread, one batch, one sync |
-//! | [`reader`] | entries from memory, else from disk |
-//! | [`timing`] | how long the log takes, for operators |
-//! | [`error`] | why the log cannot be opened |
+//! | [`offline`] | changes to the log of a stopped node |
+//! | [`window`] | the in-memory tail of the log |
+//! | [`early`] | completes a leader's appends before they are durable |
+//! | [`durable`] | publishes the durable index |
+//! | [`writer`], [`queue`] | group commit on the writer thread |
+//! | [`reader`] | reads entries from memory or disk |
+//! | [`timing`] | latency metrics |
+//! | [`error`] | errors from opening the log |
 //!
-//! What is promised, and why:
-//! - A vote, a truncation and a purge are on disk when the call returns, unless a [`hold`] postpones the purge; an
-//!   append when its callback is called, unless it is [`early`] (with `durability = "os-cache"`, appended entries
-//!   may still be in the operating system's cache).
+//! Guarantees:
+//! - A vote, a truncation and a purge are durable when the call returns, unless a [`hold`] postpones the purge. An
+//!   append is durable when its callback runs, unless it completes [`early`]. With `durability = "os-cache"`, appended
+//!   entries may still be in the page cache.
 //! - An appended entry can be read as soon as `append` returns.
-//! - A log that is gone, was exchanged, or lacks what it had when it was last synced is not opened: a node votes only
-//!   with everything that it had when it last promised or acknowledged anything.
-//! - **The vote guard.** A leader that restarts must not go on under its old vote, or it answers reads before it knows
-//!   again what it had committed. So a stored vote for this node comes back as not committed: it has to be elected
-//!   again, and commits an entry of its new term before it reads.
-//! - The committed log id is written with the next write, or by itself if there is none for 10 ms. It need not be
-//!   waited for: by the vote guard no read depends on it. It spares a restarted node from having to wait for a leader
-//!   before it applies what it has.
+//! - A log that is missing, was swapped, or has lost synced data is not opened, so a node never votes without its
+//!   earlier votes and acknowledged entries.
+//! - **The vote guard.** A restarted leader must not resume its old term, or it could serve reads before it has
+//!   relearned its commit index. A stored vote for this node is therefore loaded as uncommitted: the node must win a
+//!   new election and commit an entry of the new term before it serves reads.
+//! - The committed log ID is stored with the next write, or alone after 10 ms without one. Nothing waits for it,
+//!   because with the vote guard no read depends on it. It lets a restarted node apply its log without waiting for a
+//!   leader.
 
 mod ahead;
 mod append_file;
@@ -92,8 +92,8 @@ use crate::host;
 use crate::types::{Entry, LogId, NodeId, StorageError, Vote};
 use adapter::durable_file;
 
-/// The Raft log. Cheap to clone; all clones are the same log. It is closed, with everything written, when the last
-/// clone and the last [`LogReader`] are gone.
+/// The Raft log. Clones are cheap and share the same log. It is flushed and closed when the last clone and the last
+/// [`LogReader`] are dropped.
 #[derive(Clone)]
 pub struct LogStore {
     shared: Arc<Core>,
@@ -111,7 +111,7 @@ impl LogStore {
             None => Disk::open(&path, &options).map(|(disk, recovered)| (Box::new(disk) as _, recovered))?,
         };
         let (data, extent) = claim::identify(&path, &extent::path(data_dir), &*disk, &recovered, &options)?;
-        // A vote in a directory whose name is lost is a vote lost.
+        // A vote is durable only if the log's directory entry is.
         durable_file::sync_directory(data_dir)
             .map_err(|error| OpenError::Other { path: path.clone(), reason: error.to_string() })?;
         let window = Window::new(options.cache_bytes, &recovered);
@@ -148,7 +148,7 @@ impl LogStore {
         &self.shared.space
     }
 
-    /// Whether a read has met corruption. openraft passes the error on as text only.
+    /// Whether a read has detected corruption. Needed because openraft propagates the error only as text.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.shared.is_corrupt.load(Ordering::Acquire)
     }
@@ -158,7 +158,7 @@ impl LogStore {
         self.postponed = Some(Postponed::new(hold));
     }
 
-    /// The newest vote that is on disk. It is set before openraft, and so any candidate or leader, hears of it.
+    /// The newest durable vote. It is updated before openraft, and so any candidate or leader, learns that it is saved.
     pub fn current_vote(&self) -> Option<Vote> {
         *self.shared.vote.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -168,18 +168,18 @@ impl LogStore {
         self.shared.window().last
     }
 
-    /// Whether it never held anything.
+    /// Whether the log has never held an entry or a vote.
     pub(crate) fn is_new(&self) -> bool {
         self.last_log_id().is_none() && self.current_vote().is_none()
     }
 
-    /// The error that it is in a directory whose identity does not know of it.
+    /// The error for a non-empty log whose data ID is absent from the identity file.
     pub(crate) fn unnamed(&self) -> OpenError {
         let path = self.shared.disk.path().to_owned();
         OpenError::Unnamed { path, found: self.data() }
     }
 
-    /// Which log this is.
+    /// The log's data ID.
     pub fn data(&self) -> DataId {
         self.shared.data
     }
@@ -189,30 +189,30 @@ impl LogStore {
         self.shared.counters.appended.load(Ordering::Relaxed)
     }
 
-    /// The same since [`Self::snapshot_made`] was called.
+    /// The approximate bytes appended since the last call of [`Self::snapshot_made`].
     pub fn log_bytes(&self) -> u64 {
         let at_snapshot = self.shared.counters.at_snapshot.load(Ordering::Relaxed);
         self.appended_bytes() - at_snapshot
     }
 
-    /// Counts [`Self::log_bytes`] from here on.
+    /// Resets [`Self::log_bytes`] to zero.
     pub fn snapshot_made(&self) {
         self.shared.counters.at_snapshot.store(self.appended_bytes(), Ordering::Relaxed);
     }
 
-    /// The bytes that are free where the log is; as many as there can be if nobody can tell. Blocking.
+    /// The free space on the log's file system, or `u64::MAX` if unknown. Blocking.
     pub(crate) fn free_disk_bytes(&self) -> u64 {
         self.shared.disk.free_bytes().unwrap_or(u64::MAX)
     }
 
-    /// How often the log was written, and how often synced, since it was opened.
+    /// The numbers of writes and syncs since the log was opened.
     pub fn writes_and_syncs(&self) -> (u64, u64) {
         let Counters { writes, syncs, .. } = &self.shared.counters;
         (writes.load(Ordering::Relaxed), syncs.load(Ordering::Relaxed))
     }
 
-    /// How often the end of the log was cut off since it was opened. It is counted before openraft tells those who
-    /// wait for an entry there.
+    /// The number of truncations since the log was opened. It is incremented before openraft notifies the proposers of
+    /// truncated entries.
     pub(crate) fn truncations(&self) -> u64 {
         self.shared.counters.truncations.load(Ordering::Acquire)
     }
@@ -222,22 +222,22 @@ impl LogStore {
         self.shared.window().committed
     }
 
-    /// The entries in memory: how many, and their bytes.
+    /// The number and total size of the entries in memory.
     pub fn cached(&self) -> (usize, usize) {
         self.shared.window().usage()
     }
 
-    /// The index up to which the log is on disk; with `os-cache`, in the operating system's hands.
+    /// The last durable index. With `os-cache`, the last index written to the page cache.
     pub fn durable_upto(&self) -> u64 {
         self.shared.window().durable_upto()
     }
 
-    /// The same, for who waits for it.
+    /// A handle for waiting on the durable index.
     pub(crate) fn durable(&self) -> &Arc<Durable> {
         &self.shared.durable
     }
 
-    /// Reads it beside its writer.
+    /// Creates a reader that can run concurrently with writes.
     pub fn reader(&self) -> LogReader {
         LogReader::new(Arc::clone(&self.shared))
     }
@@ -274,7 +274,7 @@ impl LogStore {
     }
 }
 
-/// The vote guard: see the module.
+/// Marks a stored vote for this node as uncommitted, so that a restarted leader must win a new election.
 fn guarded(vote: Vote, own: NodeId) -> Vote {
     let committed = vote.committed && vote.leader_id.voted_for() != Some(own);
     Vote { committed, ..vote }
@@ -339,7 +339,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.purge_due().await?;
         let appended = {
             let mut window = self.shared.window();
-            // What a snapshot has replaced is not taken up again.
+            // Skip entries that a snapshot has already replaced.
             let purged = window.purged;
             entries.retain(|entry| purged.is_none_or(|purged| entry.log_id.index > purged.index));
             window.append(&entries)
@@ -380,7 +380,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         let Some(postponed) = &self.postponed else { return self.purge_now(log_id).await };
-        // A snapshot that the log does not lead to replaces it at once.
+        // If the log lacks the snapshot's last entry, the snapshot replaces the log immediately.
         if self.reader().log_id(log_id.index).await.ok().flatten() != Some(log_id) {
             postponed.clear();
             return self.purge_now(log_id).await;

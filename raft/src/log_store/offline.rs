@@ -1,5 +1,4 @@
-//! What is done to the log of a node that does not run. The log is to be closed after it: what is in memory is not
-//! brought up to date.
+//! Changes to the log of a stopped node. They do not update the in-memory state, so the log must be closed afterwards.
 
 use super::LogStore;
 use super::device::{Change, DiskError, DiskResult};
@@ -9,17 +8,17 @@ use crate::types::{Entry, LogId, Vote};
 impl LogStore {
     /// Adds an entry and sets the vote, durably.
     pub(crate) fn append_offline(&self, entry: &Entry, vote: &Vote) -> DiskResult<()> {
-        // In this order: no entry may be there without the vote of its term.
+        // Write the vote first: an entry must never be stored without the vote of its term.
         self.shared.disk.write(&[Change::Vote(*vote), Change::Append(std::slice::from_ref(entry))], true)?;
         self.extend_offline(Reach { end: entry.log_id.index + 1, vote: Some(*vote) })
     }
 
-    /// Lowers the committed log id to the end of a log that was cut, durably.
+    /// Durably lowers the committed log ID to the end of a truncated log.
     pub(crate) fn commit_offline(&self, last: LogId) -> DiskResult<()> {
         self.shared.disk.write(&[Change::Committed(last)], true)
     }
 
-    /// Has the log end with an entry that a snapshot holds, durably: what is in the log is given up.
+    /// Durably discards all entries, so that the log ends at `by`, a snapshot's last entry.
     pub(crate) fn replace_offline(&self, by: LogId) -> DiskResult<()> {
         let reach = Reach { end: by.index + 1, vote: self.current_vote() };
         let known = self.shared.extent().reach();

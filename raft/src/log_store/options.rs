@@ -1,35 +1,34 @@
-//! How the log behaves.
+//! Log store configuration.
 
 use conf::Durability;
 
 use crate::data_dir::data_id::DataId;
 use crate::types::NodeId;
 
-/// How the log behaves.
+/// The options for opening a log.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// This node, for the vote guard.
+    /// This node's ID. A stored vote for this node is loaded as uncommitted.
     pub node_id: NodeId,
-    /// Which log it must be. None: whichever is there, or a new one.
+    /// The data ID that the log must have. `None` accepts any existing log, or creates one.
     pub data: Option<DataId>,
-    /// A log that lacks what it had is opened all the same. Only for who gives up what it lacks.
+    /// Opens a log even if it has lost entries. Only for disaster recovery.
     pub accepts_losses: bool,
-    /// When an append is done.
+    /// Whether appends are synced before they complete.
     pub durability: Durability,
     /// Bytes of recent entries kept in memory.
     pub cache_bytes: usize,
-    /// The most bytes that [`openraft::RaftLogReader::limited_get_log_entries`] answers, unless one entry alone has
-    /// more.
+    /// The maximum bytes that [`openraft::RaftLogReader::limited_get_log_entries`] returns, unless a single entry is
+    /// larger.
     pub max_append_bytes: usize,
-    /// Bytes of a segment, or of a file of the journal and so those that RocksDB collects before it writes files of its
-    /// own.
+    /// The size of a segment or journal file. The latter determines how much RocksDB buffers before a flush.
     pub write_buffer_bytes: usize,
     /// Bytes of purged segments that are kept for reuse.
     pub spare_bytes: u64,
 }
 
 impl Options {
-    /// The options that a configuration asks for.
+    /// Derives the options from the configuration.
     pub fn new(node_id: NodeId, raft: &conf::Raft) -> Self {
         Self {
             node_id,

@@ -1,4 +1,4 @@
-//! Entries from memory where they are there, else from disk.
+//! Reads entries from the in-memory window, falling back to disk.
 
 use std::fmt::Debug;
 use std::ops::{Bound, Range, RangeBounds};
@@ -16,14 +16,14 @@ use crate::host;
 use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
 
 const UNBOUNDED: usize = usize::MAX;
-/// Entries that a search reads at once.
+/// The number of entries per read when searching for a membership.
 const ENTRIES_AT_ONCE: u64 = 1024;
-/// The most entries that a verification reads at once.
+/// The maximum number of entries per read when verifying the log.
 const VERIFIED_ENTRIES: u64 = 1 << 16;
 
 type Membership = openraft::Membership<NodeId, Peer>;
 
-/// Reads the log beside its writer. Cheap to clone.
+/// Reads the log concurrently with its writer. Cheap to clone.
 #[derive(Clone)]
 pub struct LogReader {
     shared: Arc<Core>,
@@ -39,12 +39,11 @@ impl LogReader {
         &self.shared.space
     }
 
-    /// The node that the log is of.
     pub(crate) fn node_id(&self) -> NodeId {
         self.shared.options.node_id
     }
 
-    /// Everything up to `index` is applied, and these are the members there.
+    /// Records the applied index and the membership at that index.
     pub(crate) fn applied(&self, index: u64, members: &StoredMembership) {
         self.shared.early.applied(index, members);
     }
@@ -72,7 +71,7 @@ impl LogReader {
         entries.first().map(crate::state_machine::history::fingerprint)
     }
 
-    /// Reads every entry from disk, and returns the first that is corrupt. `pace` is told the bytes of each read.
+    /// Reads every entry from disk, and returns the first that is corrupt. Calls `pace` with the size of each read.
     /// Blocking.
     pub(crate) fn first_corrupt(&self, mut pace: impl FnMut(usize)) -> Option<(u64, DiskError)> {
         let end = self.shared.window().durable_upto() + 1;
@@ -101,7 +100,7 @@ impl LogReader {
         None
     }
 
-    /// The last membership among the entries of a range; none if there is none, or they are not there any more.
+    /// The last membership entry in a range. `None` if there is none or it has been purged.
     pub(crate) async fn last_membership(
         &self,
         indexes: Range<u64>,
@@ -123,8 +122,8 @@ impl LogReader {
         Ok(None)
     }
 
-    /// Reads entries as long as their bytes are at most `max_bytes`, or none is read yet. With a bound, entries from
-    /// disk are not joined with those from memory: the caller asks again for the rest.
+    /// Reads up to `max_bytes` of entries, and always at least one. A bounded read does not combine entries from disk
+    /// and memory: the caller requests the rest separately.
     async fn read(&self, indexes: Range<u64>, max_bytes: usize) -> Result<Vec<Entry>, StorageError> {
         if indexes.is_empty() {
             return Ok(Vec::new());
@@ -153,7 +152,7 @@ impl LogReader {
     }
 }
 
-/// Says yes to the first size, and to more as long as the sum is at most `max_bytes`.
+/// Returns a predicate that accepts the first size, and further sizes while their sum is at most `max_bytes`.
 pub(super) fn budget(max_bytes: usize) -> impl FnMut(usize) -> bool + Send + 'static {
     let mut used = None::<usize>;
     move |bytes| {
@@ -186,8 +185,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
         let entries = self.read(start..end, self.shared.options.max_append_bytes).await?;
-        // A leader that was deposed may still be replicating what its successor has truncated. An error would be
-        // fatal to the node; openraft takes nothing for a heartbeat and asks again.
+        // A deposed leader may still be replicating entries that its successor has truncated. An error would be fatal
+        // to the node, whereas openraft sends an empty result as a heartbeat and retries.
         if start < end && entries.first().map(|entry| entry.log_id.index) != Some(start) {
             tracing::warn!(index = start, "a log entry to replicate is missing: it was truncated or purged");
             return Ok(Vec::new());

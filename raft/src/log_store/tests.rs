@@ -1,5 +1,5 @@
-//! The log as it must survive crashes. A crash is a copy of the directory of an open log: what another process
-//! would find if this one were killed now.
+//! Crash recovery tests. A crash is simulated by copying the directory of an open log, which is what a new process
+//! would find if this one were killed.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
 
@@ -59,14 +59,14 @@ async fn indexes(log: &mut LogStore) -> Vec<u64> {
     log.try_get_log_entries(..).await.unwrap().iter().map(|entry| entry.log_id.index).collect()
 }
 
-/// What a crash now would leave: the directory that it is copied to.
+/// Simulates a crash by copying the open log to a new directory.
 fn crash(data_dir: &Path) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
     copy_log(data_dir, copy.path());
     copy
 }
 
-/// RocksDB adds and removes files in the background. A copy during which it did is no state that a crash could leave.
+/// Retries if RocksDB adds or removes files during the copy, because no crash could leave such a mixed state.
 fn copy_log(from: &Path, to: &Path) {
     let (from, to) = (from.join("log"), to.join("log"));
     let names =
@@ -83,7 +83,7 @@ fn copy_log(from: &Path, to: &Path) {
     }
 }
 
-/// The journal of a log that was opened once, and where its last record ends, about.
+/// Returns the path, content and approximate end of the journal of a log that was opened once.
 fn journal(data_dir: &Path) -> (PathBuf, Vec<u8>, usize) {
     let path = data_dir.join("log/journal-0");
     let bytes = std::fs::read(&path).unwrap();
@@ -98,7 +98,7 @@ fn disk_usage(data_dir: &Path) -> u64 {
 }
 
 #[tokio::test]
-async fn what_was_told_to_be_on_disk_is_there_after_a_crash() {
+async fn acknowledged_writes_survive_a_crash() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     let vote = Vote::new_committed(7, 2);
@@ -133,7 +133,7 @@ async fn the_committed_log_id_is_on_disk_soon_without_another_write() {
 }
 
 #[tokio::test]
-async fn a_record_that_was_being_written_is_given_up_and_all_before_it_kept() {
+async fn a_torn_record_is_discarded_and_earlier_ones_are_kept() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     append(&mut log, 1, 1..=4).await;
@@ -149,7 +149,7 @@ async fn a_record_that_was_being_written_is_given_up_and_all_before_it_kept() {
 }
 
 #[tokio::test]
-async fn damage_before_the_end_is_refused_and_not_passed_over() {
+async fn corruption_before_the_tail_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     for index in 1..=50 {
@@ -165,7 +165,7 @@ async fn damage_before_the_end_is_refused_and_not_passed_over() {
 }
 
 #[tokio::test]
-async fn a_damaged_entry_is_an_error_that_names_it() {
+async fn the_error_for_a_corrupt_entry_names_its_index() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     append(&mut log, 1, 1..=9).await;
@@ -248,7 +248,7 @@ async fn an_entry_can_be_read_before_it_is_on_disk_and_is_not_copied() {
 }
 
 #[test]
-fn the_window_forgets_what_is_on_disk_and_keeps_what_is_not() {
+fn the_window_evicts_only_durable_entries() {
     let mut window = Window::new(1000, &super::device::Recovered::default());
     let (first, _) = window.append(&[entry(1, 1, 600), entry(1, 2, 600)]).unwrap();
     let (second, _) = window.append(&[entry(1, 3, 600)]).unwrap();
@@ -257,7 +257,7 @@ fn the_window_forgets_what_is_on_disk_and_keeps_what_is_not() {
     assert_eq!(window.usage().0, 1);
     assert_eq!(window.read(1..4, |_| true).0, 3, "entries before 3 are on disk");
     assert_eq!(window.read(3..4, |_| true), (3, vec![entry(1, 3, 600)]));
-    // A flush of what was truncated since says nothing of what came after it.
+    // A flush of entries that were since truncated does not make their replacements durable.
     window.truncate(3, Some(id(1, 2)));
     window.append(&[entry(2, 3, 600), entry(2, 4, 600)]).unwrap();
     window.set_durable(second);
@@ -305,7 +305,7 @@ async fn a_limited_read_is_bounded_by_bytes_and_never_empty() {
 }
 
 #[tokio::test]
-async fn a_purge_gives_the_disk_back() {
+async fn a_purge_frees_disk_space() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     for index in 1..=300 {
@@ -316,7 +316,7 @@ async fn a_purge_gives_the_disk_back() {
     log.purge(id(1, 299)).await.unwrap();
     log.snapshot_made();
     assert_eq!(log.log_bytes(), 0);
-    // RocksDB removes files behind the call.
+    // RocksDB deletes the files asynchronously.
     for _ in 0..100 {
         if disk_usage(directory.path()) < 8_000_000 {
             break;
@@ -354,7 +354,7 @@ async fn a_log_that_is_open_cannot_be_opened_again() {
 }
 
 #[test]
-fn a_log_of_a_newer_program_is_named_and_not_called_damage() {
+fn a_newer_format_is_not_reported_as_corruption() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(directory.path());
     let mut batch = WriteBatch::default();
@@ -374,8 +374,8 @@ fn a_directory_that_is_a_file_is_a_clear_error() {
 }
 
 #[test]
-fn a_purge_behind_the_end_moves_the_end_also_where_the_last_entry_is_of_a_later_term() {
-    // This node led in term 5 for a moment, and nobody has what it appended. What was committed meanwhile is of term 3.
+fn a_purge_past_the_end_moves_the_end_even_if_the_last_entry_has_a_later_term() {
+    // This node briefly led in term 5 and replicated nothing. The entries committed meanwhile are from term 3.
     let recovered = super::device::Recovered { last: Some(id(5, 50)), ..Default::default() };
     let mut window = Window::new(1000, &recovered);
     window.purge(id(3, 100));

@@ -1,4 +1,4 @@
-//! How long the log takes, for operators.
+//! Latency metrics for log appends, commits and syncs.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -7,15 +7,15 @@ use std::time::Duration;
 use metrics::Histogram;
 use tokio::time::Instant;
 
-/// Appends whose commit is still waited for; more than ever are under way between two commits.
+/// The maximum number of uncommitted appends that are tracked, far more than are normally in flight.
 const MAX_WAITING: usize = 4096;
 
-/// The times of one log.
+/// The latency histograms of one log.
 pub(super) struct Timing {
     append: Histogram,
     commit: Histogram,
     fsync: Histogram,
-    /// The last index of each append that is not committed yet, and when it came.
+    /// The last index and start time of each uncommitted append.
     waiting: Mutex<VecDeque<(u64, Instant)>>,
 }
 
@@ -29,7 +29,7 @@ impl Timing {
         }
     }
 
-    /// Entries up to this index are to be appended.
+    /// Starts timing the commit of an append whose last index is `last`.
     pub(super) fn appending(&self, last: u64) {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         if waiting.len() == MAX_WAITING {
@@ -38,12 +38,12 @@ impl Timing {
         waiting.push_back((last, Instant::now()));
     }
 
-    /// An append that came at this moment is done.
+    /// Records the latency of a completed append.
     pub(super) fn appended(&self, began: Instant) {
         self.append.record(began.elapsed());
     }
 
-    /// Everything up to this index is committed.
+    /// Records the commit latency of the appends up to `upto`.
     pub(super) fn committed(&self, upto: u64) {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         while let Some((_, began)) = waiting.pop_front_if(|(last, _)| *last <= upto) {
@@ -51,13 +51,13 @@ impl Timing {
         }
     }
 
-    /// What was appended from this index on is gone.
+    /// Stops tracking the appends that reach `since` or beyond.
     pub(super) fn truncated(&self, since: u64) {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         waiting.retain(|(last, _)| *last < since);
     }
 
-    /// The log was synced.
+    /// Records the latency of a sync.
     pub(super) fn synced(&self, took: Duration) {
         self.fsync.record(took);
     }

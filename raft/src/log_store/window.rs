@@ -1,4 +1,4 @@
-//! The end of the log in memory: replication and apply read from here and not from disk.
+//! The in-memory tail of the log, which serves replication and apply without disk reads.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -17,9 +17,9 @@ pub(super) struct Gap {
     last: Option<LogId>,
 }
 
-/// Where the log begins and ends, and its most recent entries, without a hole.
+/// The log's bounds and a contiguous cache of its most recent entries.
 ///
-/// An entry that is not on disk yet stays, whatever the bound: it can be read nowhere else.
+/// An entry that is not yet durable is kept regardless of the size limit, because it cannot be read from disk.
 #[derive(Debug)]
 pub(super) struct Window {
     /// The last entry of the log, or [`Self::purged`] if there is none.
@@ -28,7 +28,7 @@ pub(super) struct Window {
     pub(super) purged: Option<LogId>,
     /// The last entry that is known to be committed.
     pub(super) committed: Option<LogId>,
-    /// The writer is going to look at that by itself.
+    /// Whether the writer will check `committed` again without being notified.
     attended: bool,
     items: VecDeque<Item>,
     bytes: usize,
@@ -43,8 +43,8 @@ pub(super) struct Window {
 struct Item {
     entry: Entry,
     bytes: usize,
-    /// Which append brought it. Tickets, unlike indexes, are not given twice, so a flush that ends after its
-    /// entries were truncated says nothing of their successors.
+    /// The append that added the entry. Unlike indexes, tickets are never reused, so a flush that completes after its
+    /// entries were truncated does not mark their replacements as durable.
     ticket: u64,
 }
 
@@ -54,7 +54,7 @@ fn later(one: Option<LogId>, other: Option<LogId>) -> Option<LogId> {
     if index(&other) > index(&one) { other } else { one }
 }
 
-/// About how many bytes an entry has in memory and on disk.
+/// The approximate size of an entry in memory and on disk.
 pub(super) fn size(entry: &Entry) -> usize {
     // Memberships are rare and small.
     const OTHER: usize = 512;
@@ -69,8 +69,7 @@ pub(super) fn size(entry: &Entry) -> usize {
 impl Window {
     pub(super) fn new(max_bytes: usize, recovered: &Recovered) -> Self {
         let Recovered { last, purged, .. } = *recovered;
-        // A crash of the machine may take entries that were not synced (`os-cache`) and leave the word that they
-        // were committed.
+        // With `os-cache`, a power failure can lose unsynced entries but keep a committed log ID that refers to them.
         let beyond = |committed: &LogId| last.is_none_or(|last| committed.index > last.index);
         let committed =
             if recovered.committed.as_ref().is_some_and(beyond) { last } else { recovered.committed };
@@ -78,8 +77,7 @@ impl Window {
         Self { last, purged, committed, attended: false, items, bytes, max_bytes, appended, durable }
     }
 
-    /// Adds entries behind the last one; answers the append's ticket and the entries' bytes. A hole is refused,
-    /// and nothing added.
+    /// Appends entries and returns the append's ticket and size. If they would leave a gap, fails and adds nothing.
     pub(super) fn append(&mut self, entries: &[Entry]) -> Result<(u64, usize), Gap> {
         let mut last = self.last;
         for entry in entries {
@@ -101,20 +99,19 @@ impl Window {
         Ok((self.appended, added))
     }
 
-    /// Notes what is committed. Answers whether the writer must be told of it.
+    /// Records the committed log ID. Returns whether the writer must be notified.
     pub(super) fn commit(&mut self, committed: Option<LogId>) -> bool {
         self.committed = committed;
         !std::mem::replace(&mut self.attended, true)
     }
 
-    /// What is committed, for the writer, which is going to look again.
+    /// Returns the committed log ID to the writer, which must check it again later.
     pub(super) fn attend(&mut self) -> Option<LogId> {
         self.attended = true;
         self.committed
     }
 
-    /// The writer has written that this is committed. Answers whether that is all; then it does not look again before
-    /// it is told.
+    /// Whether `written` is the current committed log ID. If so, the writer stops checking until it is notified.
     pub(super) fn is_attended_to(&mut self, written: Option<LogId>) -> bool {
         self.attended = self.committed != written;
         !self.attended
@@ -128,7 +125,7 @@ impl Window {
 
     /// The index up to which entries are on disk; 0 for none.
     pub(super) fn durable_upto(&self) -> u64 {
-        // What is not on disk is here, at the end.
+        // Entries that are not durable are always cached, at the tail.
         let waiting = self.items.iter().rev().take_while(|item| item.ticket > self.durable).last();
         match waiting {
             Some(first) => first.entry.log_id.index.saturating_sub(1),
@@ -136,7 +133,7 @@ impl Window {
         }
     }
 
-    /// Forgets entries from `since` on; `before` is the last one that stays.
+    /// Removes the entries from `since` on. `before` is the last remaining entry.
     pub(super) fn truncate(&mut self, since: u64, before: Option<LogId>) {
         while self.items.back().is_some_and(|item| item.entry.log_id.index >= since) {
             self.bytes -= self.items.pop_back().map_or(0, |item| item.bytes);
@@ -144,18 +141,18 @@ impl Window {
         self.last = before;
     }
 
-    /// Forgets entries up to and with `upto`, on disk or not.
+    /// Removes the entries up to and including `upto`, durable or not.
     pub(super) fn purge(&mut self, upto: LogId) {
         while self.items.front().is_some_and(|item| item.entry.log_id.index <= upto.index) {
             self.pop_front();
         }
-        // By their indices: an entry of a later term can come before one of an earlier term that was committed later
-        // than it was appended here.
+        // Compare indexes, not log IDs: an uncommitted local entry can have a higher term but a lower index than
+        // `upto`.
         self.purged = later(self.purged, Some(upto));
         self.last = later(self.last, self.purged);
     }
 
-    /// The entries that are both in `indexes` and here, and the index before which they must be read from disk.
+    /// Returns the index below which entries must be read from disk, and the cached entries in `indexes`.
     pub(super) fn read(
         &self,
         indexes: Range<u64>,
@@ -173,14 +170,14 @@ impl Window {
         (first.clamp(indexes.start, indexes.end.max(indexes.start)), cached)
     }
 
-    /// The log id of an entry that is here.
+    /// The log ID of a cached entry.
     pub(super) fn log_id(&self, index: u64) -> Option<LogId> {
         let first = self.items.front()?.entry.log_id.index;
         let at = usize::try_from(index.checked_sub(first)?).ok()?;
         self.items.get(at).map(|item| item.entry.log_id)
     }
 
-    /// The number of entries here and their bytes.
+    /// The number and total size of the cached entries.
     pub(super) fn usage(&self) -> (usize, usize) {
         (self.items.len(), self.bytes)
     }

@@ -1,4 +1,4 @@
-//! The one thread that writes the log: everything that waits goes to disk in one batch with one sync.
+//! The log's writer thread. It writes all queued jobs as one batch with one sync (group commit).
 //!
 //! The code is async so that a simulated host can run it as a task. In a thread it blocks, and never yields.
 
@@ -24,48 +24,46 @@ use crate::failure;
 use crate::host::{self, Bug, has_bug};
 use crate::types::{Entry, LogId, Vote};
 
-/// A batch is closed at this many bytes of entries; what still waits comes in the next.
+/// A batch is closed once its entries reach this size. Remaining jobs go into the next batch.
 const MAX_BATCH_BYTES: usize = 32 * 1024 * 1024;
 
-/// A committed log id that no other write has carried to disk after this time goes there by itself.
+/// The committed log ID is written on its own if no other write has carried it within this time.
 const COMMITTED_ALONE_AFTER: Duration = Duration::from_millis(10);
 
-/// Who is told when a write is on disk.
+/// Receives the result of a write once it is durable.
 pub(super) type Done = oneshot::Sender<io::Result<()>>;
 
 /// One write. They take effect in the order in which they are sent.
 pub(super) enum Job {
     /// Adds entries.
     Append {
-        /// The entries.
         entries: Vec<Entry>,
         /// The append's number in the window.
         ticket: u64,
-        /// When it came.
+        /// When the append was submitted.
         came: Instant,
-        /// Who is told; none if it was said already that all is well.
+        /// openraft's callback. `None` if the append was already reported as complete.
         flushed: Option<LogFlushed<TypeConfig>>,
     },
     /// Sets the vote; always synced.
     Vote(Vote, Done),
-    /// Something is committed, which the window knows. Nobody waits for it: it is written with what comes next.
+    /// The committed log ID in the window has changed. It is stored with the next write, and nothing waits for it.
     Committed,
     /// Removes entries from an index to the end (exclusive).
     Truncate(std::ops::Range<u64>, Done),
-    /// Removes entries up to and with this one.
+    /// Removes the entries up to and including `upto`.
     Purge {
         /// Where the removed entries begin.
         first: u64,
         /// The last one removed.
         upto: LogId,
-        /// Who is told.
         done: Done,
     },
 }
 
-/// The sending side. The thread ends, with everything written, when this is dropped.
+/// The handle of the writer thread. Dropping it writes all queued jobs and joins the thread.
 pub(super) struct Writer {
-    // openraft waits for each of its writes before it does the next, so the queue is as long as there are callers.
+    // The queue needs no bound: apart from a leader's own appends, openraft waits for each write before the next.
     jobs: Mutex<Option<Sender<Job>>>,
     thread: Option<JoinHandle<()>>,
     space: Arc<DiskSpace>,
@@ -93,7 +91,7 @@ impl Writer {
         Ok(Self { jobs: Mutex::new(Some(jobs)), thread, space })
     }
 
-    /// Hands a write over. If the thread is gone, whoever waits for the write learns it by its sender being dropped.
+    /// Queues a job. If the thread has exited, the job's completion sender is dropped, which notifies the waiter.
     pub(super) fn send(&self, job: Job) {
         if let Some(jobs) = self.jobs.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
             jobs.send(job);
@@ -106,7 +104,7 @@ impl Drop for Writer {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.space.close();
         if let Some(thread) = self.thread.take() {
-            // A panic of it was printed where it happened.
+            // The panic hook has already reported any panic.
             let _ = thread.join();
         }
     }
@@ -115,11 +113,12 @@ impl Drop for Writer {
 struct Thread {
     shared: Arc<Core>,
     queue: Receiver<Job>,
-    /// How far the log is, on disk or not.
+    /// The end index and vote written so far, synced or not.
     written: Reach,
     /// The committed log id that was written last.
     committed: Option<LogId>,
-    /// Whether there may be another one that nobody tells of. Behind each write a commit mostly follows.
+    /// Whether to poll for a new committed log ID without being notified. Set after each write, because a commit
+    /// usually follows.
     attends: bool,
     /// Whether [`Self::committed`] is written and not synced.
     unsynced: bool,
@@ -149,7 +148,7 @@ impl Thread {
         }
     }
 
-    /// Writes this job and all that wait, then tells whoever asked.
+    /// Writes this job and the queued ones as one batch, then completes them.
     async fn write(&mut self, first: Job) {
         let mut jobs = vec![first];
         let mut bytes = jobs.iter().map(bytes).sum::<usize>();
@@ -183,7 +182,7 @@ impl Thread {
         self.attends = true;
         let is_news = committed != self.committed;
         changes.extend(committed.filter(|_| is_news).map(Change::Committed));
-        // The log is never shorter than what is said of it.
+        // Lower the extent before truncating, so that the log is never shorter than its recorded extent.
         let known = self.shared.extent().reach();
         if least < known.end {
             self.extend(Reach { end: least, ..known }, true)?;
@@ -210,7 +209,7 @@ impl Thread {
         Ok(())
     }
 
-    /// Says how far the log is, of what a sync has covered.
+    /// Records the synced end index and vote in the extent file.
     fn extend(&self, reach: Reach, sync: bool) -> DiskResult<()> {
         let mut extent = self.shared.extent();
         let set = extent.set(reach).and_then(|()| if sync { extent.sync() } else { Ok(()) });
@@ -235,7 +234,7 @@ impl Thread {
             }
             Job::Purge { upto, done, .. } => {
                 self.shared.disk.keep_spare_files(self.shared.space.room() == Room::Enough);
-                // The entries are gone for every reader; their room on disk can be had back later too.
+                // Readers no longer see the entries, so a failure only delays freeing their space.
                 if result.is_ok()
                     && let Err(error) = self.shared.disk.drop_files_before(upto.index + 1)
                 {
@@ -244,15 +243,15 @@ impl Thread {
                 let _ = done.send(told());
             }
             Job::Vote(_, done) | Job::Truncate(_, done) => {
-                // Whoever asked may have been cancelled.
+                // The caller may have been cancelled.
                 let _ = done.send(told());
             }
             Job::Committed => {}
         }
     }
 
-    /// Puts the committed log id on disk, which no write has carried there. If one has, there is nothing to look after
-    /// until the next write, or until somebody tells.
+    /// Makes the committed log ID durable if no write has done so. Once it is current, polling stops until the next
+    /// write or notification.
     async fn attend_to_committed(&mut self) {
         let is_done = |this: &Self| !this.unsynced && this.shared.window().is_attended_to(this.committed);
         if self.failure.is_none()
@@ -303,7 +302,7 @@ fn change(job: &Job) -> Option<Change<'_>> {
     }
 }
 
-/// How far the log is after a job, if it was so far before.
+/// The log's end index and vote after `job`.
 fn reached(before: Reach, job: &Job) -> Reach {
     match job {
         Job::Append { entries, .. } => {

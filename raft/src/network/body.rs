@@ -11,9 +11,9 @@ use tokio::sync::mpsc;
 
 /// A body of a request or a response.
 pub(crate) enum Outgoing {
-    /// Slices that exist already; their sum is the content length.
+    /// In-memory slices. Their total size is the content length.
     Chunks { chunks: VecDeque<Bytes>, left: u64 },
-    /// Slices that somebody else supplies as fast as they are taken. `length` is their sum, if it is known.
+    /// Slices from a producer task, with backpressure. `length` is their total size, if known.
     Stream { source: mpsc::Receiver<Bytes>, length: Option<u64> },
 }
 
@@ -26,7 +26,7 @@ impl Outgoing {
 }
 
 impl Outgoing {
-    /// What it consists of, if all of it exists already.
+    /// The body's slices, unless it is a stream.
     pub(crate) fn slices(&self) -> Option<&VecDeque<Bytes>> {
         match self {
             Self::Chunks { chunks, .. } => Some(chunks),

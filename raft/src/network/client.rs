@@ -1,9 +1,8 @@
-//! openraft's way to a peer.
+//! The RPC client through which openraft reaches a peer.
 //!
-//! openraft gives up waiting for an AppendEntries after one heartbeat interval and asks again. A large payload may
-//! need longer, so a payload that is not waited for any more goes on in a task of its own; being asked again means to go
-//! on waiting for it. While it travels, empty AppendEntries on another connection keep the follower from standing for
-//! election.
+//! openraft times out an AppendEntries after one heartbeat interval and retries. A large payload may need longer, so a
+//! timed-out payload continues in its own task, and the retry resumes waiting for it. Meanwhile, empty AppendEntries on
+//! another connection keep the follower from starting an election.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -43,23 +42,24 @@ use crate::types::{Entry, LogId, NodeId, Peer, Vote};
 type AppendResult = Result<AppendEntriesResponse<NodeId>, CallError>;
 type RpcError = RPCError<NodeId, Peer, RaftError<NodeId>>;
 
-/// A payload longer than this has heartbeats beside it.
+/// Heartbeats are sent in parallel with a payload that is larger than this.
 const LARGE_PAYLOAD_BYTES: usize = 1 << 20;
-/// A smaller payload costs no more than asking whether it is needed.
+/// The minimum size of entries from earlier leaders for which the follower is probed first. Sending less costs no more
+/// than the probe.
 const PROBED_PAYLOAD_BYTES: usize = 16 << 10;
-/// How long a payload may take, besides the time that its bytes take at [`SLOWEST_BYTES_PER_SECOND`].
+/// The base timeout of an append, to which its transfer time at [`SLOWEST_BYTES_PER_SECOND`] is added.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
-/// A link slower than this cannot carry a cluster.
+/// The lowest supported link speed.
 const SLOWEST_BYTES_PER_SECOND: usize = 1 << 20;
-/// A leader that has been writing to its disk for so many heartbeats sends none.
+/// A leader stops sending heartbeats once a disk write has taken this many heartbeat intervals.
 const HUNG_AFTER: u32 = 2;
 
-/// Why a heartbeat is not sent: see [`Durable`].
+/// A heartbeat was withheld because the disk is stalled; see [`Durable`].
 #[derive(Debug, thiserror::Error)]
 #[error("this node's disk is stalled: another node should lead")]
 struct Hung;
 
-/// Why entries are not sent: see [`wire::newer_than_vote`].
+/// A deposed leader tried to send its successor's entries; see [`wire::newer_than_vote`].
 #[derive(Debug, thiserror::Error)]
 #[error("the entry {entry} is newer than the vote {vote}")]
 struct Deposed {
@@ -67,12 +67,12 @@ struct Deposed {
     entry: LogId,
 }
 
-/// The first and the last wait before an unreachable peer is tried again.
+/// The initial and maximum delay before retrying an unreachable peer.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(400));
-/// The same for a snapshot.
+/// The initial and maximum delay before retrying a snapshot transfer.
 const SNAPSHOT_BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(1));
 
-/// Makes the clients of all peers.
+/// The factory for per-peer RPC clients.
 pub struct RaftNetworkClients {
     peers: Peers,
     encoded: Arc<EncodedEntries>,
@@ -112,17 +112,17 @@ impl RaftNetworkClients {
         }
     }
 
-    /// Notified when a snapshot's transfer breaks off, for which a corrupt snapshot is one cause.
+    /// Notified when a snapshot transfer is interrupted, which can indicate a corrupt snapshot.
     pub(crate) fn failed_snapshots(&self) -> Arc<Notify> {
         Arc::clone(&self.failed_snapshots)
     }
 
-    /// What stops the heartbeats of a leader without a majority.
+    /// The quorum check that stops the heartbeats of a leader without a majority.
     pub(crate) fn contact(&self) -> Arc<Contact> {
         Arc::clone(&self.contact)
     }
 
-    /// What is known of the followers' logs.
+    /// The followers' match indexes.
     pub(crate) fn matched(&self) -> Arc<Matched> {
         Arc::clone(&self.matched)
     }
@@ -149,7 +149,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
     }
 }
 
-/// One peer, as openraft sees it.
+/// openraft's RPC client for one peer.
 pub struct RaftNetworkClient {
     way: Way,
     encoded: Arc<EncodedEntries>,
@@ -158,12 +158,11 @@ pub struct RaftNetworkClient {
     watermark: Arc<Watermark>,
     failed_snapshots: Arc<Notify>,
     in_flight: Option<InFlight>,
-    /// The wait before the next snapshot, if the last one could not be sent: openraft begins its own waits anew with
-    /// every snapshot.
+    /// The delay before the next snapshot transfer after a failure. openraft resets its own backoff for each snapshot.
     snapshot_wait: Duration,
 }
 
-/// Where append requests go, and what their answers are good for besides.
+/// A follower's connection pool, and the shared state that its append responses update.
 #[derive(Clone)]
 pub(super) struct Way {
     pool: Arc<Pool>,
@@ -175,7 +174,7 @@ pub(super) struct Way {
     contact: Arc<Contact>,
 }
 
-/// A payload on its way.
+/// An append that is in flight.
 struct InFlight {
     vote: Vote,
     prev: Option<LogId>,
@@ -184,8 +183,8 @@ struct InFlight {
 }
 
 impl InFlight {
-    /// Whether the answer to this payload is an answer to `rpc`: the same leader sends entries from the same place
-    /// on, at least up to the same entry.
+    /// Whether this append's response also answers `rpc`: the vote and previous log ID match, and `rpc` includes this
+    /// append's last entry.
     fn serves(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> bool {
         self.vote == rpc.vote
             && self.prev == rpc.prev_log_id
@@ -204,7 +203,7 @@ impl RaftNetworkClient {
         }
         let allowed = self.way.contact.check(&self.way.pool, self.way.target, vote).await;
         allowed.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
-        // Only a leader sends one, with its own vote.
+        // Only a leader sends snapshots, so the vote identifies this node.
         let logger = RaftLogger::new(vote.leader_id.node_id);
         let (at, began) = (snapshot.meta.last_log_id, Instant::now());
         logger.snapshot_sending(at, self.way.target, &snapshot.snapshot.path);
@@ -223,7 +222,7 @@ impl RaftNetworkClient {
         sent.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))
     }
 
-    /// Starts to send a payload, unless it is on its way already.
+    /// Starts sending a payload, unless it is already in flight.
     fn start(&mut self, rpc: AppendEntriesRequest<TypeConfig>, last: LogId) -> InFlight {
         match self.in_flight.take() {
             Some(in_flight) if in_flight.serves(&rpc) => in_flight,
@@ -244,17 +243,17 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
         if let Some(entry) = wire::newer_than_vote(&rpc) {
-            // This node is no leader any more: openraft ends the replication as soon as it knows.
+            // This node has been deposed. openraft stops the replication once it notices.
             let deposed = Deposed { vote: rpc.vote, entry };
             tracing::warn!(%deposed, "an append was not sent");
             return Err(RPCError::Unreachable(Unreachable::new(&deposed)));
         }
-        // Whoever is told may show it before this node does.
+        // A follower that learns this commit index may expose it to reads before this node applies it.
         self.watermark.raise(rpc.leader_commit.map_or(0, |committed| committed.index));
         let asked = Asked::by(&rpc);
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
             if self.way.durable.hangs(self.heartbeat_interval * HUNG_AFTER) {
-                // Not as "unreachable": openraft would go on waiting for a while when the disk goes on.
+                // Not `Unreachable`, whose backoff would delay heartbeats after the disk recovers.
                 return Err(RPCError::Network(NetworkError::new(&Hung)));
             }
             if self.way.commits.hold(&self.way, &rpc) {
@@ -334,18 +333,17 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
     }
 }
 
-/// openraft waits before it asks again only if the peer is "unreachable".
+/// openraft backs off before a retry only for `Unreachable` errors.
 fn unreachable(error: CallError) -> RpcError {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
 impl Way {
-    /// Who is there.
     pub(super) fn target(&self) -> NodeId {
         self.target
     }
 
-    /// Sends an append request, and notes what follows from its answer.
+    /// Sends an append request and records whether the follower accepted it.
     pub(super) async fn append(
         &self,
         rpc: &AppendEntriesRequest<TypeConfig>,
@@ -360,9 +358,10 @@ impl Way {
         answer
     }
 
-    /// The answer to `rpc`, if empty appends show it: the follower has the entries already, or lacks those before them.
+    /// Tries to determine the response to `rpc` with empty appends, which reveal whether the follower already has the
+    /// entries or lacks the preceding ones.
     ///
-    /// A new leader finds the end of a follower's log by a binary search, and openraft sends entries at every step.
+    /// A new leader finds the end of a follower's log by binary search, and openraft would send entries at every step.
     async fn probe(
         &self,
         rpc: &AppendEntriesRequest<TypeConfig>,
@@ -394,8 +393,8 @@ impl Way {
         Ok(Some(ask(rpc.prev_log_id).await?).filter(|answer| !answer.is_success()))
     }
 
-    /// That a follower has taken entries up to `last` is heard when they are on disk here too. Else its voice and this
-    /// leader's would be a majority while only one of them has them there.
+    /// Delays a follower's acknowledgement until the local log is durable up to `last`. Otherwise the follower and the
+    /// leader could form a quorum while only the follower has the entries on disk.
     async fn when_durable(&self, last: u64, answer: AppendResult) -> AppendResult {
         if matches!(answer, Ok(AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_)))
             && !has_bug(Bug::LeaderCountsUnsynced)
@@ -405,7 +404,7 @@ impl Way {
         answer
     }
 
-    /// A follower that takes an append makes a promise to the leader, which counts from before it was sent.
+    /// Sends an append and records the follower's lease promise, which is measured from before the send.
     async fn send_append(
         &self,
         rpc: &AppendEntriesRequest<TypeConfig>,
@@ -428,7 +427,7 @@ impl Way {
         Ok(answer)
     }
 
-    /// The answer to a request, for openraft; an error if it takes back what the follower has acknowledged.
+    /// Validates a response for openraft. Fails if it contradicts an earlier acknowledgement from the follower.
     fn believed(
         &self,
         asked: Asked,
@@ -461,7 +460,7 @@ async fn send_entries(
     let answer = if bytes <= LARGE_PAYLOAD_BYTES {
         payload.await
     } else {
-        // `rpc` has lost its entries: what is left of it is a heartbeat.
+        // The entries have been drained from `rpc`, so it now serves as a heartbeat.
         tokio::select! {
             answer = payload => answer,
             never = keep_alive(&way, heartbeat_interval, &rpc) => match never {},
@@ -479,14 +478,14 @@ async fn keep_alive(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        // Whatever it answers, the payload's own answer is the one that counts.
+        // The response is ignored: only the payload's response counts.
         if let Err(error) = way.append(rpc, Vec::new(), Instant::now() + every).await {
             tracing::debug!(%error, "a heartbeat failed during a large transfer");
         }
     }
 }
 
-/// The encoded form of the entries that were sent last, so that what goes to several followers is encoded once.
+/// A cache of recently encoded entries, so that an entry is encoded once for all followers.
 #[derive(Default)]
 struct EncodedEntries(Mutex<Recent>);
 
@@ -563,7 +562,7 @@ mod tests {
         assert!(said.contains("newer than the vote"), "{said}");
         let nobody = tokio::time::timeout(Duration::from_millis(50), listener.accept()).await;
         assert!(nobody.is_err(), "it was sent");
-        // Its own are.
+        // Entries of its own term are sent.
         let sending = client.append_entries(rpc(vec![entry(id(4, 2, 7))]), option());
         tokio::select! {
             accepted = listener.accept() => drop(accepted.unwrap()),

@@ -1,20 +1,20 @@
-//! When a follower hears of a commit.
+//! Defers commit notifications to followers.
 //!
-//! openraft tells every follower of every commit at once, by an append without entries. Mostly entries leave for the
-//! same follower a moment later, and say the same. So such an append is *held*, and openraft told that it was taken. It
-//! leaves
+//! openraft announces each commit to every follower immediately, with an empty append. Usually an append with entries
+//! follows moments later and carries the same commit index. The empty append is therefore *held*, and reported to
+//! openraft as successful. It is then:
 //!
-//! - not at all, if another append leaves first;
-//! - at once, if somebody over there waits for the commit: a read that has asked how far it must wait, or a client that
-//!   was answered there and may read next;
-//! - else after [`PATIENCE`].
+//! - dropped, if another append is sent first;
+//! - sent immediately, if the follower needs the commit: for a read that requested a read index, or for a client that
+//!   received its reply there and may read next;
+//! - otherwise sent after [`PATIENCE`].
 //!
-//! **Why this is safe.** An append without entries says who leads, and what is committed. Of an answer to it openraft
-//! learns nothing about the follower's log, only that it is there: therefore nothing is held for one that did not take
-//! the last append from this leader. The promises that a lease rests on are counted where answers arrive, and there is
-//! none to an append that is held. Heartbeats say nothing new, and are never held. A held append that is lost is
-//! repeated by the next heartbeat. If the leader ends before it leaves, the next leader's first entry says it, as it
-//! would if this one had ended a moment earlier: nobody was answered because of what a follower had heard.
+//! **Safety.** An empty append carries only the leader's vote and commit index. Its response tells openraft nothing
+//! about the follower's log, only that the follower is reachable, so nothing is held for a follower that did not accept
+//! this leader's last append. Lease promises are recorded from real responses only. Heartbeats carry no new commit
+//! index and are never held. If a held append is lost, the next heartbeat repeats it. If the leader fails before
+//! sending it, the next leader's first entry conveys the commit, as it would after a slightly earlier failure: no
+//! client reply depends on a follower's commit index.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,31 +27,32 @@ use super::client::Way;
 use crate::TypeConfig;
 use crate::types::{NodeId, Vote};
 
-/// How long an append is held: longer than a lone client mostly takes from one write to the next.
+/// How long an append is held. It exceeds the usual gap between a single client's writes.
 const PATIENCE: Duration = Duration::from_millis(5);
-/// How long a follower has to answer.
+/// The timeout for sending a held append.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What all followers are still to hear.
+/// The deferred commit notifications of all followers.
 #[derive(Default)]
 pub(crate) struct Commits(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     followers: BTreeMap<NodeId, Follower>,
-    /// Something was held since the last look.
+    /// Whether an append was held since the last poll.
     is_used: bool,
-    /// Somebody looks.
+    /// Whether the polling task is running.
     is_watched: bool,
 }
 
 #[derive(Default)]
 struct Follower {
-    /// The leader whose last append it has taken; none while there is no such answer.
+    /// The vote of the last append, if the follower accepted it. `None` while an append is in flight or after a
+    /// failure.
     follows: Option<Vote>,
-    /// The index up to which it was told of commits, or is being told.
+    /// The highest commit index sent, or being sent, to the follower.
     told: u64,
-    /// Somebody there waits for this index.
+    /// The highest commit index that a client on the follower needs.
     awaited: u64,
     held: Option<Held>,
 }
@@ -63,7 +64,7 @@ struct Held {
 }
 
 impl Follower {
-    /// Whether this leader may keep back that so much is committed.
+    /// Whether the notification of this commit index may be deferred.
     fn can_wait(&self, leader: Vote, committed: u64) -> bool {
         committed > self.told && self.awaited <= self.told && self.follows == Some(leader)
     }
@@ -71,7 +72,7 @@ impl Follower {
 
 impl Held {
     async fn send(self) {
-        // Whatever becomes of it, the next heartbeat says the same, and openraft hears the answer to that.
+        // A failure is harmless: the next heartbeat repeats the commit index, and openraft sees its response.
         if let Err(error) = self.way.append(&self.append, Vec::new(), Instant::now() + TIMEOUT).await {
             tracing::debug!(%error, "cannot notify a follower of a commit");
         }
@@ -83,7 +84,7 @@ fn committed(append: &AppendEntriesRequest<TypeConfig>) -> u64 {
 }
 
 impl Commits {
-    /// Takes over an append without entries that can wait; whether it does.
+    /// Holds an empty append if it can be deferred. Returns whether it was held.
     pub(super) fn hold(self: &Arc<Self>, way: &Way, append: &AppendEntriesRequest<TypeConfig>) -> bool {
         let mut state = self.lock();
         let follower = state.followers.entry(way.target()).or_default();
@@ -99,7 +100,7 @@ impl Commits {
         true
     }
 
-    /// An append leaves for a follower.
+    /// Records that an append is being sent, and drops a held append that it supersedes.
     pub(super) fn leaves(&self, follower: NodeId, append: &AppendEntriesRequest<TypeConfig>) {
         let mut state = self.lock();
         let follower = state.followers.entry(follower).or_default();
@@ -109,7 +110,7 @@ impl Commits {
         }
     }
 
-    /// What became of it: whether the follower has taken it from the leader with this vote.
+    /// Records whether the follower accepted the append sent with the vote `leader`.
     pub(super) fn arrived(&self, follower: NodeId, leader: Vote, is_taken: bool) {
         let mut state = self.lock();
         let follower = state.followers.entry(follower).or_default();
@@ -120,11 +121,11 @@ impl Commits {
         }
     }
 
-    /// Somebody on another node waits until it has applied this index, which is committed.
+    /// Records that `node` needs to apply the committed `index`, and sends its held append if necessary.
     pub(crate) fn awaited(&self, node: NodeId, index: u64) {
         let held = {
             let mut state = self.lock();
-            // Nothing is known of nodes that this one has not led.
+            // This node has never replicated to `node`.
             let Some(follower) = state.followers.get_mut(&node) else { return };
             follower.awaited = follower.awaited.max(index);
             if follower.told < index { follower.held.take() } else { None }
@@ -134,7 +135,7 @@ impl Commits {
         }
     }
 
-    /// Sends what has been held for long, until nothing is held any more.
+    /// Sends held appends when they are due. Exits when none have been held recently.
     async fn watch(self: Arc<Self>) {
         let mut pause = Some(PATIENCE);
         while let Some(time) = pause {
@@ -153,7 +154,7 @@ impl Commits {
 }
 
 impl State {
-    /// What is to leave now, and when to look again; never, if nothing was held lately.
+    /// Returns the appends that are due, and the delay until the next poll, or `None` to stop polling.
     fn look(&mut self, now: Instant) -> (Vec<Held>, Option<Duration>) {
         let (mut due, mut next) = (Vec::new(), None);
         for follower in self.followers.values_mut() {
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn news_waits_only_for_who_follows_and_has_nobody_that_waits_for_it() {
+    fn a_commit_is_deferred_only_for_a_responsive_follower_without_waiters() {
         let commits = Commits::default();
         let can_wait = |term, committed| {
             let mut state = commits.lock();

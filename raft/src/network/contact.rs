@@ -20,10 +20,10 @@ use crate::host::{Bug, has_bug};
 use crate::read::lease::Lease;
 use crate::types::{NodeId, Vote};
 
-/// See the module.
+/// Blocks appends from a leader that is withdrawing or cannot reach a majority.
 pub(crate) struct Contact {
     lease: Arc<Lease>,
-    /// It exists only after openraft, which needs the network first.
+    /// Set after openraft starts, because starting it requires the network.
     leadership: OnceLock<Leadership>,
     /// When each follower last confirmed a vote.
     confirmed: Mutex<BTreeMap<NodeId, (Vote, Instant)>>,

@@ -1,4 +1,4 @@
-//! Who a node is and what it shares with its cluster: what it proves on every connection, and what it asks of others.
+//! A node's identity and cluster secrets, which authenticate peer connections in both directions.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use super::secrets::Secrets;
 use super::version::Versions;
 use crate::types::NodeId;
 
-/// The longest cluster id that is said in one byte's length.
+/// The handshake encodes the length of the cluster ID in one byte.
 const MAX_CLUSTER_BYTES: usize = u8::MAX as usize;
 
-/// Why no credentials can be made.
+/// Why the credentials cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
-    /// The cluster's id cannot be said in a connection's first frames.
+    /// The cluster ID is too long for the handshake.
     #[error("cluster.id is longer than {MAX_CLUSTER_BYTES} bytes")]
     LongId,
     /// The files of `[tls_raft]` cannot be used.
@@ -22,56 +22,56 @@ pub enum CredentialsError {
     Tls(#[from] tls::TlsError),
 }
 
-/// See the module.
+/// Everything that a node needs for a peer handshake.
 #[derive(Clone)]
 pub(crate) struct Credentials {
     /// This node's id; 0 if it has none yet.
     pub(crate) node: NodeId,
     /// The cluster's id; empty for a node that belongs to none.
     pub(crate) cluster: Arc<str>,
-    /// What the cluster's keys are made from.
+    /// The secrets from which the handshake keys are derived.
     pub(crate) secrets: Secrets,
-    /// What it speaks.
+    /// The supported peer protocol versions.
     pub(crate) versions: Versions,
-    /// How connections are encrypted.
+    /// The TLS configuration for peer connections.
     pub(crate) tls: Arc<tls::Port>,
 }
 
-/// What a caller says of itself, and whom it wants to speak to.
+/// The identity that a caller presents, and the node that it expects to reach.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Claim {
-    /// Its own id; 0 if it has none yet.
+    /// The caller's node ID; 0 if it has none yet.
     pub(crate) node: NodeId,
-    /// The id of whom it looks for; 0 for whoever is there.
+    /// The expected node's ID; 0 for any node.
     pub(crate) target: NodeId,
-    /// The id of its cluster; empty if it belongs to none.
+    /// The caller's cluster ID; empty if it has none.
     pub(crate) cluster: String,
 }
 
 impl Claim {
-    /// A node without a cluster, which may ask to be let into this one and nothing else.
+    /// Whether the caller belongs to no cluster, in which case it may only request to join.
     pub(crate) fn is_without_cluster(&self) -> bool {
         self.cluster.is_empty()
     }
 }
 
-/// What a node answers to a caller that has proved to have the secret.
+/// A node's decision about a caller that has proved knowledge of the secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// It goes on.
+    /// The connection is accepted.
     Welcome,
     /// This node belongs to another cluster.
     OtherCluster,
-    /// This is another node of the cluster.
+    /// The caller expected a different node of this cluster.
     OtherNode,
     /// This node belongs to no cluster.
     NoCluster,
-    /// The caller has as many connections as one node may have.
+    /// The caller has reached its connection limit.
     Full,
 }
 
 impl Credentials {
-    /// Those of a node with this configuration, whose secrets may change.
+    /// Creates credentials whose secrets follow configuration reloads.
     pub(crate) fn of(config: &Live, node: NodeId, cluster: &str) -> Result<Self, CredentialsError> {
         if cluster.len() > MAX_CLUSTER_BYTES {
             return Err(CredentialsError::LongId);
@@ -82,12 +82,12 @@ impl Credentials {
         Ok(Self { node, cluster: cluster.into(), secrets, versions: Versions::spoken(), tls })
     }
 
-    /// What this node says of itself when it looks for `target`.
+    /// The claim that this node presents when it connects to `target`.
     pub(crate) fn claim(&self, target: NodeId) -> Claim {
         Claim { node: self.node, target, cluster: (*self.cluster).to_owned() }
     }
 
-    /// Whether a caller is to speak to this node.
+    /// Decides whether to accept a caller's claim.
     pub(crate) fn judge(&self, claim: &Claim) -> Verdict {
         if self.cluster.is_empty() {
             Verdict::NoCluster
@@ -105,7 +105,7 @@ impl Credentials {
 
 #[cfg(test)]
 impl Credentials {
-    /// Those of a node with this secret.
+    /// Creates credentials with a fixed secret.
     pub(crate) fn new(node: NodeId, cluster: &str, secret: &str) -> Result<Self, CredentialsError> {
         let mut config = conf::ClusterConfig::default();
         secret.clone_into(&mut config.cluster.secret);
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_member_that_looks_for_this_node_and_a_node_without_a_cluster_are_welcome() {
+    fn only_members_targeting_this_node_and_joining_nodes_are_accepted() {
         let me = of(1, "c");
         assert_eq!(me.judge(&of(2, "c").claim(1)), Verdict::Welcome);
         assert_eq!(me.judge(&of(2, "c").claim(3)), Verdict::OtherNode);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_id_that_cannot_be_said_is_refused() {
+    fn an_overlong_cluster_id_is_rejected() {
         assert!(Credentials::new(1, &"x".repeat(256), "").is_err());
         assert!(Credentials::new(1, &"x".repeat(255), "").is_ok());
     }

@@ -22,8 +22,7 @@ fn encode(version: Version, rpc: &AppendEntriesRequest<TypeConfig>, matched: u64
     body.freeze()
 }
 
-/// The body of an append request in a version of the protocol between nodes, decoded and encoded anew; none if it is
-/// refused.
+/// Decodes and re-encodes an append request in a peer protocol version. Returns `None` if it is rejected.
 pub fn append_again(version: u16, body: Bytes) -> Option<Bytes> {
     let version = Version::of(version);
     let Append { rpc, matched } = decode_append(version, body).ok()?;
@@ -46,7 +45,7 @@ pub fn append_sample(version: u16, batch: Batch) -> Bytes {
     encode(Version::of(version), &rpc, 6)
 }
 
-/// Frames as they arrive, in pieces that end there, decoded and encoded anew up to the first that is none.
+/// Decodes frames that arrive in two chunks and re-encodes them, stopping at the first invalid one.
 pub fn frames_again(pieces: [&[u8]; 2]) -> Vec<u8> {
     let (mut arrived, mut again) = (BytesMut::new(), Vec::new());
     for piece in pieces {
@@ -64,19 +63,19 @@ pub fn frames_again(pieces: [&[u8]; 2]) -> Vec<u8> {
     again
 }
 
-/// Who a node of the targets is: it has a secret that no input has.
+/// A node for the handshake fuzz target, with a secret that no input knows.
 pub struct Node(Credentials);
 
 impl Node {
-    /// One of a cluster; none if it cannot be made.
+    /// Creates a cluster member. Returns `None` if its credentials cannot be created.
     pub fn new(secret: &str) -> Option<Self> {
         let mut config = ClusterConfig::default();
         secret.clone_into(&mut config.cluster.secret);
         Credentials::of(&Live::new(config), 1, "fuzz").ok().map(Self)
     }
 
-    /// Whether somebody who says this, and then nothing more, is taken for another node: by whoever he has called, or by
-    /// whoever has called him.
+    /// Whether a peer that sends `said` and then closes passes the handshake. The peer is the client if `has_called`,
+    /// and otherwise the server.
     pub fn takes(&self, said: &[u8], has_called: bool) -> bool {
         let mut stream = tokio::io::join(said, tokio::io::sink());
         let met = async {
@@ -85,7 +84,7 @@ impl Node {
                 false => handshake::call(&mut stream, &self.0, 2).await.is_ok(),
             }
         };
-        // All that is ever said is there, so nothing is waited for.
+        // All input is in memory, so the future is ready immediately.
         met.now_or_never() == Some(true)
     }
 }

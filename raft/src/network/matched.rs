@@ -1,11 +1,12 @@
-//! How far the followers' logs are known to match this leader's, by what they have answered.
+//! The followers' match indexes, as acknowledged to this leader.
 //!
-//! openraft keeps the same for itself, and stops the node if a follower says that it lacks what it has once said to
-//! have. Such a follower has lost a part of its log, for instance because an older copy of its data directory was put
-//! back. The leader tells each follower with every append how far it knows it to be ([`wire`](super::wire)), so that
-//! the follower notices; and what a follower says against that does not reach openraft.
+//! openraft tracks the same indexes, and stops the leader if a follower reports that it lacks entries that it has
+//! acknowledged. Such a follower has lost part of its log, for example because an old copy of its data directory was
+//! restored. The leader sends the match index with every append ([`wire`](super::wire)), so that the follower detects
+//! the loss, and contradicting responses are hidden from openraft.
 //!
-//! What a follower is still taking, the leader does not give up: see [`retention`](crate::node::retention).
+//! The leader does not purge entries that a follower is still catching up on; see
+//! [`retention`](crate::node::retention).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 use crate::TypeConfig;
 use crate::types::{NodeId, Vote};
 
-/// What an append asks: whether the entries of this leader up to `last` match, behind those up to `prev`.
+/// The vote and index range of an append, whose entries follow `prev` and end at `last`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Asked {
     leader: Vote,
@@ -32,31 +33,31 @@ impl Asked {
         Self { leader: rpc.vote, prev, last }
     }
 
-    /// The index up to which a log matches that takes the append.
+    /// The follower's match index if it accepts the append.
     pub(crate) fn last(&self) -> u64 {
         self.last
     }
 }
 
-/// A follower that has said nothing for so long is away.
+/// A follower that has acknowledged nothing for this long is considered down.
 const AWAY_AFTER: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// The replication progress of each follower.
 #[derive(Debug, Default)]
 pub(crate) struct Matched(Mutex<BTreeMap<NodeId, Follower>>);
 
 #[derive(Debug)]
 struct Follower {
     leader: Vote,
-    /// The index up to which its log matches the leader's.
+    /// The follower's match index.
     upto: u64,
-    /// When it said so last.
+    /// The time of the follower's last acknowledgement.
     heard: Instant,
-    /// The index of the snapshot that it is being sent.
+    /// The index of the snapshot that is being sent to the follower.
     snapshot: Option<u64>,
 }
 
-/// A snapshot is on its way to a follower until this is dropped.
+/// Marks a snapshot transfer as in flight until dropped.
 #[must_use]
 pub(crate) struct Taking<'a> {
     matched: &'a Matched,
@@ -76,9 +77,9 @@ impl Matched {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes that a snapshot of this index goes to a follower.
+    /// Records the start of the transfer of a snapshot at `index`.
     pub(crate) fn taking(&self, follower: NodeId, leader: Vote, index: u64) -> Taking<'_> {
-        // An attempt is no sign of life: the log must not be kept for a follower that is down.
+        // An attempt does not show that the follower is alive, and the log must not be retained for one that is down.
         let heard = self.followers().get(&follower).map(|known| known.heard);
         self.note(follower, leader, 0);
         if let Some(known) = self.followers().get_mut(&follower) {
@@ -87,8 +88,8 @@ impl Matched {
         Taking { matched: self, follower }
     }
 
-    /// The index behind which the followers that are there still take the log: that of the last of them. It is none that
-    /// needs what lies before `purged`: a snapshot will go to such a one.
+    /// The lowest index after which a live follower still needs the log. Followers below `purged` are ignored, because
+    /// they need a snapshot anyway.
     pub(crate) fn taken_from(&self, purged: u64) -> Option<u64> {
         let followers = self.followers();
         let there = followers
@@ -115,7 +116,7 @@ impl Matched {
         }
     }
 
-    /// Notes what the answer to an append says; an error if it takes back what was said before.
+    /// Updates the match index from an append response. Fails if the response contradicts an earlier acknowledgement.
     pub(crate) fn check(
         &self,
         follower: NodeId,
@@ -137,7 +138,7 @@ impl Matched {
     }
 }
 
-/// A follower lacks what it has said to have.
+/// A follower lacks entries that it has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "node {follower} lacks log entries that it has acknowledged, up to index {matched}: its data directory \
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_follower_takes_is_behind_its_snapshot_while_it_is_sent_and_behind_its_log_then() {
+    fn retention_follows_the_snapshot_during_its_transfer_and_the_match_index_afterwards() {
         let (matched, leader) = (Matched::default(), Vote::new_committed(3, 1));
         assert_eq!(matched.taken_from(0), None);
         matched.note(2, leader, 90);
@@ -182,13 +183,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_follower_has_acknowledged_it_cannot_take_back_in_the_same_term() {
+    fn a_follower_cannot_retract_an_acknowledgement_within_a_term() {
         let matched = Matched::default();
         let check = |term, prev, answer| matched.check(2, asked(term, prev), &answer);
         assert_eq!(check(3, 9, AppendEntriesResponse::Conflict), Ok(()), "nothing was acknowledged yet");
         assert_eq!(check(3, 7, AppendEntriesResponse::Success), Ok(()));
         assert_eq!(matched.of(2, Vote::new_committed(3, 1)), 7);
-        // An answer that comes late lowers nothing, and what lies behind may be missing.
+        // A late response does not lower the match index, and a conflict above it is legitimate.
         assert_eq!(check(3, 5, AppendEntriesResponse::Success), Ok(()));
         assert_eq!(check(3, 8, AppendEntriesResponse::Conflict), Ok(()));
         assert_eq!(check(3, 7, AppendEntriesResponse::Conflict), Err(TakenBack { follower: 2, matched: 7 }));
@@ -197,7 +198,7 @@ mod tests {
             Ok(()),
             "another follower"
         );
-        // Another leader begins anew, and the one before it says nothing any more.
+        // A new term resets the match index, and responses from the old term are ignored.
         assert_eq!(check(4, 6, AppendEntriesResponse::Conflict), Ok(()));
         assert_eq!(check(4, 6, AppendEntriesResponse::Success), Ok(()));
         assert_eq!(check(3, 20, AppendEntriesResponse::Success), Ok(()));

@@ -1,6 +1,6 @@
-//! Questions and answers between nodes, besides those of Raft itself.
+//! Peer requests and responses other than openraft's own RPCs.
 //!
-//! Which path each belongs to is in [`crate::server`], and the form of the bodies in [`wire`](super::wire).
+//! [`crate::server`] lists their paths, and [`wire`](super::wire) defines their encoding.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,16 +17,15 @@ use crate::report::status::NodeStatus;
 use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Vote};
 
-/// A node's answer to `/status`.
+/// The response to `/status`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StatusReport {
-    /// How the node is.
     pub(crate) status: NodeStatus,
-    /// The index up to which this leader knows the asker's log to match its own; none if it has not heard of one.
+    /// The requester's match index, if this node is the leader and knows it.
     pub(crate) matched: Option<u64>,
     /// Whether this node leads and has applied an entry of its term.
     pub(crate) leads: bool,
-    /// Whether the asker was a member of this leader's cluster, and is none any more.
+    /// Whether this leader knows that the requester was removed from the cluster.
     pub(crate) removed: bool,
     /// None from earlier versions.
     #[serde(skip)]
@@ -36,126 +35,123 @@ pub(crate) struct StatusReport {
 /// How fast a node works, for others to compare themselves with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pace {
-    /// The median of its last log writes; none if there were too few lately.
+    /// The median latency of recent log writes; `None` if there were too few.
     pub(crate) log_write: Option<Duration>,
     /// How long its last long run of entries took to apply, and how long ago that ended.
     pub(crate) long_run: Option<(Duration, Duration)>,
 }
 
-/// A question: would you vote for me?
+/// A pre-vote request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PreVote {
-    /// The vote that the asker would stand with.
+    /// The vote with which the requester would campaign.
     pub(crate) vote: Vote,
-    /// The end of its log.
+    /// The requester's last log ID.
     pub(crate) last: Option<LogId>,
 }
 
-/// The answer to a [`PreVote`].
+/// The response to a [`PreVote`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct PreVoteAnswer {
     pub(crate) granted: bool,
-    /// Whether the asker is known to have been removed.
+    /// Whether the requester is known to have been removed.
     pub(crate) removed: bool,
 }
 
-/// What a node answers to a member that says where it is.
+/// The response to a member that announces its address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Announced {
-    /// The membership says so now.
+    /// The membership now contains the announced address.
     Committed,
-    /// That node leads, or nobody that is known.
+    /// The receiver is not the leader. Holds the leader's ID, if known.
     LedBy(Option<NodeId>),
-    /// Not now, or not at all.
+    /// The announcement was refused, temporarily or permanently.
     Refused(String),
 }
 
-/// What a node tells one that starts: how it is itself, and what it knows of the other. A node that is still opening
-/// its data tells nothing: what it will turn out to be is not known, and it is waited for.
+/// The response to a starting node: the responder's state, and what it knows about the requester. A node that is still
+/// opening its data does not know its state yet and sends none, so the requester waits for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Introduction {
-    /// The answering node's data directory.
+    /// The responder's data ID.
     pub(crate) data: DataId,
-    /// Its vote.
+    /// The responder's vote.
     pub(crate) vote: Vote,
-    /// How it is.
     pub(crate) stage: Stage,
-    /// What it knows of the one that asks.
     pub(crate) asker: Asker,
 }
 
-/// How a node is.
+/// Whether a node has ever been part of a running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
-    /// It has nothing but what its cluster begins with, and never had anything else.
+    /// The node has only ever held its cluster's initial state.
     Empty {
-        /// What that is.
         beginning: Beginning,
-        /// Whether it takes part already.
+        /// Whether the node already participates in Raft.
         runs: bool,
     },
-    /// It has been in a cluster.
+    /// The node has been a member of a running cluster.
     Member {
-        /// Whether it leads, and has applied an entry of its term: then it has everything that was ever committed.
+        /// Whether the node is the leader and has applied an entry of its term, and so holds every committed entry.
         leads: bool,
-        /// The voters, as it knows them; two sets while they change.
+        /// The voters that the node knows of; two sets during joint consensus.
         voters: Vec<BTreeSet<NodeId>>,
     },
 }
 
-/// What a cluster begins with. It must be the same for all that form it.
+/// A cluster's initial state. All founding members must agree on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Beginning {
-    /// The ids of the members. Where each is reached may differ with where one looks from.
+    /// The members' IDs. Addresses are omitted, because nodes may reach a member at different ones.
     pub(crate) members: BTreeSet<NodeId>,
-    /// The backup, if it begins with one; else empty.
+    /// The fingerprint of the backup that the cluster starts from, or empty.
     pub(crate) origin: String,
-    /// The index behind which the log begins.
+    /// The index after which the log starts.
     pub(crate) base: u64,
 }
 
-/// What is known of a node that asks.
+/// What the responder knows about the requesting node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Asker {
-    /// It was a member, and is none any more.
+    /// Whether the requester was removed from the cluster.
     pub(crate) removed: bool,
-    /// The data directory with which it is a member; none if that is not recorded.
+    /// The requester's data ID in the membership, if recorded.
     pub(crate) data: Option<DataId>,
-    /// The index up to which this leader knows its log to match the leader's own.
+    /// The requester's match index, if the responder is the leader and knows it.
     pub(crate) matched: Option<u64>,
 }
 
-/// What the leader answers to each forwarded group.
-/// A group that was skipped because of its ticket has an index and no replies.
+/// The leader's result for each forwarded group. A group that was skipped because of its ticket has an index and no
+/// replies.
 pub(crate) type Answers = Vec<Result<Committed, ProposeError>>;
 
-/// The whole of that answer: what its clock shows goes with it, for the deadlines of what is forwarded next.
+/// The response to forwarded groups. It includes the leader's clock reading, from which later deadlines are computed.
 pub(crate) type Proposed = (Answers, Reading);
 
-/// A group that is forwarded, and when whoever waits for it will do so no longer, by the receiver's clock.
+/// A forwarded group, with its deadline on the receiver's clock and its ticket.
 pub(crate) type Forwarded = (Reading, CommandBuffer, Option<Ticket>);
 
-/// What the leader answers to a question for its read index.
+/// The leader's response to a read index request.
 pub(crate) type ReadIndexAnswer = Result<u64, Refused>;
 
-/// The body of a question for the read index for which the leader's lease is enough.
+/// The body of a read index request that the leader may answer from its lease.
 pub(crate) const BY_LEASE: u8 = 1;
 
-/// A question to the leader: how many others have a log entry.
+/// Asks the leader how many other nodes have a log entry.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Replicated {
-    /// The entry.
+    /// The entry's index.
     pub(crate) index: u64,
-    /// It is answered once there are this many, or
+    /// The leader responds as soon as this many nodes have the entry.
     pub(crate) wanted: u32,
-    /// after this time.
+    /// The maximum time that the leader waits.
     pub(crate) budget_ms: u32,
 }
 
-/// A member's evidence of its history, for a node that starts.
+/// A member's evidence of its committed history, for a starting node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Witness {
     pub(crate) committed: LogId,
-    /// Of its entry at the lower of both committed indexes; none if that is purged.
+    /// The fingerprint of the member's entry at the lower of the two commit indexes; `None` if it is purged.
     pub(crate) fingerprint: Option<u64>,
 }

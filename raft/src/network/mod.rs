@@ -1,32 +1,32 @@
-//! Nodes talking over HTTP/1.1 with binary bodies.
+//! The peer transport: HTTP/1.1 with binary bodies.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`secret`] | keys made from the secret, and what proves that somebody has one |
-//! | [`secrets`] | the secrets that a node has now: two while one takes the place of the other |
-//! | [`version`] | which version of all this two nodes speak |
-//! | [`credentials`] | who a node is, and what it asks of others |
-//! | [`handshake`] | how two nodes prove to each other who they are, before anything else is said |
-//! | [`gate`] | the Raft port's door: strangers, and those who have proved themselves |
-//! | [`body`] | outgoing bodies: slices sent as they are, or a stream |
-//! | [`pool`] | kept-alive connections to one peer, and one call over them |
-//! | [`peers`] | who is reached where |
-//! | [`frames`] | short questions and their answers on one connection |
-//! | [`traffic`] | what goes to a peer and comes from it, counted |
-//! | [`wire`] | the form of the bodies |
-//! | [`client`] | openraft's way to a peer |
-//! | [`sending`] | an append that travels, whether or not somebody waits for it |
-//! | [`commits`] | when a follower hears of a commit |
-//! | [`contact`] | why a leader without a majority stops its heartbeats |
-//! | [`message`] | questions and answers between nodes, besides those of Raft itself |
-//! | [`snapshot`] | a snapshot's way from file to file |
+//! | [`secret`] | keys and proofs derived from the cluster secret |
+//! | [`secrets`] | a node's current secrets, two during rotation |
+//! | [`version`] | protocol version negotiation |
+//! | [`credentials`] | a node's identity, and which callers it accepts |
+//! | [`handshake`] | mutual authentication |
+//! | [`gate`] | admission control for the Raft port |
+//! | [`body`] | outgoing bodies: in-memory slices or a stream |
+//! | [`pool`] | keep-alive connections to one peer, and calls over them |
+//! | [`peers`] | the connection pools of all peers |
+//! | [`frames`] | small RPCs multiplexed on one connection |
+//! | [`traffic`] | per-peer traffic metrics |
+//! | [`wire`] | body encodings |
+//! | [`client`] | openraft's RPC client |
+//! | [`sending`] | appends that continue after their caller is cancelled |
+//! | [`commits`] | deferred commit notifications |
+//! | [`contact`] | stops the heartbeats of a leader without a majority |
+//! | [`message`] | requests and responses other than openraft's RPCs |
+//! | [`snapshot`] | resumable snapshot transfer |
 //! | [`proxies`] | requests between the proxies of different nodes |
 //!
-//! What a node answers is in [`crate::server`].
+//! The server side is in [`crate::server`].
 //!
-//! A connection begins with the handshake, in which both sides prove that they know the secret without saying it, and
-//! name the cluster, the caller and whom it looks for. What comes after it is HTTP/1.1, and needs no proof any more.
-//! One connection to each member is upgraded, and carries what is asked for every write and every read.
+//! A connection starts with the handshake, in which both sides prove knowledge of the secret without revealing it, and
+//! identify the cluster, the caller and the target node. HTTP/1.1 follows, without further authentication. One
+//! connection to each member is upgraded to frames, and carries the RPCs on the read and write paths.
 
 pub mod client;
 pub mod fuzz;
@@ -58,7 +58,7 @@ pub(crate) const MAX_IDLE_AGE: Duration = Duration::from_secs(5);
 
 /// The paths that a node serves; all with `POST`.
 pub mod path {
-    /// Has the connection carry frames from now on.
+    /// Upgrades the connection to frames.
     pub const FRAMES: &str = "/frames";
     /// AppendEntries.
     pub const APPEND: &str = "/raft/append";
@@ -72,42 +72,42 @@ pub mod path {
     pub const SNAPSHOT_OFFSET: &str = "/raft/snapshot/offset";
     /// Whether a vote is still the highest that the peer has seen.
     pub const CONFIRM: &str = "/raft/confirm";
-    /// Commands for the leader.
+    /// Forwards commands to the leader.
     pub const PROPOSE: &str = "/forward/propose";
     /// The leader's read index.
     pub const READ_INDEX: &str = "/forward/read-index";
-    /// How many others have a log entry.
+    /// How many other nodes have a log entry.
     pub const REPLICATED: &str = "/forward/replicated";
-    /// Where the sender is reached.
+    /// Announces the sender's address.
     pub const ANNOUNCE: &str = "/raft/announce";
-    /// How the node is and what it knows of the sender, which starts.
+    /// The node's state and what it knows about the sender, which is starting.
     pub const INTRODUCTION: &str = "/introduction";
-    /// How the node is.
+    /// The node's status.
     pub const STATUS: &str = "/status";
-    /// What the node knows of all links, for what the sender knows of them.
+    /// Exchanges link health reports.
     pub const HEALTH: &str = "/health";
-    /// What the node's running digests were behind some entries.
+    /// The node's running digests after the given entries.
     pub const DIGESTS: &str = "/digests";
     /// Which entry the node has committed at an index.
     pub const WITNESS: &str = "/witness";
     /// Comparisons of replicas, and the requests of a node whose storage is out of service.
     pub const INTEGRITY: &str = "/integrity";
-    /// What a proxy asks another node's.
+    /// A request from one node's proxy to another's.
     pub const PROXY: &str = "/proxy";
-    /// A node without a cluster asks to be let into this one: it has the secret, and does not know the cluster's id.
+    /// A join request from a node that has the secret but does not know the cluster ID.
     pub const JOIN: &str = "/membership/join";
-    /// The same, in place of the member at its address.
+    /// A join request that replaces the member at the sender's address.
     pub const REJOIN: &str = "/membership/rejoin";
-    /// A change of the members, for the leader.
+    /// Asks the leader to change the membership.
     pub const CHANGE: &str = "/membership/change";
-    /// How the leader sees the members.
+    /// The leader's view of the members.
     pub const MEMBERSHIP: &str = "/membership";
-    /// A transfer of leadership, for the leader.
+    /// Asks the leader to transfer leadership.
     pub const TRANSFER: &str = "/membership/transfer";
-    /// A raise of the cluster version, for the leader.
+    /// Asks the leader to raise the cluster version.
     pub const FINALIZE: &str = "/membership/finalize";
-    /// A leader that goes has the node drop its lease, in favour of the vote in the body.
+    /// An outgoing leader asks the node to drop its lease in favor of the vote in the body.
     pub const GIVE_WAY: &str = "/raft/give-way";
-    /// A leader that goes asks the node to stand for election.
+    /// An outgoing leader asks the node to start an election.
     pub const ELECT: &str = "/raft/elect";
 }

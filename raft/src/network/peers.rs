@@ -1,4 +1,4 @@
-//! Who is reached where.
+//! The connection pools and traffic counters of all peers.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -18,25 +18,25 @@ pub struct Peers(Arc<Inner>);
 
 struct Inner {
     credentials: Credentials,
-    /// Where this node's configuration says they are.
+    /// The members' addresses in this node's configuration.
     configured: HashMap<NodeId, String>,
     pools: RwLock<BTreeMap<NodeId, Arc<Pool>>>,
     traffic: RwLock<BTreeMap<NodeId, Arc<Traffic>>>,
 }
 
 impl Peers {
-    /// `configured` is where this node's configuration says that the members are.
+    /// `configured` holds the members' addresses from this node's configuration.
     pub(crate) fn new(credentials: Credentials, configured: HashMap<NodeId, String>) -> Self {
         let (pools, traffic) = (RwLock::default(), RwLock::default());
         Self(Arc::new(Inner { credentials, configured, pools, traffic }))
     }
 
-    /// The secrets that all of them are proven with.
+    /// The secrets that authenticate all peer connections.
     pub(crate) fn secrets(&self) -> Secrets {
         self.0.credentials.secrets.clone()
     }
 
-    /// The connections to `node`, which is at `address` (`host:port`). An address that has changed starts anew.
+    /// The pool for `node` at `address` (`host:port`). A changed address gets a new pool.
     pub(crate) fn at(&self, node: NodeId, address: &str) -> Arc<Pool> {
         if let Some(pool) = self.find(node).filter(|pool| pool.address() == address) {
             return pool;
@@ -48,7 +48,7 @@ impl Peers {
         pool
     }
 
-    /// Whether a node is at `address` that is `node`, or could become it. Nothing else is said to whoever is there.
+    /// Checks that the node at `address` is `node` or could become it. Sends only the handshake.
     pub(crate) async fn probe(
         &self,
         node: NodeId,
@@ -64,8 +64,7 @@ impl Peers {
         self.0.pools.read().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
     }
 
-    /// What goes to `node` and comes from it. Only for nodes that have proved that they are of this cluster, or that
-    /// this node looks for itself.
+    /// The traffic counters for `node`. Call this only for authenticated members and for nodes that this node dials.
     pub(crate) fn traffic(&self, node: NodeId) -> Arc<Traffic> {
         let known = self.0.traffic.read().unwrap_or_else(PoisonError::into_inner).get(&node).cloned();
         known.unwrap_or_else(|| {

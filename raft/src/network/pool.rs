@@ -1,10 +1,10 @@
-//! Kept-alive connections to one peer, and one call over them.
+//! Keep-alive connections to one peer, and calls over them.
 //!
-//! A call has a connection to itself: it takes an idle one or opens one, and gives it back when the answer is
-//! read. So a long body never stands in the way of a vote. A call that is dropped closes its connection. Short questions
-//! share one connection, as [`frames`]: the first that was asked by a request is upgraded to that.
+//! Each HTTP call has exclusive use of a connection: it takes an idle one or opens one, and returns it after reading
+//! the response. A large body therefore never delays a vote. A cancelled call closes its connection. Small RPCs share
+//! one connection as [`frames`]: the first connection that carries such an RPC over HTTP is upgraded.
 //!
-//! A connection begins with a [`handshake`]. Until that is done, nothing of a request has left this node.
+//! A connection starts with a [`handshake`]. No part of a request is sent before that completes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -36,16 +36,16 @@ use crate::types::NodeId;
 
 /// How long a connection may take to open.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the handshake may take after that.
+/// How long the handshake may take once connected.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Connections kept while nobody uses them.
+/// The maximum number of idle connections kept.
 const MAX_IDLE: usize = 8;
-/// More than what stands in front of the entries of an append.
+/// An upper bound on the header that precedes an append's entries.
 const MAX_HEAD_BYTES: usize = 256;
-/// The longest answer that is read.
+/// The maximum size of a response.
 const MAX_ANSWER_BYTES: usize = 1 << 30;
 
-/// Why a call brought no answer.
+/// Why a call failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CallError {
     /// The peer has not seen the request.
@@ -53,10 +53,10 @@ pub(crate) enum CallError {
     NotSent {
         address: String,
         reason: String,
-        /// Why no connection could be made; none if one was.
+        /// The error from connecting; `None` if a connection was established.
         kind: Option<io::ErrorKind>,
     },
-    /// The peer may have seen the request and done what it says.
+    /// The outcome is unknown: the peer may have executed the request.
     #[error("lost the reply from {address}: {reason}")]
     Lost { address: String, reason: String },
     /// The peer has refused the request and done nothing.
@@ -66,26 +66,26 @@ pub(crate) enum CallError {
 
 fn refusal(status: StatusCode, reason: &str) -> String {
     match status {
-        // Told by this node, not by the other one.
+        // These statuses are generated locally from a failed handshake, not sent by the peer.
         StatusCode::UNAUTHORIZED | StatusCode::UPGRADE_REQUIRED => reason.to_owned(),
         _ => format!("{status} {reason}"),
     }
 }
 
-/// An open connection, and what is spoken on it.
+/// An authenticated HTTP connection and its protocol version.
 pub(crate) struct Connection {
     pub(super) sender: http1::SendRequest<Outgoing>,
     pub(super) version: Version,
     pub(super) proof: Proof,
 }
 
-/// What both ends of a connection have proved themselves with, and when.
+/// The root key that authenticated a connection, and when.
 pub(crate) struct Proof {
     root: Key,
     since: Instant,
 }
 
-/// How far a call has come.
+/// A call's progress, which determines whether the request may have been sent.
 #[derive(Default)]
 struct Stage(AtomicU8);
 
@@ -121,7 +121,7 @@ impl Pool {
         Self { target, place, credentials, traffic, opened_ms, idle, frames }
     }
 
-    /// Where the membership says that the member is.
+    /// The member's address in the membership.
     pub(crate) fn address(&self) -> &str {
         self.place.address()
     }
@@ -131,7 +131,7 @@ impl Pool {
         self.opened_ms.load(Ordering::Relaxed)
     }
 
-    /// Where the last connection to the member went.
+    /// The remote address of the last connection to the member.
     pub(crate) fn last_address(&self) -> Option<SocketAddr> {
         self.traffic.last_address()
     }
@@ -146,8 +146,8 @@ impl Pool {
         self.call_unless(path, body, deadline, std::future::pending()).await
     }
 
-    /// As [`Self::call`], but gives up as soon as `given_up` ends. What is given up before any of it can have left is
-    /// [`CallError::NotSent`].
+    /// Like [`Self::call`], but cancelled when `given_up` completes. Returns [`CallError::NotSent`] if no part of the
+    /// request can have been sent by then.
     pub(crate) async fn call_unless(
         &self,
         path: &'static str,
@@ -160,8 +160,8 @@ impl Pool {
         self.exchange_unless(path, (bytes, |_| body), deadline, given_up).await
     }
 
-    /// As [`Self::call`], with a body whose form depends on what is spoken on the connection. So many bytes it has
-    /// besides a head of less than [`MAX_HEAD_BYTES`].
+    /// Like [`Self::call`], for a body whose format depends on the connection's protocol version. `bytes` is its size
+    /// excluding a header of less than [`MAX_HEAD_BYTES`].
     pub(crate) async fn call_as(
         &self,
         path: &'static str,
@@ -214,13 +214,13 @@ impl Pool {
         answer
     }
 
-    /// Whether short questions are asked in frames.
+    /// Whether a usable framed connection exists.
     #[cfg(test)]
     pub(crate) fn has_frames(&self) -> bool {
         self.frames.begin(|_| false).is_some()
     }
 
-    /// Asks in a frame.
+    /// Sends a request on the framed connection.
     async fn ask(
         &self,
         question: Question,
@@ -239,7 +239,7 @@ impl Pool {
         self.judge(status, answer.body)
     }
 
-    /// Sends `body` to `path` and answers the response's head; the connection goes with it. No deadline.
+    /// Sends `body` to `path` without a deadline. Returns the streaming response and its connection.
     pub(crate) async fn send(
         &self,
         path: &'static str,
@@ -267,7 +267,7 @@ impl Pool {
                 match connection.sender.try_send_request(request).await {
                     Ok(response) => return Ok((response, connection)),
                     Err(mut error) => match error.take_message() {
-                        // An idle connection that the peer has closed: nothing of the request has left.
+                        // The peer had closed this idle connection and nothing was sent, so retry on another.
                         Some(unsent) if !fresh => request = unsent,
                         Some(_) => return Err(self.not_sent(error.error())),
                         None => return Err(self.lost(error.error())),
@@ -281,7 +281,7 @@ impl Pool {
         }
     }
 
-    /// An idle connection, or a fresh one.
+    /// Takes an idle connection or opens one. The flag is true for a new connection.
     async fn obtain(&self, stage: &Stage) -> Result<(Connection, bool), CallError> {
         stage.set(Stage::CONNECTING);
         match self.take() {
@@ -300,7 +300,7 @@ impl Pool {
         Ok(connection)
     }
 
-    /// Opens a connection to the member, and to nobody else.
+    /// Opens a connection and verifies that the peer is the expected member.
     async fn open(&self, stage: &Stage) -> Result<(SocketAddr, Connection), CallError> {
         let (address, stream, met) = self.meet(stage).await?;
         self.recognize(&met)?;
@@ -318,7 +318,7 @@ impl Pool {
         ))
     }
 
-    /// Connects, and has whoever is there prove that it knows the secret.
+    /// Connects and authenticates the peer, without checking its identity.
     async fn meet(&self, stage: &Stage) -> Result<(SocketAddr, Stream, Met), CallError> {
         let failed = |error: io::Error| self.unconnected(&error, Some(error.kind()));
         let stream = self.place.connect(CONNECT_TIMEOUT).await.map_err(failed)?;
@@ -347,21 +347,20 @@ impl Pool {
         Ok(())
     }
 
-    /// Whether a node is there that could be this member: that one itself, or one that knows the secret and belongs
-    /// to no cluster yet.
+    /// Checks that the peer is this member, or a node that knows the secret and has no cluster yet.
     pub(crate) async fn probe(&self, deadline: Instant) -> Result<(), CallError> {
         let met = self.greet(deadline).await?;
         if met.verdict == Verdict::NoCluster { Ok(()) } else { self.recognize(&met) }
     }
 
-    /// Does the handshake and nothing more. Returns who is there.
+    /// Performs only the handshake, and returns the authenticated peer.
     pub(crate) async fn greet(&self, deadline: Instant) -> Result<Met, CallError> {
         let stage = Stage::default();
         let met = timeout_at(deadline, self.meet(&stage)).await;
         Ok(met.unwrap_or_else(|_| Err(self.late(&stage)))?.2)
     }
 
-    /// Whether somebody who knows the secret is the member, and wants to speak to this node.
+    /// Checks that an authenticated peer is the expected member and has accepted the connection.
     fn recognize(&self, met: &Met) -> Result<(), CallError> {
         let (status, reason) = match met.verdict {
             Verdict::Welcome => return Ok(()),
@@ -415,9 +414,8 @@ impl Pool {
         Err(CallError::Refused { address: self.address().to_owned(), status, reason })
     }
 
-    /// Whether a connection is to be replaced, because the secret is another one now. While it is changed, the other end
-    /// may still prove itself with the old one: then the next connection is like this one, and a new one each time would
-    /// be too many.
+    /// Whether a connection must be replaced because the secret has changed. During rotation the peer may still use the
+    /// old secret for new connections too, so the minimum age avoids reconnecting for every call.
     fn is_outdated(&self, proof: &Proof) -> bool {
         proof.since.elapsed() >= MAX_IDLE_AGE && proof.root != self.credentials.secrets.roots().own
     }
@@ -455,7 +453,7 @@ impl Pool {
         self.not_sent("it accepts the connection but does not respond")
     }
 
-    /// The deadline has passed. What has not left this node is not done.
+    /// The error for a timeout. The outcome is unknown only if the request may have been sent.
     fn late(&self, stage: &Stage) -> CallError {
         match stage.0.load(Ordering::Relaxed) {
             Stage::CONNECTING => {
@@ -466,7 +464,7 @@ impl Pool {
         }
     }
 
-    /// The answer is not waited for any more. What has not left this node is not done.
+    /// The error for a cancellation. The outcome is unknown only if the request may have been sent.
     fn given_up(&self, stage: &Stage) -> CallError {
         let reason = "the request was cancelled";
         if stage.0.load(Ordering::Relaxed) == Stage::SENT { self.lost(reason) } else { self.not_sent(reason) }

@@ -1,8 +1,7 @@
-//! What the proxies of a cluster's nodes ask each other, beside the log: who waits for what, and what was published.
+//! Requests between the nodes' proxies that bypass the log, for blocked clients and Pub/Sub.
 //!
-//! Nothing here knows what they say. A question goes to one member and is answered by whoever has said that it
-//! [responds](Respondent) there. Nodes whose program knows of no such questions answer that there is nothing at this
-//! path.
+//! The payloads are opaque here. A request goes to one member and is answered by its registered [handler](Respondent).
+//! A binary without proxy requests responds with 404.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,45 +11,45 @@ use tokio::sync::watch;
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
-/// Who leads, as far as a node has heard lately.
+/// The current leader, as known to this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leader {
-    /// The term. A node that leads again leads anew.
+    /// The leader's term, which distinguishes a re-election of the same node.
     pub term: u64,
-    /// Where it is.
+    /// Which node is the leader.
     pub place: LeaderPlace,
 }
 
 /// Where the leader is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LeaderPlace {
-    /// Nobody leads that this node has heard of.
+    /// This node knows of no leader.
     #[default]
     Nowhere,
     /// This node leads.
     Here,
-    /// Another one does.
+    /// Another member leads.
     Member(NodeId),
 }
 
-/// Why a question has no answer.
+/// Why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unanswered {
-    /// The member has not heard it.
+    /// The member did not receive the request.
     #[error("the member is unreachable")]
     NotSent,
-    /// The member may have heard it.
+    /// The member may have received the request.
     #[error("the member did not reply")]
     Unknown,
 }
 
-/// Who answers what other members' proxies ask.
+/// Handles requests from other members' proxies.
 pub trait Respondent: Send + Sync + 'static {
-    /// The answer to a question of another member.
+    /// Returns the response to a request from the member `from`.
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes>;
 }
 
-/// This node's side of it.
+/// This node's proxy request handler, and its view of the leader and the quorum.
 #[derive(Default)]
 pub struct Proxies {
     respondent: OnceLock<Arc<dyn Respondent>>,
@@ -59,19 +58,19 @@ pub struct Proxies {
 }
 
 impl Proxies {
-    /// Of a node that has no others, and so leads.
+    /// Creates the state of a standalone node, which is always the leader.
     pub fn alone() -> Self {
         let proxies = Self::default();
         proxies.set_leader(Leader { term: 0, place: LeaderPlace::Here });
         proxies
     }
 
-    /// Has somebody answer what other members ask. Only the first one counts.
+    /// Registers the request handler. Later calls are ignored.
     pub fn respond_with(&self, respondent: Arc<dyn Respondent>) {
         let _ = self.respondent.set(respondent);
     }
 
-    /// Tells who leads, and every change of it.
+    /// Subscribes to leader changes.
     pub fn leader(&self) -> watch::Receiver<Leader> {
         self.leader.subscribe()
     }

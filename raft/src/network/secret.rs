@@ -1,21 +1,20 @@
-//! Keys made from `cluster.secret`, and what proves that somebody has one.
+//! Keys derived from `cluster.secret`, and proofs of their possession.
 //!
-//! The secret itself is hashed once, into the root of all keys, and is not used again. Every other key, and every
-//! proof, is an HMAC-SHA256 over a label and its parts. Each of them goes in with its length before it, so that what
-//! is said under one label can never be taken for something else.
+//! The secret is hashed once into a root key and not used again. Every other key and every proof is an HMAC-SHA256 over
+//! a label and a list of parts. Each is length-prefixed, so different inputs never have the same encoding.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
 /// Bytes of a key, and of a proof.
 pub(crate) const TAG_BYTES: usize = 32;
-/// The block of SHA-256, which is the size of a key of HMAC.
+/// The SHA-256 block size, which is HMAC's native key size.
 const BLOCK_BYTES: usize = 64;
 
-/// A proof that somebody has a key, and that he means what he says.
+/// A MAC, which proves possession of a key and authenticates a message.
 pub(crate) type Tag = [u8; TAG_BYTES];
 
-/// A key. It is never shown.
+/// A secret key. Its `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Key([u8; 32]);
 
@@ -26,7 +25,7 @@ impl std::fmt::Debug for Key {
 }
 
 impl Key {
-    /// The root of a cluster's keys. Without a secret it is one that nobody else has.
+    /// Derives a cluster's root key. An empty secret yields a random key, which no peer can match.
     pub(crate) fn of_secret(secret: &str) -> Self {
         if secret.is_empty() {
             return Self(rand::random());
@@ -35,7 +34,7 @@ impl Key {
         Self(hash.finalize().into())
     }
 
-    /// Another key, for one use.
+    /// Derives a key for the purpose named by `label`.
     pub(crate) fn derive(&self, label: &str, parts: &[&[u8]]) -> Self {
         Self(self.tag(label, parts))
     }
@@ -45,14 +44,13 @@ impl Key {
         self.mac(label, parts).finalize().into_bytes().into()
     }
 
-    /// Whether `tag`, or as much of a tag as it is, is the proof for these parts. Takes as long for a near miss as
-    /// for a far one.
+    /// Checks in constant time whether `tag`, which may be truncated, is the MAC of these parts.
     pub(crate) fn verifies(&self, label: &str, parts: &[&[u8]], tag: &[u8]) -> bool {
         self.mac(label, parts).verify_truncated_left(tag).is_ok()
     }
 
     fn mac(&self, label: &str, parts: &[&[u8]]) -> Hmac<Sha256> {
-        // HMAC fills a shorter key up with zeros itself. Filled up here, there is no error to have.
+        // HMAC zero-pads short keys anyway. Padding here allows the infallible constructor.
         let mut block = [0; BLOCK_BYTES];
         block[..self.0.len()].copy_from_slice(&self.0);
         let mut mac = Hmac::<Sha256>::new(&block.into());
@@ -70,7 +68,7 @@ mod tests {
 
     #[test]
     fn the_construction_is_hmac_sha256() {
-        // RFC 4231, test case 2, with the key filled up and the framing taken into account by hand.
+        // RFC 4231, test case 2, with the key zero-padded and without length prefixes.
         let mut block = [0; BLOCK_BYTES];
         block[..4].copy_from_slice(b"Jefe");
         let mut mac = Hmac::<Sha256>::new(&block.into());
@@ -81,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_is_for_one_key_one_label_and_these_parts_as_they_are_cut() {
+    fn a_proof_is_bound_to_its_key_label_and_part_boundaries() {
         let key = Key::of_secret("a secret of the tests");
         let tag = key.tag("label", &[b"ab", b"c"]);
         assert!(key.verifies("label", &[b"ab", b"c"], &tag));
@@ -95,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_secret_nobody_has_the_same_key() {
+    fn an_empty_secret_yields_a_random_key() {
         let (one, other) = (Key::of_secret(""), Key::of_secret(""));
         assert!(!other.verifies("label", &[], &one.tag("label", &[])));
     }

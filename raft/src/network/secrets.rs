@@ -1,11 +1,11 @@
-//! The secrets that a node has now: `cluster.secret`, and the one beside it while the one takes the place of the other.
+//! A node's current secrets: `cluster.secret` and, during rotation, `cluster.other_secret`.
 //!
-//! They are looked up for each connection, so a change of the configuration holds from the next one on. A node proves
-//! itself with its own secret, and takes from others both. So all nodes learn the next secret first, then prove
-//! themselves with it, and only then forget the old one: at every moment any two of them have one in common.
+//! They are looked up for each new connection, so a configuration change applies immediately. A node authenticates with
+//! its own secret and accepts both. To rotate, all nodes first accept the new secret, then use it, and only then drop
+//! the old one, so that any two always share a secret.
 //!
-//! A connection that was proven with a secret that nobody has any more is closed a little later. By then nodes use none
-//! of those: they open another one as soon as their own secret is the next.
+//! A connection authenticated with a dropped secret is closed shortly afterwards. By then it is unused, because nodes
+//! reconnect when their own secret changes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,29 +17,29 @@ use conf::{ClusterConfig, Live};
 use super::secret::Key;
 use crate::time::beat::beat;
 
-/// How often is looked whether connections are still good. The second look that finds one wanting closes it.
+/// How often a connection's secret is rechecked. Two consecutive failed checks close the connection.
 const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// See the module. Cheap to clone.
+/// The root keys of the live configuration. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Secrets(Arc<Inner>);
 
 struct Inner {
     config: Live,
-    /// The key of a node without a secret, which nobody else has.
+    /// The random key that is used when no secret is configured.
     nobodys: Key,
     known: ArcSwap<Known>,
 }
 
-/// The keys, and the configuration that they were made from.
+/// The cached keys, and the configuration from which they were derived.
 struct Known {
     config: Arc<ClusterConfig>,
     roots: Arc<Roots>,
 }
 
-/// The roots of a cluster's keys.
+/// The root keys of the configured secrets.
 pub(crate) struct Roots {
-    /// The one that this node proves itself with.
+    /// The key with which this node authenticates.
     pub(crate) own: Key,
     other: Option<Key>,
 }
@@ -59,7 +59,7 @@ impl Roots {
         }
     }
 
-    /// Those that others may prove themselves with.
+    /// The keys that are accepted from peers.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Key> {
         std::iter::once(&self.own).chain(&self.other)
     }
@@ -73,7 +73,7 @@ impl Secrets {
         Self(Arc::new(Inner { config, nobodys, known }))
     }
 
-    /// The keys of now.
+    /// The current keys, derived again if the configuration has changed.
     pub(crate) fn roots(&self) -> Arc<Roots> {
         let (known, now) = (self.0.known.load(), self.0.config.load());
         if Arc::ptr_eq(&known.config, &now) {
@@ -84,8 +84,7 @@ impl Secrets {
         roots
     }
 
-    /// Ends when a connection that was proven with this one is to be closed: when nobody may prove himself with it any
-    /// more, and has not been able to for a while.
+    /// Completes once `root` has been invalid for two consecutive checks. Its connections must then be closed.
     pub(crate) async fn given_up(&self, root: &Key) {
         let mut unknown = 0;
         while unknown < 2 {
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_change_holds_at_once_and_ends_what_was_proven_before_a_little_later() {
+    async fn a_new_secret_applies_at_once_and_a_dropped_one_is_revoked_shortly_after() {
         let live = Live::new(config("old", ""));
         let secrets = Secrets::new(live.clone());
         let old = secrets.roots().own.clone();

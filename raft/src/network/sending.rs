@@ -1,4 +1,4 @@
-//! An append that travels, whether or not somebody waits for it.
+//! An append that continues after its caller is cancelled.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -11,24 +11,24 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::task::boxed::Boxed;
 
-/// Something that is sent, and its answer. Whoever waits for the answer does the sending; while nobody waits, a task of
-/// its own does. Dropping it ends that.
+/// A request in flight. The caller polls it inline, and it moves to its own task if the caller is cancelled. Dropping
+/// this value aborts it.
 pub(super) enum Sending<T> {
-    /// Whoever waits. Never locked: openraft wants to share what has this.
+    /// Polled by the caller. The mutex is never locked: it only provides the `Sync` that openraft requires.
     Here(Mutex<Boxed<'static, T>>),
-    /// A task: nobody has waited for a while.
+    /// Running in a task, after a caller was cancelled.
     Beside(AbortOnDropHandle<T>),
-    /// Nobody any more.
+    /// The request has finished.
     Done,
 }
 
 impl<T: Send + 'static> Sending<T> {
-    /// Begins when it is waited for.
+    /// The request starts when it is first awaited.
     pub(super) fn new(sending: impl Future<Output = T> + Send + 'static) -> Self {
         Self::Here(Mutex::new(Box::pin(sending)))
     }
 
-    /// Waits for the answer, which comes once. If this is dropped before, the sending goes on.
+    /// Waits for the response, which is returned only once. If this future is dropped, the request continues.
     pub(super) async fn answer(&mut self) -> Result<T, JoinError> {
         let attended = Attended(self);
         poll_fn(|context| {
@@ -49,7 +49,7 @@ impl<T: Send + 'static> Sending<T> {
     }
 }
 
-/// Somebody waits.
+/// Moves an unfinished request to a task when dropped.
 struct Attended<'a, T: Send + 'static>(&'a mut Sending<T>);
 
 impl<T: Send + 'static> Drop for Attended<'_, T> {
@@ -60,7 +60,7 @@ impl<T: Send + 'static> Drop for Attended<'_, T> {
                     let sending = sending.into_inner().unwrap_or_else(PoisonError::into_inner);
                     Sending::Beside(AbortOnDropHandle::new(runtime.spawn(sending)))
                 }
-                // The process is ending.
+                // The runtime is shutting down.
                 Err(_) => Sending::Done,
             },
             other => other,
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_not_waited_for_any_more_goes_on_and_its_answer_is_there_later() {
+    async fn a_request_continues_after_cancellation_and_keeps_its_response() {
         let ((go, gone), (arrived, seen)) = (oneshot::channel::<()>(), oneshot::channel());
         let mut sending = Sending::new(async move {
             gone.await.unwrap();

@@ -1,4 +1,4 @@
-//! What goes to one peer and comes from it: counted for operators.
+//! Per-peer traffic and connection metrics.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,20 +12,20 @@ use tokio::time::Instant;
 use super::version::Version;
 use crate::types::NodeId;
 
-/// Connections that were opened to a member.
+/// Statistics of the outgoing connections to a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Connections {
-    /// How many were made.
+    /// The number of successful connection attempts.
     pub oks: u64,
-    /// How many could not be made.
+    /// The number of failed connection attempts.
     pub errors: u64,
-    /// Seconds since the last one was made.
+    /// Seconds since the last connection was established.
     pub last_seconds: Option<u64>,
-    /// The version of the protocol between nodes that it was agreed to speak on the last one.
+    /// The peer protocol version negotiated on the last connection.
     pub protocol: Option<u16>,
 }
 
-/// The counts of one peer. They go on when its address changes.
+/// The metrics of one peer. They persist across address changes.
 pub(crate) struct Traffic {
     sent_bytes: Counter,
     received_bytes: Counter,
@@ -60,7 +60,7 @@ impl Traffic {
         }
     }
 
-    /// Of a node that is no peer yet: nobody looks at the counts.
+    /// Counters that export no metrics, for a node that is not a member yet.
     pub(crate) fn uncounted() -> Self {
         Self {
             sent_bytes: Counter::noop(),
@@ -74,27 +74,25 @@ impl Traffic {
         }
     }
 
-    /// A body was sent.
     pub(crate) fn sent(&self, bytes: u64) {
         self.sent_bytes.increment(bytes);
     }
 
-    /// A body was received.
     pub(crate) fn received(&self, bytes: u64) {
         self.received_bytes.increment(bytes);
     }
 
-    /// A request brought no answer.
+    /// Counts a failed request.
     pub(crate) fn failed(&self) {
         self.sent_failures.increment(1);
     }
 
-    /// A question of the health monitor was answered after this time.
+    /// Records the round-trip time of a health check.
     pub(crate) fn round_trip(&self, took: Duration) {
         self.round_trips.record(took);
     }
 
-    /// A connection to the peer, which has proved that it is the peer, was made, or could not be.
+    /// Records an authenticated connection, or a failed attempt if `None`.
     pub(crate) fn connected(&self, connection: Option<(SocketAddr, Version)>) {
         let Some((to, version)) = connection else {
             self.errors.fetch_add(1, Ordering::Relaxed);
@@ -106,12 +104,11 @@ impl Traffic {
             Some(Last { at: Instant::now(), to, version });
     }
 
-    /// Where the last connection went.
+    /// The remote address of the last connection.
     pub(crate) fn last_address(&self) -> Option<SocketAddr> {
         self.last().map(|last| last.to)
     }
 
-    /// The connections so far.
     pub(crate) fn connections(&self) -> Connections {
         let last = self.last();
         Connections {

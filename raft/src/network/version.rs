@@ -1,43 +1,42 @@
-//! The version of what nodes say to each other.
+//! Peer protocol versions.
 //!
-//! | version | since | what |
-//! |---|---|---|
-//! | 1 | 0.1 | the first one |
-//! | 2 | 962ff66 | an append says how far the leader knows the follower's log to match its own; [`frames`](super::frames) |
+//! | Version | Features |
+//! |---|---|
+//! | 1 | the base protocol |
+//! | 2 | appends carry the follower's match index; [`frames`](super::frames) |
 //!
-//! Each node speaks a range of them. A connection begins with both ranges, and has the newest version that is in both
-//! for as long as it lasts; if there is none it ends, and both nodes say so. So a cluster can be upgraded node by node,
-//! as long as each step's range meets the one before.
+//! Each node supports a range of versions. The handshake exchanges both ranges and selects the newest common version
+//! for the life of the connection. If there is none, the connection closes and both nodes report it. A rolling upgrade
+//! therefore works as long as consecutive releases have overlapping ranges.
 //!
-//! A later version's form of a body is chosen in [`wire`](super::wire), by [`Version::bodies`]: whoever encodes or
-//! decodes a body whose form has changed is given the connection's version. A node of the version before is imitated
-//! by the range `SPEAK_PEER_VERSIONS=1-1` in the environment, with debug assertions only.
+//! [`wire`](super::wire) selects version-dependent body formats by [`Version::bodies`], so their encoders and decoders
+//! take the connection's version. In builds with debug assertions, the environment variable `SPEAK_PEER_VERSIONS=1-1`
+//! emulates an older node.
 
 use std::fmt;
 
-/// The oldest and the newest version that this program speaks.
+/// The versions that this binary supports.
 const SPOKEN: Versions = Versions { oldest: 1, newest: 2 };
 
-/// The version that a connection has.
+/// A connection's negotiated protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Version(u16);
 
-/// The form of the bodies that depend on the version.
+/// The format of version-dependent bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bodies {
-    /// The one of the first version.
+    /// Appends have no match index.
     V1,
-    /// An append says how far the follower's log is known to match.
+    /// Appends carry the follower's match index.
     V2,
 }
 
 impl Version {
-    /// The number.
     pub(crate) fn number(self) -> u16 {
         self.0
     }
 
-    /// Which form the bodies have on a connection of this version.
+    /// The body format of this version.
     pub(crate) fn bodies(self) -> Bodies {
         if self.0 == 1 { Bodies::V1 } else { Bodies::V2 }
     }
@@ -59,7 +58,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// The versions that a node speaks, with both ends. 0 is no version.
+/// An inclusive range of supported versions. 0 is not a valid version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Versions {
     pub(crate) oldest: u16,
@@ -67,7 +66,7 @@ pub(crate) struct Versions {
 }
 
 impl Versions {
-    /// What this program speaks.
+    /// The versions that this binary supports.
     pub(crate) fn spoken() -> Self {
         #[cfg(debug_assertions)]
         if let Ok(range) = std::env::var("SPEAK_PEER_VERSIONS")
@@ -79,7 +78,7 @@ impl Versions {
         SPOKEN
     }
 
-    /// The newest version that both speak.
+    /// The newest version in both ranges.
     pub(crate) fn common(self, other: Self) -> Option<Version> {
         let newest = self.newest.min(other.newest);
         let oldest = self.oldest.max(other.oldest).max(1);
@@ -121,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_is_said_in_words() {
+    fn a_range_is_displayed_in_words() {
         assert_eq!(range(2, 2).to_string(), "version 2");
         assert_eq!(range(1, 3).to_string(), "versions 1 to 3");
     }

@@ -1,6 +1,5 @@
-//! The form of the bodies, in the version that a connection speaks ([`version`](super::version)). What carries
-//! entries or commands is framed by hand, so that they are neither copied nor parsed on the way; the rest is
-//! postcard.
+//! Body encodings for each protocol [`version`](super::version). Bodies with entries or commands use custom framing, so
+//! that those are neither copied nor parsed in transit. All others use postcard.
 //!
 //! ```text
 //! append  := vote | log id? prev | log id? commit | matched u64 | count u32 | entry frame * count  (see crate::codec)
@@ -8,7 +7,7 @@
 //! log id? := present u8 | term u64 | node u64 | index u64
 //! propose := process u64 | deadline u64 | count u32 | group * count | label?  (see crate::time::remote_clock, crate::dedup)
 //! group   := milliseconds before the deadline u32 | commands u32 | length u32 | bytes
-//! appended := the answer, in postcard | promise, milliseconds, in postcard
+//! appended := the response, in postcard | lease promise, milliseconds, in postcard
 //! status  := the report, in postcard | busy, milliseconds, in postcard | (alarms, pace)?, in postcard
 //! ```
 //! In version 1 an append has no `matched` ([`matched`](super::matched)). All numbers are little-endian.
@@ -31,33 +30,32 @@ use crate::report::status::Busy;
 use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Vote};
 
-/// Bytes of an append body before its entries, in version 1; and of what stands there besides from version 2 on.
+/// The length of an append header in version 1. Version 2 adds `MATCHED` bytes.
 const APPEND_HEADER: usize = 17 + 25 + 25 + 4;
 const MATCHED: usize = 8;
 
-/// A body does not have the form it must have.
+/// A body cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 #[error("malformed body: {0}")]
 pub(crate) struct Malformed(pub(crate) String);
 
-/// An entry of a later leader than the one whose vote the request has. A leader that was deposed may read its
-/// successor's entries from its own log before it knows of them (openraft 0.9.25); under its own vote they would be
-/// taken for entries that it has replicated. Whatever comes before them in the log is checked by the entry itself.
+/// Finds an entry or previous log ID from a later leader than the request's vote. A deposed leader may read its
+/// successor's entries from its own log before it notices (openraft 0.9.25). Sent under its own vote, they would count
+/// as entries that it has replicated.
 pub(crate) fn newer_than_vote(rpc: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     let ids = rpc.entries.iter().map(|entry| entry.log_id).chain(rpc.prev_log_id);
     ids.into_iter().find(|id| id.leader_id > rpc.vote.leader_id)
 }
 
-/// An append request as it arrives.
+/// A decoded append request.
 #[derive(Debug)]
 pub(crate) struct Append {
     pub(crate) rpc: AppendEntriesRequest<TypeConfig>,
-    /// The index up to which the leader knows the receiver's log to match its own; 0 if it does not say.
+    /// The receiver's match index according to the leader; 0 if unknown.
     pub(crate) matched: u64,
 }
 
-/// Encodes everything but the entries of an append request, behind which come so many, to a follower whose log is
-/// known to match up to `matched`.
+/// Encodes the header of an append with `entries` entries, for a follower whose match index is `matched`.
 pub(crate) fn append_header(
     version: Version,
     rpc: &AppendEntriesRequest<TypeConfig>,
@@ -108,12 +106,12 @@ pub(crate) fn decode_append(version: Version, mut body: Bytes) -> Result<Append,
     }
 }
 
-/// Encodes the answer to an append request, and how long the follower, if it has taken it, votes for nobody else.
+/// Encodes an append response and the follower's lease promise: how long it will not vote for another node.
 pub(crate) fn encode_appended(answer: &AppendEntriesResponse<NodeId>, promise: Duration) -> Vec<u8> {
     encode(&(answer, u32::try_from(promise.as_millis()).unwrap_or(0)))
 }
 
-/// Decodes the answer to an append request. One without a promise promises nothing.
+/// Decodes an append response and its lease promise, which is zero if absent.
 pub(crate) fn decode_appended(body: &[u8]) -> Result<(AppendEntriesResponse<NodeId>, Duration), Malformed> {
     let malformed = |error: postcard::Error| Malformed(error.to_string());
     let (answer, rest) = postcard::take_from_bytes(body).map_err(malformed)?;
@@ -121,14 +119,14 @@ pub(crate) fn decode_appended(body: &[u8]) -> Result<(AppendEntriesResponse<Node
     Ok((answer, Duration::from_millis(promise_ms.into())))
 }
 
-/// Encodes the answer to a status request. Earlier versions ignore what follows the report.
+/// Encodes a status response. Earlier versions ignore what follows the report.
 pub(crate) fn encode_status(report: &StatusReport) -> Vec<u8> {
     let mut body = encode(&(report, report.status.busy.as_millis()));
     body.extend(report.pace.iter().flat_map(|pace| encode(&(&report.status.alarms, pace))));
     body
 }
 
-/// Decodes the answer to a status request. Earlier versions do not say whether they are busy.
+/// Decodes a status response. Earlier versions omit the fields after the report.
 pub(crate) fn decode_status(body: &[u8]) -> Result<StatusReport, Malformed> {
     let (mut report, rest): (StatusReport, _) = decode_first(body)?;
     let (busy, rest) = if rest.is_empty() { (0, rest) } else { decode_first(rest)? };
@@ -140,14 +138,12 @@ pub(crate) fn decode_status(body: &[u8]) -> Result<StatusReport, Malformed> {
     Ok(report)
 }
 
-/// Encodes a vote.
 pub(crate) fn encode_vote(vote: &Vote) -> Bytes {
     let mut out = BytesMut::with_capacity(17);
     put_vote(vote, &mut out);
     out.freeze()
 }
 
-/// Decodes a vote.
 pub(crate) fn decode_vote(mut body: Bytes) -> Result<Vote, Malformed> {
     if body.len() != 17 {
         return Err(Malformed("a vote has 17 bytes".to_owned()));
@@ -155,8 +151,8 @@ pub(crate) fn decode_vote(mut body: Bytes) -> Result<Vote, Malformed> {
     Ok(get_vote(&mut body))
 }
 
-/// Encodes groups of commands for the leader. Each has to be proposed so much before `deadline`, by the leader's clock,
-/// or not at all.
+/// Encodes groups of commands for the leader. Each group's deadline is `deadline`, on the leader's clock, minus the
+/// group's duration. An expired group is not proposed.
 pub(crate) fn encode_groups<'a>(
     deadline: Reading,
     groups: impl ExactSizeIterator<Item = (Duration, &'a CommandBuffer)>,
@@ -203,8 +199,8 @@ pub(crate) fn decode_groups(mut body: &[u8]) -> Result<Vec<Forwarded>, Malformed
     Ok(groups)
 }
 
-/// Encodes with postcard. The types here are plain data, for which it has no errors; were there one, the peer
-/// would refuse the empty body.
+/// Encodes with postcard, which cannot fail for these plain data types. If it did, the peer would reject the empty
+/// body.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_stdvec(value).unwrap_or_default()
 }
@@ -258,7 +254,7 @@ mod tests {
     const V2: Version = Version::of(2);
 
     #[test]
-    fn a_status_has_its_earlier_format_and_then_says_how_busy_the_node_is() {
+    fn a_status_appends_the_busy_time_to_its_earlier_format() {
         let storage = adapter::Health { ok: true, detail: String::new(), bytes: 0 };
         let config = conf::ClusterConfig::default();
         let mut status =
@@ -296,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_request_arrives_as_it_left() {
+    fn an_append_request_round_trips() {
         let rpc = request();
         for (version, says) in [(V1, 0), (V2, 5)] {
             let Append { rpc: seen, matched } = decode_append(version, encoded(version, &rpc)).unwrap();
@@ -305,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn the_append_of_version_1_has_the_bytes_that_it_always_had() {
+    fn the_version_1_append_format_is_stable() {
         let header = append_header(V1, &request(), 5, 2);
         assert_eq!(header.len(), 71);
         assert_eq!(header[67..], [2, 0, 0, 0], "the number of entries right behind the log ids");
@@ -319,7 +315,7 @@ mod tests {
         assert_eq!(newer_than_vote(&rpc), Some(id(4, 1, 9)));
         let refused = decode_append(V2, encoded(V2, &rpc)).unwrap_err().to_string();
         assert!(refused.contains("is newer than the vote"), "{refused}");
-        // Of the same term, as ids of leaders are ordered; and right behind one of them.
+        // Also refused: a higher leader ID in the same term, and a newer previous log ID.
         rpc.entries = vec![Entry { log_id: id(3, 3, 7), payload: EntryPayload::Blank }];
         assert!(decode_append(V2, encoded(V2, &rpc)).is_err());
         (rpc.entries, rpc.prev_log_id) = (Vec::new(), Some(id(4, 1, 8)));
@@ -351,21 +347,21 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_arrives_with_its_promise_and_one_without_promises_nothing() {
+    fn an_append_response_round_trips_and_a_missing_promise_is_zero() {
         let promise = Duration::from_millis(600);
         for answer in [AppendEntriesResponse::Success, AppendEntriesResponse::HigherVote(Vote::new(5, 9))] {
             let body = encode_appended(&answer, promise);
             let (seen, promised) = decode_appended(&body).unwrap();
             assert_eq!((format!("{seen:?}"), promised), (format!("{answer:?}"), promise));
             assert_eq!(decode_appended(&encode(&answer)).unwrap().1, Duration::ZERO);
-            // What does not know of promises reads the answer alone.
+            // A version without lease promises reads only the response.
             assert!(decode::<AppendEntriesResponse<NodeId>>(&body).is_ok());
         }
         assert!(decode_appended(&[]).is_err());
     }
 
     #[test]
-    fn a_vote_arrives_as_it_left() {
+    fn a_vote_round_trips() {
         let vote = Vote::new(5, 9);
         assert_eq!(decode_vote(encode_vote(&vote)).unwrap(), vote);
         assert!(decode_vote(Bytes::from_static(b"short")).is_err());

@@ -1,4 +1,4 @@
-//! The end of a connection with [`frames`](crate::network::frames) that answers.
+//! The server side of a connection with [`frames`](crate::network::frames).
 
 use std::io;
 use std::time::Duration;
@@ -20,11 +20,11 @@ use crate::network::frames::{
 use crate::network::gate::Caller;
 use crate::time::alarm::Alarm;
 
-/// A caller that takes none of an answer for so long is not answered any more.
+/// The connection is closed if writing a response takes this long.
 const STALLED: Duration = Duration::from_secs(10);
 
 impl Server {
-    /// Answers questions until the caller closes the connection, is silent for long, or says what is no frame.
+    /// Serves requests until the caller disconnects, stays idle too long, or sends a malformed frame.
     pub(super) async fn serve_frames(&self, caller: Caller, upgraded: Upgraded) {
         let Ok(parts) = upgraded.downcast::<TokioIo<Stream>>() else { return };
         let (reader, mut writer) = tokio::io::split(parts.io.into_inner());
@@ -38,7 +38,7 @@ impl Server {
                         return;
                     }
                 }
-                // Whoever has asked so much that nothing more is read waits for its answers.
+                // Backpressure: stop reading while the maximum number of requests is in flight.
                 frame = frames.next(), if answers.len() < MAX_QUESTIONS => match frame {
                     Ok(Some(Frame { number, what, body })) => {
                         heard = Instant::now();
@@ -70,7 +70,7 @@ async fn send(writer: &mut WriteHalf<Stream>, number: u32, answer: Result<Bytes,
         Ok(body) => (StatusCode::OK, body),
         Err(Failure(status, reason)) => (status, Bytes::from(reason)),
     };
-    // Only a reason can be as long.
+    // Only an error message can exceed the limit.
     body.truncate(MAX_BODY_BYTES);
     let frame = encode(number, status.as_u16(), std::iter::once(&body)).unwrap_or_default();
     let sent = async {

@@ -1,4 +1,4 @@
-//! What the server asks of the node behind it.
+//! The interface through which the peer server calls the node.
 
 use std::sync::Arc;
 
@@ -18,40 +18,38 @@ use crate::state_machine::KeepError;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
-/// This node's log is shorter than it has been: the node has ended.
+/// This node has lost acknowledged log entries, and has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this node lacks log entries that it has acknowledged: it has stopped")]
 pub(crate) struct ShorterLog;
 
-/// This node has committed other entries than the leader: the node has ended.
+/// This node has committed different entries than the leader, and has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this node has committed different entries than the leader: it has stopped")]
 pub(crate) struct OtherHistory;
 
-/// What is served: a node, as its peers see it.
+/// The node operations that are available to peers.
 pub(crate) trait Inbound: Send + Sync + 'static {
     fn raft(&self) -> &Raft;
-    /// The present vote, without asking openraft's core.
+    /// The current vote, read without a round trip to openraft's core.
     fn vote(&self) -> Vote;
-    /// How far its log is on disk.
+    /// The log's durable index.
     fn durable(&self) -> &Durable;
-    /// An error, and the node's end, if the leader with this vote knows this node's log to have been further than it
-    /// is.
+    /// Fails and stops the node if its log ends before the match index that the leader reports.
     fn check_log(&self, leader: Vote, matched: u64) -> Result<(), ShorterLog>;
-    /// An error, and the node's end, if the leader with this vote has one of these entries, which contradict what this
-    /// node has committed.
+    /// Fails and stops the node if any of the leader's `entries` conflicts with a locally committed entry.
     fn check_history(
         &self,
         leader: Vote,
         entries: &mut dyn Iterator<Item = LogId>,
     ) -> Result<(), OtherHistory>;
-    /// Evidence of its history, for a node that has committed up to this index.
+    /// Evidence of this node's history, for a peer that has committed up to `index`.
     fn witness(&self, index: u64) -> Boxed<'_, Option<Witness>>;
     /// The running hashes of the log after these entries, where they are known.
     fn hashes(&self, after: &[u64]) -> Vec<Option<u64>>;
-    /// Gives the place of a member that has lost its data to the node at its address.
+    /// Replaces a member that has lost its data with the node at the same address.
     fn rejoin(&self, join: Join, cluster_id: String) -> Boxed<'_, Result<Joined, ChangeError>>;
-    /// What an asker that starts is told.
+    /// This node's state and what it knows about `asker`, which is starting.
     fn introduction(&self, asker: NodeId) -> Introduction;
     /// Whether this node would vote for the asker.
     fn pre_vote(&self, asker: NodeId, question: &PreVote) -> PreVoteAnswer;
@@ -60,38 +58,38 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     fn propose(&self, follower: NodeId, groups: Vec<Forwarded>) -> Boxed<'_, Proposed>;
     /// The read index for another node, if this one leads; `by_lease`: the leader's lease is enough.
     fn read_index(&self, asker: NodeId, by_lease: bool) -> Boxed<'_, ReadIndexAnswer>;
-    /// How many others have a log entry, if this node leads.
+    /// How many other nodes have a log entry, if this node leads.
     fn replicated(&self, question: Replicated) -> Boxed<'_, Option<u32>>;
-    /// The running digests behind these entries, where they are known.
+    /// The running digests after these entries, where they are known.
     fn digests(&self, behind: &[u64]) -> Vec<Option<u64>>;
-    /// Answers a request, or says why this node cannot.
+    /// Handles a request to compare or rebuild a replica.
     fn integrity(&self, request: integrity::Request) -> Boxed<'_, Result<Outgoing, String>>;
     /// Whether this node has no disk space for an append of this size, which the others can commit without it.
     fn declines(&self, bytes: usize) -> bool;
-    /// Who answers for this node's proxy.
+    /// Gives access to the handler for proxy requests.
     fn proxies(&self) -> &Proxies;
     fn report(&self, asker: NodeId) -> StatusReport;
     fn health(&self) -> &HealthMonitor;
     fn traffic(&self, from: NodeId) -> Arc<Traffic>;
-    /// What a member says of where it is reached.
+    /// Handles a member's announcement of its address.
     fn announced(&self, member: NodeId, place: Peer) -> Boxed<'_, Announced>;
-    /// Lets a node in.
+    /// Handles a request to join the cluster.
     fn join(&self, join: Join) -> Boxed<'_, Result<Joined, ChangeError>>;
-    /// Takes a change on, if this node leads.
+    /// Starts a membership change, if this node leads.
     fn change(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>>;
     /// Transfers leadership, if this node leads.
     fn transfer(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>>;
     /// Raises the cluster version, if this node leads.
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
-    /// How this node sees the members, if it leads.
+    /// The leader's view of the members, if this node leads.
     fn view(&self) -> Option<View>;
     fn alarms(&self) -> &Alarms;
-    /// How much of what a leader has committed may be queued for the storage now.
+    /// Caps the leader's commit index at what may be queued for the storage now.
     fn may_apply(&self, committed: Option<LogId>) -> Option<LogId>;
     /// An append was accepted, and the log holds this committed entry.
     fn holds_committed(&self, entry: LogId);
     /// Creates a file to receive a snapshot into.
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>>;
-    /// Checks a snapshot that has arrived, and keeps it, before it is installed.
+    /// Verifies and stores a received snapshot before it is installed.
     fn keep_snapshot(&self, file: Box<SnapshotFile>) -> Boxed<'_, Result<Box<SnapshotFile>, KeepError>>;
 }

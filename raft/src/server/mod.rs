@@ -1,37 +1,37 @@
-//! The service of a node for its peers, over the Raft port: what a peer may ask of this node.
+//! The peer server on the Raft port.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | this one | the listener, and which path goes where |
-//! | [`inbound`] | what the server asks of the node behind it |
-//! | [`questions`] | the answers to what is asked for every write and read |
-//! | [`frames`] | these questions in frames, on a connection that is upgraded |
-//! | [`receive`] | a snapshot that arrives |
+//! | this one | the listener and request routing |
+//! | [`inbound`] | the interface to the node |
+//! | [`questions`] | handlers for replication, election and read index RPCs |
+//! | [`frames`] | serves those RPCs on an upgraded connection |
+//! | [`receive`] | receives snapshots |
 //!
-//! | path | answers |
+//! | Path | Response |
 //! |---|---|
-//! | `/frames` | nothing any more: the connection carries [frames](crate::network::frames) from then on |
-//! | `/raft/append`, `/raft/vote`, `/raft/snapshot` | the RPCs of Raft, handed to openraft |
+//! | `/frames` | upgrades the connection to [frames](crate::network::frames) |
+//! | `/raft/append`, `/raft/vote`, `/raft/snapshot` | the Raft RPCs, passed to openraft |
 //! | `/raft/pre-vote` | whether this node would vote for the sender; changes nothing |
-//! | `/raft/snapshot/offset` | how much of a snapshot that broke off is here |
-//! | `/raft/give-way` | one byte: 1 if this node has given way to the vote in the body, which ends the lease of its leader |
-//! | `/raft/elect` | nothing; this node stands for election, as asked by the leader that gives up the vote in the body |
-//! | `/raft/confirm` | one byte: 1 if the vote in the body is this node's present vote; never waits for openraft |
-//! | `/forward/propose` | a reply list or an error for each group of commands, and what this node's clock shows |
-//! | `/forward/read-index` | the leader's read index, confirmed by a quorum or, if that is enough, by its lease |
-//! | `/forward/replicated` | how many others have a log entry, once they are enough or it has taken too long |
-//! | `/health` | what this node knows of all links; the body is what the sender knows of them |
-//! | `/proxy` | what this node's proxy answers to that of the sender |
-//! | `/raft/announce` | whether the membership says now where the sender is, which the body says, or who leads |
-//! | `/membership/join` | the cluster's id and members, for a node that it lets in; for a caller without a cluster |
+//! | `/raft/snapshot/offset` | the bytes received of an interrupted snapshot transfer |
+//! | `/raft/give-way` | one byte: 1 if this node has yielded to the vote in the body, which ends its leader's lease |
+//! | `/raft/elect` | empty; this node starts an election for the outgoing leader whose vote is in the body |
+//! | `/raft/confirm` | one byte: 1 if the vote in the body is this node's current vote; never waits for openraft |
+//! | `/forward/propose` | the replies or an error for each group of commands, and this node's clock reading |
+//! | `/forward/read-index` | the leader's read index, confirmed by a quorum or, if allowed, by its lease |
+//! | `/forward/replicated` | how many other nodes have a log entry, once enough do or the wait times out |
+//! | `/health` | this node's link health report, in exchange for the sender's |
+//! | `/proxy` | the response of this node's proxy to the sender's proxy |
+//! | `/raft/announce` | whether the membership now has the sender's announced address, or else the leader's ID |
+//! | `/membership/join` | the cluster's ID and members, for an admitted node; only for callers without a cluster |
 //! | `/membership/rejoin` | the same, for a node that replaces the member at its address |
-//! | `/integrity` | a [request](crate::integrity::Request) that compares or rebuilds a replica |
-//! | `/witness` | evidence of this node's committed history, for a node that starts |
-//! | `/membership/change`, `/membership/transfer` | the id of the node concerned, from the leader; not after the deadline in the body |
-//! | `/membership/finalize` | the cluster version, from the leader, which raises it if all members know a newer one |
-//! | `/membership` | how the leader sees the members |
-//! | `/status` | how the node is, and how much of the asker's log it knows of |
-//! | `/introduction` | how the node is and what it knows of the asker, for one that starts; also while it waits to take part |
+//! | `/integrity` | the result of a [request](crate::integrity::Request) that compares or rebuilds a replica |
+//! | `/witness` | evidence of this node's committed history, for a starting node |
+//! | `/membership/change`, `/membership/transfer` | the affected node's ID; rejected after the deadline in the body |
+//! | `/membership/finalize` | the cluster version, which the leader raises if all members support a newer one |
+//! | `/membership` | the leader's view of the members |
+//! | `/status` | this node's status, and the sender's match index |
+//! | `/introduction` | this node's state and what it knows about a starting sender; also served before Raft starts |
 
 mod frames;
 pub(crate) mod inbound;
@@ -71,23 +71,23 @@ use crate::network::{MAX_IDLE_AGE, path};
 use crate::time::remote_clock::Reading;
 use crate::types::Peer;
 
-/// A request's head must be here in this time, and a connection may be idle as long.
+/// The timeout for receiving a request's header, which is also the idle timeout.
 const HEADER_TIMEOUT: Duration = MAX_IDLE_AGE.saturating_mul(2);
 /// The longest body of a request that carries no entries and no commands.
 const SMALL_BODY_BYTES: usize = 64 * 1024;
 
-/// A listener that answers 503 until there is a node behind it.
+/// The peer server. It responds with 503 until a node is attached.
 pub(crate) struct Server {
     credentials: Credentials,
     max_body_bytes: usize,
     receiving: Receiving,
     elections: Arc<Elections>,
     node: OnceLock<Arc<dyn Inbound>>,
-    /// What is said to one that starts while there is no node.
+    /// The response to `/introduction` until a node is attached.
     introduction: OnceLock<Introduction>,
 }
 
-/// An answer other than success.
+/// An error response.
 struct Failure(StatusCode, String);
 
 impl Server {
@@ -107,18 +107,17 @@ impl Server {
         })
     }
 
-    /// Puts the node behind the listener. Only the first one counts.
+    /// Attaches the node. Later calls are ignored.
     pub(crate) fn open(&self, node: Arc<dyn Inbound>) {
         let _ = self.node.set(node);
     }
 
-    /// Has the server say this of its node to others that start, while it is not behind the listener. Only the first
-    /// one counts.
+    /// Sets the response to `/introduction` for the time before a node is attached. Later calls are ignored.
     pub(crate) fn introduce(&self, introduction: Introduction) {
         let _ = self.introduction.set(introduction);
     }
 
-    /// Serves until it is dropped; the connections end with it.
+    /// Serves peers. Dropping the future closes all connections.
     pub(crate) async fn run(self: Arc<Self>, listener: PeerListener) {
         let serve = |stream, caller| Arc::clone(&self).serve(stream, caller);
         tokio::select! {
@@ -135,7 +134,7 @@ impl Server {
             .header_read_timeout(HEADER_TIMEOUT)
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
-        // A connection that breaks is its peer's to notice: each request has its own error there.
+        // The peer reports a broken connection through its failed requests.
         drop(served.await);
         let upgrade = upgrade.into_inner().unwrap_or_else(PoisonError::into_inner);
         if let Some(upgrade) = upgrade
@@ -200,7 +199,7 @@ impl Server {
                 }
                 let (answer, is_led) = received?;
                 if is_led {
-                    // While it arrived, nothing else did.
+                    // The leader sent no heartbeats during the transfer, so the transfer counts as one.
                     self.elections.leader_heard(&self.elections.taking());
                 }
                 Ok(answer)
@@ -275,7 +274,7 @@ impl Server {
     }
 }
 
-/// From now on the connection carries frames.
+/// The response that upgrades a connection to frames.
 fn switch_to_frames() -> Response<Outgoing> {
     let mut response = Response::new(Bytes::new().into());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
@@ -284,17 +283,17 @@ fn switch_to_frames() -> Response<Outgoing> {
     response
 }
 
-/// There is no node behind the listener yet.
+/// The error for requests that arrive before a node is attached.
 fn starting() -> Failure {
     Failure(StatusCode::SERVICE_UNAVAILABLE, "this node is starting".to_owned())
 }
 
-/// Whether the sender has given up what it asked for, or has asked a process that was here before.
+/// Whether the sender's deadline has passed, or refers to the clock of an earlier process on this node.
 fn is_over(deadline: Reading) -> bool {
     deadline.left().is_none()
 }
 
-/// openraft's core has ended; what became of the request is not known.
+/// The error for a stopped openraft core. The request's outcome is unknown.
 fn stopping(error: impl std::fmt::Display) -> Failure {
     Failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
 }

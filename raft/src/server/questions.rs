@@ -1,5 +1,4 @@
-//! What peers ask for every write and every read, and what decides who leads: the answers, whether they are asked by a
-//! request or in a frame.
+//! Handlers for the replication, election and read index RPCs, shared by HTTP and framed connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use crate::report::logger::RaftLogger;
 use crate::types::NodeId;
 
 impl Server {
-    /// Answers a question.
+    /// Handles an RPC and returns the encoded response.
     pub(super) async fn reply(
         &self,
         node: &Arc<dyn Inbound>,
@@ -59,7 +58,8 @@ impl Server {
                         // Another leader may not need the snapshot that failed.
                         node.alarms().clear(Kind::CatchUpFailed);
                     }
-                    // It may have been this node's own, from when it led.
+                    // The entries may date from this node's own time as leader, when appends completed before they were
+                    // durable.
                     node.durable().reaches(last).await;
                 }
                 let promise = match answer {

@@ -1,4 +1,4 @@
-//! A snapshot that arrives, one at a time. How it is sent, and why so, is in [`crate::network::snapshot`].
+//! Receives snapshots, one at a time. [`crate::network::snapshot`] describes the protocol.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -26,7 +26,7 @@ use crate::report::logger::RaftLogger;
 use crate::state_machine::reserve::Reserve;
 use crate::types::{LogId, NodeId, SnapshotFile};
 
-/// What has arrived of a snapshot goes when nobody has gone on with it for this long.
+/// A partial snapshot is discarded after this long without progress.
 const KEPT_FOR: Duration = Duration::from_secs(600);
 
 /// Why a snapshot was not received.
@@ -50,7 +50,7 @@ pub(crate) enum ReceiveError {
     Connection(#[from] hyper::Error),
 }
 
-/// One file of one sender.
+/// Identifies a transfer, so that only the same file from the same sender is resumed.
 #[derive(PartialEq)]
 struct Identity {
     sender: NodeId,
@@ -70,23 +70,23 @@ impl Identity {
     }
 }
 
-/// What has arrived of a snapshot.
+/// A partially received snapshot.
 struct Partial {
     identity: Identity,
     file: Box<SnapshotFile>,
     /// Bytes that are in the file.
     have: u64,
-    /// How many of them were there when the sender last resumed.
+    /// The offset at which the sender last resumed.
     resumed_at: u64,
     moved: Instant,
 }
 
-/// The snapshot that is arriving, or has begun to.
+/// The current or interrupted snapshot transfer, if any.
 #[derive(Default)]
 pub(crate) struct Receiving(Mutex<Option<Partial>>);
 
 impl Receiving {
-    /// Answers how much has arrived of the snapshot that `request` describes.
+    /// Returns the number of bytes received of the snapshot that `request` describes.
     pub(crate) fn offset(&self, sender: NodeId, request: &[u8]) -> Result<Outgoing, ReceiveError> {
         let head: Head = wire::decode(request)?;
         let mut partial = self.0.try_lock().map_err(|_| ReceiveError::Busy)?;
@@ -98,8 +98,8 @@ impl Receiving {
         Ok(wire::encode(&from).into())
     }
 
-    /// Writes a snapshot from a request's body to a file and has it installed. The answer is the response's body,
-    /// which ends when the installation does, and whether this node still takes the sender for its leader.
+    /// Writes the snapshot in a request body to a file and starts installing it. Returns the response body, which ends
+    /// with the installation, and whether this node still accepts the sender as leader.
     pub(crate) async fn receive(
         &self,
         sender: NodeId,
@@ -122,7 +122,7 @@ impl Receiving {
             return Err(ReceiveError::OtherOffset { have, from: head.from });
         }
         if head.from == 0 {
-            // What there was of another one goes first: there may not be room for both.
+            // Delete any earlier partial snapshot first, because the disk may not have room for both.
             *partial = None;
             let file = node.incoming_snapshot()?;
             *partial = Some(Partial { identity, file, have: 0, resumed_at: 0, moved: Instant::now() });
@@ -138,12 +138,12 @@ impl Receiving {
         metrics::counter!("raft_proxy_snapshot_received_total").increment(1);
         metrics::counter!("raft_proxy_snapshot_received_bytes_total").increment(head.bytes - resumed_at);
         RaftLogger::of(node.raft()).snapshot_received(head.meta.last_log_id, head.bytes);
-        // Another leader may have been heard of while it arrived.
+        // A new leader may have been elected during the transfer.
         let is_led = head.vote >= node.vote();
         Ok((install(Arc::clone(node), head, file), is_led))
     }
 
-    /// Removes what nobody goes on with. For ever.
+    /// Periodically discards an abandoned partial snapshot. Never returns.
     pub(crate) async fn forget(&self) -> std::convert::Infallible {
         loop {
             sleep(KEPT_FOR / 10).await;
@@ -161,8 +161,8 @@ fn have(partial: &Option<Partial>, identity: &Identity) -> u64 {
 }
 
 impl Partial {
-    /// Writes the body of a request, for a stream of `expected` bytes. What is written stays if that breaks off, or if
-    /// this is dropped.
+    /// Writes a request body that belongs to a stream of `expected` bytes. The written data is kept if the transfer
+    /// fails or is cancelled.
     async fn write(&mut self, expected: u64, rest: Bytes, body: &mut Incoming) -> Result<(), ReceiveError> {
         let path = self.file.path.clone();
         let mut file = blocking_io(move || File::options().write(true).open(path)).await?;
@@ -174,8 +174,8 @@ impl Partial {
                 return Err(wire::Malformed("a snapshot longer than its header declares".to_owned()).into());
             }
             reserve.admit(data.len())?;
-            // A write that was in flight when its transfer broke off may have got further than was counted. It has
-            // written the same bytes as this one.
+            // A write in flight when its transfer was interrupted may have gone past `have`. It wrote the same bytes as
+            // this one.
             let offset = self.have;
             file = blocking_io(move || file.write_all_at(&data, offset).map(|()| file)).await?;
             write_back.reached(&file, have);
@@ -193,7 +193,7 @@ impl Partial {
     }
 }
 
-/// Has a file kept and installed, and answers with signs of life until that is done.
+/// Stores and installs the snapshot in a task. The returned body carries keep-alive bytes until that finishes.
 fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgoing {
     let (signs, source) = mpsc::channel(1);
     tokio::spawn(async move {
@@ -207,7 +207,7 @@ fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgo
         let installed = loop {
             match timeout(SIGN_OF_LIFE_INTERVAL, &mut install).await {
                 Ok(installed) => break installed,
-                // A sender that has gone does not stop the installation.
+                // The installation continues even if the sender has disconnected.
                 Err(_) => drop(signs.try_send(Bytes::from_static(&[BUSY]))),
             }
         };
@@ -248,7 +248,7 @@ async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, ReceiveError> 
     }
 }
 
-/// Reads the head; answers with it what of the file came along.
+/// Reads the header, and also returns any file data that was read with it.
 async fn read_head(body: &mut Incoming) -> Result<(Head, Bytes), ReceiveError> {
     let mut start = BytesMut::new();
     loop {

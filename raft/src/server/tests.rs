@@ -34,7 +34,7 @@ use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 const SECRET: &str = "a secret of the tests";
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A node as far as these tests ask it.
+/// A stub node that implements only what these tests call.
 struct Behind {
     vote: Vote,
 }
@@ -139,7 +139,7 @@ impl Inbound for Behind {
     }
 }
 
-/// A server of node 1 of the cluster `c`, whose vote is this one.
+/// Starts a server for node 1 of cluster `c` with this vote.
 async fn serve(vote: Vote) -> (SocketAddr, Arc<Elections>) {
     let elections = Elections::new((Duration::from_millis(20), Duration::from_millis(40)));
     let server = Server::new(of(1, "c"), 1 << 20, Arc::clone(&elections));
@@ -164,9 +164,9 @@ fn soon() -> tokio::time::Instant {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_refused_does_not_count_as_a_leader_heard() {
+async fn a_refused_snapshot_does_not_count_as_a_heartbeat() {
     let (address, elections) = serve(Vote::new_committed(5, 3)).await;
-    // What the node promised before it was started runs out.
+    // Wait out the lease promise that a node assumes at startup.
     while elections.has_leader() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -182,7 +182,7 @@ async fn a_snapshot_that_is_refused_does_not_count_as_a_leader_heard() {
 }
 
 #[tokio::test]
-async fn an_append_that_is_newer_than_its_vote_is_refused_and_no_leader_is_heard() {
+async fn an_append_newer_than_its_vote_is_refused_and_is_not_a_heartbeat() {
     let (address, elections) = serve(Vote::new_committed(4, 2)).await;
     while elections.has_leader() {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -200,7 +200,7 @@ async fn an_append_that_is_newer_than_its_vote_is_refused_and_no_leader_is_heard
 }
 
 #[tokio::test]
-async fn who_belongs_to_no_cluster_may_ask_to_be_let_in_and_nothing_else() {
+async fn a_node_without_a_cluster_may_only_request_to_join() {
     let (address, _) = serve(Vote::default()).await;
     let (stranger, member) = (pool(of(0, ""), 0, address), pool(of(2, "c"), 1, address));
     let join = wire::encode(&Join { id: 0, raft: "127.0.0.1:1".to_owned(), newest_version: 1 });
@@ -218,7 +218,7 @@ async fn who_belongs_to_no_cluster_may_ask_to_be_let_in_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn each_reason_not_to_speak_to_somebody_has_its_own_answer() {
+async fn each_handshake_rejection_has_its_own_status() {
     let (address, _) = serve(Vote::default()).await;
     let ask = async |caller, target| {
         let pool = pool(caller, target, address);
@@ -243,7 +243,7 @@ async fn each_reason_not_to_speak_to_somebody_has_its_own_answer() {
 }
 
 #[tokio::test]
-async fn five_hundred_connections_that_say_nothing_keep_no_member_out() {
+async fn five_hundred_silent_connections_do_not_lock_out_a_member() {
     let (address, _) = serve(Vote::default()).await;
     let mut silent = Vec::new();
     for _ in 0..512 {
@@ -252,7 +252,7 @@ async fn five_hundred_connections_that_say_nothing_keep_no_member_out() {
     let began = Instant::now();
     pool(of(2, "c"), 1, address).call(path::MEMBERSHIP, Vec::new(), soon()).await.unwrap();
     assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
-    // All of them are gone once their time is up, without a word to them.
+    // The server closes them all after the handshake timeout, without sending anything.
     for mut stream in silent {
         let mut said = Vec::new();
         let _ = timeout(PATIENCE, stream.read_to_end(&mut said)).await.unwrap();
@@ -261,8 +261,8 @@ async fn five_hundred_connections_that_say_nothing_keep_no_member_out() {
 }
 
 #[tokio::test]
-async fn whoever_is_called_by_mistake_is_told_a_nonce_and_nothing_happens_to_what_was_not_sent() {
-    // It answers as a node does, and makes its proof up.
+async fn an_unauthenticated_listener_receives_only_the_hello() {
+    // A listener that follows the protocol but sends an invalid proof.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let recorded = tokio::spawn(async move {
@@ -279,7 +279,7 @@ async fn whoever_is_called_by_mistake_is_told_a_nonce_and_nothing_happens_to_wha
     let answer = pool(of(2, "c"), 4, address).call(path::PROPOSE, b"a value".to_vec(), soon()).await;
     assert!(matches!(answer, Err(CallError::Refused { status: StatusCode::UNAUTHORIZED, .. })), "{answer:?}");
     assert_eq!(timeout(PATIENCE, recorded).await.unwrap().unwrap().len(), HELLO_BYTES);
-    // One that says nothing: what is not done by the deadline was not sent.
+    // A silent listener: a timeout during the handshake means that the request was not sent.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let deadline = tokio::time::Instant::now() + Duration::from_millis(100);
     let answer =
@@ -291,7 +291,7 @@ async fn confirm(pool: &Pool, vote: Vote) -> Result<Bytes, CallError> {
     pool.call(path::CONFIRM, wire::encode_vote(&vote), soon()).await
 }
 
-/// Asks until it does so in frames.
+/// Sends requests until the connection has been upgraded to frames.
 async fn until_framed(pool: &Pool) {
     while !pool.has_frames() {
         confirm(pool, Vote::default()).await.unwrap();
@@ -299,13 +299,13 @@ async fn until_framed(pool: &Pool) {
 }
 
 #[tokio::test]
-async fn short_questions_share_a_connection_and_none_waits_for_another() {
+async fn small_requests_share_a_connection_without_blocking_each_other() {
     let vote = Vote::new_committed(5, 3);
     let (address, _) = serve(vote).await;
     let pool = Arc::new(pool(of(2, "c"), 1, address));
     until_framed(&pool).await;
     let opened = pool.opened_ms();
-    // It is never answered.
+    // The stub never responds to this request.
     let waiting = tokio::spawn({
         let pool = Arc::clone(&pool);
         async move { pool.call(path::READ_INDEX, Vec::new(), soon()).await }
@@ -327,7 +327,7 @@ async fn short_questions_share_a_connection_and_none_waits_for_another() {
         matches!(refused, Err(CallError::Refused { status: StatusCode::BAD_REQUEST, .. })),
         "{refused:?}"
     );
-    // What is longer than a frame may be travels as a request.
+    // A body that is too long for a frame is sent over HTTP.
     let long = pool.call(path::CONFIRM, vec![0; MAX_BODY_BYTES + 1], soon()).await;
     assert!(
         matches!(long, Err(CallError::Refused { status: StatusCode::PAYLOAD_TOO_LARGE, .. })),
@@ -336,7 +336,7 @@ async fn short_questions_share_a_connection_and_none_waits_for_another() {
 }
 
 #[tokio::test]
-async fn a_connection_on_which_nothing_is_heard_is_given_up_with_the_question_that_waited() {
+async fn a_silent_framed_connection_is_replaced_after_a_timeout() {
     let (address, _) = serve(Vote::default()).await;
     let pool = pool(of(2, "c"), 1, address);
     until_framed(&pool).await;
@@ -349,7 +349,7 @@ async fn a_connection_on_which_nothing_is_heard_is_given_up_with_the_question_th
 }
 
 #[tokio::test]
-async fn a_node_of_the_version_before_gets_requests() {
+async fn a_version_1_connection_is_never_upgraded() {
     let (address, _) = serve(Vote::default()).await;
     let versions = crate::network::version::Versions { oldest: 1, newest: 1 };
     let pool = pool(Credentials { versions, ..of(2, "c") }, 1, address);
@@ -361,7 +361,7 @@ async fn a_node_of_the_version_before_gets_requests() {
 }
 
 #[tokio::test]
-async fn a_member_that_says_what_is_no_frame_is_told_so_and_loses_its_connection() {
+async fn a_malformed_frame_gets_an_error_and_closes_the_connection() {
     let (address, _) = serve(Vote::default()).await;
     let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
     handshake::call(&mut stream, &of(2, "c"), 1).await.unwrap();
@@ -372,7 +372,7 @@ async fn a_member_that_says_what_is_no_frame_is_told_so_and_loses_its_connection
         said.push(stream.read_u8().await.unwrap());
     }
     assert!(said.starts_with(b"HTTP/1.1 101 "), "{}", String::from_utf8_lossy(&said));
-    // A question that nobody knows is refused, and the next is answered.
+    // An unknown request kind is refused, and the next frame is still read.
     stream.write_all(&[0, 0, 0, 0, 7, 0, 0, 0, 99, 0]).await.unwrap();
     stream.write_all(&[0xff; 10]).await.unwrap();
     said.clear();

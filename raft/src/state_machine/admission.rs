@@ -1,4 +1,4 @@
-//! Which groups of a batch are applied, and who receives their replies. See [`crate::dedup`].
+//! Drops duplicate groups from a batch and routes the replies of the rest. See [`crate::dedup`].
 
 use adapter::{Batch, Reply};
 

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// Failed attempts take at most about one part in this many of the time.
+/// The pause is at least this many times as long as the failed attempt, which bounds the share of time spent failing.
 const DUTY: u32 = 4;
 
 /// The pause after this many failures in a row, the last of which took `took`.

@@ -1,4 +1,4 @@
-//! A snapshot of what is applied, made while writes go on: a checkpoint where possible, otherwise a full dump.
+//! Builds a snapshot while writes continue: a checkpoint where possible, otherwise a full dump.
 
 use std::io::{BufWriter, Write};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub struct SnapshotBuilder {
     pub(super) shared: Arc<Machine>,
 }
 
-/// Why there is no snapshot.
+/// Why a snapshot could not be built.
 #[derive(Debug, thiserror::Error)]
 enum BuildError {
     #[error(transparent)]
@@ -50,7 +50,7 @@ enum BuildError {
 }
 
 impl BuildError {
-    /// Whether the storage is another process that is away or being rebuilt, which its own health reports.
+    /// Whether the error is transient: the storage is unreachable or being rebuilt, which its own health check reports.
     fn is_passing(&self) -> bool {
         use adapter::StorageError::{Away, Lost};
         matches!(self, Self::Storage(Away(_) | Lost(_)) | Self::Suspended)
@@ -117,7 +117,8 @@ impl SnapshotBuilder {
         self.shared.adapter.flush_ahead().await?;
         let (mut mark, mut directory) = self.link_files().await?;
         if mark.upload.is_some() || mark.applied < wanted {
-            // The flushed position is of no use. Only in this case are writes paused, to choose one.
+            // The flushed position is too old or inside a chunked write. Only then are writes paused to flush a usable
+            // one.
             let _turn = self.turn_between_uploads().await?;
             let applied = self.shared.adapter.flush().await?.index;
             (mark, directory) = self.link_files().await?;
@@ -146,10 +147,10 @@ impl SnapshotBuilder {
     }
 
     async fn dump(&self, epoch: u64) -> Result<(Meta, SnapshotFile), BuildError> {
-        // Nothing is applied while it is this task's turn. So most is written before.
+        // Flush most data before taking the apply lock, which blocks writes.
         self.shared.adapter.flush_ahead().await?;
-        // The log up to the snapshot may be given up once it exists. So what the snapshot holds must be durable in
-        // the storage too, or a crash would take the storage back to before the log begins.
+        // The log may be purged up to the snapshot once it exists. Its content must therefore be durable in the storage
+        // too, or a crash would roll the storage back to before the start of the log.
         let turn = self.turn_between_uploads().await?;
         let durable = self.shared.adapter.flush().await?;
         let shared = Arc::clone(&self.shared);
@@ -158,7 +159,8 @@ impl SnapshotBuilder {
 }
 
 impl SnapshotBuilder {
-    /// The turn, at a moment when no commands are there in part: whoever begins with the snapshot would lack the rest.
+    /// Takes the apply lock when no chunked write is in progress. A node restored from a snapshot taken during one
+    /// would lack its first chunks.
     async fn turn_between_uploads(&self) -> Result<OwnedMutexGuard<()>, BuildError> {
         let mut progress = self.shared.progress.subscribe();
         loop {
@@ -168,13 +170,13 @@ impl SnapshotBuilder {
                 return Ok(turn);
             }
             drop(turn);
-            // The other end is kept as long as this.
+            // Cannot fail: `self.shared` owns the sender.
             let _ = progress.changed().await;
         }
     }
 }
 
-/// A snapshot is being made, until this is dropped.
+/// Sets the snapshot-in-progress gauge until dropped.
 struct Making;
 
 impl Making {
@@ -190,18 +192,18 @@ impl Drop for Making {
     }
 }
 
-/// Says when the newest snapshot was made, or came.
+/// Sets the gauge for the time at which the newest snapshot was built or received.
 pub(super) fn told_time(at: Duration) {
     metrics::gauge!("raft_proxy_snapshot_time_seconds").set(at.as_secs_f64());
 }
 
-/// Says that from now on the first so many changes are in a snapshot; stand-alone, on disk.
+/// Records that the first `changes` changes are saved: in a snapshot, or on disk for a standalone node.
 pub(crate) fn note_saved(activity: &Activity, changes: u64) {
     activity.saved(changes);
     told_time(unix_time());
 }
 
-/// Takes a snapshot of the storage, lets writes go on, and writes the snapshot.
+/// Takes a point-in-time view of the storage, releases the apply lock, and writes the snapshot.
 fn write(
     shared: &Machine,
     turn: OwnedMutexGuard<()>,
@@ -228,7 +230,7 @@ fn write(
     publish(shared, &mark, file, changes, began, epoch)
 }
 
-/// Publishes a durable snapshot that holds so many changes. Returns its position, and the newest snapshot's file.
+/// Publishes a durable snapshot that covers `changes` changes. Returns its position, and the newest snapshot's file.
 ///
 /// That file may be a later snapshot which was received and is not installed yet. openraft uses only the position, and
 /// would skip the installation if it were given the later one.

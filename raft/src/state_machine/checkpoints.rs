@@ -18,7 +18,7 @@ use crate::types::SnapshotFile;
 
 /// The file in a checkpoint that names its cluster.
 const CLUSTER_ID: &str = "cluster.id";
-/// Writes that the generating thread may be ahead. Each is at most one block of the stream.
+/// How many writes the generating thread may run ahead of the reader. Each is at most one block of the stream.
 const QUEUED_WRITES: usize = 8;
 
 /// The id of the cluster that a checkpoint belongs to.
@@ -26,7 +26,7 @@ pub(super) fn cluster_id(checkpoint: &Path) -> io::Result<Vec<u8>> {
     fs::read(checkpoint.join(CLUSTER_ID))
 }
 
-/// Durably sets it.
+/// Durably sets a checkpoint's cluster ID.
 pub(crate) fn set_cluster_id(checkpoint: &Path, cluster_id: &[u8]) -> io::Result<()> {
     durable_file::write(&checkpoint.join(CLUSTER_ID), cluster_id)
 }
@@ -38,10 +38,10 @@ pub(crate) fn stream(checkpoint: &Path) -> io::Result<impl Read + Send + use<>> 
     std::thread::Builder::new().name("snapshot".to_owned()).spawn(move || {
         let mut out = Sending(sender);
         if let Err(error) = generate(&links.path, &mut out) {
-            // The reader may be gone, which is then the error.
+            // The send fails if the error was caused by the reader being dropped.
             let _ = out.0.send(Err(error));
         }
-        // Before the reader sees the end.
+        // Remove the links before the reader sees the end of the stream.
         drop(links);
     })?;
     Ok(Generated { chunks, current: Bytes::new() })

@@ -1,8 +1,8 @@
-//! What the running digest of scripts ([`adapter::running_digest`]) was behind the last entries that this node has
-//! applied, so that nodes which are not at the same entry can compare it.
+//! Recent values of the running digest of scripts ([`adapter::running_digest`]) by log index, so that nodes at
+//! different applied indexes can compare them.
 //!
-//! It is known where a run has ended, and stays what it is until the next run with scripts. Runs end where they happen
-//! to, on each node elsewhere; all end one at every [`LANDMARK`].
+//! The digest is known at the end of each apply run, and stays constant until the next run with scripts. Run boundaries
+//! differ between nodes, but every node ends a run at each multiple of [`LANDMARK`].
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,35 +11,35 @@ use adapter::{Adapter, running_digest};
 
 /// Every node ends a run at each multiple of this index.
 pub(super) const LANDMARK: u64 = 256;
-/// Changes that are remembered.
+/// The maximum number of spans kept.
 const MOST: usize = 4096;
-/// How many changes before the last one nodes compare.
+/// The spans that nodes compare, counted back from the newest.
 const BACK: [usize; 6] = [0, 1, 7, 31, 127, 1023];
 
-/// See the module.
+/// The recent history of the running digest.
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
     spans: Mutex<VecDeque<Span>>,
 }
 
-/// Entries behind which the digest was the same.
+/// An inclusive range of indexes with the same digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
     first: u64,
     last: u64,
-    /// None if the storage could not tell it.
+    /// `None` if the storage could not provide it.
     digest: Option<u64>,
 }
 
 impl Digests {
-    /// The digest behind an entry, if that is known.
+    /// The digest after the entry at `index`, if known.
     pub(crate) fn behind(&self, index: u64) -> Option<u64> {
         let spans = self.spans();
         let span = spans.get(spans.partition_point(|span| span.first <= index).checked_sub(1)?)?;
         span.digest.filter(|_| index <= span.last)
     }
 
-    /// Entries to compare at, ascending: the last one, and ones further back, for nodes that are not as far.
+    /// The indexes to compare at, ascending: the latest, and earlier ones for lagging nodes.
     pub(crate) fn to_compare(&self) -> Vec<u64> {
         let spans = self.spans();
         let Some(last) = spans.back().map(|span| span.last) else { return Vec::new() };
@@ -49,25 +49,25 @@ impl Digests {
         BTreeSet::from_iter(ends.chain([landmark, landmark.saturating_sub(LANDMARK)])).into_iter().collect()
     }
 
-    /// The content is about to be replaced: what was known is not said of the new one.
+    /// Clears the history before the storage's content is replaced.
     pub(super) fn forget(&self) {
         self.spans().clear();
     }
 
-    /// Whether the digest behind the last entry is known. It is not in the beginning, when the content was replaced, and
-    /// where the storage could not tell it.
+    /// Whether the current digest is known. It is unknown at startup, after the content was replaced, and if the
+    /// storage could not provide it.
     pub(crate) fn is_known(&self) -> bool {
         self.spans().back().is_some_and(|span| span.digest.is_some())
     }
 
-    /// Looks up the digest behind the last entry that is applied. Only for whoever has the turn.
+    /// Reads the digest at the applied index from the storage. The caller must hold the apply lock.
     pub(crate) async fn learn(&self, adapter: &dyn Adapter) {
         let last = adapter.applied().position.index;
         let digest = running_digest::of(adapter).await;
         self.add(Span { first: last, last, digest });
     }
 
-    /// A run is applied that has not changed the digest; this is its last entry.
+    /// Records that the run ending at `last` left the digest unchanged.
     pub(super) fn unchanged(&self, last: u64) {
         if let Some(newest) = self.spans().back_mut() {
             newest.last = last;
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_known_where_runs_have_ended_and_until_the_next_one_with_scripts() {
+    fn the_digest_is_known_from_the_end_of_a_run_until_the_next_run_with_scripts() {
         let digests = Digests::default();
         assert_eq!((digests.behind(0), digests.to_compare()), (None, Vec::new()));
         changed(&digests, 5, Some(50));

@@ -1,14 +1,14 @@
 //! The snapshots directory: at most one finished snapshot, and what is being written or received.
 //!
-//! | file | what it is |
+//! | File | Content |
 //! |---|---|
 //! | `<index>-<term>.snap` | a snapshot stream |
-//! | `<index>-<term>.meta` | its log id and membership; there before the stream gets its name |
+//! | `<index>-<term>.meta` | its log id and membership; written before the stream is renamed into place |
 //! | `<index>-<term>-<random>.checkpoint/` | a [checkpoint](super::checkpoints), with its log id and membership inside |
 //! | `*.tmp` | being written, read or removed |
 //! | `incoming-<n>` | being received |
 //!
-//! Unfinished files of a crash are removed when the directory is opened.
+//! Unfinished files left by a crash are removed when the directory is opened.
 
 use std::fs::File;
 use std::io;
@@ -25,7 +25,7 @@ use adapter::durable_file;
 
 const STREAM: &str = "snap";
 const CHECKPOINT: &str = "checkpoint";
-/// The description inside a checkpoint.
+/// The metadata file inside a checkpoint.
 const CHECKPOINT_META: &str = "snapshot.meta";
 const META: &str = "meta";
 const INCOMING: &str = "incoming-";
@@ -33,7 +33,7 @@ const MAGIC: &[u8; 4] = b"KRS1";
 
 pub(crate) type Meta = SnapshotMeta<NodeId, Peer>;
 
-/// The directory, open.
+/// The open snapshots directory.
 pub(crate) struct Files {
     directory: PathBuf,
     received: AtomicU64,
@@ -46,7 +46,7 @@ pub(crate) struct Files {
 pub(crate) struct Usage {
     /// The size of all its files.
     pub(crate) bytes: u64,
-    /// The size of those that it does not share with the engine.
+    /// The size of the files that are not shared with the engine.
     pub(crate) exclusive: u64,
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn is_checkpoint(snapshot: &Path) -> bool {
     snapshot.extension().is_some_and(|extension| extension == CHECKPOINT)
 }
 
-/// What openraft wants to know of the snapshot at this place in the log.
+/// openraft's metadata for a snapshot at this mark.
 pub(crate) fn meta(mark: &Mark) -> Meta {
     let snapshot_id =
         mark.applied.map_or("0-0".to_owned(), |id| format!("{}-{}", id.index, id.leader_id.term));
@@ -80,7 +80,7 @@ impl Files {
     /// Opens or creates the directory, finds the newest snapshot and removes everything else.
     pub(crate) fn open(directory: PathBuf) -> io::Result<Self> {
         durable_file::create_directory(&directory)?;
-        // After a crash, the newest snapshot's name may not be durable yet, and the log is purged on the strength of it.
+        // After a crash, the newest snapshot's directory entry may not be durable yet, and log purges rely on it.
         durable_file::sync_directory(&directory)?;
         let mut current: Option<(Meta, PathBuf)> = None;
         for path in list(&directory)? {
@@ -131,14 +131,14 @@ impl Files {
 
     /// A new, empty file to write a snapshot into.
     pub(crate) fn unfinished(&self, meta: &Meta) -> SnapshotFile {
-        // Two builders never share a file: the number is theirs.
+        // The unique number keeps two builders from sharing a file.
         let number = self.received.fetch_add(1, Ordering::Relaxed);
         let path = self.directory.join(format!("{}-{number}", meta.snapshot_id));
         SnapshotFile { path: durable_file::unfinished(&path), temporary: true }
     }
 
-    /// Makes a file or checkpoint, which is synced already, the newest snapshot and removes the one before; a file that is older
-    /// than the newest is removed instead. A file that is not temporary belongs to somebody else and is copied.
+    /// Makes a synced file or checkpoint the newest snapshot and removes the previous one. A file older than the newest
+    /// snapshot is discarded instead. A file that is not temporary is copied rather than moved.
     pub(crate) fn publish(&self, meta: &Meta, mut file: SnapshotFile) -> io::Result<()> {
         let mut current = self.current();
         let is_needless = |(current, _): &(Meta, PathBuf)| {
@@ -187,7 +187,7 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
 }
 
-/// The paths in a directory with the descriptions last, so that a crash leaves no stream without its description.
+/// The paths in a directory with the metadata files last, so that a crash leaves no stream without its metadata.
 fn removal_order(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = list(directory)?;
     paths.sort_by_key(|path| has_extension(path, &[META]));
@@ -211,7 +211,7 @@ fn has_extension(path: &Path, extensions: &[&str]) -> bool {
     path.extension().is_some_and(|found| extensions.iter().any(|extension| found == *extension))
 }
 
-/// Where the description of a snapshot is; none if the path is not that of a finished snapshot.
+/// The path of a snapshot's metadata file; `None` if `snapshot` is not a finished snapshot.
 fn description(snapshot: &Path) -> Option<PathBuf> {
     if is_checkpoint(snapshot) {
         return Some(snapshot.join(CHECKPOINT_META));

@@ -11,12 +11,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::types::Entry;
 
-/// How many hashes are remembered.
+/// The maximum number of hashes kept.
 const MOST: usize = 1 << 16;
 /// How many entries before its last one a node compares, for peers that lag.
 const BACK: [u64; 6] = [32_768, 4096, 256, 16, 2, 0];
 
-/// A number that tells an entry from any other.
+/// A hash that distinguishes an entry from any other.
 pub(crate) fn fingerprint(entry: &Entry) -> u64 {
     chain(0, entry)
 }

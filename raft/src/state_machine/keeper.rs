@@ -1,8 +1,8 @@
-//! Keeps what has been received of a leader, before openraft hears of it.
+//! Stores a snapshot from the leader before openraft learns of it.
 //!
-//! openraft gives up the log below a snapshot at once, while the snapshot is still to be installed. A crash between the
-//! two would leave a node with neither. So a snapshot is checked whole and made this node's newest first; a node that
-//! is behind its newest snapshot is restored from that when it starts.
+//! openraft purges the log up to a snapshot immediately, before the snapshot is installed. A crash in between would
+//! leave the node with neither. A received snapshot is therefore first verified and published as this node's newest. At
+//! startup, a storage that is older than the newest snapshot is restored from it.
 
 use std::io::Read;
 use std::path::Path;
@@ -18,7 +18,7 @@ use super::{files, stream};
 use crate::host;
 use crate::types::SnapshotFile;
 
-/// Why a snapshot is not kept.
+/// Why a received snapshot cannot be stored.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeepError {
     #[error(transparent)]
@@ -40,7 +40,7 @@ pub(crate) fn verified_mark(path: &Path, cluster_id: &[u8]) -> Result<Mark, Keep
     Ok(mark)
 }
 
-/// What the newest snapshot takes on disk, and what the next one will be.
+/// The disk usage of the newest snapshot, and the kind of the next one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Footprint {
     /// All zero if there is no snapshot, or if it is still being installed.
@@ -48,7 +48,7 @@ pub(crate) struct Footprint {
     pub(crate) next_is_checkpoint: bool,
 }
 
-/// Takes received snapshots in.
+/// A handle for storing, reading and verifying this node's snapshots.
 pub(crate) struct Keeper {
     pub(super) shared: Arc<Machine>,
 }
@@ -60,7 +60,7 @@ impl Clone for Keeper {
 }
 
 impl Keeper {
-    /// Counts the snapshots that have arrived, each before openraft hears of it.
+    /// The count of received snapshots. It is incremented before openraft learns of each.
     pub(crate) fn taken(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.shared.taken)
     }
@@ -70,7 +70,7 @@ impl Keeper {
         self.shared.files.incoming().map(Box::new)
     }
 
-    /// Has a snapshot that failed retried at once. The receiver changes at the next failure.
+    /// Retries a failed snapshot build immediately. The receiver changes at the next failure.
     pub(crate) fn retry_now(&self) -> watch::Receiver<()> {
         self.shared.attempts.retry_now()
     }
@@ -103,8 +103,8 @@ impl Keeper {
         }
     }
 
-    /// Checks a file, which is synced, and makes it the newest snapshot, unless there is a newer one. Answers the
-    /// file in its new place.
+    /// Verifies a synced file and publishes it as the newest snapshot, unless one at least as new exists. Returns the
+    /// file at its final path.
     pub(crate) async fn keep(&self, file: Box<SnapshotFile>) -> Result<Box<SnapshotFile>, KeepError> {
         let shared = Arc::clone(&self.shared);
         shared.taken.fetch_add(1, Ordering::AcqRel);

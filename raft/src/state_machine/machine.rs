@@ -1,4 +1,4 @@
-//! What the state machine, its snapshot builders and what rebuilds the storage share.
+//! State shared by the state machine, its snapshot builders and the storage rebuilder.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -25,7 +25,7 @@ use crate::report::logger::RaftLogger;
 use crate::types::LogId;
 use crate::version;
 
-/// How far the local storage is.
+/// The applied and snapshot positions of the local storage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// The last applied entry: reads see it.
@@ -34,10 +34,9 @@ pub struct Progress {
     pub snapshot: Option<LogId>,
 }
 
-/// See the module.
 pub(super) struct Machine {
     pub(super) adapter: Arc<dyn Adapter>,
-    /// The adapter has one writer at a time: whoever holds this. Not held while a snapshot is being written.
+    /// The apply lock, which must be held to modify the adapter. It is not held while a snapshot is being written.
     pub(super) turn: Arc<tokio::sync::Mutex<()>>,
     pub(super) checkpointer: Arc<Checkpointer>,
     pub(super) files: Files,
@@ -45,11 +44,11 @@ pub(super) struct Machine {
     pub(super) can_checkpoint: bool,
     pub(super) log: LogReader,
     pub(super) logger: RaftLogger,
-    /// What is handed over for application below this index has been applied, with a snapshot that was installed early.
+    /// Runs below this index are skipped, because a rebuild has already installed a snapshot that contains them.
     pub(super) restored: AtomicU64,
     /// How many snapshots have arrived.
     pub(super) taken: Arc<AtomicU64>,
-    /// Stands in every snapshot.
+    /// Recorded in every snapshot.
     pub(super) cluster_id: Bytes,
     pub(super) progress: watch::Sender<Progress>,
     pub(super) digests: Arc<Digests>,

@@ -1,5 +1,5 @@
-//! What the state machine keeps in the adapter's position, and so with the data: log id, membership, the ids of all
-//! nodes that have ever been members, and the cluster version.
+//! The Raft metadata that is stored atomically with the data, in the adapter's position: the applied log ID, the
+//! membership, the IDs of all past members, and the cluster version.
 
 use std::collections::BTreeSet;
 
@@ -12,21 +12,21 @@ use crate::dedup::Table;
 use crate::types::{LogId, NodeId, StoredMembership};
 use crate::version;
 
-/// The last applied log id, and the last applied membership with the log id that brought it.
+/// The replicated state other than user data, as of the last applied entry.
 ///
-/// Stored as `postcard(applied, membership) | postcard(used) | postcard(version, upload)`. Version 1 has no third part,
-/// and before there were used ids there was no second; then the members are what is known to be used. From version 5
-/// on, `postcard(tickets) | postcard(history)` follows.
+/// Stored as `postcard(applied, membership) | postcard(used) | postcard(version, upload)`. Version 1 has no third part.
+/// If the second part is absent too, the current members are the used IDs. From version 5 on,
+/// `postcard(tickets) | postcard(history)` follows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
-    /// The nodes of every membership that was applied: an id is never used twice. It follows from the log, so it is the
-    /// same on all nodes; being with the data, it is in every snapshot.
+    /// The IDs of all past and present members, which are never reused. The set is derived from the log, so it is
+    /// identical on all nodes, and it is part of every snapshot.
     pub(crate) used: BTreeSet<NodeId>,
     /// The cluster version. It only rises.
     pub(crate) version: u16,
-    /// The commands of which some pieces were applied, and not the last.
+    /// The chunked write in progress, if any.
     pub(crate) upload: Option<Upload>,
     /// The tickets that have been applied.
     pub(crate) tickets: Table,
@@ -34,16 +34,16 @@ pub(crate) struct Mark {
     pub(crate) history: Option<u64>,
 }
 
-/// Why a position says nothing, or an entry cannot be applied behind it.
+/// Why a position is invalid, or an entry cannot be applied after it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MarkError {
-    /// It has no encoded form.
+    /// The position cannot be encoded.
     #[error("the position cannot be encoded: {0}")]
     Unencodable(postcard::Error),
-    /// It is none that this program has stored.
+    /// The position cannot be decoded.
     #[error("the storage's position is not a Raft log position: {0}")]
     Malformed(postcard::Error),
-    /// Its two halves do not belong together.
+    /// The position's index differs from the index in its metadata.
     #[error("the storage's position is {position} and its mark says {mark}")]
     OtherIndex {
         /// The index of the position.
@@ -51,10 +51,10 @@ pub enum MarkError {
         /// The index in the mark.
         mark: u64,
     },
-    /// The entry raises the cluster version above what this program knows.
+    /// The entry raises the cluster version above what this binary supports.
     #[error(transparent)]
     Version(#[from] version::TooNew),
-    /// The entry belongs to an upload whose beginning is gone.
+    /// The entry belongs to a chunked write whose first chunks are missing from the log.
     #[error("the log has lost the first chunks of a large write")]
     PiecesLost,
     /// The tickets of the entry do not describe its commands.
@@ -62,12 +62,12 @@ pub enum MarkError {
     Tickets,
 }
 
-/// Commands that come in pieces: see [`super::pieces`].
+/// A large write that is split across several log entries; see [`super::pieces`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Upload {
-    /// The entry with the first piece.
+    /// The entry with the first chunk.
     pub(crate) first: LogId,
-    /// What its pieces are known by.
+    /// The ID that all its chunks carry.
     pub(crate) id: u64,
 }
 
@@ -86,13 +86,13 @@ impl Default for Mark {
 }
 
 impl Mark {
-    /// Takes a membership that is applied.
+    /// Applies a membership entry.
     pub(crate) fn set_membership(&mut self, membership: StoredMembership) {
         self.used.extend(membership.membership().nodes().map(|(id, _)| *id));
         self.membership = membership;
     }
 
-    /// Takes a raise of the cluster version that is applied; one to what it is already changes nothing.
+    /// Applies a raise of the cluster version. A version at or below the current one changes nothing.
     pub(crate) fn raise_version(&mut self, raised: u16) -> Result<(), version::TooNew> {
         version::check(raised)?;
         if (self.version + 1..=raised).contains(&version::WITH_HISTORY) {
@@ -102,7 +102,7 @@ impl Mark {
         Ok(())
     }
 
-    /// What a snapshot at this mark says of where it comes from.
+    /// The format version and cluster ID of a snapshot at this mark.
     pub(crate) fn origin(&self, cluster_id: Bytes) -> Origin {
         let version = match self.version {
             ..version::WITH_REVISIONS => snapshot::Version::First,
@@ -112,22 +112,22 @@ impl Mark {
         Origin { version, cluster_id }
     }
 
-    /// The revision that an entry at this mark gives to what it changes; 0 where none are kept.
+    /// The revision for keys modified by the entry at `index`; 0 if the cluster version has no revisions.
     pub(crate) fn revision(&self, index: u64) -> u64 {
         if self.version >= version::WITH_REVISIONS { index } else { 0 }
     }
 
-    /// Whether this node was a member and is none any more. That is final: an id is never used twice.
+    /// Whether the node `id` was removed from the cluster. Removal is permanent, because IDs are never reused.
     pub(crate) fn has_lost(&self, id: NodeId) -> bool {
         self.used.contains(&id) && self.membership.membership().get_node(&id).is_none()
     }
 
-    /// The position that says this.
+    /// Encodes the mark as an adapter position.
     pub(crate) fn position(&self) -> Result<Position, MarkError> {
         let failed = MarkError::Unencodable;
         let mut mark = postcard::to_stdvec(&(&self.applied, &self.membership)).map_err(failed)?;
         mark.extend(postcard::to_stdvec(&self.used).map_err(failed)?);
-        // Nothing is proposed in pieces in version 1, so its form stays what it was.
+        // Version 1 has no chunked writes, and its format omits this part.
         if self.version > version::FIRST || self.upload.is_some() {
             mark.extend(postcard::to_stdvec(&(self.version, self.upload)).map_err(failed)?);
         }
@@ -138,7 +138,7 @@ impl Mark {
         Ok(Position { index: self.applied.map_or(0, |applied| applied.index), mark: mark.into() })
     }
 
-    /// Reads a position. That of a storage in which nothing was applied yet has no mark.
+    /// Decodes a position. A storage that has applied nothing yields the default mark.
     pub(crate) fn of(position: &Position) -> Result<Self, MarkError> {
         if position.mark.is_empty() && position.index == 0 {
             return Ok(Self::default());
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_of_nodes_that_are_gone_stay_used_and_come_back_from_storage() {
+    fn ids_of_removed_nodes_stay_used_and_round_trip() {
         let mut mark = Mark { applied: *members(7, &[]).log_id(), ..Mark::default() };
         mark.set_membership(members(6, &[1, 2, 5]));
         mark.set_membership(members(7, &[1]));
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upload_under_way_comes_back_from_storage() {
+    fn an_upload_in_progress_round_trips() {
         let first = LogId::new(CommittedLeaderId::new(3, 2), 6);
         let upload = Some(Upload { first, id: u64::MAX });
         let mark = Mark { applied: *members(7, &[]).log_id(), version: 2, upload, ..Mark::default() };
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_version_comes_back_and_the_first_is_stored_as_before_there_were_versions() {
+    fn the_cluster_version_round_trips_and_version_1_is_not_stored() {
         let membership = members(7, &[1, 2]);
         let mut mark = Mark { applied: *membership.log_id(), ..Mark::default() };
         mark.set_membership(membership.clone());
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_from_before_there_were_used_ids_knows_its_members() {
+    fn a_mark_without_used_ids_treats_its_members_as_used() {
         let membership = members(7, &[1, 2]);
         let mark = postcard::to_stdvec(&(membership.log_id(), &membership)).unwrap();
         let read = Mark::of(&Position { index: 7, mark: mark.into() }).unwrap();

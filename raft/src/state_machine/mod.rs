@@ -1,30 +1,32 @@
-//! Committed entries onto an [`Adapter`]; snapshots of it.
+//! Applies committed entries to an [`Adapter`], and builds and installs its snapshots.
 //!
-//! | module | what it says |
+//! A *run* is a group of consecutive entries that the adapter applies in one call.
+//!
+//! | Module | Purpose |
 //! |---|---|
-//! | [`mark`] | log id and membership, kept with the data |
-//! | [`machine`] | what the state machine, its snapshot builders and what rebuilds the storage share |
-//! | [`prepared`] | committed entries, made ready to be applied |
+//! | [`mark`] | the applied log ID and membership, stored with the data |
+//! | [`machine`] | state shared with snapshot builders and the rebuilder |
+//! | [`prepared`] | converts committed entries to a run |
 //! | [`run`] | applies one run, or skips it while the storage is suspended |
-//! | [`admission`] | which groups of a batch are duplicates |
-//! | [`digests`] | the running digest behind the last entries |
+//! | [`admission`] | drops duplicate groups from a batch |
+//! | [`digests`] | recent values of the running digest |
 //! | [`history`] | the running hash of all entries |
-//! | [`pieces`] | commands that came in pieces, put together |
+//! | [`pieces`] | reassembles chunked writes |
 //! | [`files`] | the snapshots directory |
-//! | [`builder`] | a snapshot, written while writes go on |
-//! | [`attempts`] | retries of snapshot work that has failed |
-//! | [`reserve`] | disk space that a snapshot leaves to the log |
-//! | [`checkpoints`] | a snapshot that shares the files of the engine, and its stream |
-//! | [`keeper`] | a snapshot that was received, kept before anything else is done with it |
-//! | [`rebuild`] | a storage that has lost data is given all of it again |
-//! | [`repair`] | a storage in quarantine is rebuilt from a peer's snapshot |
-//! | [`replay`] | archived entries, applied outside any cluster |
-//! | [`verify`] | whether the snapshot and the storage are intact on disk |
-//! | [`stream`] | a snapshot of this cluster, to be installed |
+//! | [`builder`] | builds a snapshot while writes continue |
+//! | [`attempts`] | retries of failed snapshot work |
+//! | [`reserve`] | disk space that snapshots leave free for the log |
+//! | [`checkpoints`] | snapshots that share the engine's files, and their streams |
+//! | [`keeper`] | stores a received snapshot before it is installed |
+//! | [`rebuild`] | rebuilds a storage that has lost data, from the local snapshot and log |
+//! | [`repair`] | rebuilds a quarantined storage from a peer's snapshot |
+//! | [`replay`] | applies archived entries outside any cluster |
+//! | [`verify`] | checks the snapshot and the storage for corruption |
+//! | [`stream`] | opens a snapshot and checks its cluster ID |
 //!
-//! The position is the adapter's: it is stored with the effects, so there is no second place that could disagree
-//! with it after a crash. A run waits while the disk is full, and corruption starts a
-//! [quarantine](crate::integrity::quarantine). Any other failure to apply is fatal to the node.
+//! The adapter stores the applied position atomically with the effects, so the two cannot disagree after a crash. A run
+//! waits while the disk is full, and corruption starts a [quarantine](crate::integrity::quarantine). Any other failure
+//! to apply is fatal to the node.
 
 mod admission;
 pub(crate) mod attempts;
@@ -94,7 +96,7 @@ pub(crate) use self::keeper::{Footprint, KeepError, Keeper, verified_mark};
 pub use self::rebuild::Rebuilder;
 pub(crate) use self::rebuild::is_corruption;
 
-/// A run is closed at this many bytes of batches: a reader waits for at most that much to be applied at once.
+/// The maximum size of a run's batches, unless one alone is larger. It bounds how long a read waits for a run.
 const MAX_RUN_BYTES: usize = 8 * 1024 * 1024;
 
 /// The state machine cannot be opened.
@@ -105,19 +107,19 @@ pub enum OpenError {
     Snapshots {
         /// The snapshots directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// The storage's position is not one that this program stored.
+    /// The storage's position is not a valid Raft position.
     #[error("the storage does not belong to a Raft log: {0}")]
     Position(#[from] MarkError),
-    /// The data is of a cluster whose forms this program does not know.
+    /// The data's cluster version is newer than this binary supports.
     #[error(transparent)]
     Version(#[from] version::TooNew),
-    /// The log does not give what the position needs of it.
+    /// The chunks of an unfinished large write cannot be read from the log.
     #[error("the Raft log cannot be read: {0}")]
     Log(Box<StorageError>),
-    /// The storage is behind the newest snapshot and could not be brought up to it.
+    /// The storage is older than the newest snapshot and could not be restored from it.
     #[error("the newest snapshot cannot be restored: {0}")]
     Restore(adapter::StorageError),
 }
@@ -131,8 +133,8 @@ pub struct KiwiStateMachine {
 }
 
 impl KiwiStateMachine {
-    /// Puts an adapter under a Raft log, with snapshots in `<data_dir>/snapshots`. A storage that is behind the
-    /// newest snapshot, as one in memory is after a restart, is restored from it.
+    /// Opens the state machine for an adapter, with snapshots in `<data_dir>/snapshots`. A storage that is older than
+    /// the newest snapshot, such as an in-memory one after a restart, is restored from it.
     pub async fn open(
         adapter: Arc<dyn Adapter>,
         data_dir: &Path,
@@ -210,63 +212,61 @@ impl KiwiStateMachine {
         })
     }
 
-    /// Tells how far the storage is, and every change of it. A reader that waits for an index wakes up when it is
-    /// applied.
+    /// Subscribes to the applied and snapshot positions. Reads use this to wait for an index.
     pub fn progress(&self) -> watch::Receiver<Progress> {
         self.shared.progress.subscribe()
     }
 
-    /// What backups read, for as long as the state machine exists.
+    /// The source for backups, which lives as long as the state machine.
     pub(crate) fn backup_source(&self) -> Weak<Source> {
         Arc::downgrade(&self.backup_source)
     }
 
-    /// What reads may have seen.
+    /// The highest index that reads may have observed.
     pub(crate) fn watermark(&self) -> Arc<Watermark> {
         Arc::clone(&self.shared.watermark)
     }
 
-    /// Whether a run takes long.
+    /// The tracker of long apply runs.
     pub(crate) fn busy(&self) -> Arc<Applying> {
         Arc::clone(&self.shared.busy)
     }
 
-    /// This node's alarms.
     pub(crate) fn alarms(&self) -> Arc<Alarms> {
         Arc::clone(&self.shared.alarms)
     }
 
-    /// The batches that are answered here.
+    /// The batches whose replies this node needs.
     pub(crate) fn awaited(&self) -> Arc<Awaited> {
         Arc::clone(&self.shared.awaited)
     }
 
-    /// What is applied, and who the members are there.
+    /// The last applied log ID and membership.
     pub(crate) fn mark(&self) -> &Mark {
         &self.mark
     }
 
-    /// What rebuilds the storage when it has lost data.
+    /// Creates the task that rebuilds the storage when it has lost data.
     pub fn rebuilder(&self) -> Rebuilder {
         Rebuilder { shared: Arc::clone(&self.shared) }
     }
 
-    /// What takes received snapshots in.
+    /// The handle that stores received snapshots.
     pub(crate) fn keeper(&self) -> Keeper {
         Keeper { shared: Arc::clone(&self.shared) }
     }
 
-    /// The running digests of what is applied.
+    /// The recent running digests of scripts.
     pub(crate) fn digests(&self) -> Arc<Digests> {
         Arc::clone(&self.shared.digests)
     }
 
-    /// The running hashes of what is applied.
+    /// The recent running hashes of the applied log.
     pub(crate) fn history(&self) -> Arc<History> {
         Arc::clone(&self.shared.history)
     }
 
-    /// The hashes of the effects of what is applied.
+    /// The hashes of the applied entries' effects.
     pub(crate) fn effects(&self) -> Arc<EffectLog> {
         Arc::clone(&self.shared.effects)
     }
@@ -276,7 +276,7 @@ impl KiwiStateMachine {
         Arc::clone(&self.shared.quarantine)
     }
 
-    /// Fixes the content between two runs.
+    /// The handle that takes snapshots between runs.
     pub(crate) fn checkpointer(&self) -> Arc<Checkpointer> {
         Arc::clone(&self.shared.checkpointer)
     }
@@ -396,14 +396,14 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
             );
             return Err(failed(AnyError::error(error)));
         }
-        // Only what the stream itself says: two nodes' descriptions of the same snapshot are the same.
+        // Derive the metadata from the stream, not from the sender, so that it is identical on all nodes.
         let published = self.shared.files.publish(&files::meta(&mark), *snapshot);
         published.map_err(|error| failed(AnyError::new(&error)))?;
         metrics::histogram!("raft_proxy_snapshot_install_duration_seconds").record(began.elapsed());
         let activity = self.shared.adapter.listeners().activity();
         builder::note_saved(activity, activity.changes());
         let applied = mark.applied;
-        // No snapshot is made while an upload is under way.
+        // Snapshots are never taken during a chunked write, so no chunks are pending.
         (self.mark, self.pieces) = (mark, Pieces::default());
         if has_bug(Bug::DedupLostInSnapshot) {
             self.mark.tickets = Default::default();

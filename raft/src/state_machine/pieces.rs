@@ -1,14 +1,15 @@
-//! Commands that came in pieces, put together until they take effect.
+//! Reassembles large writes from their chunks.
 //!
-//! What is too large for one entry is proposed as one entry for each piece and one that ends the upload. Entries of
-//! others come between them, so nothing waits for all of the bytes: no heartbeat, no vote, and no small write. Pieces
-//! are gathered here, on every node alike, and in the log. The storage is given long arguments as they come, so that it
-//! can write them ahead ([`Adapter::stage`]); nobody sees them before the last entry. The storage's position
-//! says where the upload began ([`Mark::upload`]), so a node that is started again reads them back from the log. No
-//! snapshot is made while an upload is under way: whoever begins with it would lack the first pieces.
+//! A write that is too large for one entry is proposed as an *upload*: one entry per chunk, and a final entry. Other
+//! entries can be interleaved, so heartbeats, votes and small writes never wait for all of its bytes. Every node
+//! collects the chunks here. Long arguments are passed to the storage as they arrive, so that it can write them in
+//! advance ([`Adapter::stage`]), but stay invisible until the final entry. The storage's position records where the
+//! upload started ([`Mark::upload`]), so a restarted node reloads the chunks from the log. No snapshot is taken during
+//! an upload, because a node restored from it would lack the first chunks.
 //!
-//! There is one upload at a time. It ends with its last entry; with the first piece of another; and with the first
-//! entry of another term, because then nothing of its leader can follow. All of this follows from the log alone.
+//! Only one upload is in progress at a time. It completes with its final entry. It is abandoned at the first chunk of
+//! another upload, or at the first entry of another term, after which no entry of its leader can follow. All of this is
+//! determined by the log alone.
 
 use adapter::batch::{Assembly, Form};
 use adapter::{Adapter, Batch, Speculating};
@@ -18,17 +19,17 @@ use crate::log_store::LogReader;
 use crate::types::{Entry, LogId, StorageError};
 use openraft::{EntryPayload, RaftLogReader as _};
 
-/// What is there of the upload that the mark names.
+/// The chunks received so far of the upload in progress.
 #[derive(Debug, Default)]
 pub(super) struct Pieces {
     assembly: Option<Assembly>,
-    /// The storage has been given something of an upload that was given up since.
+    /// Whether the storage may hold staged data from an abandoned upload.
     is_stale: bool,
 }
 
 impl Pieces {
-    /// Reads back what is there of the upload that a mark names. The log may lack it, as that of a node that was
-    /// restored from a backup does: then the upload ends with the first entry of a new leader.
+    /// Reloads the chunks of the mark's upload from the log. The log may lack them, for example after a restore from a
+    /// backup. The upload is then abandoned at the new leader's first entry.
     pub(super) async fn of(mark: &Mark, log: &LogReader) -> Result<Self, StorageError> {
         let (mut pieces, mut log) = (Self::default(), log.clone());
         let (Some(upload), Some(applied)) = (mark.upload, mark.applied) else { return Ok(pieces) };
@@ -51,7 +52,7 @@ impl Pieces {
         }
     }
 
-    /// An entry is about to be applied: it may be another leader's.
+    /// Abandons the upload if `entry`, which is about to be applied, comes from a different leader.
     pub(super) fn meet(&mut self, mark: &mut Mark, entry: LogId) {
         if mark.upload.is_some_and(|upload| upload.first.leader_id != entry.leader_id) {
             self.give_up(mark);
@@ -63,8 +64,8 @@ impl Pieces {
         self.is_stale |= self.assembly.take().is_some();
     }
 
-    /// Takes a batch; answers the commands to be run for it, if any. An error means that pieces are gone which the
-    /// others have.
+    /// Processes a batch and returns the commands to execute, if any. Fails if this node lacks chunks that other nodes
+    /// have, or cannot interpret the batch.
     pub(super) fn take(
         &mut self,
         mark: &mut Mark,
@@ -111,8 +112,8 @@ impl Pieces {
         self.is_stale = true;
     }
 
-    /// Gives the storage what has come of long arguments, and the commands once they are whole. To be called behind each
-    /// run, before the next.
+    /// Stages the newly arrived parts of long arguments, and starts speculative execution once the commands are
+    /// complete. Must be called after each run, before the next.
     pub(super) async fn stage(
         &mut self,
         adapter: &dyn Adapter,
@@ -129,7 +130,7 @@ impl Pieces {
         adapter.speculate(whole).await
     }
 
-    /// Whether this is the upload that is under way.
+    /// Whether `id` is the upload in progress.
     fn is_present(&self, mark: &Mark, id: u64) -> Result<bool, MarkError> {
         if mark.upload.is_none_or(|upload| upload.id != id) {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! Committed entries, made ready to be applied.
+//! Converts committed entries to a run that the adapter can apply.
 
 use adapter::{Batch, Run};
 use openraft::EntryPayload;
@@ -9,7 +9,7 @@ use super::mark::{Mark, MarkError};
 use super::pieces::Pieces;
 use crate::types::{Entry, LogId, StoredMembership};
 
-/// Entries, as a run for the adapter.
+/// A run, and the metadata needed to map its replies back to entries.
 pub(super) struct Prepared {
     pub(super) run: Run,
     pub(super) last: LogId,
@@ -22,8 +22,8 @@ pub(super) struct Prepared {
 }
 
 impl Prepared {
-    /// Makes a run of entries that come behind a mark, and takes the mark to the last of them. None of none. `pieces`
-    /// is what is there of the upload that the mark names.
+    /// Builds a run from the entries that follow `mark`, and advances `mark` to the last of them. Returns `None` if
+    /// there are no entries. `pieces` holds the chunks of the mark's upload.
     pub(super) fn new(
         entries: Vec<Entry>,
         mark: &mut Mark,

@@ -1,8 +1,8 @@
-//! Giving a storage again what it has lost: the newest snapshot, and the log behind it.
+//! Rebuilds a storage that has lost data from the newest snapshot and the log after it.
 //!
-//! The log is only ever purged up to a snapshot, so the two together hold everything. Meanwhile the storage is at an
-//! earlier position than reads have seen, and refuses them. After a crash in the middle it is simply behind, and
-//! openraft applies the log again from where it is.
+//! The log is only purged up to a snapshot, so together they hold all data. During the rebuild the storage is older
+//! than what reads have observed, so it refuses reads. After a crash midway it merely lags, and openraft reapplies the
+//! log from its position.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::types::{LogId, StorageError};
 /// The pause after a failure.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// Why a storage could not be given everything again.
+/// Why a storage could not be rebuilt.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RebuildError {
     #[error(transparent)]
@@ -68,7 +68,7 @@ pub struct Rebuilder {
 }
 
 impl Rebuilder {
-    /// For ever.
+    /// Waits for the storage to report data loss, and rebuilds it. Never returns.
     pub async fn run(self) {
         loop {
             let reason = self.shared.adapter.lost().await;
@@ -98,7 +98,7 @@ impl Rebuilder {
     }
 }
 
-/// Brings the storage from the newest snapshot to where it was. The caller has the turn.
+/// Installs the newest snapshot and replays the log up to the applied index. The caller must hold the apply lock.
 pub(super) async fn rebuild(shared: &Machine, reason: &str) -> Result<(), RebuildError> {
     let goal = shared.progress.borrow().applied;
     tracing::warn!(reason, ?goal, "the storage is rebuilt from the newest snapshot and the log");
@@ -113,7 +113,7 @@ pub(super) async fn rebuild(shared: &Machine, reason: &str) -> Result<(), Rebuil
     Ok(())
 }
 
-/// A storage on its way from the newest snapshot through the log.
+/// A rebuild in progress, which replays the log on top of the newest snapshot.
 pub(super) struct Replay<'m> {
     shared: &'m Machine,
     mark: Mark,
@@ -170,7 +170,7 @@ impl<'m> Replay<'m> {
         Ok(())
     }
 
-    /// Puts the storage back into service. The caller has the turn.
+    /// Puts the storage back into service. The caller must hold the apply lock.
     pub(super) fn finish(self) {
         let (adapter, index) = (&self.shared.adapter, self.applied().map_or(0, |applied| applied.index));
         self.shared.effects.forget_upto(u64::MAX);
@@ -181,7 +181,7 @@ impl<'m> Replay<'m> {
     }
 }
 
-/// Takes the storage back to the newest snapshot, or to the beginning of the log.
+/// Resets the storage to the newest snapshot, or empties it if there is none.
 async fn install(shared: &Machine) -> Result<Mark, RebuildError> {
     let installed: Applied = match shared.files.newest() {
         Some((meta, file)) => {

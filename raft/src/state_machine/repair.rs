@@ -66,7 +66,7 @@ impl Keeper {
             self.until_applied(replay.applied()).await;
             let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
             let lag = index(self.applied()).saturating_sub(index(replay.applied()));
-            // The state machine is held up once the replay has stopped gaining on it.
+            // Block the state machine once the replay stops catching up with it.
             let turn = if lag >= last_lag { Some(shared.turn.lock().await) } else { None };
             last_lag = lag;
             replay.advance_to(self.applied()).await?;
@@ -83,7 +83,7 @@ impl Keeper {
     }
 
     async fn until_applied(&self, entry: Option<LogId>) {
-        // The sender is part of the machine.
+        // Cannot fail: `self.shared` owns the sender.
         let _ = self.shared.progress.subscribe().wait_for(|progress| progress.applied >= entry).await;
     }
 }

@@ -24,7 +24,7 @@ pub enum ReplayError {
     Entry(#[from] MarkError),
 }
 
-/// A storage that holds a backup, and is given the entries after it.
+/// Applies archived entries to a storage that was restored from a backup.
 pub struct Replay {
     adapter: Arc<dyn Adapter>,
     mark: Mark,
@@ -39,7 +39,7 @@ impl Replay {
         Ok(Self { adapter, mark, pieces: Pieces::default() })
     }
 
-    /// How far it is.
+    /// The index and running hash of the last applied entry.
     pub fn point(&self) -> Point {
         Point { index: self.mark.applied.map_or(0, |id| id.index), hash: self.mark.history.unwrap_or(0) }
     }
@@ -65,7 +65,7 @@ impl Replay {
         Ok(())
     }
 
-    /// What a snapshot of the storage says of its origin.
+    /// The origin for a snapshot of the storage.
     pub fn origin(&self, cluster_id: Bytes) -> Origin {
         self.mark.origin(cluster_id)
     }
@@ -79,7 +79,7 @@ pub struct EntryCommands {
 }
 
 impl EntryCommands {
-    /// The commands of the next entry, with retries that the cluster has skipped. A large write belongs to the entry
+    /// The commands of the next entry, including retries that were skipped. A large write belongs to the entry
     /// after its last chunk.
     pub fn of(&mut self, entry: Entry) -> Result<Option<Batch>, MarkError> {
         self.pieces.meet(&mut self.mark, entry.log_id);

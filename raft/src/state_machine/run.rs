@@ -11,12 +11,12 @@ use super::prepared::Prepared;
 use super::rebuild::{self, RebuildError};
 use crate::types::{Entry, LogId, Replies, StorageError};
 
-/// What has become of a run.
+/// The outcome of executing a run.
 enum Executed {
     Applied(Vec<Vec<Reply>>),
     /// The storage is suspended.
     Skipped,
-    /// The storage has its effects from a snapshot that was installed early.
+    /// A rebuild has already installed a snapshot that contains the run.
     Superseded,
 }
 
@@ -57,7 +57,7 @@ impl KiwiStateMachine {
                 Vec::new()
             }
             Executed::Superseded => {
-                // Only a follower is given a snapshot: nobody waits for these replies.
+                // Only followers receive snapshots, so no proposer waits for these replies.
                 replies.extend(has_batch.iter().map(|_| Replies::default()));
                 return Ok(());
             }
@@ -96,7 +96,7 @@ impl KiwiStateMachine {
         }
     }
 
-    /// Records what replicas compare of an applied run.
+    /// Records an applied run's effect hashes and digest, which replicas compare.
     async fn note_effects(&self, run: &Run, has_batch: &[bool]) {
         let (shared, last) = (&self.shared, run.position.index);
         if let Some(hashes) = shared.adapter.listeners().take_hashes() {
@@ -109,7 +109,7 @@ impl KiwiStateMachine {
         }
     }
 
-    /// Gives the storage what has arrived of a large write.
+    /// Stages the received chunks of a large write in the storage.
     async fn stage(&mut self) -> Result<(), RebuildError> {
         if self.shared.quarantine.is_suspended() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! A snapshot's stream, opened for the cluster that it is meant for.
+//! Opens a snapshot's stream and checks its cluster ID.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -9,8 +9,8 @@ use adapter::snapshot::read_header;
 
 use super::{checkpoints, files};
 
-/// Opens a snapshot to be installed in a member of this cluster. That of another cluster is refused; one that comes
-/// from no cluster, as a stand-alone node's, is not.
+/// Opens a snapshot for installation. Rejects one from another cluster, but accepts one without a cluster ID, such as a
+/// standalone node's.
 pub(super) fn open(path: &Path, cluster_id: &[u8]) -> Result<Box<dyn Read + Send>, StorageError> {
     let failed = || StorageError::engine::<std::io::Error>("open a snapshot");
     if files::is_checkpoint(path) {

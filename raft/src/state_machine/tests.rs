@@ -1,4 +1,4 @@
-//! The state machine over a small adapter that keeps the batches it was given.
+//! State machine tests, on a stub adapter that records the batches it applies.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a failed test says enough by panicking")]
 
@@ -46,7 +46,7 @@ impl Book {
     }
 }
 
-/// What a book's snapshot holds.
+/// Decodes a snapshot of the stub adapter.
 fn content(stream: impl Read) -> Result<Content, adapter::StorageError> {
     let (mut reader, mut bytes) = (SnapshotReader::new(stream)?, Vec::new());
     loop {
@@ -70,7 +70,7 @@ impl Snapshot for Page {
         origin: Origin,
         out: &mut (dyn Write + Send),
     ) -> Result<Digest, adapter::StorageError> {
-        // Somebody who wants to write meanwhile gets the time to.
+        // Leave time for concurrent writes.
         std::thread::sleep(std::time::Duration::from_millis(20));
         let bytes = postcard::to_stdvec(&self.1).unwrap();
         let mut writer = SnapshotWriter::new(out, &origin.header(self.0))?;
@@ -165,7 +165,7 @@ async fn open(book: &Arc<Book>, directory: &Path) -> KiwiStateMachine {
     KiwiStateMachine::open(book.clone(), directory, "ours", empty_log()).await.unwrap()
 }
 
-/// It is closed, and its directory gone, when its last reader is.
+/// A reader of an empty log, which is closed when the last reader is dropped.
 fn empty_log() -> LogReader {
     LogStore::open(tempfile::tempdir().unwrap().path(), options()).unwrap().reader()
 }
@@ -181,7 +181,7 @@ fn files(directory: &Path) -> Vec<String> {
     names
 }
 
-/// Stores of a cluster version.
+/// Builds stores at a given cluster version.
 struct Stores(u16);
 
 impl StoreBuilder<TypeConfig, LogStore, KiwiStateMachine, tempfile::TempDir> for Stores {
@@ -229,7 +229,7 @@ async fn a_long_apply_is_split_by_bytes() {
 }
 
 #[tokio::test]
-async fn the_position_and_the_membership_come_back_with_the_data() {
+async fn the_position_and_the_membership_survive_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let book = Arc::default();
     let mut machine = open(&book, directory.path()).await;
@@ -268,7 +268,7 @@ async fn a_snapshot_is_written_while_entries_are_applied_and_found_after_a_resta
 }
 
 #[tokio::test]
-async fn only_the_newest_snapshot_is_kept_and_leftovers_of_crashes_go() {
+async fn only_the_newest_snapshot_is_kept_and_crash_leftovers_are_removed() {
     let directory = tempfile::tempdir().unwrap();
     let book = Arc::default();
     let mut machine = open(&book, directory.path()).await;
@@ -324,7 +324,7 @@ async fn a_build_does_not_report_a_received_snapshot_that_is_not_installed_yet()
 }
 
 #[tokio::test]
-async fn a_damaged_snapshot_changes_nothing_and_is_not_kept() {
+async fn a_corrupt_snapshot_changes_nothing_and_is_not_kept() {
     let directory = tempfile::tempdir().unwrap();
     let book = Arc::default();
     let mut machine = open(&book, directory.path()).await;
@@ -353,7 +353,7 @@ async fn a_storage_that_lost_everything_is_restored_from_the_snapshot() {
 }
 
 #[tokio::test]
-async fn a_snapshot_of_another_cluster_is_refused_and_one_of_none_is_taken() {
+async fn a_foreign_snapshot_is_refused_and_one_without_a_cluster_id_is_accepted() {
     let sentence = "it belongs to cluster theirs, but this node belongs to ours";
     for (from, taken) in [("theirs", false), ("", true)] {
         let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -365,7 +365,7 @@ async fn a_snapshot_of_another_cluster_is_refused_and_one_of_none_is_taken() {
         let incoming = machine.begin_receiving_snapshot().await.unwrap();
         std::fs::copy(&sent.snapshot.path, &incoming.path).unwrap();
         let installed = machine.install_snapshot(&sent.meta, incoming).await;
-        // The same for one that lies in the node's own directory.
+        // The same check applies to a snapshot in the node's own directory.
         drop(source);
         let opened =
             KiwiStateMachine::open(Arc::<Book>::default(), there.path(), "ours", empty_log()).await.map(drop);
@@ -379,8 +379,7 @@ async fn a_snapshot_of_another_cluster_is_refused_and_one_of_none_is_taken() {
     }
 }
 
-/// Two hundred bytes of commands, in pieces of a hundred that are entries of their own from `index` on; the last entry
-/// comes behind them.
+/// The entries of a write with a 200-byte value, starting at `index`: one per 100-byte chunk, then the final entry.
 fn upload(index: u64) -> (Vec<Entry>, CommandBuffer) {
     let mut commands = CommandBuffer::default();
     commands.push(&[b"SET", b"key", &[b'x'; 200]]);
@@ -396,7 +395,7 @@ fn upload(index: u64) -> (Vec<Entry>, CommandBuffer) {
 }
 
 #[tokio::test]
-async fn commands_in_pieces_take_effect_where_the_last_is_and_others_come_between_them() {
+async fn a_chunked_write_applies_at_its_final_entry_after_interleaved_writes() {
     let directory = tempfile::tempdir().unwrap();
     let book = Arc::default();
     let mut machine = open(&book, directory.path()).await;
@@ -433,7 +432,7 @@ async fn an_upload_whose_leader_was_replaced_takes_no_effect() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_started_again_during_an_upload_reads_its_pieces_back_from_the_log() {
+async fn a_node_restarted_during_an_upload_reloads_its_chunks_from_the_log() {
     let directory = tempfile::tempdir().unwrap();
     let (mut entries, commands) = upload(1);
     let last = entries.pop().unwrap();
@@ -452,7 +451,7 @@ async fn a_node_that_is_started_again_during_an_upload_reads_its_pieces_back_fro
 }
 
 #[tokio::test]
-async fn a_node_whose_log_has_lost_pieces_stops_and_does_not_differ_from_the_others() {
+async fn a_node_whose_log_has_lost_chunks_stops_instead_of_diverging() {
     let directory = tempfile::tempdir().unwrap();
     let (mut entries, _) = upload(1);
     let last = entries.pop().unwrap();
@@ -463,7 +462,7 @@ async fn a_node_whose_log_has_lost_pieces_stops_and_does_not_differ_from_the_oth
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_snapshot_is_made_between_the_pieces_of_an_upload() {
+async fn no_snapshot_is_taken_between_the_chunks_of_an_upload() {
     let directory = tempfile::tempdir().unwrap();
     let book = Arc::default();
     let mut machine = open(&book, directory.path()).await;

@@ -9,7 +9,7 @@ use adapter::snapshot::survey;
 use super::keeper::Keeper;
 use super::{checkpoints, files, stream};
 
-/// Tells its second part how many bytes were read.
+/// A reader that reports the size of each read to a callback.
 struct Paced<R, P>(R, P);
 
 impl<R: Read, P: FnMut(usize)> Read for Paced<R, P> {
@@ -19,17 +19,17 @@ impl<R: Read, P: FnMut(usize)> Read for Paced<R, P> {
 }
 
 impl Keeper {
-    /// What is corrupt in the newest snapshot. Blocking.
+    /// Reads the newest snapshot and describes any corruption. Blocking.
     pub(crate) fn verify_snapshot(&self, pace: impl FnMut(usize)) -> Option<String> {
         let (_, snapshot) = self.shared.files.newest()?;
         let read = stream::open(&snapshot.path, &self.shared.cluster_id)
             .and_then(|stream| survey(Paced(stream, pace)));
-        // One that was replaced meanwhile may have lost its files.
+        // A snapshot that was replaced during the read may have lost its files.
         let is_newest = self.shared.files.newest().is_some_and(|(_, newest)| newest.path == snapshot.path);
         corrupt(read.err().filter(|_| is_newest)?, &snapshot.path)
     }
 
-    /// What is corrupt in the files of the embedded engine. They are read through a checkpoint, past its caches.
+    /// Reads the embedded engine's files and describes any corruption. Uses a checkpoint to bypass the engine's caches.
     /// Blocking.
     pub(crate) fn verify_storage(&self, pace: impl FnMut(usize)) -> Option<String> {
         if !self.shared.can_checkpoint {
@@ -45,7 +45,7 @@ impl Keeper {
     }
 }
 
-/// The error, unless it only says that the files could not be read now.
+/// Returns the error's message if it indicates corruption rather than a transient read failure.
 fn corrupt(error: StorageError, path: &Path) -> Option<String> {
     let text = error.to_string();
     // The stream of a checkpoint is generated, so only the engine can find it corrupt.

@@ -1,5 +1,4 @@
-//! A cluster to test with. Each member has a runtime of its own; dropping that is as near to `kill -9` as one process
-//! allows.
+//! An in-process test cluster. Each member has its own runtime, and dropping that approximates `kill -9`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,7 +32,7 @@ fn runtime() -> Runtime {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
 }
 
-/// Waits until `done` answers something.
+/// Polls `done` until it returns a value.
 pub fn until<T>(what: &str, mut done: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -91,14 +90,14 @@ impl Cluster {
         let mut cluster = Self::prepare(3, adjust);
         cluster.start_all();
         let applied = cluster.node(cluster.leader()).handle.status().applied;
-        // A leader needs two; the third may not have heard of it.
+        // A quorum is two members, so the third may not know the leader yet.
         until("all members to follow", || {
             cluster.nodes.iter().flatten().all(|node| node.handle.status().applied >= applied).then_some(())
         });
         cluster
     }
 
-    /// Members that are not started.
+    /// Configures a cluster without starting its members.
     pub fn prepare(members: usize, adjust: fn(&mut ClusterConfig)) -> Self {
         // Held together, so that no two get the same port.
         let listeners: Vec<_> =
@@ -151,14 +150,14 @@ impl Cluster {
         self.nodes[index].as_ref().unwrap()
     }
 
-    /// Ends a member without a goodbye.
+    /// Stops a member without a graceful shutdown.
     pub fn kill(&mut self, index: usize) {
         let Running { runtime, handle } = self.nodes[index].take().unwrap();
         runtime.shutdown_timeout(Duration::from_secs(5));
         drop(handle);
     }
 
-    /// The place of the member that leads.
+    /// Waits for a leader and returns its index in `nodes`.
     pub fn leader(&self) -> usize {
         until("a leader", || {
             let leads = |node: &Option<Running>| {
@@ -174,7 +173,7 @@ impl Cluster {
         (0..self.nodes.len()).find(|index| *index != leader && self.nodes[*index].is_some()).unwrap()
     }
 
-    /// Asserts that all running members come to the same content.
+    /// Asserts that all running members converge to the same digest.
     pub fn assert_equal(&self) {
         until("equal digests", || {
             let digests: Vec<_> = self
@@ -192,7 +191,7 @@ pub fn start(config: &ClusterConfig) -> Result<Running, StartError> {
     start_on(config, Arc::new(MemoryAdapter::new()))
 }
 
-/// Starts a member on a storage of one's own.
+/// Starts a member on the given storage.
 pub fn start_on(config: &ClusterConfig, storage: Arc<dyn Adapter>) -> Result<Running, StartError> {
     let runtime = runtime();
     let handle = runtime.block_on(async {
@@ -213,7 +212,7 @@ pub fn start_on(config: &ClusterConfig, storage: Arc<dyn Adapter>) -> Result<Run
     }
 }
 
-/// Commands from many tasks at once; the replies in order.
+/// Increments a counter from concurrent tasks and returns the number of acknowledged increments.
 pub fn many(node: &Running, writers: u64, each: u64) -> u64 {
     let done = Arc::new(std::sync::atomic::AtomicU64::new(0));
     node.run(async {

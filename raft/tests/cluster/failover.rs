@@ -6,7 +6,7 @@ use raft::{Consistency, ProposeError, ReadError, StartError};
 use std::time::{Duration, Instant};
 
 #[test]
-fn after_the_leader_is_killed_the_others_go_on_and_nothing_acknowledged_is_lost() {
+fn killing_the_leader_loses_no_acknowledged_write() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     assert_eq!(many(cluster.node(leader), 8, 25), 200);
@@ -22,7 +22,7 @@ fn after_the_leader_is_killed_the_others_go_on_and_nothing_acknowledged_is_lost(
 }
 
 #[test]
-fn after_all_are_killed_and_started_again_everything_acknowledged_is_there() {
+fn acknowledged_writes_survive_a_restart_of_all_members() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     assert_eq!(many(cluster.node(leader), 8, 25), 200);
@@ -48,7 +48,7 @@ fn a_leader_that_shuts_down_hands_leadership_over_and_refuses_writes() {
 }
 
 #[test]
-fn without_a_majority_writes_are_unknown_or_not_done_and_reads_are_refused() {
+fn without_a_majority_write_outcomes_are_unknown_and_reads_are_refused() {
     let mut cluster = Cluster::of_three_with(|config| config.raft.request_timeout = Duration::from_secs(1));
     let leader = cluster.leader();
     (0..3).filter(|index| *index != leader).for_each(|index| cluster.kill(index));

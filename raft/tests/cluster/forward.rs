@@ -33,7 +33,7 @@ fn a_pipeline_through_a_follower_is_answered_in_its_order() {
 }
 
 #[test]
-fn a_value_of_twenty_megabytes_goes_through_a_follower_and_deposes_nobody() {
+fn a_20_mb_write_through_a_follower_causes_no_election() {
     let cluster = Cluster::of_three();
     let leader = cluster.leader();
     let term = cluster.node(leader).handle.status().term;
@@ -46,7 +46,7 @@ fn a_value_of_twenty_megabytes_goes_through_a_follower_and_deposes_nobody() {
 }
 
 #[test]
-fn every_member_tells_how_all_members_are() {
+fn every_member_reports_the_status_of_all_members() {
     let cluster = Cluster::of_three();
     for index in 0..3 {
         let node = cluster.node(index);

@@ -1,4 +1,4 @@
-//! Clusters of members in one process, over real loopback sockets, on the storage in memory.
+//! Tests of in-process clusters, over loopback sockets and with in-memory storage.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(missing_docs, unreachable_pub, reason = "nobody uses a test as a library")]

@@ -1,4 +1,4 @@
-//! Reads that meet storages which are not equally far.
+//! Reads while the members have applied different indexes.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -73,9 +73,9 @@ impl Adapter for Gated {
     }
 }
 
-/// A follower can apply an entry, and show it, before its leader has: the leader may then not answer with less.
+/// A follower can apply and expose an entry before its leader does. The leader must not serve older data afterwards.
 #[test]
-fn a_leader_that_applies_late_does_not_answer_with_less_than_a_follower_has_shown() {
+fn a_lagging_leader_never_serves_older_data_than_a_follower_has_served() {
     for level in [Consistency::Linearizable, Consistency::Lease] {
         let mut cluster = Cluster::prepare(3, |config| config.raft.lease_reads = true);
         let gates: Vec<_> = (0..3).map(|_| watch::Sender::new(true)).collect();

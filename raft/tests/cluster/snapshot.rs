@@ -3,7 +3,7 @@ use super::bench::until;
 use adapter::Reply;
 
 #[test]
-fn a_member_that_was_away_until_the_log_was_purged_catches_up_by_snapshot() {
+fn a_member_that_was_down_until_the_log_was_purged_catches_up_by_snapshot() {
     let mut cluster = Cluster::of_three_with(|config| {
         config.raft.snapshot_log_bytes = 200_000;
         config.raft.keep_entries = 10;

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 #[test]
-fn a_stranger_is_told_nothing_whatever_it_says() {
+fn an_unauthenticated_client_gets_no_response() {
     let cluster = Cluster::of_three();
     let request = |path: &str| {
         format!(
@@ -16,7 +16,7 @@ fn a_stranger_is_told_nothing_whatever_it_says() {
     for said in [request("/raft/vote"), request("/raft/append"), request("/status"), "PING\r\n".to_owned()] {
         let mut stream = TcpStream::connect(cluster.addresses[0]).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-        // It may be closed before all of it is sent.
+        // The server may close the connection before the write completes.
         let _ = stream.write_all(said.as_bytes());
         let mut answer = Vec::new();
         let _ = stream.read_to_end(&mut answer);
@@ -25,7 +25,7 @@ fn a_stranger_is_told_nothing_whatever_it_says() {
 }
 
 #[test]
-fn an_empty_node_with_a_wrong_secret_is_told_so() {
+fn an_empty_node_with_a_wrong_secret_fails_to_start() {
     let mut cluster = Cluster::of_three();
     cluster.kill(2);
     std::fs::remove_dir_all(cluster.config(2).node.data_dir).unwrap();

@@ -1,30 +1,30 @@
-//! Lists, sets and counters: what was acknowledged is there exactly once, what was refused is not there, and what is
-//! unknown is there at most once.
+//! Checks lists, sets and counters: an acknowledged write is applied exactly once, a rejected one never, and one with
+//! an unknown outcome at most once.
 //!
-//! Every element is added by one client, once; so a search is not needed.
+//! Each element is added once, by one client, so no search is needed.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::{Verdict, in_real_time};
 use crate::history::{Operation, Outcome};
 
-/// What is asked of a collection. Each key is one kind's.
+/// An operation on a collection. Each key has a single type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
-    /// RPUSH of an element; answers the length.
+    /// RPUSH of an element; returns the length.
     Push(String),
-    /// SADD of a member; answers 1.
+    /// SADD of a member; returns 1.
     Add(String),
-    /// SREM of a member that this client has added; answers 1.
+    /// SREM of a member that this client has added; returns 1.
     Remove(String),
-    /// INCR; answers the value.
+    /// INCR; returns the value.
     Incr,
 }
 
-/// A call and its end.
+/// A collection call and its outcome.
 pub type CollectionOperation = Operation<Call, i64>;
 
-/// What a key holds when all clients have ended.
+/// A key's final value, read after all clients have finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Held {
     /// A list's elements.
@@ -35,7 +35,7 @@ pub enum Held {
     Counter(i64),
 }
 
-/// Checks what each key holds against all that was done to it. `held` has every key of the history.
+/// Checks each key's final value against its operations. `held` must contain every key in the history.
 pub fn check(history: &[CollectionOperation], held: &BTreeMap<String, Held>) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<&CollectionOperation>> = BTreeMap::new();
     for operation in history {
@@ -84,7 +84,7 @@ fn list(operations: &[&CollectionOperation], elements: &[String]) -> Result<(), 
 }
 
 fn set(operations: &[&CollectionOperation], members: &[String]) -> Result<(), String> {
-    // What was done to each member, in the order in which its client did it.
+    // The operations on each member.
     let mut done: BTreeMap<&str, Vec<&CollectionOperation>> = BTreeMap::new();
     for operation in operations {
         match &operation.call {
@@ -108,13 +108,13 @@ fn set(operations: &[&CollectionOperation], members: &[String]) -> Result<(), St
     Ok(())
 }
 
-/// Whether a member may be absent and may be present, after these calls of one client. An unknown one may be done at
-/// any time from then on.
+/// Whether a member may be absent, and whether it may be present, after these calls from one client. A call with an
+/// unknown outcome may take effect at any later time.
 fn possible_ends(operations: &[&CollectionOperation]) -> Result<[bool; 2], String> {
     let mut operations = operations.to_vec();
     operations.sort_by_key(|operation| operation.invoked);
     let mut may_be = [true, false];
-    // What may yet come of an unknown one: to be absent, or present.
+    // Whether an earlier removal, or addition, with an unknown outcome may still take effect.
     let mut pending = [false; 2];
     for operation in operations {
         let adds = matches!(operation.call, Call::Add(_));
@@ -122,7 +122,7 @@ fn possible_ends(operations: &[&CollectionOperation]) -> Result<[bool; 2], Strin
         match &operation.outcome {
             Outcome::Ok(1) if may_be[1 - to] => {
                 may_be = [!adds, adds];
-                // A pending one may come behind it.
+                // A pending opposite operation may take effect after this one.
                 may_be[1 - to] |= pending[1 - to];
             }
             Outcome::Ok(0) if may_be[to] => {
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_holds_what_was_acknowledged_once_and_in_its_place() {
+    fn a_list_holds_each_acknowledged_element_once_at_its_position() {
         let push = |from, name: &str, outcome| op(from, Call::Push(name.to_owned()), outcome);
         let history = [
             push(0, "a", Outcome::Ok(1)),
@@ -216,7 +216,7 @@ mod tests {
         let list = |words: &[&str]| Held::List(text(words));
         assert!(holds(&history, list(&["a", "d"])));
         assert!(holds(&history, list(&["a", "d", "b"])));
-        // Elsewhere than its reply said, lost, twice, refused, nobody's.
+        // Misplaced, lost, duplicated, rejected, and never pushed.
         assert!(!holds(&history, list(&["a", "b", "d"])));
         assert!(!holds(&history, list(&["a"])));
         assert!(!holds(&history, list(&["a", "d", "a"])));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_counts_what_was_acknowledged_once() {
+    fn a_counter_counts_each_acknowledged_increment_once() {
         let incr = |from, outcome| op(from, Call::Incr, outcome);
         let history = [incr(0, Outcome::Ok(1)), incr(2, Outcome::Unknown), incr(4, Outcome::Ok(2))];
         assert!(holds(&history, Held::Counter(2)));
@@ -256,7 +256,7 @@ mod tests {
         assert!(holds(&perhaps, gone.clone()) && holds(&perhaps, there.clone()));
         let refused = [add(0, Outcome::Ok(1)), remove(2, Outcome::Fail)];
         assert!(holds(&refused, there.clone()) && !holds(&refused, gone.clone()));
-        // It was there, so a removal that found nothing is wrong; and nobody adds what is there.
+        // SREM of a present member cannot return 0, nor can the first SADD.
         assert!(!holds(&[add(0, Outcome::Ok(1)), remove(2, Outcome::Ok(0))], there.clone()));
         assert!(!holds(&[add(0, Outcome::Ok(0))], there));
         assert!(!holds(&added, Held::Set(text(&["m", "x"]))));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_nobody_has_read_is_no_pass() {
+    fn a_key_without_a_final_read_fails_the_check() {
         assert_ne!(check(&[op(0, Call::Incr, Outcome::Ok(1))], &BTreeMap::new()), Verdict::Holds);
     }
 }

@@ -1,18 +1,18 @@
-//! The shortest circle of edges in a graph.
+//! Finds the shortest cycle in a directed graph.
 
 use std::collections::VecDeque;
 
-/// A graph: for each node where its edges go, and what they say.
+/// An adjacency list: for each node, the targets and labels of its edges.
 pub(super) type Edges<E> = Vec<Vec<(usize, E)>>;
 
-/// The shortest circle: its nodes, each with the edge that leads to the next; empty if there is none.
+/// The nodes of the shortest cycle, each with its outgoing edge. Empty if the graph is acyclic.
 pub(super) fn shortest<E: Copy>(edges: &Edges<E>) -> Vec<(usize, E)> {
     let is_left = behind_circles(edges);
     let nodes = (0..edges.len()).filter(|node| is_left[*node]);
     nodes.filter_map(|node| around(edges, &is_left, node)).min_by_key(Vec::len).unwrap_or_default()
 }
 
-/// What is left when node after node is taken away that no edge leads to: the circles, and what is behind them.
+/// Marks the nodes on or reachable from a cycle, by repeatedly removing nodes without incoming edges.
 fn behind_circles<E>(edges: &Edges<E>) -> Vec<bool> {
     let mut arriving = vec![0usize; edges.len()];
     edges.iter().flatten().for_each(|(to, _)| arriving[*to] += 1);
@@ -28,9 +28,9 @@ fn behind_circles<E>(edges: &Edges<E>) -> Vec<bool> {
     arriving.into_iter().map(|count| count > 0).collect()
 }
 
-/// The shortest way from a node back to it.
+/// The shortest cycle through `start`, by breadth-first search.
 fn around<E: Copy>(edges: &Edges<E>, is_left: &[bool], start: usize) -> Option<Vec<(usize, E)>> {
-    // From where, and by which edge, each node was reached first.
+    // The predecessor and edge by which each node was first reached.
     let mut reached: Vec<Option<(usize, E)>> = vec![None; edges.len()];
     let mut next = VecDeque::from([start]);
     while let Some(node) = next.pop_front() {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_circle_is_found_and_none_where_there_is_none() {
+    fn the_shortest_cycle_is_found_and_an_acyclic_graph_has_none() {
         assert!(nodes(&[(0, 1), (1, 2), (0, 2), (2, 3)]).is_empty());
         assert_eq!(nodes(&[(0, 1), (1, 2), (2, 3), (3, 1), (3, 4)]), [1, 2, 3]);
         assert_eq!(nodes(&[(0, 1), (1, 2), (2, 0), (2, 5), (5, 2)]), [2, 5]);

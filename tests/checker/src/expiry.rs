@@ -1,7 +1,7 @@
-//! Keys live as long as they were told to: not shorter, and not longer.
+//! Checks that keys expire neither early nor late.
 //!
-//! Every key is set once, with a time to live, and read by others. The time counts from when the write was ordered,
-//! which is between its sending and its answer. `slack` is what clocks, elections and the machine may add or take.
+//! Each key is set once with a TTL, and read by other clients. The TTL starts when the leader orders the write, which
+//! is between the request and its reply. `slack` is the tolerance for clock skew, elections and scheduling delays.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Verdict;
 use crate::history::{Operation, Outcome};
 
-/// What a client of this workload asks.
+/// An operation of the expiry workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Call {
     /// SET with PX.
@@ -18,7 +18,7 @@ pub enum Call {
     Exists,
 }
 
-/// A call and its end; the reply is 1 if the key is there, or was set.
+/// An expiry call and its outcome. The reply is 1 if the key exists or was set.
 pub type ExpiryOperation = Operation<Call, i64>;
 
 /// Checks every read.
@@ -48,7 +48,7 @@ fn judge(
     is_there: bool,
     slack: Duration,
 ) -> Result<(), String> {
-    // Without an outcome it may have been ordered late, and may yet be.
+    // A write with an unknown outcome may be applied arbitrarily late.
     let lives_until = (write.outcome != Outcome::Unknown).then(|| write.completed + ttl + slack);
     let surely_here_until = (write.invoked + ttl).saturating_sub(slack);
     if is_there && write.outcome == Outcome::Fail {

@@ -1,15 +1,15 @@
-//! Why a run is no pass.
+//! The ways in which a test run can fail.
 
-/// Why a run is no pass.
+/// Why a test run failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// A promise was broken.
+    /// A guarantee was violated.
     Broken(String),
-    /// A checker ran out of its budget before it knew.
+    /// A checker exhausted its budget without reaching a verdict.
     Undecided(String),
-    /// A fault did not take effect.
+    /// An injected fault did not take effect.
     NoFault(String),
-    /// The machine, or the harness itself, could not do something.
+    /// The host or the test harness failed.
     Machine(String),
 }
 
@@ -31,5 +31,5 @@ impl From<std::io::Error> for Failure {
     }
 }
 
-/// What may be no pass.
+/// The result of a step of a test run.
 pub type Result<T> = std::result::Result<T, Failure>;

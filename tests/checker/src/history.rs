@@ -1,4 +1,4 @@
-//! Calls of clients: what was asked of which node, when, and how it ended.
+//! Client operation histories: each call with its node, timing and outcome.
 
 use std::fmt::Debug;
 use std::io::{self, Write};
@@ -7,30 +7,30 @@ use std::time::Duration;
 /// How a call ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<R> {
-    /// It was answered.
+    /// The call returned a reply.
     Ok(R),
-    /// It was surely not done, and never will be.
+    /// The call was rejected and will never take effect.
     Fail,
-    /// Nobody knows: it may have been done, or be done later, at most once.
+    /// The outcome is unknown: the call may have taken effect or may do so later, at most once.
     Unknown,
 }
 
 /// One call of one client. Times count from the beginning of the run.
 #[derive(Clone, Debug)]
 pub struct Operation<C, R> {
-    /// Who called. A client makes one call at a time.
+    /// The calling client. Each makes one call at a time.
     pub client: u32,
-    /// The node that was asked: its slot.
+    /// The zero-based index of the node that received the call.
     pub node: usize,
     /// The key.
     pub key: String,
-    /// What was asked.
+    /// The command.
     pub call: C,
-    /// Before the request was sent.
+    /// The time just before the request was sent.
     pub invoked: Duration,
-    /// After the reply had come, or when it was given up.
+    /// The time just after the reply arrived or the client stopped waiting.
     pub completed: Duration,
-    /// How it ended.
+    /// The call's outcome.
     pub outcome: Outcome<R>,
 }
 
@@ -43,14 +43,14 @@ impl<C, R> Operation<C, R> {
         }
     }
 
-    /// Whether it may have had an effect.
+    /// Whether the call may have taken effect.
     pub fn may_be_done(&self) -> bool {
         !matches!(self.outcome, Outcome::Fail)
     }
 }
 
 impl<C: Debug, R: Debug> Operation<C, R> {
-    /// One line for people.
+    /// Formats the operation as one human-readable line.
     pub fn line(&self) -> String {
         format!(
             "{:>12.6} {:>12.6} client {:<4} node {} {} {:?} -> {:?}",
@@ -65,12 +65,12 @@ impl<C: Debug, R: Debug> Operation<C, R> {
     }
 }
 
-/// Calls of any kind, to be counted and written down.
+/// A history of any workload, for reporting.
 pub trait History {
-    /// How many were answered, refused, and left without an answer.
+    /// The numbers of successful calls, rejected calls, and calls with an unknown outcome.
     fn count(&self) -> [usize; 3];
 
-    /// Writes one call a line, in the order in which they were made.
+    /// Writes one call per line, in invocation order.
     fn write(&self, out: &mut dyn Write) -> io::Result<()>;
 }
 

@@ -1,9 +1,9 @@
-//! What each level of reads promises, by arithmetic on a counter.
+//! Checks the guarantee of each read consistency level.
 //!
-//! A writer increments a counter, so its values say how old a read is. At `linearizable` and `lease` a read is not
-//! below what was acknowledged before it began, at `bounded` not below what was acknowledged the bound before, at
-//! `session` not below what the session has written or read. At every level it is not above what was asked for by
-//! then: nobody reads what nobody wrote.
+//! A writer increments a counter, so a read's value shows how stale it is. A `linearizable` or `lease` read must
+//! include all increments acknowledged before it started. A `bounded` read must include those acknowledged more than
+//! the bound earlier. A `session` read must not be below any value that the session has written or read. No read may
+//! exceed the number of increments sent before it completed.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,22 +11,22 @@ use std::time::Duration;
 use super::Verdict;
 use crate::history::Operation;
 
-/// How recent a read is asked to be.
+/// A read consistency level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Level {
-    /// As new as the moment it is asked.
+    /// Reflects every write acknowledged before the read.
     Linearizable,
-    /// The same, by clocks that run alike.
+    /// Linearizable, provided that clock drift is bounded.
     Lease,
-    /// Not older than this.
+    /// Stale by at most this duration.
     Bounded(Duration),
     /// Not older than what this session has seen.
     Session,
-    /// Whatever its age.
+    /// Arbitrarily stale.
     Eventual,
 }
 
-/// What a client of this workload asks.
+/// An operation of the consistency level workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Call {
     /// INCR.
@@ -35,7 +35,7 @@ pub enum Call {
     Read(Level),
 }
 
-/// A call and its end. A session is a client.
+/// A counter call and its outcome. Each client is one session.
 pub type LevelOperation = Operation<Call, i64>;
 
 /// Checks every read.
@@ -52,11 +52,11 @@ pub fn check(history: &[LevelOperation]) -> Verdict {
     keys.into_values().try_for_each(check_key).into()
 }
 
-/// What is known of the counter at each moment.
+/// The bounds on the counter's value over time.
 struct Counter {
-    /// When which value, or a higher one, was acknowledged.
+    /// Acknowledgement times, each with the highest value acknowledged so far.
     acknowledged: Vec<(Duration, i64)>,
-    /// When increments were sent that may have been done.
+    /// The send times of the increments that may have been applied.
     sent: Vec<Duration>,
 }
 
@@ -155,18 +155,18 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_must_be_new_are_not_below_what_was_acknowledged_before() {
+    fn linearizable_and_lease_reads_see_all_acknowledged_writes() {
         for level in [Level::Linearizable, Level::Lease] {
             assert!(holds(level, 150, 2));
             assert!(!holds(level, 150, 1));
             assert!(!holds(level, 150, 3));
-            // Beside the increment: before it or behind it.
+            // A read that is concurrent with an increment may be ordered before or after it.
             assert!(holds(level, 205, 2) && holds(level, 205, 3) && !holds(level, 205, 1));
         }
     }
 
     #[test]
-    fn bounded_reads_are_not_below_what_was_acknowledged_the_bound_before() {
+    fn bounded_reads_see_all_writes_older_than_the_bound() {
         let level = Level::Bounded(Duration::from_millis(100));
         assert!(holds(level, 205, 1));
         assert!(!holds(level, 215, 1));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_reads_what_nobody_wrote() {
+    fn reads_never_return_unwritten_values() {
         assert!(holds(Level::Eventual, 400, 0));
         assert!(holds(Level::Eventual, 400, 4));
         assert!(!holds(Level::Eventual, 400, 5));
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_does_not_go_back() {
+    fn session_reads_are_monotonic() {
         let session = |from, value| read(Level::Session, from, value);
         assert_eq!(with(&[session(350, 1), session(360, 1), session(370, 3)]), Verdict::Holds);
         assert_ne!(with(&[session(350, 3), session(360, 2)]), Verdict::Holds);

@@ -1,19 +1,19 @@
-//! Whether a history keeps what was promised.
+//! Consistency checkers for client histories.
 //!
-//! `make prove` and the simulator share this crate: the checkers below, the [`history`] that they judge, the [`plan`] of
-//! faults that a seed draws, and the kinds of [`failure`].
+//! `make prove` and the simulator share this crate: the checkers below, the [`history`] that they check, the fault
+//! [`plan`] generated from a seed, and the kinds of [`failure`].
 //!
-//! | module | what it checks |
+//! | Module | Property |
 //! |---|---|
-//! | [`register`] | linearizability of each key, by search for an order that explains all replies |
-//! | [`collections`] | lists, sets and counters: nothing acknowledged is lost, nothing is done twice |
-//! | [`levels`] | the promise of each level of reads |
-//! | [`expiry`] | keys live as long as they were told to |
-//! | [`transactions`] | strict serialisability, by a search for transactions that each come before the next, in a circle |
-//! | [`transfers`] | nobody sees half of a transaction: a sum that never changes |
-//! | [`revisions`] | what depends on a revision is done once for each revision |
-//! | [`queues`] | what clients wait for goes to one of them |
-//! | [`once`] | commands that are repeated until they are answered are done once, and answered what that one did |
+//! | [`register`] | per-key linearizability, by searching for an order that explains all replies |
+//! | [`collections`] | lists, sets and counters: no acknowledged write is lost, and none is applied twice |
+//! | [`levels`] | the guarantee of each read consistency level |
+//! | [`expiry`] | keys expire neither early nor late |
+//! | [`transactions`] | strict serializability, by searching for dependency cycles |
+//! | [`transfers`] | transaction atomicity: the sum of all balances is constant |
+//! | [`revisions`] | at most one conditional write succeeds per revision |
+//! | [`queues`] | each element is delivered to only one blocked client |
+//! | [`once`] | a retried command is applied once, and returns the reply of that execution |
 
 pub mod collections;
 mod cycle;
@@ -34,19 +34,19 @@ use std::fmt::Debug;
 use crate::failure::Failure;
 use crate::history::Operation;
 
-/// What a checker says.
+/// A checker's result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The history keeps the promise.
+    /// The history satisfies the property.
     Holds,
-    /// It does not, and why.
+    /// The history violates the property, as described.
     Broken(String),
-    /// The budget ran out before it was known. This is no pass.
+    /// The search budget ran out before a verdict. This does not count as a pass.
     Unknown(String),
 }
 
 impl Verdict {
-    /// A pass, or why it is none.
+    /// Converts any verdict but `Holds` to a failure.
     pub fn into_result(self) -> Result<(), Failure> {
         match self {
             Self::Holds => Ok(()),
@@ -65,13 +65,13 @@ impl From<Result<(), String>> for Verdict {
     }
 }
 
-/// Ranks must grow with time: none may have ended before a lower one had begun.
+/// Checks that ranks respect real-time order: no operation may complete before a lower-ranked one starts.
 fn in_real_time<'a, C: Debug + 'a, R: Debug + 'a>(
     ranked: impl Iterator<Item = (i64, &'a Operation<C, R>)>,
 ) -> Result<(), String> {
     let mut ranked: Vec<_> = ranked.collect();
     ranked.sort_by_key(|(rank, operation)| (*rank, operation.invoked));
-    // Of those with a lower rank, or the same.
+    // The last-started operation of lower or equal rank.
     let mut latest_beginning: Option<&Operation<C, R>> = None;
     for (_, operation) in ranked {
         if let Some(earlier) = latest_beginning.filter(|earlier| operation.completed < earlier.invoked) {

@@ -1,28 +1,28 @@
-//! Commands that are repeated until they are answered are done once, and their answer is that of the one time.
+//! Checks that a command retried until it gets a reply is applied once, and returns the reply of that execution.
 //!
-//! They work on groups of a counter, a queue and a slot. Every command has been answered in the end, so all that was done
-//! is known: the counter's answers have no gap, and whatever was put into the queue or the slot was answered to one
-//! taker or is still there. A slot is a queue for one: who puts something in takes out what was there. For queues whose
-//! elements are all different this and three more rules find nearly all that no order explains (T. Henzinger, A. Sezgin,
-//! V. Vafeiadis, "Aspect-Oriented Linearizability Proofs", 2013).
+//! Commands operate on groups of a counter, a queue and a slot. Every command eventually has a reply, so all effects
+//! are known: the counter's replies have no gaps, and each element added to the queue or slot was returned to exactly
+//! one client or is still there. A slot is a one-element queue in which adding removes the previous element. For queues
+//! of distinct elements, this and three further rules detect nearly all non-linearizable histories (T. Henzinger, A.
+//! Sezgin, V. Vafeiadis, "Aspect-Oriented Linearizability Proofs", 2013).
 
 use std::collections::BTreeMap;
 
 use super::{Verdict, in_real_time};
 use crate::history::Operation;
 
-/// One of the things that a command does.
+/// One operation within a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// INCR of the counter; answers the value.
+    /// INCR of the counter; returns the value.
     Incr,
-    /// RPUSH to the queue; answers the length.
+    /// RPUSH to the queue; returns the length.
     Push(i64),
-    /// LPOP from the queue; answers the element, or nothing.
+    /// LPOP from the queue; returns the element, if any.
     Pop,
-    /// GETSET of the slot; answers what was there.
+    /// GETSET of the slot; returns the previous value.
     Swap(i64),
-    /// GETDEL of the slot; answers what was there.
+    /// GETDEL of the slot; returns the previous value.
     Take,
     /// GET of the counter.
     Counter,
@@ -48,10 +48,10 @@ impl Step {
     }
 }
 
-/// How several things are done as one.
+/// How a call's steps are executed atomically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// It is one command.
+    /// As a single command.
     Alone,
     /// By EVAL.
     Script,
@@ -62,17 +62,16 @@ pub enum Form {
 /// A command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// How it is done.
+    /// How the steps are executed.
     pub form: Form,
-    /// What it does.
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 
-/// A command, from when it was sent first until it was answered. Its key is the group; the reply has an answer for each
-/// step.
+/// A call, from its first attempt until its reply. The key is the group, and the reply has one result per step.
 pub type OnceOperation = Operation<Call, Vec<Vec<i64>>>;
 
-/// Checks each group. Everything in it must have been read behind all commands.
+/// Checks each group. Its counter, queue and slot must have been read after all writes.
 pub fn check(history: &[OnceOperation]) -> Verdict {
     let mut groups: BTreeMap<&str, Group<'_>> = BTreeMap::new();
     for operation in history {
@@ -88,7 +87,7 @@ pub fn check(history: &[OnceOperation]) -> Verdict {
 #[derive(Default)]
 struct Group<'a> {
     increments: Vec<(i64, &'a OnceOperation)>,
-    /// What the counter was when it was read.
+    /// The counter's final value.
     counter: Option<i64>,
     queue: Passages<'a>,
     slot: Passages<'a>,
@@ -138,14 +137,14 @@ impl<'a> Group<'a> {
     }
 }
 
-/// What went through a queue.
+/// The pushes and pops of one queue.
 #[derive(Default)]
 struct Passages<'a> {
     put: BTreeMap<i64, &'a OnceOperation>,
     taken: BTreeMap<i64, &'a OnceOperation>,
-    /// Who was answered that there is nothing.
+    /// The pops that found the queue empty.
     in_vain: Vec<&'a OnceOperation>,
-    /// What is there in the end.
+    /// The queue's final content.
     left: Option<Vec<i64>>,
 }
 
@@ -193,7 +192,7 @@ impl<'a> Passages<'a> {
         self.check_in_vain()
     }
 
-    /// What was surely put in first is not taken out surely later.
+    /// Checks FIFO order: an element pushed strictly before another is not popped strictly after it.
     fn check_order(&self) -> Result<(), String> {
         for (element, put) in &self.put {
             let taken = self.taken.get(element);
@@ -208,7 +207,7 @@ impl<'a> Passages<'a> {
         Ok(())
     }
 
-    /// Who was answered that there is nothing was told the truth.
+    /// Checks that no element was in the queue throughout a pop that returned nothing.
     fn check_in_vain(&self) -> Result<(), String> {
         for operation in &self.in_vain {
             let was_there = |(element, put): &(&i64, &&OnceOperation)| {
@@ -238,14 +237,14 @@ mod tests {
         Operation { client: 1, node: 0, key: "k".to_owned(), call, invoked, completed, outcome }
     }
 
-    /// Whether a history holds, at whose end a group is like this.
+    /// Whether a history passes, given the group's final state.
     fn holds(history: &[OnceOperation], counter: i64, queue: &[i64], slot: &[i64]) -> bool {
         let look = op(1000, 1001, &[(Counter, &[counter]), (Queue, queue), (Slot, slot)]);
         check(&[history, &[look]].concat()) == Verdict::Holds
     }
 
     #[test]
-    fn answers_of_increments_have_no_gap_and_none_comes_twice() {
+    fn increment_replies_have_no_gaps_or_duplicates() {
         let incr = |at, value| op(at, at + 1, &[(Incr, &[value])]);
         assert!(holds(&[incr(0, 1), incr(2, 2)], 2, &[], &[]));
         assert!(!holds(&[incr(0, 1), incr(2, 2)], 3, &[], &[]), "done twice");
@@ -255,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_out_was_answered_to_one() {
+    fn each_removed_element_is_returned_to_one_client() {
         let push = |at, element| op(at, at + 1, &[(Push(element), &[1])]);
         let pop = |at, reply| op(at, at + 1, &[(Pop, reply)]);
         let both = [push(0, 1), push(2, 2)];
@@ -273,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_gives_back_what_was_put_in_once() {
+    fn a_slot_returns_each_stored_value_once() {
         let swap = |at, element, reply| op(at, at + 1, &[(Swap(element), reply)]);
         let take = |at, reply| op(at, at + 1, &[(Take, reply)]);
         assert!(holds(&[swap(0, 1, &[]), swap(2, 2, &[1]), take(4, &[2])], 0, &[], &[]));
@@ -284,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_answered_is_no_pass() {
+    fn a_missing_reply_or_final_read_fails_the_check() {
         let mut unanswered = op(0, 1, &[(Incr, &[1])]);
         unanswered.outcome = Outcome::Unknown;
         assert!(!holds(&[unanswered], 1, &[], &[]));

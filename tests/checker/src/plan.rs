@@ -1,4 +1,4 @@
-//! What a seed draws: which faults strike whom, in which round, for how long.
+//! The fault schedule generated from a seed: each round's faults, their targets and their duration.
 
 use std::fmt;
 use std::str::FromStr;
@@ -28,7 +28,7 @@ pub enum Kind {
     OneWay,
     /// One link between two nodes loses every packet, in both directions.
     CutLink,
-    /// What a node sends to the others crawls.
+    /// A node's outgoing peer traffic is slowed down.
     Slow,
     /// A wall clock jumps.
     Clock,
@@ -36,21 +36,22 @@ pub enum Kind {
     FullDisk,
     /// Leadership is transferred.
     Transfer,
-    /// A node comes in, and another one goes.
+    /// One node joins and another is removed.
     Membership,
-    /// A node that was away is brought back by a snapshot.
+    /// A node that was down catches up by snapshot.
     Snapshot,
-    /// `kill -9` of the Kiwi beside a node.
+    /// `kill -9` of a node's Kiwi process.
     KillStorage,
     /// A member's directory is removed, while the others run.
     Wipe,
-    /// The same, and the node comes back when the others are only starting and one of them lacks what was written last.
+    /// A member's directory is removed, and it restarts while the others are starting and one of them lacks the last
+    /// writes.
     WipeAmidRestart,
-    /// A member's directory is put back to an older copy, and it comes back so while the others run.
+    /// A member restarts on an older copy of its directory while the others run.
     RollBack,
-    /// A member's Raft log is removed, and it comes back so.
+    /// A member restarts without its Raft log.
     LoseLog,
-    /// The newest file of a member's Raft log is cut to two thirds, and it comes back so.
+    /// A member restarts with the newest file of its Raft log truncated to two thirds.
     CutLog,
     /// Every write of a node's log takes 450 ms.
     SlowDisk,
@@ -70,7 +71,7 @@ pub enum Kind {
     LargeLog,
     /// All reads and writes of a node's storage block, while its log works.
     StalledApply,
-    /// SIGSTOP of the Kiwi beside a node.
+    /// SIGSTOP of a node's Kiwi process.
     HungStorage,
     /// A node's storage is rebuilt from a peer while the node runs.
     Rebuild,
@@ -116,25 +117,25 @@ pub const KINDS: [(Kind, &str); 29] = [
 ];
 
 impl Kind {
-    /// Its name.
+    /// The fault's name on the command line.
     pub fn name(self) -> &'static str {
         KINDS.iter().find(|(kind, _)| *kind == self).map_or("", |(_, name)| name)
     }
 
-    /// Whether it can last beside another one. What takes a majority away, or restarts nodes in an order of its own,
-    /// leaves no room for that.
+    /// Whether the fault can overlap with another. One that removes the majority or restarts nodes in a specific order
+    /// cannot.
     fn pairs(self) -> bool {
         !matches!(self, KillAll | Wipe | WipeAmidRestart | RollBack | LoseLog | CutLog)
             && !self.is_self_healing()
     }
 
-    /// Whether the cluster must notice it and react by itself, which it does only beside a healthy majority.
+    /// Whether the cluster must detect the fault and react automatically, which requires a healthy majority.
     pub fn is_self_healing(self) -> bool {
         matches!(self, SlowDisk | StalledDisk | NoSnapshotSpace | OneFollower | LostVolume | BitFlip)
             || matches!(self, LinkMatrix | LargeLog | StalledApply | HungStorage)
     }
 
-    /// Whether, alone, it leaves a connected majority healthy.
+    /// Whether this fault alone leaves a connected majority healthy.
     pub fn spares_a_majority(self) -> bool {
         !matches!(self, KillAll | WipeAmidRestart | LoseLog | CutLog)
     }
@@ -158,23 +159,23 @@ impl FromStr for Kind {
     }
 }
 
-/// Whom a fault strikes. Who that is shows only when it begins.
+/// The role that a fault targets. It is resolved to a node when the fault starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// Whoever leads.
+    /// The current leader.
     Leader,
-    /// One of the others, by a number that is taken modulo how many there are.
+    /// A follower, selected by this number modulo the number of followers.
     Follower(usize),
 }
 
-/// A fault as it is drawn.
+/// A scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planned {
-    /// Its kind.
+    /// The kind of fault.
     pub kind: Kind,
-    /// Whom it strikes.
+    /// The node to inject it into.
     pub target: Target,
-    /// What else it draws from.
+    /// A random value for the fault's remaining choices.
     pub lot: u64,
 }
 
@@ -187,18 +188,18 @@ impl fmt::Display for Planned {
     }
 }
 
-/// What happens in one round.
+/// The schedule of one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Round {
-    /// Its number.
+    /// The zero-based round number.
     pub number: usize,
-    /// What its clients draw from.
+    /// The random seed for the round's clients.
     pub seed: u64,
     /// One fault, or two at the same time.
     pub faults: Vec<Planned>,
-    /// Between the beginnings of two.
+    /// The delay between the starts of two faults.
     pub gap: Duration,
-    /// How long they last.
+    /// How long the faults last.
     pub hold: Duration,
 }
 
@@ -209,11 +210,11 @@ impl fmt::Display for Round {
     }
 }
 
-/// All rounds of a seed, without end. A round does not depend on those before it, so it can be drawn alone.
+/// The unbounded sequence of rounds for a seed. Rounds are independent, so any one can be generated alone.
 #[derive(Clone, Debug)]
 pub struct Plan {
     seed: u64,
-    /// In the order in which each comes once, alone.
+    /// The kinds, in the order of the initial single-fault rounds.
     kinds: Vec<Kind>,
 }
 
@@ -225,12 +226,12 @@ impl Plan {
         Self { seed, kinds }
     }
 
-    /// How many rounds it takes until each kind has come once.
+    /// The number of rounds needed to inject each kind once.
     pub fn once(&self) -> usize {
         self.kinds.len()
     }
 
-    /// What happens in a round: each kind alone at first, then pairs, and every third round one alone again.
+    /// Generates a round. Each kind first runs alone. Later rounds pair faults where possible, except every third.
     pub fn round(&self, number: usize) -> Round {
         let seed = self.seed ^ (number as u64 + 1).wrapping_mul(0xD1B5_4A32_D192_ED03);
         let mut lots = StdRng::seed_from_u64(seed);
@@ -272,14 +273,14 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_draws_the_same_plan_and_another_one_another() {
+    fn the_plan_is_determined_by_its_seed() {
         let rounds = |seed| (0..100).map(|n| Plan::new(seed, &all()).round(n)).collect::<Vec<_>>();
         assert_eq!(rounds(7), rounds(7));
         assert_ne!(rounds(7), rounds(8));
     }
 
     #[test]
-    fn every_kind_comes_alone_once_before_pairs_come() {
+    fn every_kind_runs_alone_once_before_any_pair() {
         let plan = Plan::new(7, &all());
         let first: Vec<Round> = (0..plan.once()).map(|number| plan.round(number)).collect();
         assert!(first.iter().all(|round| round.faults.len() == 1));
@@ -297,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_read_as_they_are_written() {
+    fn fault_names_round_trip() {
         for (kind, name) in KINDS {
             assert_eq!(name.parse(), Ok(kind));
             assert_eq!(kind.to_string(), name);

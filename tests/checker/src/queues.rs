@@ -1,44 +1,43 @@
-//! What clients wait for goes to one of them: of the elements that some push into queues and others pop or move, none
-//! is given out twice, and none is lost.
+//! Checks blocking pops and moves: no pushed element is delivered twice or lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
 use crate::history::Operation;
 
-/// What is asked of a queue.
+/// An operation on a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Call {
     /// Adds an element. Each is pushed once.
     Push(i64),
-    /// Takes one, and waits for it if there is none.
+    /// A blocking pop.
     Pop,
-    /// Puts one into another queue, and waits for it if there is none.
+    /// A blocking move of one element to a second queue.
     Move,
     /// Reads both queues.
     Look,
 }
 
-/// What it answers.
+/// The reply to a queue operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// To a push.
+    /// The push succeeded.
     Pushed,
-    /// The element; none if the client has waited in vain.
+    /// The popped or moved element; `None` on timeout.
     Given(Option<i64>),
-    /// What is in both queues.
+    /// The content of both queues.
     Left {
-        /// Where it was pushed to.
+        /// The elements in the source queue.
         waiting: Vec<i64>,
-        /// Where it was moved to.
+        /// The elements in the destination queue.
         moved: Vec<i64>,
     },
 }
 
-/// A call and its end.
+/// A queue call and its outcome.
 pub type QueueOperation = Operation<Call, Reply>;
 
-/// Checks each queue. The last look at it must be behind all other calls.
+/// Checks each queue. Its final read must follow all other calls.
 pub fn check(history: &[QueueOperation]) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<&QueueOperation>> = BTreeMap::new();
     for operation in history {
@@ -82,7 +81,7 @@ fn check_queue(operations: &[&QueueOperation]) -> Result<(), String> {
     }
     let lost: Vec<_> = pushed.iter().filter(|(element, _)| !places.contains_key(element)).collect();
     match lost.first() {
-        // Somebody has got it, and does not know.
+        // Each pop with an unknown outcome can account for one missing element.
         Some((_, push)) if lost.len() > lost_pops => {
             Err(format!("{} lost, by {lost_pops} pops without an answer: {}", lost.len(), push.line()))
         }
@@ -111,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_out_twice_or_lost_is_found() {
+    fn duplicated_and_lost_elements_are_detected() {
         let push = |element| (Call::Push(element), Outcome::Ok(Reply::Pushed));
         let given = |call, element| (call, Outcome::Ok(Reply::Given(Some(element))));
         let left = |waiting: &[i64], moved: &[i64]| {

@@ -1,18 +1,17 @@
 //! Linearizability of registers, one for each key.
 //!
-//! The search is Wing and Gong's, with Lowe's memory of what was tried: it puts one call after the other in an order
-//! that keeps real time, follows the register's value, and goes back where a reply does not fit. What was put in
-//! order and the value then reached are remembered, so that no such pair is explored twice. (G. Lowe, "Testing for
-//! linearizability", 2017, section 3.)
+//! This is Wing and Gong's search with Lowe's memoization. It linearizes calls one at a time in an order consistent
+//! with real time, tracks the register's value, and backtracks when a reply does not match. Each pair of linearized set
+//! and value is explored only once. (G. Lowe, "Testing for linearizability", 2017, section 3.)
 //!
-//! A call of unknown outcome may be put anywhere behind its beginning, or nowhere.
+//! A call with an unknown outcome may be linearized at any point after its invocation, or not at all.
 
 use std::collections::{BTreeMap, HashSet};
 
 use super::Verdict;
 use crate::history::{Operation, Outcome};
 
-/// What can be asked of a register.
+/// An operation on a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
     /// GET
@@ -31,27 +30,27 @@ pub enum Call {
     Del,
 }
 
-/// What it answers.
+/// The reply to a register operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// To SET: OK.
     Done,
     /// To GET, GETSET, GETDEL: the value before.
     Value(Option<i64>),
-    /// To SET with NX and to DEL: whether anything was done.
+    /// To SET with NX and to DEL: whether the key changed.
     Flag(bool),
-    /// To INCR: the value behind it.
+    /// To INCR: the new value.
     Number(i64),
 }
 
-/// A call and its end.
+/// A register call and its outcome.
 pub type RegisterOperation = Operation<Call, Reply>;
 
 /// A register's value.
 type State = Option<i64>;
 
 impl Call {
-    /// The value behind this call, and its reply.
+    /// Returns the value after this call, and its reply.
     pub fn apply(&self, state: State) -> (State, Reply) {
         match self {
             Self::Get => (state, Reply::Value(state)),
@@ -68,11 +67,11 @@ impl Call {
     }
 }
 
-/// Checks every key by itself. At most `budget` places of the search are visited for each.
+/// Checks each key independently, visiting at most `budget` search states per key.
 pub fn check(history: &[RegisterOperation], budget: usize) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<&RegisterOperation>> = BTreeMap::new();
     for operation in history {
-        // What was not done says nothing, and a read without an answer neither.
+        // Rejected calls and reads without a reply do not constrain the order.
         let says_nothing = operation.call == Call::Get && operation.outcome == Outcome::Unknown;
         if operation.may_be_done() && !says_nothing {
             keys.entry(&operation.key).or_default().push(operation);
@@ -100,34 +99,34 @@ enum Found {
     OutOfBudget,
 }
 
-/// One side of a call, in a list that is linked both ways, so that a call can be taken out and put back.
+/// An invocation or return, in a doubly linked list so that a call can be removed and restored.
 struct Event {
     operation: usize,
     is_call: bool,
-    /// The other side.
+    /// The matching return or invocation.
     other: usize,
     next: usize,
     previous: usize,
 }
 
-/// The list's head, which is no event.
+/// The list's sentinel head.
 const HEAD: usize = 0;
 
 struct Search<'a> {
     operations: &'a [&'a RegisterOperation],
     /// By time; event 0 is the head.
     events: Vec<Event>,
-    /// For a call without outcome: an earlier one that is the same, which can as well come first.
+    /// For a call with an unknown outcome, an earlier identical call that can be linearized first instead.
     twin: Vec<Option<usize>>,
-    /// What is in order so far: a bit for each call.
+    /// A bit set of the linearized calls.
     placed: Vec<u64>,
     state: State,
     /// The order so far: the calls' events, with the values before them.
     order: Vec<(usize, State)>,
-    /// Calls with a reply that are not in order yet.
+    /// The number of calls with a reply that are not linearized yet.
     left: usize,
     seen: HashSet<(Vec<u64>, State)>,
-    /// The longest order so far, with what could not be put behind it.
+    /// The longest order found, and the call that could not follow it.
     longest: (Vec<usize>, Option<usize>),
 }
 
@@ -156,7 +155,7 @@ impl<'a> Search<'a> {
                 event = if self.place(event) { self.events[HEAD].next } else { self.events[event].next };
                 continue;
             }
-            // This one has ended and must be in order before: something before it was wrong.
+            // This call has returned without being linearized, so backtrack.
             self.note(event);
             let Some((last, state)) = self.order.pop() else { return Found::None { told: self.told() } };
             self.take_back(last, state);
@@ -165,7 +164,7 @@ impl<'a> Search<'a> {
         Found::Order
     }
 
-    /// Puts a call behind the order so far, if its reply fits there and that was not tried before.
+    /// Linearizes a call next, if its reply matches and the resulting state is unexplored.
     fn place(&mut self, event: usize) -> bool {
         let number = self.events[event].operation;
         let operation = self.operations[number];
@@ -173,7 +172,7 @@ impl<'a> Search<'a> {
         match operation.reply() {
             Some(told) if *told != reply => return false,
             Some(_) => {}
-            // One that changes nothing here may as well come never; one of two that are the same comes first.
+            // Prune unknown outcomes: skip a call that has no effect here, and take identical calls in order.
             None if after == self.state => return false,
             None if self.twin[number].is_some_and(|twin| !self.is_placed(twin)) => return false,
             None => {}
@@ -223,7 +222,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The end of the longest order, and what does not fit behind it.
+    /// Describes the end of the longest order, and the call that cannot follow it.
     fn told(&self) -> String {
         let (order, stuck) = &self.longest;
         let state = order.iter().fold(None, |state, number| self.operations[*number].call.apply(state).0);
@@ -247,8 +246,8 @@ impl<'a> Search<'a> {
     }
 }
 
-/// The beginnings and ends of calls in the order of time. At the same instant all begin before any ends: then more
-/// orders are allowed. Without an outcome a call ends behind everything.
+/// Invocations and returns in time order. On ties invocations come first, which allows more orders. A call with an
+/// unknown outcome returns after all others.
 fn events(operations: &[&RegisterOperation]) -> Vec<Event> {
     let mut sides: Vec<(bool, std::time::Duration, bool, usize)> = Vec::new();
     for (number, operation) in operations.iter().enumerate() {
@@ -305,7 +304,7 @@ mod tests {
 
     const BUDGET: usize = 1_000_000;
 
-    /// A call from one millisecond to another.
+    /// An operation with start and end times in milliseconds.
     fn op(client: u32, from: u64, to: u64, call: Call, outcome: Outcome<Reply>) -> RegisterOperation {
         let (invoked, completed) = (Duration::from_millis(from), Duration::from_millis(to));
         Operation { client, node: 0, key: "k".to_owned(), call, invoked, completed, outcome }
@@ -327,11 +326,11 @@ mod tests {
     }
 
     #[test]
-    fn a_read_of_what_was_written_before_holds_and_a_stale_one_does_not() {
+    fn a_fresh_read_passes_and_a_stale_read_fails() {
         let write = |v, from, to| op(1, from, to, Call::Set(v), DONE);
         assert!(holds(&[write(1, 0, 1), write(2, 2, 3), op(2, 4, 5, Call::Get, value(2))]));
         assert!(!holds(&[write(1, 0, 1), write(2, 2, 3), op(2, 4, 5, Call::Get, value(1))]));
-        // Beside the second write either is right.
+        // A read concurrent with the second write may return either value.
         for seen in [1, 2] {
             assert!(holds(&[write(1, 0, 1), write(2, 2, 5), op(2, 3, 4, Call::Get, value(seen))]));
         }
@@ -339,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn two_reads_beside_a_write_may_not_go_back() {
+    fn reads_concurrent_with_a_write_must_be_monotonic() {
         let write = op(1, 0, 9, Call::Set(1), DONE);
         let old_then_new = [write.clone(), op(2, 1, 2, Call::Get, NIL), op(3, 3, 4, Call::Get, value(1))];
         let new_then_old = [write, op(2, 1, 2, Call::Get, value(1)), op(3, 3, 4, Call::Get, NIL)];
@@ -348,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledged_write_that_is_gone_is_found() {
+    fn a_lost_acknowledged_write_is_detected() {
         assert!(!holds(&[op(1, 0, 1, Call::Set(7), DONE), op(2, 2, 3, Call::Get, NIL)]));
         let set_nx = |won| op(2, 2, 3, Call::SetNx(8), Outcome::Ok(Reply::Flag(won)));
         assert!(!holds(&[op(1, 0, 1, Call::Set(7), DONE), set_nx(true)]));
@@ -357,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn an_increment_that_is_done_twice_or_not_at_all_is_found() {
+    fn a_duplicated_or_lost_increment_is_detected() {
         let incr =
             |client, from, to, answer| op(client, from, to, Call::Incr, Outcome::Ok(Reply::Number(answer)));
         assert!(holds(&[incr(1, 0, 3, 2), incr(2, 1, 2, 1)]));
@@ -367,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_of_unknown_outcome_is_done_once_at_any_time_or_never() {
+    fn a_write_with_an_unknown_outcome_is_applied_at_most_once() {
         let unknown = op(1, 0, 1, Call::Incr, Outcome::Unknown);
         let get = |from, seen| op(2, from, from + 1, Call::Get, seen);
         // Never, at once, and late.
@@ -389,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_writes_of_unknown_outcome_may_each_be_done() {
+    fn identical_writes_with_unknown_outcomes_may_each_be_applied() {
         let unknown = |at| op(at as u32, at, at + 1, Call::Incr, Outcome::Unknown);
         let mut history: Vec<_> = (0..20).map(unknown).collect();
         history.push(op(99, 50, 51, Call::Get, value(20)));
@@ -398,7 +397,8 @@ mod tests {
         assert!(!holds(&history));
     }
 
-    /// A register that is linearizable by construction: each call takes effect at an instant between its ends.
+    /// Generates a history that is linearizable by construction: each call takes effect between its invocation and
+    /// return.
     fn simulate(seed: u64, calls: usize, clients: u32) -> Vec<RegisterOperation> {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut free: Vec<u64> = vec![0; clients as usize];
@@ -417,12 +417,12 @@ mod tests {
         for (_, operation) in &mut planned {
             let lot = rng.random_range(0..20);
             if lot == 0 {
-                // Refused, and not done.
+                // Rejected, so not applied.
                 continue;
             }
             let (after, reply) = operation.call.apply(state);
             operation.outcome = if lot == 1 { Outcome::Unknown } else { Outcome::Ok(reply) };
-            // Without an outcome it may not have been done either.
+            // A call with an unknown outcome may or may not be applied.
             if lot != 1 || rng.random_bool(0.5) {
                 state = after;
             }
@@ -453,11 +453,11 @@ mod tests {
     }
 
     #[test]
-    fn a_history_in_which_one_read_is_made_stale_is_found_out() {
+    fn an_injected_stale_read_is_detected() {
         let (mut changed, mut found) = (0, 0);
         for seed in 0..300 {
             let mut history = simulate(seed, 200, 6);
-            // A read that answers what the register held long before.
+            // Make a late read return a much older value.
             let reads: Vec<usize> = (0..history.len())
                 .filter(|n| history[*n].call == Call::Get && history[*n].reply().is_some())
                 .collect();
@@ -470,13 +470,14 @@ mod tests {
             history[late].outcome = old;
             found += usize::from(matches!(check(&history, BUDGET), Verdict::Broken(_)));
         }
-        // Nothing writes the same value twice, but a write without outcome may be done as late as that.
+        // Written values are unique, but a write with an unknown outcome can be applied late enough to explain the
+        // read.
         assert!(changed > 100, "{changed}");
         assert!(found * 10 >= changed * 9, "{found} of {changed}");
     }
 
     #[test]
-    fn what_is_not_decided_within_the_budget_is_unknown_and_no_pass() {
+    fn an_exhausted_budget_is_undecided_and_does_not_pass() {
         let history = simulate(1, 200, 6);
         assert!(matches!(check(&history, 10), Verdict::Unknown(_)));
         assert!(check(&history, 10).into_result().is_err());

@@ -1,29 +1,29 @@
-//! What depends on a key's revision takes effect once for each revision: counters that clients raise by one if nobody
-//! else has since they looked. No step is lost, and none is made by two.
+//! Checks that at most one conditional write succeeds per revision. Clients increment a counter only if its revision is
+//! unchanged since they read it. No increment may be lost or credited to two clients.
 
 use std::collections::BTreeMap;
 
 use super::{Verdict, in_real_time};
 use crate::history::Operation;
 
-/// What is asked of a counter.
+/// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Call {
-    /// Reads revision and value in one view.
+    /// Reads the revision and value atomically.
     Look,
-    /// Raises it to a value if it still has a revision.
+    /// Sets the counter if its revision matches.
     Raise {
-        /// The revision.
+        /// The expected revision.
         revision: i64,
         /// The value, one more than that which was seen with the revision.
         to: i64,
     },
 }
 
-/// What it answers.
+/// The reply to a counter operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// To a look.
+    /// The result of a read.
     Seen {
         /// The revision; 0 if there is no counter yet.
         revision: i64,
@@ -32,14 +32,14 @@ pub enum Reply {
     },
     /// The counter was raised.
     Raised,
-    /// It has another revision.
+    /// The revision did not match.
     Changed,
 }
 
-/// A call and its end.
+/// A counter call and its outcome.
 pub type RevisionOperation = Operation<Call, Reply>;
 
-/// Checks each counter. It must have been looked at behind all calls.
+/// Checks each counter. It must have been read after all other calls.
 pub fn check(history: &[RevisionOperation]) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<&RevisionOperation>> = BTreeMap::new();
     for operation in history {
@@ -53,14 +53,14 @@ pub fn check(history: &[RevisionOperation]) -> Verdict {
     keys.into_iter().try_for_each(check).into()
 }
 
-/// Each value up to the last was made by one call.
+/// Checks that each value up to the final one was written by one call.
 fn steps(operations: &[&RevisionOperation]) -> Result<(), String> {
     let seen = operations.iter().filter_map(|operation| match operation.reply() {
         Some(Reply::Seen { value, .. }) => Some(*value),
         _ => None,
     });
     let last = seen.max().unwrap_or(0);
-    // Who has surely made each value, and who may have.
+    // For each value, the call that certainly wrote it, and one that may have.
     let (mut makers, mut perhaps) = (BTreeMap::new(), BTreeMap::new());
     for operation in operations.iter().filter(|operation| operation.may_be_done()) {
         let Call::Raise { to, .. } = operation.call else { continue };
@@ -102,7 +102,7 @@ fn revisions(operations: &[&RevisionOperation]) -> Result<(), String> {
     wrong.map_or(Ok(()), |two| Err(format!("these values and revisions cannot all have been: {two:?}")))
 }
 
-/// Who looks sees what was made before, and nothing that is made later.
+/// Checks that a read sees all earlier writes and no later ones.
 fn order(operations: &[&RevisionOperation]) -> Result<(), String> {
     in_real_time(operations.iter().filter_map(|operation| match (operation.call, operation.reply()?) {
         (_, Reply::Seen { value, .. }) => Some((2 * value + 1, *operation)),
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_refused_only_if_somebody_was_quicker() {
+    fn a_conditional_write_fails_only_after_a_competing_write() {
         let refused = raise(2, 1, Outcome::Ok(Reply::Changed));
         assert!(holds(&[raise(0, 1, RAISED), refused.clone(), look(9, 1)]));
         assert!(!holds(&[refused, look(9, 0)]));

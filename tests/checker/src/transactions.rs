@@ -1,13 +1,13 @@
-//! Strict serialisability of transactions on lists, in the manner of Elle (K. Kingsbury, P. Alvaro, "Elle: Inferring
+//! Strict serializability of transactions on lists, in the manner of Elle (K. Kingsbury, P. Alvaro, "Elle: Inferring
 //! Isolation Anomalies from Experimental Observations", 2020).
 //!
-//! Every element is appended by one transaction. So who reads a list says who has appended before, and in which order.
-//! From that follows for each transaction who came just before it and just behind it on each of its lists; and what had
-//! ended before another one began came before that. If these form a circle, no order explains what clients were told.
-//! The shortest circle is named as Adya names it, by how many of its edges lead from a reader to who wrote next.
+//! Each element is appended by one transaction, so reading a list reveals the order of the earlier appends. That gives
+//! each transaction's direct predecessor and successor on each of its lists. A transaction also precedes all that start
+//! after it completes. If these dependencies form a cycle, no serial order explains the replies. The shortest cycle is
+//! classified in Adya's terms, by its number of anti-dependency edges.
 //!
-//! Groups of lists that no transaction leaves are checked each by itself. That is enough: such a group is one object,
-//! and linearizability of objects is that of each (Herlihy and Wing, 1990, theorem 1).
+//! Each transaction stays within one group of lists, and groups are checked independently. This suffices because each
+//! group is one object and linearizability is a local property (Herlihy and Wing, 1990, theorem 1).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -17,7 +17,7 @@ use crate::history::{Operation, Outcome};
 /// What a transaction does to one list of its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Adds an element behind the others; answers the length.
+    /// Appends an element; returns the length.
     Append(usize, i64),
     /// Reads the whole list.
     Read(usize),
@@ -26,25 +26,25 @@ pub enum Step {
 /// A transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// So many of the first steps are reads of watched lists, before `MULTI`.
+    /// The number of leading steps that read watched lists before `MULTI`.
     pub watched: usize,
-    /// What it does.
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 
-/// What a transaction is answered: for each step a length, or the elements.
+/// The reply to a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// It was done.
+    /// The transaction was applied. Holds a length or the list's elements for each step.
     Done(Vec<Vec<i64>>),
-    /// A watched list had changed, and nothing was done. Such a transaction counts from `WATCH`, all others from `EXEC`.
+    /// The transaction was aborted because a watched list changed. It is timed from `WATCH`, all others from `EXEC`.
     Changed,
 }
 
-/// A transaction and its end. Its key is the group.
+/// A transaction and its outcome. The key is the group.
 pub type TransactionOperation = Operation<Call, Reply>;
 
-/// Checks each group. All of its lists must have been read behind all appends.
+/// Checks each group. All of its lists must have been read after all appends.
 pub fn check(history: &[TransactionOperation]) -> Verdict {
     let mut groups: BTreeMap<&str, Vec<&TransactionOperation>> = BTreeMap::new();
     for operation in history {
@@ -60,17 +60,17 @@ pub fn check(history: &[TransactionOperation]) -> Verdict {
 /// Why one transaction came before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Edge {
-    /// Its element stands just before one of the other.
+    /// Write-write: the first one's element directly precedes the second one's.
     Append,
-    /// The other has read its element.
+    /// Write-read: the second read the first one's element.
     Read,
-    /// It has not seen the element of the other, which comes next.
+    /// Anti-dependency: the first read the list just before the second one's append.
     Overtaken,
-    /// It had ended before the other began.
+    /// Real time: the first completed before the second started.
     Time,
 }
 
-/// What a transaction did to a list: how long that was before, and how many elements were added.
+/// A list's length before a transaction, and the number of elements that the transaction added.
 #[derive(Clone, Copy, Debug, Default)]
 struct Span {
     before: Option<usize>,
@@ -78,7 +78,7 @@ struct Span {
 }
 
 impl Span {
-    /// Whether the transaction can have met the list with this length: nobody comes between its steps.
+    /// Whether observing this length is consistent with the transaction's earlier steps running in isolation.
     fn meets(&mut self, length: usize) -> bool {
         let Some(before) = length.checked_sub(self.added) else { return false };
         *self.before.get_or_insert(before) == before
@@ -87,11 +87,11 @@ impl Span {
 
 struct Group<'a> {
     operations: Vec<&'a TransactionOperation>,
-    /// Each list as it was read when it was longest.
+    /// The longest read of each list.
     lists: HashMap<usize, &'a [i64]>,
-    /// Where each element stands.
+    /// Each element's position in its list.
     places: HashMap<i64, usize>,
-    /// Who has appended each element, or wanted to.
+    /// The transaction that appended, or tried to append, each element.
     writers: HashMap<i64, usize>,
 }
 
@@ -152,7 +152,7 @@ impl<'a> Group<'a> {
         if circle.is_empty() { Ok(()) } else { Err(self.tell(&circle)) }
     }
 
-    /// What a transaction did to each list; none if it was not done.
+    /// A transaction's span on each list; `None` if it was not applied.
     fn spans(&self, operation: &TransactionOperation) -> Result<Option<HashMap<usize, Span>>, String> {
         let steps = &operation.call.steps;
         let appended = steps.iter().filter_map(|step| match step {
@@ -178,7 +178,7 @@ impl<'a> Group<'a> {
         Ok(Some(spans))
     }
 
-    /// Follows one step of a transaction that was done.
+    /// Checks one step of an applied transaction and updates its spans.
     fn follow(
         &self,
         step: &Step,
@@ -213,7 +213,7 @@ impl<'a> Group<'a> {
         self.lists.get(&list).is_some_and(|list| list.starts_with(read))
     }
 
-    /// Whoever is told that a watched list had changed is told the truth: somebody was at it since.
+    /// Checks that a `WATCH` abort is explained by a concurrent append to a watched list.
     fn check_change(&self, operation: &TransactionOperation) -> Result<(), String> {
         let is_beside = |element: &i64| {
             let writer = self.operations[self.writers[element]];
@@ -227,7 +227,7 @@ impl<'a> Group<'a> {
         if has_changed { Ok(()) } else { Err("nobody has changed what it has watched".to_owned()) }
     }
 
-    /// Adds who came just before a transaction on a list, and who just behind it.
+    /// Adds the edges from a transaction's direct predecessor on a list and to its direct successor.
     fn connect(&self, number: usize, list: usize, span: Span, edges: &mut cycle::Edges<Edge>) {
         let (Some(elements), Some(before)) = (self.lists.get(&list), span.before) else { return };
         let (to, from) =
@@ -279,7 +279,7 @@ mod tests {
         op(from, to, steps, Outcome::Ok(Reply::Done(replies.iter().map(|reply| reply.to_vec()).collect())))
     }
 
-    /// What is wrong with a history, of which the last call reads lists 0 and 1.
+    /// The checker's complaint, or an empty string, for a history followed by a final read of lists 0 and 1.
     fn wrong(history: &[TransactionOperation], last: [&[i64]; 2]) -> String {
         let mut history = history.to_vec();
         history.push(done(1000, 1001, &[Read(0), Read(1)], &last));
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_sees_half_of_a_transaction() {
+    fn a_partially_visible_transaction_is_detected() {
         let write = done(0, 9, &[Append(0, 1), Append(1, 2)], &[&[1], &[1]]);
         let read = |first: &[i64], second: &[i64]| {
             let read = done(0, 9, &[Read(0), Read(1)], &[first, second]);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_is_there_whole_and_what_was_refused_is_not() {
+    fn acknowledged_transactions_are_fully_applied_and_rejected_ones_are_not() {
         let steps = [Append(0, 1), Append(1, 2)];
         let acknowledged = [done(0, 9, &steps, &[&[1], &[1]])];
         assert_eq!(wrong(&acknowledged, [&[1], &[2]]), "");
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn writers_that_have_not_seen_each_other_and_reads_from_the_past_are_found() {
+    fn write_skew_and_stale_reads_are_detected() {
         let skew = |read, write, reply| done(0, 9, &[Read(read), Append(write, write as i64)], reply);
         let blind = [skew(0, 1, &[&[], &[1]]), skew(1, 0, &[&[], &[1]])];
         assert!(wrong(&blind, [&[0], &[1]]).contains("G2."));
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_comes_between_the_steps_of_a_transaction() {
+    fn interleaved_transaction_steps_are_detected() {
         let twice = done(0, 9, &[Append(0, 1), Append(0, 2)], &[&[1], &[3]]);
         let other = done(0, 9, &[Append(0, 3)], &[&[2]]);
         assert!(wrong(&[twice, other.clone()], [&[1, 3, 2], &[]]).contains("came between"));
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_by_what_was_watched_needs_somebody_who_has_changed_it() {
+    fn a_watch_abort_requires_a_concurrent_write() {
         let changed = |from, to| {
             let mut changed = op(from, to, &[Read(0), Append(1, 1)], Outcome::Ok(Reply::Changed));
             changed.call.watched = 1;
@@ -363,13 +363,13 @@ mod tests {
         assert!(wrong(&[changed(3, 7)], [&[], &[]]).contains("nobody has changed"));
     }
 
-    /// What a store does wrong.
+    /// A bug injected into the simulated store.
     #[derive(Clone, Copy, PartialEq)]
     enum Flaw {
         None,
         /// Each step takes effect at an instant of its own.
         Torn,
-        /// Who only reads is answered what was there a while ago.
+        /// Read-only transactions see stale data.
         Old,
     }
 
@@ -384,7 +384,7 @@ mod tests {
         (0..3).map(step).collect()
     }
 
-    /// Clients of such a store, with a last read.
+    /// Generates a history from a store with this flaw, including a final read.
     fn simulate(seed: u64, flaw: Flaw) -> Vec<TransactionOperation> {
         let mut rng = StdRng::seed_from_u64(seed);
         let (mut history, mut instants, mut free) = (Vec::new(), Vec::new(), [0u64; 5]);
@@ -414,12 +414,12 @@ mod tests {
         history
     }
 
-    /// Does steps of transactions one after the other, and answers them; what the lists hold then.
+    /// Executes the steps in order and fills in their replies. Returns the final lists.
     fn run(history: &mut [TransactionOperation], instants: &[(u64, usize, usize)]) -> Vec<Vec<i64>> {
         let mut lists = vec![Vec::new(); LISTS];
         for (_, number, place) in instants {
             let operation = &mut history[*number];
-            // Without an outcome every other one is done.
+            // Half of the transactions with an unknown outcome are applied.
             if operation.outcome == Outcome::Fail || operation.reply().is_none() && number % 2 == 0 {
                 continue;
             }
@@ -438,14 +438,14 @@ mod tests {
     }
 
     #[test]
-    fn histories_of_a_store_that_does_one_after_the_other_hold() {
+    fn histories_of_a_serial_store_pass() {
         for seed in 0..300 {
             assert_eq!(check(&simulate(seed, Flaw::None)), Verdict::Holds, "seed {seed}");
         }
     }
 
     #[test]
-    fn histories_of_a_store_that_tears_transactions_or_answers_from_the_past_are_found_out() {
+    fn histories_with_torn_transactions_or_stale_reads_fail() {
         let found = |flaw| (0..100).filter(|seed| check(&simulate(*seed, flaw)) != Verdict::Holds).count();
         assert!(found(Flaw::Torn) > 95, "{}", found(Flaw::Torn));
         assert!(found(Flaw::Old) > 95, "{}", found(Flaw::Old));

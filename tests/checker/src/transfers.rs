@@ -1,28 +1,28 @@
-//! Nobody sees half of a transaction: what is taken from one account is put into another by the same transaction, so
-//! all of them together always hold nothing.
+//! Checks transaction atomicity. Each transfer debits one account and credits another, so the balances always sum to
+//! zero.
 
 use super::Verdict;
 use crate::history::Operation;
 
-/// What is asked of the accounts.
+/// An operation on the accounts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
     /// Takes an amount from one account, and puts it into another.
     Transfer {
-        /// The one.
+        /// The debited account.
         from: usize,
-        /// The other.
+        /// The credited account.
         to: usize,
-        /// How much.
+        /// The amount to transfer.
         amount: i64,
-        /// Whether both are watched, read, and set to what the client has reckoned.
+        /// Whether the client watches and reads both accounts, then sets the balances that it computed.
         is_watched: bool,
     },
-    /// Reads all of them in one transaction.
+    /// Reads all accounts in one transaction.
     View,
 }
 
-/// A call and its end. The reply to a view is what each account holds; to a transfer it is nothing.
+/// A call and its outcome. A view returns all balances, and a transfer returns an empty list.
 pub type TransferOperation = Operation<Call, Vec<i64>>;
 
 /// Checks every view.

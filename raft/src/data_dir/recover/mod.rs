@@ -1,21 +1,21 @@
-//! A cluster of one, from a node of a cluster that has lost its majority for good.
+//! Turns a surviving node into a single-node cluster after a permanent loss of quorum.
 //!
-//! This is not safe, and nothing can make it so: the other members may have committed what this node never heard of,
-//! and may still live. What is done, on the node's data directory, while the node does not run:
+//! This is inherently unsafe: other members may have committed entries that this node never received, and may still be
+//! running. Recovery works on the data directory of the stopped node:
 //!
-//! 1. `recovering` is written: the directory is no node's until all of this is done, and a recovery that broke off
-//!    goes on with the same new cluster id.
-//! 2. The newest snapshot is made one of the new cluster. Where the log does not reach it, or is another one there (a
-//!    snapshot that had arrived and was not installed yet), the log ends with the snapshot.
-//! 3. A membership with this node alone is appended to the log, in a term above all that the node has seen.
-//!    Everything in the log stays, committed or not: a write that was acknowledged and has reached this node is kept;
-//!    one that nobody was told of may take effect.
-//! 4. The identity gets the new cluster's id, so that no member of the old cluster is ever listened to again.
-//! 5. `recovering` becomes `recovered-<time>`, and stays as the record of what was done.
+//! 1. Write the `recovering` marker. No node starts on the directory while it exists, and an interrupted recovery
+//!    resumes with the same new cluster ID.
+//! 2. Relabel the newest snapshot with the new cluster ID. If the log ends before the snapshot or conflicts with it
+//!    (the snapshot was received but not yet installed), replace the log with the snapshot.
+//! 3. Append a membership that contains only this node, in a term above any that the node has seen. All log entries are
+//!    kept, committed or not: an acknowledged write that reached this node survives, and an unacknowledged one may take
+//!    effect.
+//! 4. Write the new cluster ID to the identity file, so that members of the old cluster are rejected.
+//! 5. Replace `recovering` with `recovered-<time>`, which remains as a record.
 //!
-//! Before step 1, a storage that is ahead of a corrupt or cut log is saved as a snapshot.
+//! Before step 1, a storage that is ahead of a corrupt or truncated log is saved as a snapshot.
 //!
-//! Ids of the old cluster's nodes stay used.
+//! The old cluster's node IDs cannot be reused.
 
 mod salvage;
 
@@ -41,65 +41,65 @@ use adapter::durable_file;
 /// Why a node cannot be recovered.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// There is no member of a cluster here.
+    /// The directory does not belong to a cluster member.
     #[error("{} is not the data directory of a cluster member", .0.display())]
     NoMember(PathBuf),
-    /// The new cluster must not be taken for the old one.
+    /// The configured cluster ID is that of the old cluster.
     #[error(
         "cluster.id is {0}, the id of the abandoned cluster, whose members could contact the new one. Set a \
          different id, or none"
     )]
     SameCluster(String),
-    /// There is nothing to keep.
+    /// The node has neither log entries nor a snapshot.
     #[error("the Raft log of this node is empty: there is nothing to recover")]
     Empty,
-    /// The log cannot be opened: mostly, the node runs.
+    /// The log cannot be opened, usually because the node is running.
     #[error("{0}; stop the node first")]
     Log(#[from] OpenError),
     /// The log cannot be read or written.
     #[error("the Raft log: {0}")]
     Entries(String),
-    /// The directory cannot be made this cluster's.
+    /// The identity file cannot be read or replaced.
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// The newest snapshot cannot be read.
     #[error("the newest snapshot: {0}")]
     Snapshot(#[from] adapter::StorageError),
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// On what.
+        /// The affected path.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// What was done.
+/// The result of a recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered {
-    /// The node.
+    /// The ID of the recovered node.
     pub node: NodeId,
-    /// The cluster that is given up.
+    /// The ID of the abandoned cluster.
     pub old_cluster: String,
-    /// The cluster that the node is now.
+    /// The ID of the new cluster.
     pub new_cluster: String,
-    /// The members of the old cluster, as far as the node's log says.
+    /// The members of the old cluster, according to the node's log or snapshot.
     pub old_members: Vec<NodeId>,
     /// The index of the entry that makes the node the only member.
     pub index: u64,
-    /// The record of it.
+    /// The file that records the recovery.
     pub record: PathBuf,
 }
 
-/// Makes the node of this data directory the only member of a new cluster. See the module.
+/// Makes the node of this data directory the only member of a new cluster. Committed writes that never reached the node
+/// are lost.
 pub async fn recover(config: &ClusterConfig) -> Result<Recovered, RecoverError> {
     let directory = &config.node.data_dir;
     let no_member = || RecoverError::NoMember(directory.clone());
     let found =
         Identity::read(directory)?.filter(|found| found.cluster_id != STANDALONE).ok_or_else(no_member)?;
-    // Before anything is written: nobody else may have the log open.
-    // What a log lacks is given up with all else.
+    // Open the log before writing anything: its lock proves that the node is stopped. Missing entries are tolerated.
     let options =
         Options { data: found.data, accepts_losses: true, ..Options::new(found.node_id, &config.raft) };
     let mut log = LogStore::open(directory, options)?;
@@ -155,7 +155,7 @@ pub async fn recover(config: &ClusterConfig) -> Result<Recovered, RecoverError> 
     Ok(Recovered { node: me, old_cluster, new_cluster, old_members, index, record })
 }
 
-/// Marks the directory; answers the old cluster's id and the new one's. One that was begun keeps both.
+/// Writes the marker and returns the old and new cluster IDs. A resumed recovery reads both from the existing marker.
 fn begin(config: &ClusterConfig, found: &Identity) -> Result<(String, String), RecoverError> {
     let marker = config.node.data_dir.join(RECOVERING);
     match fs::read_to_string(&marker) {
@@ -178,7 +178,7 @@ fn begin(config: &ClusterConfig, found: &Identity) -> Result<(String, String), R
     Ok((old, new))
 }
 
-/// The end of the log, which is made the newest snapshot's where the log does not hold that.
+/// Returns the last log ID, after replacing the log with the snapshot if the log lacks the snapshot's last entry.
 async fn end(log: &LogStore, snapshot: Option<LogId>) -> Result<Option<LogId>, RecoverError> {
     let last = log.last_log_id();
     let Some(snapshot) = snapshot else { return Ok(last) };
@@ -192,7 +192,7 @@ async fn end(log: &LogStore, snapshot: Option<LogId>) -> Result<Option<LogId>, R
     Ok(Some(snapshot))
 }
 
-/// Makes the newest snapshot one of the new cluster; it is the same otherwise.
+/// Replaces the cluster ID in the newest snapshot.
 fn adopt_snapshot(files: &Files, path: &Path, cluster_id: &str) -> Result<(), RecoverError> {
     let Some((meta, snapshot)) = files.newest() else { return Ok(()) };
     if is_checkpoint(&snapshot.path) {
@@ -212,7 +212,7 @@ fn adopt_snapshot(files: &Files, path: &Path, cluster_id: &str) -> Result<(), Re
     files.publish(&meta, file).map_err(on(path))
 }
 
-/// The members by the last membership in the log; none if it has none any more.
+/// The members in the log's last membership entry. Empty if all membership entries have been purged.
 async fn members(log: &LogStore, last: LogId) -> Result<Vec<NodeId>, RecoverError> {
     let found = log.reader().last_membership(0..last.index + 1).await;
     let found = found.map_err(|error| RecoverError::Entries(error.to_string()))?;
@@ -263,7 +263,7 @@ mod tests {
         Entry { log_id: id(term, index), payload: EntryPayload::Membership(membership) }
     }
 
-    /// A data directory of node 1 with this log, and with a snapshot of the entries up to (3, 20) that has arrived.
+    /// Creates a data directory for node 1 with this log and a snapshot at term 3, index 20.
     async fn directory(log: Vec<Entry>) -> (tempfile::TempDir, ClusterConfig) {
         let directory = tempfile::tempdir().unwrap();
         let mut config = ClusterConfig::default();
@@ -296,14 +296,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_recovery_goes_on_behind_a_newer_snapshot_and_not_behind_the_end_of_the_log() {
+    async fn recovery_continues_after_a_snapshot_that_is_newer_than_the_log() {
         let (done, purged, entries) = recovered(vec![members(1, 1), blank(1, 2), blank(1, 3)]).await;
         assert_eq!((done.index, purged, entries), (21, Some(id(3, 20)), vec![21]));
         assert_eq!(done.old_members, [1, 2, 3]);
     }
 
     #[tokio::test]
-    async fn a_recovery_gives_up_a_log_that_is_another_one_than_the_newer_snapshot_says() {
+    async fn recovery_discards_a_log_that_conflicts_with_the_snapshot() {
         let log = [members(1, 1)].into_iter().chain((2..=30).map(|index| blank(2, index))).collect();
         let (done, purged, entries) = recovered(log).await;
         assert_eq!((done.index, purged, entries), (21, Some(id(3, 20)), vec![21]));

@@ -1,4 +1,4 @@
-//! Saves what can be saved of a survivor whose log is corrupt or cut.
+//! Salvages the data of a surviving node whose log is corrupt or truncated.
 
 use conf::{ClusterConfig, StorageKind};
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
@@ -40,7 +40,8 @@ pub(super) async fn keep_storage(
     })
 }
 
-/// Removes corrupt entries: those that the snapshot holds with all before them, others with all after them.
+/// Removes corrupt entries: purges the log up to the snapshot if that covers the entry, and otherwise truncates the log
+/// at the entry.
 pub(super) async fn drop_corrupt(log: &mut LogStore, snapshot: Option<LogId>) -> Result<(), RecoverError> {
     while let Some((index, error)) = log.reader().first_corrupt(|_| {}) {
         let removed = match snapshot.filter(|snapshot| snapshot.index >= index) {

@@ -1,4 +1,4 @@
-//! The forms of a journal's file: see the module above.
+//! Encoding of journal file headers and records.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ const VERSION: u32 = 1;
 const HEADER_BYTES: usize = 4 + 4 + 16 + 8 + 8 + 8;
 
 pub(super) const RECORD_MAGIC: &[u8; 4] = b"KRjr";
-/// What stands before the content of a record.
+/// The length of a record header.
 pub(super) const HEAD_BYTES: usize = 4 + 4 + 8 + 8 + 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// As the first block of a file.
+    /// Encodes the header as the first block of a file.
     pub(super) fn encode(&self) -> Blocks {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + 4);
         bytes.put_slice(HEADER_MAGIC);
@@ -42,7 +42,7 @@ impl Header {
         blocks
     }
 
-    /// None of a file that nothing was written to.
+    /// Returns `None` for a file that was never written.
     pub(super) fn decode(path: &Path, file: &[u8]) -> Result<Option<Self>, ReadError> {
         let (content, rest) = file.split_at_checked(HEADER_BYTES).unwrap_or_default();
         if content.iter().all(|byte| *byte == 0) {
@@ -70,7 +70,7 @@ pub(super) struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// What stands before the content.
+    /// Encodes the record header.
     pub(super) fn head(&self, data: DataId) -> [u8; HEAD_BYTES] {
         let mut head = [0; HEAD_BYTES];
         let mut out = &mut head[..];
@@ -83,7 +83,7 @@ impl<'a> Record<'a> {
         head
     }
 
-    /// The record that begins here, if a whole one does.
+    /// Decodes the record at the start of `bytes`, if it is complete and intact.
     pub(super) fn decode(data: DataId, bytes: &'a [u8]) -> Option<Self> {
         let (head, rest) = bytes.split_at_checked(HEAD_BYTES)?;
         let mut fields = head.strip_prefix(RECORD_MAGIC.as_slice())?;
@@ -93,7 +93,7 @@ impl<'a> Record<'a> {
         (checksum(data, &head[..HEAD_BYTES - 4], content) == crc).then_some(Self { number, synced, content })
     }
 
-    /// The bytes that a record takes.
+    /// The size of a record on disk, including its header and padding.
     pub(super) fn room(content: usize) -> usize {
         (HEAD_BYTES + content).next_multiple_of(ALIGNMENT)
     }

@@ -1,21 +1,21 @@
-//! What was written to the log last, in two files that are written in turns.
+//! The write-ahead journal of the RocksDB log layout: two files that are used alternately.
 //!
-//! [`super::database`] writes a record to one of these [files](super::append_file), then gives it to the database, which keeps it in
-//! memory. When a file is full, the database puts everything in files of its own while the other file is written.
+//! [`super::database`] writes each record to one of these [files](super::append_file) and then to the memtables. When a
+//! file is full, the memtables are flushed while writes continue in the other file.
 //!
 //! ```text
-//! file   := header, filled up to 4096 bytes | record*
-//! header := "KRJL" | version u32 | data id u128 | first u64 | follows u64 | kept u64 | CRC-32C of all before
-//! record := "KRjr" | length u32 | number u64 | synced u64 | CRC-32C of the data id, of all before and of the content
+//! file   := header, padded to 4096 bytes | record*
+//! header := "KRJL" | version u32 | data id u128 | first u64 | follows u64 | kept u64 | CRC-32C of the preceding fields
+//! record := "KRjr" | length u32 | number u64 | synced u64 | CRC-32C of the data id, preceding fields and content
 //!           | content | zeros up to a multiple of 8
 //! ```
-//! Little-endian. `first` is the number of the file's first record and `follows` that of the last one before it; records up
-//! to `kept` are in the database's files. Numbers grow by one, and each time that the log is opened they go on behind a
-//! gap, so what a file had before, or what was given up at its end, is never taken for what comes next.
+//! Little-endian. `first` is the number of the file's first record, and `follows` that of the record before it. Records
+//! up to `kept` have been flushed. Numbers are consecutive, but skip ahead each time the log is opened, so stale file
+//! content or a discarded tail is never mistaken for the next record.
 //!
-//! **What was being written when the machine went down may go; anything else must not be passed over.** Each record says
-//! up to which number all was on disk when it was written (`synced`). So if one is damaged, and another says that it was on
-//! disk, the log is damaged; else it was the last one.
+//! **Only writes interrupted by a crash may be discarded.** Each record stores the number of the last record that was
+//! durable when it was written (`synced`). If an invalid record is covered by another record's `synced`, the log is
+//! corrupt. Otherwise it is a torn tail.
 
 mod form;
 mod replay;
@@ -30,26 +30,26 @@ pub(super) use self::replay::{ReadError, replay};
 use super::append_file::AppendFile;
 use crate::data_dir::data_id::DataId;
 
-/// Where the files are.
+/// The path of journal file 0 or 1.
 pub(super) fn path(directory: &Path, which: usize) -> PathBuf {
     directory.join(format!("journal-{which}"))
 }
 
-/// How far a journal was when it was read.
+/// The end of a journal, as found by replay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct End {
     /// The number of the last record.
     last: u64,
-    /// The file that it is in.
+    /// The file that was being written.
     which: usize,
 }
 
-/// A journal that is written to.
+/// A journal that is open for writing.
 #[derive(Debug)]
 pub(super) struct Journal {
     directory: PathBuf,
     data: DataId,
-    /// Whether each record is on disk when it was written.
+    /// Whether each append is durable on return.
     syncs: bool,
     /// The bytes at which a file is full.
     size: usize,
@@ -60,8 +60,8 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Begins a new one, or goes on behind `end`, up to which everything is in the database's files. With `syncs`, a record
-    /// is on disk when [`Self::append`] returns; without, it is behind the next [`Self::sync`].
+    /// Creates a journal, or resumes one after `end`, up to which all records must have been flushed. With `syncs`, a
+    /// record is durable when [`Self::append`] returns; otherwise after the next [`Self::sync`].
     pub(super) fn begin(
         directory: &Path,
         data: DataId,
@@ -91,12 +91,13 @@ impl Journal {
         self.last
     }
 
-    /// Whether the file has room for a content of so many bytes. The first one always has.
+    /// Whether a record with `bytes` of content fits in the current file. A file's first record always fits.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
         self.file.has_room(Record::room(bytes), self.size)
     }
 
-    /// Goes on in the other file, where records up to `kept` are in the database's files, and so all that this one has.
+    /// Rotates to the other file. `kept` is the last flushed record, and must cover all records in the file being
+    /// reused.
     pub(super) fn turn(&mut self, kept: u64) -> io::Result<()> {
         self.sync()?;
         let which = 1 - self.which;
@@ -109,7 +110,6 @@ impl Journal {
         Ok(())
     }
 
-    /// Adds a record.
     pub(super) fn append(&mut self, content: &[u8]) -> io::Result<()> {
         if u32::try_from(content.len()).is_err() {
             return Err(io::Error::new(ErrorKind::InvalidInput, "a record cannot exceed 4 GiB"));
@@ -123,7 +123,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Puts on disk what is not there yet.
+    /// Makes all appended records durable.
     pub(super) fn sync(&mut self) -> io::Result<()> {
         if self.synced < self.last {
             self.file.sync()?;
@@ -133,7 +133,7 @@ impl Journal {
     }
 }
 
-/// The number after those that an earlier process may have used behind `last`.
+/// A record number above any that an earlier process may have used after `last`.
 fn behind_a_gap(last: u64) -> u64 {
     ((last >> 32) + 1) << 32
 }
@@ -153,7 +153,7 @@ mod tests {
         (0..length).map(|at| (at as u64 * 31 + number) as u8).collect()
     }
 
-    /// What is read again, by number.
+    /// Replays the journal and returns its end and its records' contents.
     fn read(directory: &Path) -> Result<(End, Vec<Vec<u8>>), ReadError> {
         let mut found = Vec::new();
         let end = replay(directory, DATA, |content| {
@@ -164,13 +164,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_appended_and_may_not_be_kept_is_read_again_in_order_however_often_it_is_opened() {
+    fn unflushed_records_are_replayed_in_order_across_reopens() {
         for syncs in [true, false] {
             let directory = tempfile::tempdir().unwrap();
             let (mut end, mut next) = (None, 0);
             for _ in 0..4 {
                 let mut journal = Journal::begin(directory.path(), DATA, end, SIZE, syncs).unwrap();
-                // Of what is behind these, the database has put in files what was there before the last turn.
+                // Model a database that has flushed the records written before the previous rotation.
                 let (mut since, mut before) = (next, next);
                 let mut kept = journal.last();
                 for _ in 0..150 {
@@ -186,7 +186,7 @@ mod tests {
                 let (found, contents) = read(directory.path()).unwrap();
                 assert_eq!(found.last, journal.last());
                 assert!(contents == (since..next).map(content).collect::<Vec<_>>(), "{since} to {next}");
-                // Once nothing is appended in between.
+                // Reopen without appending anything.
                 end = Some(found);
                 let mut journal = Journal::begin(directory.path(), DATA, end, SIZE, syncs).unwrap();
                 journal.turn(journal.last()).unwrap();
@@ -198,27 +198,27 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_up_is_not_taken_for_what_comes_next_and_what_was_synced_is_not_given_up() {
+    fn a_discarded_tail_is_never_replayed_and_synced_records_are_never_discarded() {
         let directory = tempfile::tempdir().unwrap();
         let mut journal = Journal::begin(directory.path(), DATA, None, SIZE, false).unwrap();
         let records: Vec<Vec<u8>> = (0..6).map(|number| vec![b'a' + number; 100]).collect();
         records.iter().for_each(|content| journal.append(content).unwrap());
         let file = path(directory.path(), journal.which);
         let whole = std::fs::read(&file).unwrap();
-        // The third one has not arrived, and those behind it have: nothing was synced.
+        // The third record is torn and later ones are intact, which is possible because nothing was synced.
         let third = BLOCK + 2 * Record::room(100) + HEAD_BYTES;
         let mut torn = whole.clone();
         torn[third] ^= 1;
         std::fs::write(&file, &torn).unwrap();
         let (end, found) = read(directory.path()).unwrap();
         assert_eq!(found, records[..2]);
-        // Another one of the same length comes into its place, in either file.
+        // Write new records of the same length to both files.
         let mut journal = Journal::begin(directory.path(), DATA, Some(end), SIZE, false).unwrap();
         journal.append(&[b'x'; 100]).unwrap();
         journal.turn(journal.last()).unwrap();
         journal.append(&[b'y'; 100]).unwrap();
         assert_eq!(read(directory.path()).unwrap().1, [[b'y'; 100]]);
-        // The same where each was on disk before the next one.
+        // The same corruption is an error if each record was synced before the next.
         let directory = tempfile::tempdir().unwrap();
         let mut journal = Journal::begin(directory.path(), DATA, None, SIZE, true).unwrap();
         records.iter().for_each(|content| journal.append(content).unwrap());

@@ -1,4 +1,4 @@
-//! Reading a journal again.
+//! Journal replay at startup.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -12,30 +12,29 @@ use crate::log_store::blocks::BLOCK;
 /// Why a journal cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::log_store) enum ReadError {
-    /// The system says so.
     #[error("its journal cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// None of the two files is one.
+    /// Neither file has a journal header.
     #[error("its journal is missing")]
     Missing,
-    /// It belongs to another log.
+    /// The journal belongs to another log.
     #[error("its journal belongs to log {0}")]
     Foreign(DataId),
-    /// A newer program has written it.
+    /// The journal was written by a newer binary.
     #[error("its journal has version {0}, which this binary does not support")]
     Version(u32),
-    /// A record that was on disk is not there any more.
+    /// A record that was durable is missing or corrupt.
     #[error("record {0:#x} of its journal is damaged")]
     Damaged(u64),
-    /// What is known of a file itself is not there any more.
+    /// A file header is corrupt.
     #[error("the header of {} is damaged", .0.display())]
     Header(PathBuf),
-    /// The database does not take what is there.
+    /// The database rejected a replayed record.
     #[error(transparent)]
     Database(#[from] rocksdb::Error),
 }
 
-/// Gives `each` the contents that may not be in the database's files yet, in order; some may be there already.
+/// Calls `each`, in order, for every record that is not known to be flushed. Some may already be in the database.
 pub(in crate::log_store) fn replay(
     directory: &Path,
     data: DataId,
@@ -50,7 +49,7 @@ pub(in crate::log_store) fn replay(
             Err(error) => return Err(error.into()),
         }
     }
-    // Where nothing was written to a file, the next one begins with the same number.
+    // A file without records has the same `first` as its successor, so `follows` breaks the tie.
     files.sort_by_key(|(_, header, _)| (header.first, header.follows));
     if let Some((_, header, _)) = files.iter().find(|(_, header, _)| header.data != data) {
         return Err(ReadError::Foreign(header.data));
@@ -79,7 +78,7 @@ pub(in crate::log_store) fn replay(
     Ok(end)
 }
 
-/// Whether there is a record that says that something behind `last` was on disk.
+/// Whether any intact record shows that a record after `last` was durable.
 fn says_that_more_was_synced(data: DataId, bytes: &[u8], last: u64) -> bool {
     let places = (BLOCK..bytes.len()).step_by(ALIGNMENT);
     let mut begin = places.filter(|at| bytes[*at..].starts_with(RECORD_MAGIC));

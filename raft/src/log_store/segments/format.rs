@@ -1,8 +1,8 @@
-//! The bytes of a segment file.
+//! The segment file format.
 //!
 //! ```text
 //! file    := header, padded to 4096 bytes | record*
-//! header  := "KRSG" | length u16 | Header (postcard) | CRC-32C of all before
+//! header  := "KRSG" | length u16 | Header (postcard) | CRC-32C of the preceding fields
 //! record  := salt u64 | length u32 | crc u32 | synced u64 | content | zeros up to a multiple of 8
 //! content := State (postcard) | entry frame*
 //! ```
@@ -20,11 +20,11 @@ use crate::log_store::blocks::{BLOCK, Blocks};
 use crate::types::{LogId, Vote};
 
 const MAGIC: &[u8; 4] = b"KRSG";
-/// What a disk writes atomically.
+/// The unit that a disk writes atomically.
 pub(super) const SECTOR: usize = 512;
 /// The bytes before a record's content.
 pub(super) const HEAD_BYTES: usize = 8 + 4 + 4 + 8;
-/// The most blocks that a segment's index has; more would not fit into a header.
+/// The maximum number of points in a segment's sparse index. More would not fit in a header.
 const MOST_POINTS: u64 = 32;
 
 /// Everything about the log except its entries.
@@ -49,7 +49,7 @@ impl State {
 pub(super) struct Layout {
     /// Where its last record ends; 0 if it has none.
     pub(super) bytes: u64,
-    /// The offsets of some records, the first among them, each with the number of the segment's entries before it.
+    /// The offsets of selected records, including the first, each with the number of the segment's entries before it.
     pub(super) points: Vec<(u64, u64)>,
 }
 
@@ -72,14 +72,14 @@ pub(super) struct Header {
     pub(super) salt: u64,
     /// The state before the first record. Its `end` is the index of the segment's first entry.
     pub(super) state: State,
-    /// The index of the segment before this one.
+    /// The sparse index of the previous segment.
     pub(super) previous: Layout,
     /// Set once the next segment exists.
     pub(super) has_successor: bool,
 }
 
 impl Header {
-    /// Encodes it as the first block of a file.
+    /// Encodes the header as the first block of a file.
     pub(super) fn encode(&self) -> io::Result<Blocks> {
         let body = postcard::to_stdvec(self).map_err(io::Error::other)?;
         let mut bytes = MAGIC.to_vec();
@@ -94,7 +94,7 @@ impl Header {
         Ok(blocks)
     }
 
-    /// Decodes the start of a file; none if it is damaged.
+    /// Decodes the start of a file. Returns `None` if it is corrupt.
     pub(super) fn decode(sector: &[u8]) -> Option<Self> {
         let mut rest = sector.strip_prefix(MAGIC.as_slice())?;
         let length = usize::from(rest.try_get_u16_le().ok()?);
@@ -108,15 +108,15 @@ impl Header {
 pub(super) struct Record<'a> {
     /// The file was durable up to this offset when the record was written.
     pub(super) synced: u64,
-    /// The state after it.
+    /// The log state after this record.
     pub(super) state: State,
     pub(super) frames: &'a [u8],
-    /// The bytes that it takes in the file.
+    /// The record's size on disk, including its header and padding.
     pub(super) room: usize,
 }
 
 impl<'a> Record<'a> {
-    /// The bytes before a content that consists of these parts, for a record at `offset`.
+    /// Encodes the header of a record at `offset` whose content is the concatenation of `content`.
     pub(super) fn head(
         salt: u64,
         offset: u64,

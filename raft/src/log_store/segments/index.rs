@@ -116,7 +116,7 @@ impl Index {
 impl Span {
     /// Appends the wanted entries to `entries`. Returns false if `keep_on` has refused the size of one.
     ///
-    /// `direct` must say whether the files are written past the page cache: reading them through it could then cache
+    /// `direct` must be true if the files are written with direct I/O: a buffered read could otherwise cache
     /// a block that is being overwritten.
     pub(in crate::log_store) fn read(
         &self,

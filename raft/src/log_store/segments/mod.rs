@@ -1,15 +1,15 @@
 //! The log as append-only segment files: each entry is written once.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
 //! | this one | writing: records, starting the next segment, reusing files |
-//! | [`mod@format`] | the bytes of a file |
+//! | [`mod@format`] | the file format |
 //! | [`index`] | where the entries are, and reading them |
 //! | [`mod@load`] | opening, and telling a torn write from corruption |
 //!
 //! A segment holds entries with consecutive indexes. An index belongs to the newest segment that begins at or before
 //! it, so a truncation is just a new segment that begins at the truncated index. Every header and record carries the
-//! whole state (vote, committed and purged log id), so the newest segment alone says what the log is.
+//! whole state (vote, committed and purged log id), so the newest segment alone determines the log's state.
 //!
 //! A new segment also begins when the last one is full, and whenever the log is opened, so nothing is ever appended
 //! after a torn record. The steps are: sync the old segment; durably write the new header, which holds the length and
@@ -131,7 +131,7 @@ pub(super) struct Segments {
     files: Files,
     index: Arc<Index>,
     active: Active,
-    /// The state as it is written.
+    /// The log state as of the last written record or header.
     state: State,
     /// The frames of the next record.
     frames: BytesMut,
@@ -152,7 +152,7 @@ impl Segments {
         Ok(Self { files, index, active, state, frames: BytesMut::new() })
     }
 
-    /// Makes what was found durable, and continues after it.
+    /// Syncs the loaded segments and starts a new segment after them.
     pub(super) fn resume(directory: &Path, loaded: Loaded, options: &Options) -> io::Result<Self> {
         let Loaded { index, state, newest: (path, header), spare } = loaded;
         File::open(&path)?.sync_all()?;
@@ -208,7 +208,7 @@ impl Segments {
         Ok(())
     }
 
-    /// Takes back the files without live entries, after a purge that is durable. Returns those that are to be removed.
+    /// Reclaims the files without live entries after a durable purge. Returns the ones to delete instead of reusing.
     pub(super) fn release(&mut self, keeps_spare: bool) -> Vec<PathBuf> {
         let Files { spare, most_spare, .. } = &mut self.files;
         spare.extend(self.index.release());

@@ -1,21 +1,21 @@
-//! A log that is gone, was exchanged or cut is not taken for a new one, nor for one that was being written.
+//! A missing, swapped or truncated log is not mistaken for a new log or for a torn write.
 
 use super::*;
 
-/// The same, with what says how far the log has been.
+/// Like `crash`, but also copies the extent file.
 fn crash_with_extent(data_dir: &Path) -> tempfile::TempDir {
     let copy = crash(data_dir);
     std::fs::copy(extent::path(data_dir), extent::path(copy.path())).unwrap();
     copy
 }
 
-/// Opens the log that the identity names.
+/// Opens a log that must have this data ID.
 fn open_named(directory: &Path, data: DataId) -> Result<LogStore, OpenError> {
     LogStore::open(directory, Options { data: Some(data), ..options() })
 }
 
 #[tokio::test]
-async fn a_log_whose_newest_file_was_cut_is_refused_and_not_taken_for_a_crash() {
+async fn a_truncated_journal_is_not_mistaken_for_a_torn_write() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     for index in 1..=30 {
@@ -33,7 +33,7 @@ async fn a_log_whose_newest_file_was_cut_is_refused_and_not_taken_for_a_crash() 
         assert!(error.to_string().contains("but this node had index 30 and a vote of term 0"), "{error}");
     }
     assert_eq!(std::fs::read(extent::path(crashed.path())).unwrap(), before);
-    // Who gives up what is lost may have the rest, and it is whole from then on.
+    // With `accepts_losses` the rest of the log opens, and counts as complete from then on.
     let accepting = Options { accepts_losses: true, data: Some(log.data()), ..options() };
     drop(LogStore::open(crashed.path(), accepting).unwrap());
     open_named(crashed.path(), log.data()).unwrap();
@@ -52,7 +52,7 @@ async fn a_log_that_lost_its_vote_alone_is_refused() {
 }
 
 #[tokio::test]
-async fn a_log_that_is_gone_was_emptied_or_exchanged_is_refused_and_nothing_is_made_in_its_place() {
+async fn a_missing_emptied_or_swapped_log_is_refused_and_not_recreated() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     append(&mut log, 1, 1..=3).await;
@@ -64,14 +64,14 @@ async fn a_log_that_is_gone_was_emptied_or_exchanged_is_refused_and_nothing_is_m
     assert!(!path.exists());
     std::fs::create_dir(&path).unwrap();
     assert_eq!(open_named(gone.path(), data).err().unwrap(), OpenError::Lost { path: path.clone() });
-    // Somebody else's.
+    // Another node's log.
     let other = tempfile::tempdir().unwrap();
     drop(open(other.path()));
     std::fs::remove_dir(&path).unwrap();
     copy_log(other.path(), gone.path());
     let error = open_named(gone.path(), data).err().unwrap();
     assert!(matches!(error, OpenError::Foreign { expected, .. } if expected == data), "{error}");
-    // Without what says how far it was.
+    // A log without its extent file.
     let crashed = crash(directory.path());
     let error = open_named(crashed.path(), data).err().unwrap();
     assert!(error.to_string().contains("log-extent is missing"), "{error}");
@@ -85,7 +85,7 @@ async fn a_crash_around_a_truncation_or_a_purge_is_no_loss() {
     log.truncate(id(1, 11)).await.unwrap();
     let crashed = crash_with_extent(directory.path());
     assert_eq!(open_named(crashed.path(), log.data()).unwrap().last_log_id(), Some(id(1, 10)));
-    // Lowered, and the entries still there.
+    // The extent has been lowered, but the entries are not truncated yet.
     let reach = log.shared.extent().reach();
     append(&mut log, 2, 11..=15).await;
     log.shared.extent().set(reach).unwrap();
@@ -98,7 +98,7 @@ async fn a_crash_around_a_truncation_or_a_purge_is_no_loss() {
 }
 
 #[tokio::test]
-async fn nothing_is_said_of_what_no_sync_has_covered() {
+async fn the_extent_records_only_synced_entries() {
     let directory = tempfile::tempdir().unwrap();
     let os_cache = Options { durability: Durability::OsCache, ..options() };
     let mut log = LogStore::open(directory.path(), os_cache).unwrap();
@@ -109,12 +109,12 @@ async fn nothing_is_said_of_what_no_sync_has_covered() {
 }
 
 #[tokio::test]
-async fn a_log_of_format_1_is_given_an_id_and_keeps_what_it_has() {
+async fn a_format_1_log_gets_an_id_and_keeps_its_content() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path());
     log.save_vote(&Vote::new(3, 2)).await.unwrap();
     append(&mut log, 1, 1..=5).await;
-    // As it was before there were ids.
+    // Rewrite the log as format 1, which has no data ID.
     let mut batch = WriteBatch::default();
     database(&log).put_meta(&mut batch, key::FORMAT, &1u32).unwrap();
     database(&log).remove_meta(&mut batch, key::DATA).unwrap();

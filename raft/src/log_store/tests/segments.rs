@@ -45,7 +45,7 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     fs::write(path, bytes).unwrap();
 }
 
-/// Where the records of a file that was not reused end, about.
+/// The approximate end of the records in a file that was never reused.
 fn written(bytes: &[u8]) -> usize {
     bytes.iter().rposition(|byte| *byte != 0).unwrap()
 }
@@ -159,7 +159,7 @@ async fn the_format_stays_that_of_the_previous_release_until_finalization() {
     append_each(&mut log, 41..=42, 5000).await;
     assert_eq!((format_of(&log), named(directory.path(), "journal-").len()), (4, 0));
     assert_eq!(indexes(&mut log).await, (6..=42).collect::<Vec<_>>());
-    // Into what the database holds.
+    // Truncate into the entries that the database holds.
     log.truncate(id(1, 30)).await.unwrap();
     append(&mut log, 2, 30..=31).await;
     drop(log);
@@ -201,7 +201,7 @@ async fn leftovers_of_an_interrupted_switch_are_ignored() {
 }
 
 #[tokio::test]
-async fn a_torn_last_record_is_dropped_and_a_damaged_earlier_one_is_refused() {
+async fn a_torn_last_record_is_dropped_and_a_corrupt_earlier_one_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     append_each(&mut finalized(directory.path(), Durability::Fsync), 1..=10, 100).await;
     let torn = crash(directory.path());
@@ -249,7 +249,7 @@ async fn unsynced_records_after_a_lost_one_never_come_back() {
 }
 
 #[tokio::test]
-async fn a_missing_cut_or_foreign_segment_is_refused_and_a_damaged_one_is_an_error() {
+async fn a_missing_truncated_or_foreign_segment_is_refused_and_a_corrupt_one_fails_reads() {
     let (directory, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     append_each(&mut finalized(directory.path(), Durability::Fsync), 0..=40, 5000).await;
     append_each(&mut finalized(other.path(), Durability::Fsync), 0..=0, 5000).await;

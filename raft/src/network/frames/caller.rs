@@ -1,4 +1,4 @@
-//! The end of a connection with frames that asks.
+//! The client side of a framed connection.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,13 +22,13 @@ use crate::network::{MAX_IDLE_AGE, path};
 
 /// How long an upgrade may take.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Who has refused frames, or could not be asked, is asked again after this time: it may be another program by then.
+/// The delay before retrying a refused or failed upgrade. The peer may run a newer binary by then.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
-/// A connection that has carried no answer this long after an abandoned question may lead nowhere, and is replaced.
+/// A connection that has delivered no response this long after an abandoned request is presumed dead and replaced.
 /// openraft abandons a heartbeat much sooner, and reconnecting over a slow link takes several round trips.
 pub(crate) const SILENCE: Duration = Duration::from_millis(350);
 
-/// The connection with frames to one member, if there is one.
+/// The framed connection to one member, if any.
 #[derive(Default)]
 pub(crate) struct FrameSlot(Mutex<State>);
 
@@ -36,14 +36,14 @@ pub(crate) struct FrameSlot(Mutex<State>);
 enum State {
     #[default]
     Closed,
-    /// Not before this moment.
+    /// The upgrade failed, and is not retried before this time.
     Refused(Instant),
     Opening,
     Open(Arc<Frames>),
 }
 
 impl FrameSlot {
-    /// A place for a question on the connection; none if there is no connection, or none in a good state.
+    /// Starts a request. Returns `None` if there is no usable connection or too many requests are in flight.
     pub(crate) fn begin(&self, is_outdated: impl Fn(&Proof) -> bool) -> Option<Asking> {
         let mut state = self.lock();
         let State::Open(frames) = &*state else { return None };
@@ -54,7 +54,7 @@ impl FrameSlot {
         None
     }
 
-    /// Whether a connection is to be upgraded now. Whoever is told so must do it.
+    /// Whether a connection should be upgraded now. If so, the caller must perform the upgrade.
     pub(crate) fn wants_connection(&self) -> bool {
         let mut state = self.lock();
         let wants = match *state {
@@ -98,7 +98,7 @@ async fn upgrade(connection: Connection) -> Option<Frames> {
     Some(Frames::start(upgraded.io.into_inner(), &upgraded.read_buf, version, proof))
 }
 
-/// A connection with frames. It closes when the last who asks has gone.
+/// A framed connection. It closes when its last reference is dropped.
 struct Frames {
     version: Version,
     proof: Proof,
@@ -107,12 +107,12 @@ struct Frames {
     _reader: AbortOnDropHandle<()>,
 }
 
-/// Locked while a frame leaves.
+/// Locked while a frame is being written.
 type SharedWriter = Arc<tokio::sync::Mutex<Writer>>;
 
 struct Writer {
     connection: WriteHalf<Stream>,
-    /// A part of a frame may have left, and the rest never will.
+    /// Whether a frame may have been partially written, which makes the connection unusable.
     is_cut: bool,
 }
 
@@ -126,7 +126,7 @@ impl Frames {
     }
 }
 
-/// Hands each answer to who waits for it, until the other end closes the connection; then this end does.
+/// Dispatches responses to their requests until the peer closes the connection, then closes this side.
 async fn read(mut frames: FrameReader<ReadHalf<Stream>>, answers: Arc<Answers>, writer: SharedWriter) {
     while let Ok(Some(frame)) = frames.next().await {
         answers.arrived(frame);
@@ -135,20 +135,20 @@ async fn read(mut frames: FrameReader<ReadHalf<Stream>>, answers: Arc<Answers>, 
     drop(writer.lock().await.connection.shutdown().await);
 }
 
-/// Who waits for an answer.
+/// The requests that are awaiting a response.
 struct Answers(Mutex<Waiting>);
 
 struct Waiting {
     askers: HashMap<u32, oneshot::Sender<Frame>>,
-    /// The number of the last question.
+    /// The number of the last request.
     last: u32,
-    /// When something was asked last.
+    /// When the last request started.
     asked: Instant,
-    /// When something was heard last.
+    /// When the last response arrived.
     heard: Instant,
-    /// When the first abandoned question since then was asked.
+    /// The start time of the first request abandoned since the last response.
     abandoned: Option<Instant>,
-    /// Nothing new is asked here.
+    /// Whether the connection refuses new requests.
     is_closed: bool,
 }
 
@@ -166,7 +166,7 @@ impl Answers {
         }))
     }
 
-    /// The other end closes a connection that is idle for long.
+    /// A long-idle connection is unusable too, because the peer is about to close it.
     fn is_usable(&self) -> bool {
         let waiting = self.lock();
         let is_silent = waiting.abandoned.is_some_and(|asked| asked.elapsed() >= SILENCE);
@@ -177,12 +177,12 @@ impl Answers {
         let mut waiting = self.lock();
         (waiting.heard, waiting.abandoned) = (Instant::now(), None);
         if let Some(asker) = waiting.askers.remove(&frame.number) {
-            // Who no longer waits needs no answer.
+            // The request may have been cancelled.
             let _ = asker.send(frame);
         }
     }
 
-    /// Nobody waits any longer for the question that was asked at `began`.
+    /// Unregisters a request. It counts as abandoned if no response of any kind has arrived since `began`.
     fn release(&self, number: u32, began: Instant) {
         let mut waiting = self.lock();
         if waiting.askers.remove(&number).is_some() && waiting.heard < began {
@@ -190,11 +190,11 @@ impl Answers {
         }
     }
 
-    /// No more answers come.
+    /// Marks the connection as closed and fails all pending requests.
     fn end(&self) {
         let mut waiting = self.lock();
         waiting.is_closed = true;
-        // The askers wake up in the order in which they asked, not in that of the map.
+        // Wake the waiters in request order, not in hash map order.
         let mut askers: Vec<_> = waiting.askers.drain().collect();
         askers.sort_unstable_by_key(|(number, _)| *number);
     }
@@ -204,16 +204,16 @@ impl Answers {
     }
 }
 
-/// Why a question has no answer.
+/// Why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unanswered {
-    /// Nothing of it has left this node.
+    /// No part of the request was sent.
     NotSent,
-    /// It may have arrived.
+    /// The request may have reached the peer.
     Lost,
 }
 
-/// One question. Dropping it unanswered abandons it: see [`SILENCE`].
+/// A pending request. Dropping it before the response abandons it; see [`SILENCE`].
 pub(crate) struct Asking {
     frames: Arc<Frames>,
     number: u32,
@@ -222,7 +222,7 @@ pub(crate) struct Asking {
 }
 
 impl Asking {
-    /// None if too many questions are under way.
+    /// Returns `None` if too many requests are in flight.
     fn begin(frames: &Arc<Frames>) -> Option<Self> {
         let (sender, answer) = oneshot::channel();
         let mut waiting = frames.answers.lock();
@@ -236,12 +236,12 @@ impl Asking {
         Some(Self { frames: Arc::clone(frames), number, began, answer })
     }
 
-    /// What is spoken on the connection.
+    /// The connection's protocol version.
     pub(crate) fn version(&self) -> Version {
         self.frames.version
     }
 
-    /// Asks, and waits for the answer; calls `leaves` when the first of it may leave.
+    /// Sends the request and waits for the response. Calls `leaves` just before writing the first byte.
     pub(crate) async fn ask(
         mut self,
         question: Question,
@@ -256,11 +256,11 @@ impl Asking {
             return Err(Unanswered::NotSent);
         }
         leaves();
-        // Until all of it has: this may be dropped at any moment.
+        // Set until the write completes, because this future can be cancelled at any await.
         writer.is_cut = true;
         let written = async {
             writer.connection.write_all(&frame).await?;
-            // What is encrypted may not have left yet.
+            // The TLS layer may still buffer data.
             writer.connection.flush().await
         };
         written.await.map_err(|_| Unanswered::Lost)?;
@@ -284,7 +284,7 @@ mod tests {
 
     const HEARTBEAT: Duration = Duration::from_millis(150);
 
-    /// Asks a question and abandons it after a heartbeat interval.
+    /// Starts a request and abandons it after a heartbeat interval.
     async fn abandon(answers: &Answers, number: u32) {
         advance(Duration::from_millis(1)).await;
         let began = Instant::now();
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn late_answers_keep_a_connection() {
+    async fn late_responses_keep_a_connection_usable() {
         let answers = Answers::new();
         for number in 1..10 {
             abandon(&answers, number).await;
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn silence_counts_from_the_first_abandoned_question() {
+    async fn silence_counts_from_the_first_abandoned_request() {
         let answers = Answers::new();
         for (number, is_usable) in [(1, true), (2, true), (3, false)] {
             abandon(&answers, number).await;

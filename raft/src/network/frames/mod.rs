@@ -1,30 +1,24 @@
-//! Short questions between two members, as frames on one connection.
+//! Small peer RPCs, multiplexed as frames on one connection.
 //!
-//! What the members ask each other for every write and every read is shorter than the head of a request, and a request
-//! has a task at each end besides those who ask and answer. So a connection that has carried such a question is upgraded
-//! (`Upgrade: raft-frames`, HTTP/1.1), and carries frames from then on, in both directions:
+//! The RPCs behind every write and read are smaller than an HTTP header, and HTTP needs an extra task on each side. A
+//! connection that has carried such an RPC is therefore upgraded (`Upgrade: raft-frames`, HTTP/1.1), and then carries
+//! frames in both directions:
 //!
 //! ```text
-//! question := length u32 | number u32 | kind u16 | body
-//! answer   := length u32 | number u32 | status u16 | body
+//! request  := length u32 | number u32 | kind u16 | body
+//! response := length u32 | number u32 | status u16 | body
 //! ```
-//! All numbers are little-endian. The length is that of the body; the number is the caller's, and comes back with the
-//! answer; the statuses are those of HTTP. Whoever asks writes its question itself, and one task reads the answers.
+//! All numbers are little-endian. `length` is the body's length. The client chooses `number`, and the response echoes
+//! it. `status` is an HTTP status. Each caller writes its own request, and one task reads the responses.
 //!
-//! **Nobody waits for another.** Questions are answered beside each other, in any order. A body is short, so there never
-//! is much in front of a heartbeat or a vote: whatever is longer, or may have a long answer, is a request on a connection
-//! of its own.
+//! **No head-of-line blocking.** Requests are handled concurrently and answered in any order. Bodies are small, so
+//! little data is ever queued ahead of a heartbeat or a vote. An RPC with a larger request or response uses HTTP on its
+//! own connection.
 //!
-//! **Other versions.** Who speaks version 1 is not asked for frames, and who refuses them is asked again a while later.
-//! Until there is such a connection, or when it has ended, every question is a request: so frames save work, and nothing
-//! depends on them.
+//! **Compatibility.** Version 1 peers are not asked to upgrade, and a refused upgrade is retried later. Without a
+//! framed connection every RPC uses HTTP, so frames are only an optimization.
 //!
-//! | module | what it says |
-//! |---|---|
-//! | this one | the form |
-//! | [`caller`] | the end that asks |
-//!
-//! The end that answers is in [`crate::server`].
+//! This module defines the format. The client side is in [`caller`], and the server side in [`crate::server`].
 
 pub(crate) mod caller;
 
@@ -36,18 +30,18 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use super::path;
 use super::wire::Malformed;
 
-/// What the connection is upgraded to.
+/// The protocol name in the `Upgrade` header.
 pub(crate) const PROTOCOL: &str = "raft-frames";
 /// The longest body of a frame.
 pub(crate) const MAX_BODY_BYTES: usize = 64 << 10;
-/// Questions of one connection that are under way at once.
+/// The maximum number of requests in flight on one connection.
 pub(crate) const MAX_QUESTIONS: usize = 64;
 
 const HEAD_BYTES: usize = 4 + 4 + 2;
-/// Room for what arrives at once.
+/// The buffer space reserved for each read.
 const READ_BYTES: usize = 4 << 10;
 
-/// What may be asked in a frame: what has a short answer, and is asked for every write or read, or decides who leads.
+/// The RPCs that can be framed: those with a small response that are on the read or write path or decide elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Question {
     Append,
@@ -57,7 +51,7 @@ pub(crate) enum Question {
     ReadIndex,
 }
 
-/// The number of each question, and the path of the request that asks the same.
+/// Each RPC's wire kind and equivalent HTTP path.
 const QUESTIONS: [(Question, u16, &str); 5] = [
     (Question::Append, 1, path::APPEND),
     (Question::Vote, 2, path::VOTE),
@@ -67,32 +61,32 @@ const QUESTIONS: [(Question, u16, &str); 5] = [
 ];
 
 impl Question {
-    /// The question that a request to this path asks, if it is one of these.
+    /// The framed RPC for an HTTP path, if there is one.
     pub(crate) fn at(path: &str) -> Option<Self> {
         QUESTIONS.iter().find(|(_, _, at)| *at == path).map(|(question, ..)| *question)
     }
 
-    /// The question with this number.
+    /// The RPC with this wire kind.
     pub(crate) fn numbered(kind: u16) -> Option<Self> {
         QUESTIONS.iter().find(|(_, number, _)| *number == kind).map(|(question, ..)| *question)
     }
 
-    /// Its number.
+    /// The wire kind.
     pub(crate) fn kind(self) -> u16 {
         QUESTIONS.iter().find(|(question, ..)| *question == self).map_or(0, |(_, number, _)| *number)
     }
 }
 
-/// A question or an answer.
+/// A request or response frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Frame {
     pub(crate) number: u32,
-    /// The kind of a question, the status of an answer.
+    /// A request's kind, or a response's status.
     pub(crate) what: u16,
     pub(crate) body: Bytes,
 }
 
-/// Why there are no more frames.
+/// Why a frame cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error(transparent)]
@@ -101,7 +95,7 @@ pub(crate) enum FrameError {
     Connection(#[from] io::Error),
 }
 
-/// Encodes a frame whose body are these slices; none if they are too long.
+/// Encodes a frame whose body is the concatenated slices. Returns `None` if the body is too long.
 pub(crate) fn encode<'a>(
     number: u32,
     what: u16,
@@ -119,7 +113,7 @@ pub(crate) fn encode<'a>(
     Some(frame)
 }
 
-/// Takes the next frame out of what has arrived; none if not all of it has.
+/// Removes the next frame from the buffer. Returns `None` if it is incomplete.
 pub(crate) fn take(arrived: &mut BytesMut) -> Result<Option<Frame>, Malformed> {
     let Some(mut head) = arrived.get(..HEAD_BYTES) else { return Ok(None) };
     let (length, number, what) = (head.get_u32_le() as usize, head.get_u32_le(), head.get_u16_le());
@@ -127,7 +121,7 @@ pub(crate) fn take(arrived: &mut BytesMut) -> Result<Option<Frame>, Malformed> {
         return Err(Malformed(format!("a frame of {length} bytes")));
     }
     let Some(body) = arrived.get(HEAD_BYTES..HEAD_BYTES + length) else { return Ok(None) };
-    // A copy: a log entry that is kept must not keep everything that came beside it.
+    // Copy the body, so that a cached log entry does not pin the whole read buffer.
     let frame = Frame { number, what, body: Bytes::copy_from_slice(body) };
     arrived.advance(HEAD_BYTES + length);
     Ok(Some(frame))
@@ -140,12 +134,12 @@ pub(crate) struct FrameReader<R> {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// `arrived` was read from the connection before.
+    /// `arrived` holds bytes that were already read from the connection.
     pub(crate) fn new(connection: R, arrived: &[u8]) -> Self {
         Self { connection, arrived: BytesMut::from(arrived) }
     }
 
-    /// The next frame; none at the end of the connection. Nothing is lost if this is dropped.
+    /// Reads the next frame, or `None` at the end of the stream. Cancellation-safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         loop {
             if let Some(frame) = take(&mut self.arrived)? {
@@ -180,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_arrive_as_they_left_however_the_connection_cuts_them() {
+    async fn frames_round_trip_wherever_the_stream_is_split() {
         let bytes = encoded(&frames());
         for cut in [0, 1, 9, 10, 26, 27, 40, bytes.len()] {
             let (first, rest) = bytes.split_at(cut);
@@ -197,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_is_too_long_is_neither_sent_nor_waited_for() {
+    fn an_oversized_frame_is_rejected_on_both_sides() {
         let long = Bytes::from(vec![0; MAX_BODY_BYTES + 1]);
         assert!(encode(1, 1, [&long].into_iter()).is_none());
         let mut head = BytesMut::from(&u32::to_le_bytes(MAX_BODY_BYTES as u32 + 1)[..]);
@@ -207,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn each_question_is_that_of_its_path_and_its_number() {
+    fn each_rpc_maps_to_its_path_and_wire_kind() {
         for (question, kind, path) in QUESTIONS {
             assert_eq!((Question::at(path), Question::numbered(kind)), (Some(question), Some(question)));
             assert_eq!(question.kind(), kind);

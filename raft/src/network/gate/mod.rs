@@ -1,17 +1,16 @@
-//! The Raft port's door: who has not proved yet that it is of this cluster, and who has.
+//! Admission control for the Raft port.
 //!
-//! Whoever connects is a stranger until its [`handshake`] is done. Strangers have few places and little time, and a
-//! new one is never turned away for want of a place: it takes that of the oldest stranger of the address that has the
-//! most of them, one that has said nothing if there is one. So those who hold connections without a word stand in
-//! each other's way and in nobody else's, and a member, whose proof takes two round trips, comes through. A member's
-//! connections are counted by its id, apart from all others'. Who gives a wrong proof is shut out at once, and its
-//! address is answered later and later for a while.
+//! A connection is unauthenticated until its [`handshake`] completes. Such connections have few slots and a short
+//! timeout. A new one is never rejected for lack of a slot: it evicts the oldest one from the address that has the
+//! most, preferring one that has sent nothing. Idle connections therefore displace only each other, and a member, whose
+//! handshake takes two round trips, gets through. Authenticated connections are limited separately per node ID. A wrong
+//! proof closes the connection and temporarily increases the delay for its address.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`strangers`] | whose turn it is to go |
-//! | [`slots`] | how many connections each member has |
-//! | [`refusals`] | who has given a wrong proof lately; the count and the log of who was refused |
+//! | [`strangers`] | tracks and evicts unauthenticated connections |
+//! | [`slots`] | limits the connections per member |
+//! | [`refusals`] | throttles, counts and logs refused connections |
 
 mod refusals;
 mod slots;
@@ -36,33 +35,32 @@ use super::version::Version;
 use crate::host::socket::{PeerListener, Socket};
 use crate::types::NodeId;
 
-/// How long a stranger has for its whole proof.
+/// The time limit for the whole handshake.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Who is at the other end of a connection, as it has proved.
+/// The authenticated peer of an inbound connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
-    /// Its id.
     pub(crate) node: NodeId,
-    /// It is of no cluster: it may ask to be let in, and nothing else.
+    /// Whether the peer belongs to no cluster, in which case it may only request to join.
     pub(crate) joins: bool,
-    /// What is spoken on the connection.
+    /// The negotiated protocol version.
     pub(crate) version: Version,
 }
 
-/// A stranger that has proved who it is.
+/// A connection that has completed the handshake.
 struct Passed {
     stream: Stream,
     caller: Caller,
     slot: Slot,
-    /// What it has proved itself with.
+    /// The root key with which the peer authenticated.
     root: Key,
 }
 
-/// How a stranger ended.
+/// The outcome of an inbound handshake.
 type Ended = Result<Passed, Why>;
 
-/// Serves every caller that has proved itself, until it is dropped; the connections end with it.
+/// Accepts, authenticates and serves peer connections. Dropping the future closes them all.
 pub(crate) async fn run<F, S>(credentials: Credentials, listener: PeerListener, serve: F)
 where
     F: Fn(Stream, Caller) -> S,
@@ -117,7 +115,7 @@ impl Door {
         self.waiting.add(task, address, greeted);
     }
 
-    /// One that is none of the waiting ones any more has made room for another, and was counted then.
+    /// Handles a finished handshake. A connection that is no longer tracked was evicted, and was counted then.
     fn ended(&mut self, ended: Result<(tokio::task::Id, Ended), JoinError>) -> Option<Passed> {
         let (id, ended) = match ended {
             Ok((id, ended)) => (id, Some(ended)),

@@ -1,4 +1,4 @@
-//! Who has given a wrong proof lately; the count and the log of who was refused.
+//! Throttles, counts and logs the connections that the Raft port refuses.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -11,29 +11,29 @@ use crate::network::credentials::Verdict;
 use crate::network::version::Versions;
 use crate::report::observer::{self, Observed};
 
-/// At most one line of a kind in the log in this time.
+/// The minimum interval between log messages for the same reason.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// Why a connection was refused.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Why {
-    /// It was closed before anything was said, as a probe of a load balancer's is.
+    /// The peer disconnected without sending anything, as a load balancer's probe does.
     Closed,
-    /// The time for the proof has passed.
+    /// The handshake timed out.
     Silent,
-    /// Another one came, and there was no place for both.
+    /// The connection was evicted to make room for a new one.
     Crowded,
-    /// It does not speak as nodes do.
+    /// The peer does not use the peer protocol.
     NotANode,
-    /// No version is spoken by both.
+    /// There is no common protocol version.
     Version(Versions),
-    /// It went when it should have proved something.
+    /// The peer disconnected during the handshake.
     GaveUp,
-    /// Its proof is wrong.
+    /// The peer's proof of the secret is wrong.
     Secret,
-    /// Its certificate is that of another node than it says to be.
+    /// The peer's certificate names a different node than its claim.
     Certificate,
-    /// It has proved to have the secret, and is not to speak to this node.
+    /// The peer knows the secret, but its claim was rejected.
     Verdict(Verdict),
 }
 
@@ -55,10 +55,10 @@ impl Why {
         }
     }
 
-    /// The sentence for the log; none for what happens where nothing is wrong.
+    /// The log message, or `None` for reasons that occur in normal operation.
     fn sentence(self) -> Option<String> {
         Some(match self {
-            // One of these two is told by the caller, which looks for somebody else.
+            // The caller, which expected a different node, reports these verdicts itself.
             Self::Closed | Self::Verdict(Verdict::OtherNode | Verdict::NoCluster | Verdict::Welcome) => {
                 return None;
             }
@@ -78,13 +78,13 @@ impl Why {
     }
 }
 
-/// When something of a kind was last told, and how often it has happened since without being told.
+/// When a reason was last logged, and how many messages have been suppressed since.
 struct Remark {
     at: Instant,
     since: u64,
 }
 
-/// See the module.
+/// The authentication throttle and the log rate limits of the Raft port.
 #[derive(Default)]
 pub(super) struct Refusals {
     guesses: Guesses,
@@ -92,12 +92,12 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    /// How long the next connection of this address waits for its answer.
+    /// The delay before the next handshake from this address is answered.
     pub(super) fn delay(&self, address: IpAddr) -> Duration {
         self.guesses.delay(address)
     }
 
-    /// Somebody was refused: counts it, and tells if it is time to.
+    /// Counts a refused connection and logs it, subject to the rate limit.
     pub(super) fn refused(&mut self, address: SocketAddr, why: Why) {
         if matches!(why, Why::Secret | Why::NotANode) {
             self.guesses.failed(address.ip());
@@ -111,7 +111,7 @@ impl Refusals {
         }
     }
 
-    /// How many of this kind were not told since the last one was, if this one is to be told.
+    /// If this reason may be logged now, returns the number of messages suppressed since the last one.
     fn tell(&mut self, kind: &'static str, now: Instant) -> Option<u64> {
         match self.told.get_mut(kind) {
             Some(told) if now.saturating_duration_since(told.at) < LOG_EVERY => {
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_is_told_once_in_a_while_with_the_number_of_those_between() {
+    fn each_reason_is_rate_limited_and_reports_suppressed_messages() {
         let (mut refusals, start) = (Refusals::default(), Instant::now());
         assert_eq!(refusals.tell("secret", start), Some(0));
         assert_eq!(refusals.tell("secret", start), None);

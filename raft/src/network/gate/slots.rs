@@ -1,29 +1,29 @@
-//! How many connections each member has.
+//! Limits on authenticated peer connections.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::types::NodeId;
 
-/// Connections of one member; it uses about ten, and more while much is forwarded.
+/// The connection limit per member. A member uses about ten, and more under heavy forwarding.
 const MAX_PER_MEMBER: usize = 256;
-/// Connections of all nodes together that are let in first.
+/// The connection limit shared by all nodes that are still joining.
 const MAX_JOINING: usize = 32;
-/// Connections altogether, whatever ids are named: those who name them have the secret.
+/// The total connection limit, since a peer that knows the secret can claim any ID.
 const MAX_ALL: usize = 4096;
 
 /// Counts the connections that are served; cheap to clone.
 #[derive(Clone, Default)]
 pub(super) struct Slots(Arc<Mutex<HashMap<Option<NodeId>, usize>>>);
 
-/// The place of one connection. It is free when this is dropped.
+/// A connection's slot, released on drop.
 pub(super) struct Slot {
     slots: Slots,
     of: Option<NodeId>,
 }
 
 impl Slots {
-    /// A place for a connection of a member, or of a node that is none yet; none if it has as many as it may.
+    /// Allocates a slot for a member, or for a joining node if `of` is `None`. Returns `None` at a limit.
     pub(super) fn take(&self, of: Option<NodeId>) -> Option<Slot> {
         let most = if of.is_some() { MAX_PER_MEMBER } else { MAX_JOINING };
         let mut counts = self.counts();
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_member_cannot_take_another_ones_places_nor_can_those_who_are_none() {
+    fn each_member_and_the_joining_nodes_have_separate_limits() {
         let slots = Slots::default();
         let mut held: Vec<Slot> = std::iter::from_fn(|| slots.take(Some(1))).collect();
         assert_eq!(held.len(), MAX_PER_MEMBER);

@@ -1,4 +1,4 @@
-//! Those who have not proved anything yet, in the order in which they came, and whose turn it is to go.
+//! Tracks unauthenticated connections to the Raft port, and chooses which to evict.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::{AbortHandle, Id};
 
-/// Strangers at a time.
+/// The maximum number of unauthenticated connections.
 const MAX: usize = 64;
-/// Those of one address.
+/// The maximum number of unauthenticated connections per address block.
 const MAX_PER_BLOCK: usize = 32;
 
-/// Addresses that are taken for one: an IPv4 address, or the /64 of an IPv6 address, all of which one machine may have.
+/// An IPv4 address, or an IPv6 /64 network, all of which one host may control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Block(IpAddr);
 
@@ -28,16 +28,16 @@ struct Stranger {
     task: AbortHandle,
     address: SocketAddr,
     block: Block,
-    /// Whether it has said something that a node says.
+    /// Whether the peer has sent a valid greeting.
     greeted: Arc<AtomicBool>,
 }
 
-/// See the module.
+/// The unauthenticated connections, oldest first.
 #[derive(Default)]
 pub(super) struct Strangers(Vec<Stranger>);
 
 impl Strangers {
-    /// Has one go if there is no place for one more of this block; its address.
+    /// Evicts a connection if a new one from `block` would exceed a limit, and returns the evicted address.
     pub(super) fn make_room(&mut self, block: Block) -> Option<SocketAddr> {
         let count = |of: Block| self.0.iter().filter(|stranger| stranger.block == of).count();
         let crowd = if count(block) >= MAX_PER_BLOCK {
@@ -59,7 +59,7 @@ impl Strangers {
         self.0.push(Stranger { task, address, block: Block::of(address.ip()), greeted });
     }
 
-    /// The address of one that is none any more; none if it has made room for another before.
+    /// Stops tracking a finished handshake and returns its address. Returns `None` if it was already evicted.
     pub(super) fn remove(&mut self, task: Id) -> Option<SocketAddr> {
         let place = self.0.iter().position(|stranger| stranger.task.id() == task)?;
         Some(self.0.remove(place).address)
@@ -73,7 +73,7 @@ mod tests {
     struct Crowd(Strangers);
 
     impl Crowd {
-        /// One more comes; who goes.
+        /// Adds a connection and returns the evicted address, if any.
         fn come(&mut self, address: &str, greets: bool) -> Option<String> {
             let address: SocketAddr = address.parse().unwrap_or_else(|_| ([0, 0, 0, 0], 0).into());
             let gone = self.0.make_room(Block::of(address.ip()));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_oldest_silent_one_of_the_address_with_the_most_goes() {
+    async fn the_oldest_silent_connection_of_the_busiest_address_is_evicted() {
         let mut crowd = Crowd(Strangers::default());
         assert_eq!(crowd.come("10.0.0.1:1", true), None);
         for port in 2..=MAX_PER_BLOCK {
@@ -94,13 +94,13 @@ mod tests {
         for port in 1..=(MAX - MAX_PER_BLOCK) {
             assert_eq!(crowd.come(&format!("10.0.1.{port}:7"), false), None);
         }
-        // Full: a member at its own address comes in, and one of the crowd goes.
+        // At the total limit, a connection from a new address evicts one from the busiest address.
         assert_eq!(crowd.come("10.0.2.1:7", false).as_deref(), Some("10.0.0.1:3"));
         assert_eq!(crowd.0.0.len(), MAX);
     }
 
     #[tokio::test]
-    async fn one_machine_with_many_addresses_of_ipv6_is_one_crowd() {
+    async fn addresses_in_one_ipv6_network_share_a_limit() {
         let mut crowd = Crowd(Strangers::default());
         for host in 1..=MAX_PER_BLOCK {
             assert_eq!(crowd.come(&format!("[2001:db8::{host:x}]:1"), false), None);

@@ -1,36 +1,36 @@
-//! Why two nodes do not come together.
+//! Peer handshake errors.
 
 use std::io;
 
 use crate::network::version::Versions;
 
-/// Why there is no connection. Each is about who is at the other end.
+/// Why a handshake failed. In the messages, "it" is the remote side.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
-    /// It does not speak as nodes do.
+    /// The remote side does not use the peer protocol.
     #[error("{0}")]
     NotANode(Protocol),
-    /// No version is spoken by both.
+    /// There is no common protocol version.
     #[error(
         "it supports {theirs} of the peer protocol, and this node supports {ours}: upgrade the older node \
          in smaller steps"
     )]
     NoCommonVersion {
-        /// What the other one speaks.
+        /// The versions that the peer supports.
         theirs: Versions,
-        /// What this node speaks.
+        /// The versions that this node supports.
         ours: Versions,
     },
-    /// It does not know the secret.
+    /// The peer does not know the secret.
     #[error("its cluster.secret differs")]
     Secret,
-    /// It has closed the connection where a frame should come.
+    /// The peer closed the connection while a frame was expected.
     #[error("it closed the connection without a reply")]
     Closed {
-        /// Whether anything has come of it.
+        /// Whether the peer closed without any data being received.
         silent: bool,
     },
-    /// A frame has not the form that it must have.
+    /// A frame is malformed.
     #[error("its reply is malformed")]
     Malformed,
     /// The connection failed.
@@ -42,14 +42,14 @@ impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset};
         match error.kind() {
-            // It has closed before this side had said all; a reset may have thrown away what it said.
+            // The peer closed before this side finished writing. The reset may have discarded the peer's data.
             BrokenPipe | ConnectionAborted | ConnectionReset => Self::Closed { silent: true },
             _ => Self::Connection(error),
         }
     }
 }
 
-/// What somebody seems to speak who is not a node.
+/// The apparent protocol of a remote side that is not a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Protocol {
     #[error("the address serves HTTP and is not a node's listen.raft")]

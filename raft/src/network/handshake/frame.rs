@@ -1,4 +1,4 @@
-//! The frames of the handshake, as bytes. See the module above for their form.
+//! Encoding of the handshake frames: hello, challenge, claim and welcome.
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -7,16 +7,15 @@ use crate::network::credentials::{Claim, Verdict};
 use crate::network::secret::{TAG_BYTES, Tag};
 use crate::network::version::Versions;
 
-/// What both sides say first. A server of HTTP or of the Redis protocol, called by mistake, takes it for a line and
-/// answers with an error, which tells what it is.
+/// The first bytes from each side. An HTTP or Redis server that is contacted by mistake reads them as a line, and its
+/// error reply reveals its protocol.
 pub(crate) const MAGIC: &[u8; 16] = b"KIWI-RAFT PEER\r\n";
 const NONCE_BYTES: usize = 32;
-/// Bytes of the first frame.
 pub(crate) const HELLO_BYTES: usize = MAGIC.len() + 4 + NONCE_BYTES;
 const CHALLENGE_BYTES: usize = MAGIC.len() + 6 + NONCE_BYTES;
-/// Bytes of a claim before the cluster's id.
+/// The length of a claim before the cluster ID.
 const CLAIM_HEAD: usize = 8 + 8 + 1;
-/// The same of a welcome.
+/// The length of a welcome before the cluster ID.
 const WELCOME_HEAD: usize = 1 + 8 + 1;
 
 type Nonce = [u8; NONCE_BYTES];
@@ -47,7 +46,7 @@ pub(super) struct Challenge {
 }
 
 impl Challenge {
-    /// Without the proof.
+    /// Encodes the challenge without its proof.
     pub(super) fn encode(&self) -> Vec<u8> {
         let Versions { oldest, newest } = self.versions;
         let numbers = [oldest.to_le_bytes(), newest.to_le_bytes(), self.chosen.to_le_bytes()].concat();
@@ -66,13 +65,13 @@ fn versions([a, b, c, d]: [u8; 4]) -> Versions {
     Versions { oldest: u16::from_le_bytes([a, b]), newest: u16::from_le_bytes([c, d]) }
 }
 
-/// A claim without the proof. Credentials see to it that the cluster's id is short enough.
+/// Encodes a claim without its proof. `Credentials` guarantees that the cluster ID's length fits in one byte.
 pub(super) fn encode_claim(claim: &Claim) -> Vec<u8> {
     let Claim { node, target, cluster } = claim;
     [&node.to_le_bytes()[..], &target.to_le_bytes(), &[cluster.len() as u8], cluster.as_bytes()].concat()
 }
 
-/// The claim, and as it came.
+/// Reads a claim, and also returns its raw bytes for verifying the proof.
 pub(super) async fn read_claim(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> Result<(Claim, Vec<u8>), HandshakeError> {
@@ -89,7 +88,7 @@ pub(super) struct Welcome {
 }
 
 impl Welcome {
-    /// Without the proof.
+    /// Encodes the welcome without its proof.
     pub(super) fn encode(&self) -> Vec<u8> {
         let verdict = match self.verdict {
             Verdict::Welcome => 0,
@@ -102,7 +101,7 @@ impl Welcome {
         [&[verdict][..], &self.node.to_le_bytes(), &[length], self.cluster.as_bytes()].concat()
     }
 
-    /// The welcome, and as it came.
+    /// Reads a welcome, and also returns its raw bytes for verifying the proof.
     pub(super) async fn read(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<(Self, Vec<u8>), HandshakeError> {
@@ -121,7 +120,7 @@ impl Welcome {
     }
 }
 
-/// Reads what ends with a cluster's id, whose length is the last byte of `head`. Answers all of it, too.
+/// Reads a cluster ID whose length is the last byte of `head`. Returns it and the bytes of the whole frame.
 async fn read_cluster(
     stream: &mut (impl AsyncRead + Unpin),
     head: &[u8],
@@ -143,8 +142,7 @@ fn number(bytes: &[u8]) -> u64 {
     bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
-/// Reads what every node says first. Whoever says something else is told apart by its first bytes: it may not send as
-/// many as a node does.
+/// Reads the magic bytes. Fails at the first mismatch, because another protocol may send fewer bytes and then wait.
 async fn read_magic(stream: &mut (impl AsyncRead + Unpin)) -> Result<(), HandshakeError> {
     let (mut said, mut length) = ([0; MAGIC.len()], 0);
     while length < said.len() {

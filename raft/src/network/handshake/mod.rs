@@ -1,4 +1,4 @@
-//! How two nodes prove to each other that they know the cluster's secret, before anything else is said.
+//! Mutual authentication by the cluster secret, which starts every peer connection.
 //!
 //! ```text
 //! caller                                                  listener
@@ -7,26 +7,23 @@
 //! claim     := node u64 | target u64 | length u8 | cluster | proof ->
 //!           <- welcome := verdict u8 | node u64 | length u8 | cluster | proof
 //! ```
-//! All numbers are little-endian; a nonce and a proof have 32 bytes each. `chosen` is 0, and the rest of the
-//! challenge zero, where no version is spoken by both. This first exchange has the same form in all versions.
+//! All numbers are little-endian. Nonces and proofs are 32 bytes each. If there is no common version, `chosen` and the
+//! nonce are zero. This exchange has the same format in all versions.
 //!
-//! The connection's key is derived from the secret and all of hello and challenge but the proof, so it is new for each
-//! connection and depends on both nonces and on what was negotiated. The listener's proof is over nothing else, the
-//! caller's over its claim, and the one of the welcome over the claim and the welcome. Each has a label of its own. So:
+//! The connection key is derived from the secret, the hello and the challenge without its proof. It is therefore unique
+//! to the connection and bound to both nonces and the negotiated version. The listener's proof covers no further data,
+//! the caller's covers the claim, and the welcome's covers the claim and the welcome. Each proof has its own label. As
+//! a result:
 //!
-//! * The secret is never sent, and what was sent once proves nothing on another connection.
-//! * Whoever is called without knowing the secret learns a nonce, and nothing that depends on the secret: the
-//!   listener proves itself first. A listener gives one proof to whoever calls, from which a weak secret could be
-//!   guessed; see `SECURITY.md`.
-//! * A proof that is handed back to its author, or on to another node, proves nothing: the direction is in its label,
-//!   and the ids of both nodes and the cluster are in the claim. A caller that is led to another node than it means
-//!   is told so.
-//! * While the secret is changed, a node takes two. The listener chooses one by its proof, and the caller goes on with
-//!   that one.
-//! * Nobody can talk two nodes into an older version than the newest that both speak.
+//! * The secret is never sent, and a proof cannot be replayed on another connection.
+//! * A listener without the secret learns only a nonce, because the listener authenticates first. Any caller receives
+//!   one proof, from which a weak secret could be guessed; see `SECURITY.md`.
+//! * A proof cannot be reflected to its sender or relayed to another node: its label encodes the direction, and the
+//!   claim holds both node IDs and the cluster ID. A caller that reaches the wrong node learns so from the verdict.
+//! * During secret rotation a node accepts two secrets. The listener's proof selects one, which the caller then uses.
+//! * An attacker cannot downgrade the connection below the newest common version.
 //!
-//! What it does not do: after it, plain TCP. Who can change packets between two nodes can read and change what they
-//! say.
+//! The handshake does not protect later traffic. Without TLS, an on-path attacker can read and modify it.
 
 mod error;
 mod frame;
@@ -48,16 +45,16 @@ const LISTENER: &str = "listener";
 const CALLER: &str = "caller";
 const WELCOME: &str = "welcome";
 
-/// Whom a caller has met: somebody who knows the secret.
+/// A peer that proved knowledge of the cluster secret, as seen by the caller.
 #[derive(Debug)]
 pub(crate) struct Met {
     pub(crate) verdict: Verdict,
-    /// Its id. Without one, 0 or its consent to found a cluster; see [`crate::node`].
+    /// The peer's node ID. A peer without one sends 0, or its consent to bootstrap a cluster; see [`crate::node`].
     pub(crate) node: NodeId,
-    /// Its cluster; empty if it belongs to none.
+    /// The peer's cluster ID; empty if it has none.
     pub(crate) cluster: String,
     pub(crate) version: Version,
-    /// What was proven with.
+    /// The root key that authenticated the connection.
     pub(crate) root: Key,
 }
 
@@ -74,8 +71,8 @@ impl Keys {
     }
 }
 
-/// The caller's side: proves that `me` knows the secret, and has whoever is there prove the same, in that order
-/// reversed. Answers whom it has met, whether or not that one wants to speak to it.
+/// Runs the caller's side: verifies the listener's proof, then sends this node's. Returns the authenticated peer even
+/// if its verdict is a rejection.
 pub(crate) async fn call<S>(stream: &mut S, me: &Credentials, target: NodeId) -> Result<Met, HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -84,13 +81,13 @@ where
     stream.write_all(&hello.encode()).await?;
     stream.flush().await?;
     let challenge = Challenge::read(stream).await?;
-    // As this node finds it, whatever the other one says.
+    // Compute the version locally instead of trusting the listener's choice.
     let common = me.versions.common(challenge.versions);
     let Some(version) = common.filter(|version| version.number() == challenge.chosen) else {
         return Err(HandshakeError::NoCommonVersion { theirs: challenge.versions, ours: me.versions });
     };
     let proof = frame::read_tag(stream).await?;
-    // The listener has chosen which secret this is about.
+    // The listener's proof determines which secret is used.
     let roots = me.secrets.roots();
     let keys = roots.all().map(|root| (root, Keys::new(root, &hello, &challenge)));
     let mut proven = keys.filter(|(_, keys)| keys.0.verifies(LISTENER, &[], &proof));
@@ -107,9 +104,9 @@ where
     Ok(Met { verdict, node, cluster, version, root: root.clone() })
 }
 
-/// The listener's side, up to the caller's proof.
+/// The listener's state after it has verified the caller's proof.
 pub(crate) struct Proven {
-    /// What was proven with.
+    /// The root key that authenticated the connection.
     pub(crate) root: Key,
     keys: Keys,
     encoded: Vec<u8>,
@@ -117,8 +114,8 @@ pub(crate) struct Proven {
     pub(crate) version: Version,
 }
 
-/// The listener's side: proves that `me` knows the secret, and has whoever calls prove the same. `greeted` is called
-/// as soon as the caller has shown that it speaks as nodes do.
+/// Runs the listener's side: sends this node's proof, then verifies the caller's. Calls `greeted` once a valid hello
+/// has arrived.
 pub(crate) async fn answer<S>(
     stream: &mut S,
     me: &Credentials,
@@ -133,7 +130,7 @@ where
         let challenge = Challenge { versions: me.versions, chosen: 0, nonce: [0; 32] };
         stream.write_all(&challenge.encode()).await?;
         stream.flush().await?;
-        // It is read before the connection ends, or the other end's system may throw it away.
+        // Shut down gracefully, or the peer's kernel may discard the challenge before it is read.
         stream.shutdown().await?;
         return Err(HandshakeError::NoCommonVersion { theirs: hello.versions, ours: me.versions });
     };
@@ -151,7 +148,7 @@ where
 }
 
 impl Proven {
-    /// Tells the caller how this node, which it has proved itself to, receives it.
+    /// Sends this node's verdict to the authenticated caller.
     pub(crate) async fn welcome<S>(
         &self,
         stream: &mut S,

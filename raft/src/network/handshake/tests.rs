@@ -11,7 +11,7 @@ use super::*;
 use crate::network::version::Versions;
 
 const SECRET: &str = "a secret of the tests";
-/// Nothing here waits for anything but the other end.
+/// Only guards against a hang: each side waits for nothing but the other.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 fn of(node: NodeId, cluster: &str) -> Credentials {
@@ -22,7 +22,7 @@ fn speaking(credentials: Credentials, oldest: u16, newest: u16) -> Credentials {
     Credentials { versions: Versions { oldest, newest }, ..credentials }
 }
 
-/// What the listener answers, with the verdict that its credentials give.
+/// Runs the listener's side, including the verdict.
 async fn listen(
     mut stream: DuplexStream,
     me: &Credentials,
@@ -47,7 +47,7 @@ async fn meet(caller: &Credentials, target: NodeId, listener: &Credentials) -> O
         .unwrap()
 }
 
-/// What somebody between two nodes does to the bytes of one direction, given how many have passed already.
+/// Maps each relayed byte, given its offset in the stream. `None` closes the stream.
 type Meddle<'a> = &'a (dyn Fn(usize, u8) -> Option<u8> + Sync);
 
 async fn pass(
@@ -68,7 +68,7 @@ async fn pass(
     passed
 }
 
-/// The handshake of two nodes with somebody between them. Answers what passed in both directions, too.
+/// Runs a handshake through a relay. Also returns the bytes relayed in each direction.
 async fn meet_through(
     (caller, target): (&Credentials, NodeId),
     listener: &Credentials,
@@ -94,7 +94,7 @@ fn honest(_: usize, byte: u8) -> Option<u8> {
 }
 
 #[tokio::test]
-async fn two_members_meet_and_know_each_other() {
+async fn two_members_authenticate_each_other() {
     let (met, listened) = meet(&of(2, "c"), 1, &of(1, "c")).await;
     let (met, (claim, verdict, version)) = (met.unwrap(), listened.unwrap());
     assert_eq!((met.verdict, met.node, &*met.cluster, met.version), (Verdict::Welcome, 1, "c", version));
@@ -110,7 +110,7 @@ async fn a_node_without_a_cluster_learns_its_id_from_the_welcome() {
 }
 
 #[tokio::test]
-async fn another_secret_is_named_and_the_caller_has_sent_a_nonce_and_nothing_else() {
+async fn a_secret_mismatch_is_reported_and_the_caller_sends_only_its_hello() {
     let stranger = Credentials::new(1, "c", "another secret of the tests").unwrap();
     let caller = of(2, "c");
     let ((met, listened), [forth, _]) = meet_through((&caller, 1), &stranger, &honest, &honest).await;
@@ -121,7 +121,7 @@ async fn another_secret_is_named_and_the_caller_has_sent_a_nonce_and_nothing_els
 
 #[tokio::test]
 async fn a_caller_that_does_not_check_the_listener_fails_by_its_own_proof() {
-    // All that a stranger can do is to guess: it goes on whatever the listener proves, with a key of its own.
+    // A caller without the secret ignores the listener's proof and continues with a guessed key.
     let (mut near, far) = duplex(4096);
     let stranger = async {
         let hello = Hello { versions: Versions { oldest: 1, newest: 1 }, nonce: [7; 32] };
@@ -131,7 +131,7 @@ async fn a_caller_that_does_not_check_the_listener_fails_by_its_own_proof() {
         let keys = Keys::new(&Key::of_secret("a guess of the tests"), &hello, &challenge);
         let claim = frame::encode_claim(&of(2, "c").claim(1));
         near.write_all(&[&claim[..], &keys.0.tag(CALLER, &[&claim])].concat()).await.unwrap();
-        // Not even a verdict comes.
+        // The listener does not even send a verdict.
         let mut rest = Vec::new();
         near.read_to_end(&mut rest).await.unwrap();
         assert_eq!(rest, b"");
@@ -142,22 +142,22 @@ async fn a_caller_that_does_not_check_the_listener_fails_by_its_own_proof() {
 }
 
 #[tokio::test]
-async fn an_exchange_that_is_sent_once_more_proves_nothing() {
+async fn a_replayed_handshake_is_rejected() {
     let (caller, listener) = (of(2, "c"), of(1, "c"));
     let (outcome, [forth, back]) = meet_through((&caller, 1), &listener, &honest, &honest).await;
     assert_eq!(outcome.0.unwrap().verdict, Verdict::Welcome);
-    // To the listener, what the caller said.
+    // Replay the caller's bytes to a listener.
     let (mut near, far) = duplex(4096);
     near.write_all(&forth).await.unwrap();
     assert!(matches!(listen(far, &listener).await, Err(HandshakeError::Secret)));
-    // To the caller, what the listener said.
+    // Replay the listener's bytes to a caller.
     let (near, mut far) = duplex(4096);
     far.write_all(&back).await.unwrap();
     assert!(matches!(dial(near, &caller, 1).await, Err(HandshakeError::Secret)));
 }
 
 #[tokio::test]
-async fn a_caller_that_hears_itself_meets_nobody() {
+async fn a_reflected_handshake_is_rejected() {
     let (near, mut far) = duplex(4096);
     let echo = async {
         let mut said = vec![0; 512];
@@ -176,8 +176,8 @@ async fn a_caller_that_hears_itself_meets_nobody() {
 }
 
 #[tokio::test]
-async fn who_is_led_back_to_itself_or_to_another_node_is_told_so() {
-    // Somebody who was named as the address of node 4 passes everything on: to node 2 itself, to node 3.
+async fn a_caller_detects_being_relayed_to_itself_or_another_node() {
+    // A relay at node 4's address forwards the connection to node 2 itself, then to node 3.
     for listener in [of(2, "c"), of(3, "c")] {
         let ((met, listened), _) = meet_through((&of(2, "c"), 4), &listener, &honest, &honest).await;
         let met = met.unwrap();
@@ -187,13 +187,13 @@ async fn who_is_led_back_to_itself_or_to_another_node_is_told_so() {
     let ((met, _), _) = meet_through((&of(2, "c"), 3), &of(3, "d"), &honest, &honest).await;
     let met = met.unwrap();
     assert_eq!((met.verdict, &*met.cluster), (Verdict::OtherCluster, "d"));
-    // A node without a cluster, led to itself.
+    // A node without a cluster, relayed to itself.
     let ((met, _), _) = meet_through((&of(5, ""), 0), &of(5, ""), &honest, &honest).await;
     assert_eq!(met.unwrap().verdict, Verdict::NoCluster);
 }
 
 #[tokio::test]
-async fn no_bit_of_it_can_be_changed_and_no_byte_left_out_at_the_end() {
+async fn any_flipped_bit_or_truncation_fails_the_handshake() {
     let (caller, listener) = (of(2, "c"), of(1, "c"));
     let (_, whole) = meet_through((&caller, 1), &listener, &honest, &honest).await;
     for (direction, bytes) in whole.iter().enumerate() {
@@ -214,7 +214,7 @@ async fn no_bit_of_it_can_be_changed_and_no_byte_left_out_at_the_end() {
 }
 
 #[tokio::test]
-async fn the_newest_common_version_is_spoken_and_without_one_both_are_told() {
+async fn the_newest_common_version_is_chosen_or_both_sides_report_the_mismatch() {
     let (met, listened) = meet(&speaking(of(2, "c"), 1, 2), 1, &speaking(of(1, "c"), 2, 5)).await;
     assert_eq!((met.unwrap().version.number(), listened.unwrap().2.number()), (2, 2));
     let (met, listened) = meet(&speaking(of(2, "c"), 1, 2), 1, &speaking(of(1, "c"), 3, 4)).await;
@@ -231,9 +231,9 @@ async fn the_newest_common_version_is_spoken_and_without_one_both_are_told() {
 }
 
 #[tokio::test]
-async fn nobody_can_talk_two_nodes_into_an_older_version() {
+async fn a_version_downgrade_is_detected() {
     let (caller, listener) = (speaking(of(2, "c"), 1, 2), speaking(of(1, "c"), 1, 2));
-    // The caller's newest version becomes 1 on its way, or the listener's and with it the chosen one.
+    // The relay lowers the caller's newest version to 1, or the listener's newest and chosen versions.
     let newest = MAGIC.len() + 2;
     let in_hello = |at: usize, byte: u8| Some(if at == newest { 1 } else { byte });
     let in_challenge = |at: usize, byte: u8| Some(if at == newest || at == newest + 2 { 1 } else { byte });
@@ -248,7 +248,7 @@ async fn nobody_can_talk_two_nodes_into_an_older_version() {
 }
 
 #[tokio::test]
-async fn who_speaks_something_else_is_told_apart_by_its_first_words() {
+async fn other_protocols_are_identified_by_their_first_bytes() {
     let http = "the address serves HTTP and is not a node's listen.raft";
     let redis = "the address serves the Redis protocol and is not a node's listen.raft";
     let other = "the address serves an unknown protocol and is not a node's listen.raft";
@@ -261,7 +261,7 @@ async fn who_speaks_something_else_is_told_apart_by_its_first_words() {
     ] {
         let (near, mut far) = duplex(4096);
         far.write_all(said.as_bytes()).await.unwrap();
-        // It says no more and, where it has said something, waits for more.
+        // The remote side keeps the connection open if it has sent anything.
         let _open = (!said.is_empty()).then_some(far);
         let met = timeout(PATIENCE, dial(near, &of(2, "c"), 1)).await.unwrap();
         assert_eq!(met.unwrap_err().to_string(), expected, "{said:?}");

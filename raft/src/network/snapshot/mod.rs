@@ -1,21 +1,22 @@
-//! A snapshot's way from file to file, in bounded memory.
+//! Resumable snapshot transfer in bounded memory.
 //!
 //! ```text
-//! offset:  request := head (postcard)                                    answer := have u64 (postcard)
-//! snapshot: request := length u32 | head (postcard) | the file, from the byte that the head says to its end
-//!           answer  := 0x00 * n | 0x01 | SnapshotResponse (postcard)
+//! offset:   request  := head (postcard)
+//!           response := bytes received u64 (postcard)
+//! snapshot: request  := length u32 | head (postcard) | the file, from the offset in the head to its end
+//!           response := 0x00 * n | 0x01 | SnapshotResponse (postcard)
 //! ```
-//! A transfer that breaks off leaves what has arrived. The sender asks first how much of the very same file that is,
-//! and goes on behind it. The same file has the same sender, log id and *seal*: a checksum of its ends, of
-//! which the last holds the digest of all content. Whoever installs it verifies the checksums and the digest of the
-//! whole anyway. Unfinished files do not outlive the process, nor ten minutes in which nobody goes on.
+//! The receiver keeps the data of an interrupted transfer. The sender first asks how much of the same file has arrived,
+//! and resumes from there. A file is identified by its sender, log ID and *seal*: a checksum of both ends of the file,
+//! which includes the content digest in the trailer. The receiver verifies all checksums and the digest before
+//! installing in any case. Partial files are discarded at a restart or after ten minutes without progress.
 //!
-//! The stream of a checkpoint is generated while it is sent, so its length is not known in advance. It travels in
-//! several requests, and only the last one states the length and has the snapshot installed. Its seal is a checksum of
-//! the checkpoint's name. To resume, the sender generates the same bytes again and skips those that have arrived.
+//! A checkpoint's stream is generated while it is sent, so its length is not known in advance. It is sent in several
+//! requests, of which only the last states the length and triggers the installation. Its seal is a checksum of the
+//! checkpoint's name. To resume, the sender generates the same bytes again and skips those that have arrived.
 //!
-//! Installing may take long after the last byte has arrived: until it is done the receiver sends a zero byte every
-//! second. So both ways, ten seconds without a byte mean that the other side is gone.
+//! Installation can take long, so the receiver sends a zero byte every second until it is done. In either direction,
+//! ten seconds without a byte therefore mean that the peer has failed.
 //!
 //! The receiver is part of the [server](crate::server).
 

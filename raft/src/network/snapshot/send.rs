@@ -1,4 +1,4 @@
-//! The sender.
+//! The sending side of a snapshot transfer.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -26,14 +26,14 @@ use crate::host::{blocking_io, spawn_blocking};
 use crate::state_machine::{checkpoints, files};
 use crate::types::{NodeId, Vote};
 
-/// How long the receiver may take to say how much it has.
+/// The timeout of the request for the resume offset.
 const OFFSET_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes at either end of a file that its seal covers.
 const SEALED_END: u64 = 64 * 1024;
 /// Bytes of a generated stream in one request. One part is sent while the next is generated.
 const PART_BYTES: usize = 8 * 1024 * 1024;
 
-/// When something moved last.
+/// The time at which a transfer last made progress.
 #[derive(Clone)]
 struct Progress(Arc<Mutex<Instant>>);
 
@@ -46,7 +46,7 @@ impl Progress {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
-    /// Returns once nothing has moved for [`STALLED_AFTER`].
+    /// Returns once there has been no progress for [`STALLED_AFTER`].
     async fn stalled(&self) {
         loop {
             let until = *self.0.lock().unwrap_or_else(PoisonError::into_inner) + STALLED_AFTER;
@@ -108,7 +108,7 @@ async fn send_checkpoint(
 ) -> Result<SnapshotResponse<NodeId>, CallError> {
     let lost = |error: io::Error| pool.lost(error);
     head.seal = crc32c::crc32c(path.as_os_str().as_encoded_bytes());
-    // This also finds out that the peer is away before any work is done for it.
+    // This also detects an unreachable peer before any of the stream is generated.
     let arrived = ask_offset(pool, &head).await?;
     let path = path.to_owned();
     let opened = spawn_blocking(move || checkpoints::stream(&path)).await;
@@ -158,7 +158,7 @@ fn count_sent(bytes: u64) {
     metrics::counter!("raft_proxy_snapshot_sent_bytes_total").increment(bytes);
 }
 
-/// Sends one request with the `length` bytes of `content`, and gives up if it stalls.
+/// Sends one request with the `length` bytes of `content`, and aborts it if it stalls.
 async fn request(
     pool: &Pool,
     head: &Head,
@@ -213,7 +213,7 @@ async fn exchange(
     Ok(answer)
 }
 
-/// How much of this file has arrived already.
+/// Asks the receiver how many bytes of this snapshot it already has.
 async fn ask_offset(pool: &Pool, head: &Head) -> Result<u64, CallError> {
     let answer =
         pool.call(path::SNAPSHOT_OFFSET, wire::encode(head), Instant::now() + OFFSET_TIMEOUT).await?;

@@ -108,7 +108,7 @@ async fn a_lost_storage_of_any_kind_is_restored_from_the_checkpoint_of_its_own_c
 }
 
 #[tokio::test]
-async fn a_damaged_checkpoint_is_an_error_and_not_a_short_stream() {
+async fn a_corrupt_checkpoint_is_an_error_and_not_a_short_stream() {
     let directory = tempfile::tempdir().unwrap();
     let (adapter, mut machine) = finalized(directory.path()).await;
     let checkpoint = build(&mut machine).await;
@@ -124,7 +124,7 @@ async fn a_damaged_checkpoint_is_an_error_and_not_a_short_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_checkpoint_made_beside_writes_holds_exactly_one_position() {
+async fn a_checkpoint_taken_during_writes_holds_exactly_one_position() {
     let directory = tempfile::tempdir().unwrap();
     let (_, mut machine) = finalized(directory.path()).await;
     let mut next = 301;
