@@ -1,6 +1,6 @@
 //! TCP between the machines. Each is a turmoil host whose kernel copies between its sockets and pipes to the process.
 //!
-//! A cut link delays segments until it is mended, as retransmission does.
+//! A cut link delays segments until it is healed, as retransmission does.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -93,7 +93,7 @@ impl Network {
         self.sim.hold(ip(from), ip(to));
     }
 
-    /// Mends both directions of a link, and restores its latency.
+    /// Heals both directions of a link, and restores its latency.
     pub(crate) fn mend(&mut self, one: usize, other: usize) {
         let (one, other) = (ip(one), ip(other));
         self.cut.retain(|link| *link != (one, other) && *link != (other, one));
@@ -129,7 +129,7 @@ enum Call {
 impl Kernel {
     pub(crate) fn listen(&self) -> PeerListener {
         let (accepted, connections) = unbounded_channel();
-        // The kernel ends only with the run.
+        // The send fails only when the run is over and the kernel has stopped.
         let _ = self.0.send(Call::Listen(accepted));
         PeerListener::simulated(connections)
     }

@@ -1,4 +1,4 @@
-//! A tokio runtime with a paused clock and a seeded scheduler, which runs only when it is told to.
+//! A tokio runtime with a paused clock and a seeded scheduler, which runs only when it is ticked.
 //!
 //! turmoil cannot pause a host. So its hosts are only the machines' kernels, and each process has one of these.
 
@@ -22,7 +22,7 @@ pub(crate) fn runtime(seed: u64) -> io::Result<Runtime> {
     builder.enable_time().start_paused(true).build()
 }
 
-/// Runs the tasks until all wait, and advances their clock by one tick.
+/// Runs the tasks until all are idle, and advances their clock by one tick.
 pub(crate) fn tick(runtime: &Runtime) {
     runtime.block_on(async { tokio::time::sleep(TICK).await });
 }

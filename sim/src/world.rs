@@ -27,7 +27,7 @@ use crate::workload::client::Cluster;
 pub(crate) const VOTERS: usize = 5;
 /// One machine is spare, for membership changes.
 pub(crate) const MACHINES: usize = VOTERS + 1;
-/// How long anything may take that has no bound of its own.
+/// The default timeout for waits, in simulated time.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// How often a condition is checked.
 const POLL: Duration = Duration::from_millis(20);
@@ -59,7 +59,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Draws the machines. None runs yet.
+    /// Generates the machines from the seed, without starting any.
     pub(crate) fn new(seed: u64, bug: Option<Bug>, trace: Arc<Trace>, directory: &Path) -> Result<Self> {
         let mut random = StdRng::seed_from_u64(seed);
         let (config, ledger) = (node::draw_config(&mut random), Arc::<Ledger>::default());
@@ -131,7 +131,7 @@ impl World {
         Ok(())
     }
 
-    /// Runs until `look` finds something.
+    /// Advances the simulation until `look` returns a value.
     pub(crate) fn until<T>(
         &mut self,
         what: &str,
@@ -154,12 +154,12 @@ impl World {
         Task(result)
     }
 
-    /// Runs until a task has ended.
+    /// Advances the simulation until a task finishes.
     pub(crate) fn join<T>(&mut self, what: &str, mut task: Task<T>) -> Result<T> {
         self.until(what, |_| Ok(task.0.try_recv().ok()))
     }
 
-    /// Starts the node of a slot, unless it runs.
+    /// Starts a slot's node, unless it is already running.
     pub(crate) fn start(&mut self, slot: usize) -> Result<()> {
         let Slot { machine, config, process: process @ None, exit, .. } = &mut self.slots[slot] else {
             return Ok(());
@@ -210,7 +210,7 @@ impl World {
         self.slots[slot].machine.clock_ahead_ms.store(ahead_ms, Ordering::Relaxed);
     }
 
-    /// Ends all faults of links, disks and clocks, and all pauses.
+    /// Heals all link, disk and clock faults, and resumes paused processes.
     pub(crate) fn heal(&mut self) {
         self.trace.say("links, disks and clocks are healed");
         self.network.mend_all();
@@ -245,7 +245,7 @@ impl World {
         self.until("a leader", |world| Ok(world.leader()))
     }
 
-    /// Whether every member runs, and knows exactly the members as voters.
+    /// Whether every member is running and lists exactly the members as voters.
     pub(crate) fn is_settled(&self) -> bool {
         let member = |slot: &usize| Some((self.status(*slot)?.id, address(*slot).to_string(), true));
         let Some(mut wanted) = self.members().iter().map(member).collect::<Option<Vec<_>>>() else {

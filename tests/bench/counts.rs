@@ -1,5 +1,5 @@
-//! `--counts`: what an operation costs a system, in numbers that hardly depend on what else the machine does: how often
-//! a thread went to sleep and was woken, system calls, CPU time. They show a change where times show noise.
+//! `--counts`: context switches, system calls and CPU time per operation. These barely depend on other load on the
+//! machine, so they reveal changes that are lost in the noise of timings.
 
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -13,14 +13,14 @@ use crate::report::Sample;
 use crate::systems::{System, Usage};
 use crate::{Load, measure};
 
-/// What a system does in a second.
+/// A system's resource usage per second.
 struct Rate {
     used: Usage,
     calls: f64,
 }
 
 impl Rate {
-    /// Without any load. Its system calls are counted afterwards, because who is traced is slower.
+    /// Measures an idle system. System calls are counted in a second pass, because tracing slows a process down.
     fn at_rest(system: &System, time: Duration) -> Self {
         let (before, began) = (system.usage(), Instant::now());
         sleep(time);
@@ -32,7 +32,7 @@ impl Rate {
     }
 }
 
-/// Prints what the systems do in a second without any load, and what each load costs them for an operation besides.
+/// Prints each system's idle usage per second, and the additional usage per operation under each load.
 pub(crate) fn print(systems: &[System], loads: &[Load], time: Duration) {
     println!("| load | system | switches | system calls | CPU µs |");
     println!("|---|---|--:|--:|--:|");
@@ -72,7 +72,6 @@ pub(crate) struct Tracer {
 }
 
 impl Tracer {
-    /// Begins to count.
     pub(crate) fn attach(pids: &[u32]) -> Self {
         let summary = NamedTempFile::new().unwrap();
         let mut command = Command::new("strace");
@@ -84,7 +83,7 @@ impl Tracer {
         Self { strace, summary }
     }
 
-    /// Ends that; how many there were.
+    /// Stops tracing and returns the number of system calls.
     pub(crate) fn detach(mut self) -> u64 {
         kill(Pid::from_raw(self.strace.id() as i32), Signal::SIGINT).unwrap();
         self.strace.wait().unwrap();

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-/// What commands work on.
+/// The size of the data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Data {
     /// Distinct keys.
@@ -20,13 +20,13 @@ impl Default for Data {
 /// Bytes of [`TEXT`].
 const TEXT_BYTES: usize = 4 << 20;
 
-/// Values are pieces of it: hexadecimal digits, so that they can be packed to a half at best.
+/// Values are slices of this text. It consists of random hexadecimal digits, so it compresses to half at best.
 static TEXT: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let mut chance = Chance(1);
     (0..TEXT_BYTES).map(|_| b"0123456789abcdef"[chance.next() as usize % 16]).collect()
 });
 
-/// A small generator of numbers; their quality does not matter here, their cost does.
+/// A pseudorandom number generator chosen for speed, not quality.
 struct Chance(u64);
 
 impl Chance {
@@ -36,14 +36,13 @@ impl Chance {
     }
 }
 
-/// What one client works on.
+/// Generates one client's keys and values.
 pub(crate) struct Keys {
     data: Data,
     chance: Chance,
 }
 
 impl Keys {
-    /// The keys of a client.
     pub(crate) fn new(client: usize, data: Data) -> Self {
         Self { data, chance: Chance(client as u64 * 7919 + 1) }
     }
@@ -53,7 +52,6 @@ impl Keys {
         self.chance.next() % self.data.keys
     }
 
-    /// The next value.
     pub(crate) fn value(&mut self) -> &'static [u8] {
         let from = self.chance.next() as usize % (TEXT_BYTES - self.data.value);
         &TEXT[from..from + self.data.value]

@@ -31,7 +31,7 @@ fn body(operation: Operation, (key, value): Pair) -> Bytes {
     message.put_slice(key.as_bytes());
     if operation == Operation::Set {
         message.put_u8(2 << 3 | 2);
-        // One byte says lengths below 128, and no other system is compared with etcd on longer ones.
+        // A one-byte varint suffices: the comparison with etcd only uses values shorter than 128 bytes.
         message.put_u8(value.len() as u8);
         message.put_slice(value);
     }
@@ -83,7 +83,7 @@ pub(crate) fn preload(port: u16) {
     });
 }
 
-/// Sends requests until `end`; the microseconds that each round of them took that began after `start`.
+/// Sends requests until `end`. Returns the latency in microseconds of each pipeline sent after `start`.
 pub(crate) async fn client(port: u16, client: usize, load: Load, start: Instant, end: Instant) -> Vec<u32> {
     let sender = connect(port).await;
     let (mut keys, mut times) = (Keys::new(client, load.data), Vec::new());

@@ -1,11 +1,11 @@
-//! `make bench`: SET, GET, GET of what is tracked, SET and GET in turn, transactions, a script, messages and hand-overs
-//! through three nodes with fsync on, beside a lone Redis that fsyncs and a three-node etcd; and through three nodes on a Kiwi
-//! each, beside a lone Kiwi; in one run, alternating. The Kiwis are those that `KIWI_BIN` names, or the stand-in; the
-//! table says which.
+//! `make bench`: measures reads, writes, tracked reads, transactions, a script, Pub/Sub and blocking commands. It
+//! compares three nodes with fsync on against a single Redis with fsync and a three-node etcd, and three nodes on Kiwi
+//! against a single Kiwi. The systems alternate within one run. Kiwi is the binary in `KIWI_BIN`, or else the stand-in;
+//! the table says which.
 //!
-//! Everything runs on this machine, the client included, so compare rows of one run with each other and with
-//! nothing else. CPU is that of all processes of a system, in seconds per 100,000 operations; busy is the machine,
-//! everything included. When others took much of it, the run says so and fails.
+//! Everything runs on this machine, including the client, so only rows of the same run are comparable. The CPU column
+//! covers all of a system's processes, in seconds per 100,000 operations. The busy column covers the whole machine. The
+//! run fails if unrelated processes use too much CPU.
 //!
 //! `--targets` measures the performance [targets] of the storage engine instead.
 
@@ -37,7 +37,7 @@ use crate::systems::{System, Systems, Target};
 
 /// Time under load before counting starts.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// What one more connection adds to it.
+/// Additional warm-up time per connection.
 const CONNECTS: Duration = Duration::from_micros(300);
 
 #[derive(Parser)]
@@ -89,13 +89,13 @@ struct Options {
 /// One row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Load {
-    /// What is done.
+    /// The operation to measure.
     pub operation: Operation,
     /// Connections.
     pub clients: usize,
-    /// Operations sent at once on each.
+    /// Pipeline depth on each connection.
     pub pipeline: usize,
-    /// What they work on.
+    /// The data set.
     pub data: Data,
 }
 
@@ -152,7 +152,7 @@ fn loads(options: &Options) -> Vec<Load> {
     loads
 }
 
-/// Writes every key once, so that reads find something, and makes the script known that is measured.
+/// Writes every key once, so that reads hit, and loads the benchmark script.
 fn preload(system: &System) {
     match system.target {
         Target::Resp(port) => {
@@ -164,11 +164,11 @@ fn preload(system: &System) {
     }
 }
 
-/// `traced`: also counts system calls, which takes the system time.
+/// If `traced`, also counts system calls, which slows the system down.
 fn measure(system: &System, load: Load, time: Duration, traced: bool) -> Sample {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        // They end with it.
+        // Dropping the set aborts the subscribers.
         let mut subscribers = JoinSet::new();
         if let Target::Resp(port) = system.target {
             for _ in 0..load.operation.subscribers() {

@@ -1,4 +1,4 @@
-//! What is measured: its name, and what it looks like on a connection of Redis.
+//! The benchmarked operations, with their names and RESP encodings.
 
 use std::fmt;
 use std::io::Write;
@@ -10,16 +10,15 @@ use crate::data::Keys;
 /// Commands of a transaction.
 const TRANSACTION: usize = 10;
 
-/// A rate limiter with fixed windows, as applications have it.
+/// A typical fixed-window rate limiter.
 pub(crate) const RATE_LIMITER: &str = "\
 local count = redis.call('INCR', KEYS[1])
 if count == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return {count, redis.call('PTTL', KEYS[1])}";
-/// Its SHA-1, by which it is called.
 pub(crate) const RATE_LIMITER_SHA: &str = "26a403593155bb6ae4482b0d5cd30a321b9ba4d5";
-/// Its window, milliseconds.
+/// The rate limiter's window in milliseconds.
 const WINDOW: &str = "60000";
-/// Whose calls it counts: so many that few of them are the first of a window.
+/// The number of rate-limited callers, chosen so that few calls open a new window.
 const CALLERS: u64 = 10_000;
 
 /// Streams that entries are added to.
@@ -28,14 +27,14 @@ const STREAMS: u64 = 16;
 /// Where messages are published.
 pub(crate) const CHANNEL: &[u8] = b"news";
 
-/// What a measurement does.
+/// A benchmarked operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     /// Writes a random key.
     Set,
     /// Reads a random key.
     Get,
-    /// Reads a random key, of which the server is to tell when it changes.
+    /// Reads a random key with client tracking on.
     TrackedGet,
     /// Writes a random key and reads another.
     SetGet,
@@ -43,18 +42,18 @@ pub(crate) enum Operation {
     Multi,
     /// Runs the rate limiter for a random caller.
     EvalSha,
-    /// Publishes a message to so many subscribers.
+    /// Publishes a message to the given number of subscribers.
     Publish(usize),
-    /// Pushes an element for which another connection waits, until that one has it.
+    /// Pushes an element and waits until a blocked client receives it.
     HandOver,
-    /// Adds an entry to one of a few streams, which are trimmed roughly.
+    /// Adds an entry to one of a few streams, with approximate trimming.
     XAdd,
-    /// Adds an entry to a stream for which a consumer of a group waits, until that one has it.
+    /// Adds a stream entry and waits until a blocked group consumer receives it.
     XReadGroup,
 }
 
 impl Operation {
-    /// All of them, by what the option `--ops` calls them.
+    /// All operations, with their names in `--ops`.
     pub(crate) const NAMES: [(&str, Self); 11] = [
         ("set", Self::Set),
         ("get", Self::Get),
@@ -69,13 +68,12 @@ impl Operation {
         ("xreadgroup", Self::XReadGroup),
     ];
 
-    /// The one of a name.
     pub(crate) fn named(name: &str) -> Self {
         let found = Self::NAMES.iter().find(|(known, _)| *known == name);
         found.unwrap_or_else(|| panic!("unknown operation {name}")).1
     }
 
-    /// What a connection says before the first one; the last answer is `OK`.
+    /// The commands that set up a connection. The last reply is `OK`.
     pub(crate) fn greeting(self) -> &'static [u8] {
         match self {
             Self::TrackedGet => b"HELLO 3\r\nCLIENT TRACKING ON\r\n",
@@ -83,7 +81,7 @@ impl Operation {
         }
     }
 
-    /// Adds its commands to what is sent.
+    /// Appends the operation's commands to `out`.
     pub(crate) fn request(self, out: &mut Vec<u8>, keys: &mut Keys) {
         match self {
             Self::Set => {
@@ -119,7 +117,7 @@ impl Operation {
         }
     }
 
-    /// Whether something goes from one connection to another that waits for it.
+    /// Whether the operation serves a client that is blocked on another connection.
     pub(crate) fn hands_over(self) -> bool {
         matches!(self, Self::HandOver | Self::XReadGroup)
     }
@@ -135,7 +133,7 @@ impl Operation {
             Self::Set | Self::Publish(_) | Self::HandOver | Self::XReadGroup => 1,
             Self::Get | Self::TrackedGet | Self::XAdd => 2,
             Self::SetGet => Self::Set.reply_lines() + Self::Get.reply_lines(),
-            // To MULTI, to each command, and to EXEC: how many replies follow, and these.
+            // The replies to MULTI and each queued command, then EXEC's array header and elements.
             Self::Multi => 1 + TRANSACTION + 1 + TRANSACTION * Self::Set.reply_lines(),
             Self::EvalSha => 3,
         }

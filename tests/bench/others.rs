@@ -1,22 +1,21 @@
-//! What the machine does for others while something is measured: then the figures say little.
+//! Detects CPU use by unrelated processes, which makes a measurement unreliable.
 
 use std::process::ExitCode;
 use std::time::Instant;
 
 use crate::systems::{self, System};
 
-/// The most of the machine's time that others may take. The kernel's own threads are among them.
+/// The maximum share of CPU time for unrelated processes, including kernel threads.
 const QUIET: f64 = 0.1;
 
-/// The time of all cores, and how much of it went to processes that have nothing to do with the benchmark. Time that a
-/// virtual machine was not given is among that.
+/// The total time of all cores, and the part that went to unrelated processes or to hypervisor steal time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Others {
     seconds: f64,
     taken: f64,
 }
 
-/// A moment from which on others are watched.
+/// The CPU counters at the start of a measurement.
 pub(crate) struct Watch {
     began: Instant,
     idle: f64,
@@ -33,7 +32,7 @@ impl Watch {
         Self { began: Instant::now(), idle: systems::idle_seconds(), own: own_seconds(systems) }
     }
 
-    /// What others have taken since then.
+    /// Returns the unrelated CPU use since `begin`.
     pub(crate) fn end(&self, systems: &[System]) -> Others {
         let cores = std::thread::available_parallelism().unwrap().get() as f64;
         let seconds = self.began.elapsed().as_secs_f64() * cores;
@@ -48,7 +47,7 @@ impl Others {
         self.taken += more.taken;
     }
 
-    /// Success if the machine was quiet; else it says that it was not.
+    /// Returns success if the machine was quiet. Otherwise prints a warning and returns failure.
     pub(crate) fn exit_code(self) -> ExitCode {
         let share = self.taken / self.seconds.max(f64::MIN_POSITIVE);
         if share <= QUIET {

@@ -1,4 +1,4 @@
-//! The table at the end: medians over the rounds, and each system's throughput beside another's.
+//! The final table: medians over the rounds, and each system's throughput relative to its baseline.
 
 use crate::Load;
 use crate::systems::{System, Usage};
@@ -10,7 +10,7 @@ pub(crate) struct Sample {
     pub commands: usize,
     /// How long it was measured.
     pub seconds: f64,
-    /// What the system's processes took in that time.
+    /// The resource usage of the system's processes during the sample.
     pub used: Usage,
     /// Their system calls, if those were counted.
     pub calls: u64,
@@ -31,7 +31,7 @@ impl Sample {
         self.used.cpu * 100_000.0 / self.commands.max(1) as f64
     }
 
-    /// Milliseconds at a quantile of its pipelines.
+    /// A quantile of pipeline latency, in milliseconds.
     pub(crate) fn quantile(&self, q: f64) -> f64 {
         let mut times = self.batches_us.clone();
         times.sort_unstable();
@@ -58,7 +58,6 @@ impl Row {
 }
 
 impl Report {
-    /// Adds a measurement.
     pub(crate) fn add(&mut self, load: Load, system: &System, sample: Sample) {
         match self.0.iter_mut().find(|row| row.load == load && row.system == system.name) {
             Some(row) => row.samples.push(sample),

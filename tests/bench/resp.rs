@@ -1,4 +1,4 @@
-//! The RESP client of the benchmark: one task a connection, a whole pipeline sent and awaited at a time.
+//! The benchmark's RESP client. Each connection has a task that sends one pipeline at a time and awaits its replies.
 
 use std::io::{Read, Write};
 use std::ops::Range;
@@ -14,12 +14,11 @@ use crate::Load;
 use crate::data::{Data, Keys};
 use crate::operation::{CHANNEL, Operation, RATE_LIMITER, RATE_LIMITER_SHA};
 
-/// Keys that are written by one command at the beginning, at most: a Kiwi takes longer for a command than for a hundred
-/// keys.
+/// The maximum keys per preload `MSET`. On Kiwi, the overhead of a command exceeds the cost of a hundred keys.
 const PRELOAD: usize = 500;
-/// Bytes of such a command.
+/// The maximum value bytes per preload `MSET`.
 const PRELOAD_BYTES: usize = 256 * 1024;
-/// Bytes of what is handed over.
+/// The size of an element delivered to a blocked client.
 const VALUE: usize = 100;
 
 /// Writes every key once.
@@ -43,7 +42,7 @@ pub(crate) fn preload_some(port: u16, data: Data, numbers: Range<u64>) {
     }
 }
 
-/// Makes the rate limiter known.
+/// Loads the rate limiter script.
 pub(crate) fn load_script(port: u16) {
     let name = Client::connect(port).call(&[b"SCRIPT", b"LOAD", RATE_LIMITER.as_bytes()]);
     assert_eq!(format!("{name:?}"), format!("{RATE_LIMITER_SHA:?}"));
@@ -57,13 +56,13 @@ pub(crate) async fn subscribe(port: u16) -> TcpStream {
     stream
 }
 
-/// Reads what comes.
+/// Discards incoming messages.
 pub(crate) async fn listen(mut stream: TcpStream) {
     let mut input = vec![0; 64 * 1024];
     while let Ok(1..) = stream.read(&mut input).await {}
 }
 
-/// Sends pipelines until `end`; the microseconds that each one took that began after `start`.
+/// Sends pipelines until `end`. Returns the latency in microseconds of each pipeline sent after `start`.
 pub(crate) async fn client(
     (speaks, port): (Arc<Port>, u16),
     client: usize,
@@ -104,11 +103,11 @@ pub(crate) async fn client(
     }
 }
 
-/// How long somebody waits before something comes.
+/// How long the consumer is left blocked before the push.
 const WAITS: Duration = Duration::from_millis(2);
 
-/// Pushes elements, or adds entries, for which a second connection waits, until `end`; the microseconds from each push to the arrival
-/// there, of those that began after `start`.
+/// Pushes list elements or stream entries to a blocked consumer until `end`. Returns the microseconds from push to
+/// delivery for each push after `start`.
 pub(crate) async fn hand_over(
     port: u16,
     client: usize,
@@ -157,7 +156,7 @@ pub(crate) async fn hand_over(
     }
 }
 
-/// Says something first, if there is something to say, and waits for its last answer.
+/// Sends the connection setup commands, if any, and waits for the last reply.
 async fn greet(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), greeting: &[u8]) {
     stream.write_all(greeting).await.unwrap();
     stream.flush().await.unwrap();

@@ -1,4 +1,4 @@
-//! The systems that are measured: started here, on free ports, in temporary directories; ended by pid.
+//! Starts the benchmarked systems on free ports and in temporary directories, and kills them by pid.
 
 use std::fs;
 use std::net::TcpStream;
@@ -46,17 +46,17 @@ pub(crate) struct System {
     pub speaks: Arc<Port>,
 }
 
-/// What processes have used since they started.
+/// The cumulative resource usage of a set of processes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
     /// CPU seconds, user and system.
     pub cpu: f64,
-    /// How often their threads have gone to sleep; those that have ended are not counted any more.
+    /// Voluntary context switches, excluding threads that have exited.
     pub switches: f64,
 }
 
 impl Usage {
-    /// What came after an earlier look.
+    /// The difference from an earlier reading.
     pub(crate) fn since(self, before: Self) -> Self {
         Self { cpu: self.cpu - before.cpu, switches: self.switches - before.switches }
     }
@@ -73,15 +73,15 @@ pub(crate) struct Systems {
     certificates: Option<Certificates>,
 }
 
-/// What can be asked for.
+/// The valid values of `--systems`.
 pub(crate) const NAMES: [&str; 9] =
     ["leader", "follower", "alone", "tls", "redis", "etcd", "kiwi", "on-kiwi", "on-kiwi-uncached"];
 /// The system that those without a Kiwi are compared with.
 const LEADER: &str = "raft-proxy ×3, leader";
 
 impl System {
-    /// Whether an operation means something there: etcd answers what is sent at once in any order, and Kiwi has no
-    /// transactions, no scripts, no tracking, no messages, and is not measured with clients that wait.
+    /// Whether the operation is measured on this system. etcd does not order concurrent requests. Kiwi has no
+    /// transactions, scripts, tracking or Pub/Sub, and is not measured with blocking commands.
     pub(crate) fn does(&self, operation: Operation) -> bool {
         match self.target {
             Target::Resp(_) => true,
@@ -99,7 +99,7 @@ impl System {
         port
     }
 
-    /// What all its processes have used.
+    /// The total usage of the system's processes.
     pub(crate) fn usage(&self) -> Usage {
         let cpu = self.pids.iter().map(|pid| cpu_seconds(*pid)).sum();
         Usage { cpu, switches: self.pids.iter().map(|pid| sleeps(*pid, "")).sum() }
@@ -115,12 +115,12 @@ fn kiwi_alone() -> String {
     format!("{} ×1", which_kiwi())
 }
 
-/// Three nodes, and which of them leads.
+/// Starts three nodes. Returns the cluster and the leader's index.
 fn launch(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, usize) {
     lead(Cluster::prepare_beside_others(&[engine; 3], settings))
 }
 
-/// Nodes on the embedded engine, and what is measured of them: all, at their leader.
+/// Starts nodes on the embedded engine. The returned system targets the leader and counts the CPU of all nodes.
 pub(crate) fn nodes(count: usize, settings: &[(&str, &str)]) -> (Cluster, System) {
     let (cluster, leader) = lead(Cluster::prepare_beside_others(&vec![Engine::Embedded; count], settings));
     let name = format!("raft-proxy ×{count}, leader");
@@ -134,16 +134,16 @@ fn plain() -> Arc<Port> {
     Arc::new(Port::plain())
 }
 
-/// Starts a cluster; it, and which of its nodes leads.
+/// Starts a cluster and returns it with the leader's index.
 fn lead(mut cluster: Cluster) -> (Cluster, usize) {
     cluster.launch_all();
-    // Before, there are no scripts.
+    // Scripts are unavailable until the cluster version has been raised.
     cluster.wait_for_newest_version();
     let leader = cluster.leader();
     (cluster, leader)
 }
 
-/// Seconds in which the machine's cores had nothing to do since it started, all together. To wait for a disk is nothing.
+/// The idle seconds of all cores since boot, including I/O wait.
 pub(crate) fn idle_seconds() -> f64 {
     let stat = fs::read_to_string("/proc/stat").unwrap();
     // `cpu  user nice system idle iowait …`
@@ -151,7 +151,7 @@ pub(crate) fn idle_seconds() -> f64 {
     ticks.map(|ticks| ticks.parse::<f64>().unwrap()).sum::<f64>() / TICKS_PER_SECOND
 }
 
-/// Of proc(5), on every Linux architecture that matters here.
+/// The clock tick rate of proc(5) on every Linux architecture that matters here.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The CPU time of a process, user and system.
@@ -161,7 +161,7 @@ pub(crate) fn cpu_seconds(pid: u32) -> f64 {
 }
 
 impl Systems {
-    /// Starts what the names need.
+    /// Starts the named systems.
     pub(crate) fn start(names: &[String]) -> Self {
         let unknown = names.iter().find(|name| !NAMES.contains(&&name[..]));
         assert!(unknown.is_none(), "there is no system {unknown:?}, but {}", NAMES.join(", "));
@@ -213,12 +213,11 @@ impl Systems {
         }
     }
 
-    /// All of them.
     pub(crate) fn all(&self) -> &[System] {
         &self.systems
     }
 
-    /// Waits until all content is where it is kept in the end.
+    /// Waits until every cluster has written its data through to the storage.
     pub(crate) fn settle(&self) {
         for cluster in &self.clusters {
             cluster.settle();
@@ -242,12 +241,12 @@ impl Systems {
         self.clusters.push(cluster);
     }
 
-    /// Three nodes whose clients speak TLS, as they do themselves among each other.
+    /// Starts three nodes with TLS on both client and peer connections.
     fn start_encrypted(&mut self) {
         let certificates = Certificates::new();
         certificates.issue("client", None);
         let mut cluster = Cluster::prepare_beside_others(&[Engine::Embedded; 3], &[]);
-        // The keys are written without it.
+        // The preload connects without TLS.
         certificates.give(&mut cluster, &[("tls.mode", "allow"), ("tls_raft.mode", "require")]);
         let (cluster, leader) = lead(cluster);
         let tls = Tls {
@@ -321,7 +320,7 @@ impl Systems {
             .enumerate()
             .map(|(i, ports)| etcd(i, *ports, &members.join(","), dir.path()))
             .collect();
-        // All must be there before any answers.
+        // Start all members before waiting for any, because none responds on its own.
         let children: Vec<Child> = commands.into_iter().map(|mut command| command.spawn().unwrap()).collect();
         let pids = children.iter().map(Child::id).collect();
         self.processes.extend(children);
@@ -372,7 +371,7 @@ fn wait_until_open(port: u16) {
 impl Drop for Systems {
     fn drop(&mut self) {
         for child in &mut self.processes {
-            // Both fail only if it has ended already.
+            // Both calls fail only if the process has already exited.
             let _ = child.kill();
             let _ = child.wait();
         }

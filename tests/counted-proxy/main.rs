@@ -1,5 +1,5 @@
-//! `raft-proxy` with an allocator that counts. The file that `ALLOCATIONS` names says, anew every [`INTERVAL`], how many
-//! allocations there were and how many bytes they had.
+//! `raft-proxy` with a counting allocator. Every [`INTERVAL`], it writes the number of allocations and their total
+//! bytes to the file named by `ALLOCATIONS`.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -21,7 +21,7 @@ fn main() {
             let counted = ALLOCATOR.stats();
             let allocations = counted.allocations + counted.reallocations;
             let line = format!("{allocations:020} {:020}\n", counted.bytes_allocated);
-            // Written over at once: a reader sees one line or the other.
+            // Overwrite in a single call, so that a reader sees either the old line or the new one.
             file.write_all_at(line.as_bytes(), 0).unwrap();
             thread::sleep(INTERVAL);
         }

@@ -1,5 +1,5 @@
-//! Storage commands wait for each other: a batch is closed after 10 ms without arrivals or with 100 commands, and
-//! its commands run in any order. Batches run one after the other: with many connections this is faster than a Kiwi.
+//! Emulates Kiwi's command batching. A batch closes after 10 ms without arrivals or at 100 commands, and its commands
+//! run in random order. Batches run sequentially; with many connections this is faster than a real Kiwi.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,25 +21,25 @@ use crate::store::Store;
 
 /// How long a batch waits for another command.
 const QUIET: Duration = Duration::from_millis(10);
-/// With how many commands a batch waits no more.
+/// The size at which a batch closes immediately.
 const FULL: usize = 100;
-/// How many commands may wait in all.
+/// The capacity of the command queue.
 const QUEUE: usize = 10_000;
-/// The latest that a command which was answered with an error runs, of those that do.
+/// The maximum delay before a command runs despite its error reply.
 const LATEST: Duration = Duration::from_millis(500);
-/// How often a command that was answered with a timeout runs at most.
+/// The maximum number of times that a timed-out command runs.
 const REPEATS: u32 = 3;
 
-/// The time that a Kiwi says a command has taken that it has given up.
+/// The duration that Kiwi reports in a command timeout error.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A command on its way to the storage.
+/// A queued storage command.
 struct Request {
     args: Vec<Bytes>,
     reply: oneshot::Sender<Reply>,
 }
 
-/// The way to the storage.
+/// A handle for submitting storage commands.
 #[derive(Clone)]
 pub(crate) struct Batcher {
     queue: mpsc::Sender<Request>,
@@ -97,8 +97,7 @@ impl Batcher {
         }
     }
 
-    /// Answers that the command took too long, and runs it nevertheless. A Kiwi would say so after 30 s: whoever
-    /// tests what follows need not wait for it.
+    /// Returns a timeout error and runs the command anyway. The error is immediate, to spare tests Kiwi's 30 s wait.
     fn time_out(&self, args: Vec<Bytes>) -> Reply {
         let name = String::from_utf8_lossy(&args[0]).into_owned();
         self.run_later(vec![args], rand::rng().random_range(1..=REPEATS));
@@ -106,7 +105,7 @@ impl Batcher {
         Reply::Error(format!("ERR {name} command timeout after {time:?}").into())
     }
 
-    /// Runs commands one after the other, each some times, for nobody.
+    /// Runs each command `times` times in the background, in order, and discards the replies.
     fn run_later(&self, commands: Vec<Vec<Bytes>>, times: u32) {
         let batcher = self.clone();
         tokio::spawn(async move {
@@ -150,7 +149,7 @@ async fn gather(requests: &mut mpsc::Receiver<Request>, batch: &mut Vec<Request>
 fn run(batch: Vec<Request>, store: &mut Store, settings: &Settings) {
     for Request { args, reply } in batch {
         let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-        // A client that has gone needs no reply.
+        // The client may have disconnected.
         let _ = reply.send(execute(store, settings, &args));
     }
 }

@@ -1,4 +1,5 @@
-//! One client: one command at a time, however many it sends; long replies that are cut, long requests that reset.
+//! A client connection. Pipelined commands run one at a time, long replies are truncated, and long requests reset the
+//! connection.
 
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::request;
 use crate::server::Shared;
 use crate::session::Session;
 
-/// What a request may be apart from [`request::is_too_long`].
+/// Request limits in addition to [`request::is_too_long`].
 const LIMITS: RequestLimits = RequestLimits {
     bulk_bytes: 512 * 1024 * 1024,
     args: 1024 * 1024,
@@ -33,15 +34,14 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// The connection that has this number.
     pub(crate) fn new(stream: TcpStream, id: i64, shared: Arc<Shared>) -> Self {
-        // A reply that waits to be sent along with another would be late by more than a batch.
+        // Nagle's algorithm would delay a reply by more than the batching does.
         let _ = stream.set_nodelay(true);
         let session = Session::new(id, &shared.settings);
         Self { stream, shared, session }
     }
 
-    /// Serves the client until one of the two closes the connection.
+    /// Serves the client until either side closes the connection.
     pub(crate) async fn serve(mut self) -> io::Result<()> {
         let (mut parser, mut requests) = (RequestParser::default(), Requests::default());
         loop {
@@ -72,7 +72,7 @@ impl Connection {
         }
     }
 
-    /// Sends a reply, or what a Kiwi sends of it.
+    /// Sends a reply, truncated where Kiwi would truncate it.
     async fn send(&mut self, reply: &Reply) -> io::Result<()> {
         let bytes = self.encode(reply);
         let cut = self.shared.settings.cut_replies_at;
@@ -88,7 +88,7 @@ impl Connection {
     fn encode(&self, reply: &Reply) -> Vec<u8> {
         let mut out = Output::default();
         match self.session.protocol() {
-            // The types of RESP2, and of RESP3 only its nil.
+            // Kiwi's RESP3 differs from RESP2 only in the null type.
             Protocol::Resp3 if self.has(Fault::Handshake) => {
                 reply::encode(&flat(reply), Protocol::Resp3, &mut out);
             }
@@ -109,7 +109,7 @@ impl Connection {
     }
 }
 
-/// A reply in the types that RESP2 has.
+/// Converts a reply to RESP2 types.
 fn flat(reply: &Reply) -> Reply {
     let list = |items: &[Reply]| Reply::Array(items.iter().map(flat).collect());
     match reply {
@@ -124,7 +124,7 @@ fn flat(reply: &Reply) -> Reply {
     }
 }
 
-/// All bytes of the output in one piece.
+/// Copies the output into one contiguous buffer.
 fn whole(mut out: Output) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(out.len());
     while !out.is_empty() {

@@ -1,4 +1,4 @@
-//! INFO and CONFIG, of which a Kiwi has little to say, and the one thing that tells its modes apart.
+//! Kiwi's minimal INFO and CONFIG replies, and VCARD, which distinguishes its standalone mode from its Raft mode.
 
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use adapter::error::{Outcome, Stop};
 use crate::fault::Fault;
 use crate::options::Settings;
 
-/// The port that a Kiwi names, whatever it listens on.
+/// The port that Kiwi reports regardless of where it listens.
 const PORT: u16 = 7379;
 
 static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -21,13 +21,14 @@ pub(crate) fn answer(settings: &Settings, args: &[&[u8]]) -> Option<Outcome<Repl
     match args[0].to_ascii_lowercase().as_slice() {
         b"info" => Some(Ok(Reply::bulk(info(settings, args.len() > 1).as_bytes()))),
         b"config" => Some(config(settings, &args[1..])),
-        // There are no vectors here. In its Raft mode a Kiwi answers an error.
+        // The stand-in stores no vectors. Kiwi in Raft mode returns an error here.
         b"vcard" if args.len() == 2 => Some(Ok(Reply::Integer(0))),
         _ => None,
     }
 }
 
-/// A restart can't be seen in it, unless the fault is off. Any section's name brings a few lines of the first.
+/// With the fault enabled, the reply does not reveal a restart, and any section name returns a few lines of the Server
+/// section.
 fn info(settings: &Settings, section: bool) -> String {
     let constant = settings.faults.has(Fault::Constants);
     if constant && section {

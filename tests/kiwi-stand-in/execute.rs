@@ -1,5 +1,4 @@
-//! One storage command, from its name to its reply: is it there, may it have these arguments, what does it do, and
-//! what becomes of the reply on its way.
+//! Executes one storage command: lookup, argument checks, dispatch, and Kiwi's changes to the reply.
 
 use std::borrow::Cow;
 
@@ -25,7 +24,7 @@ const BARE: &[&str] = &[
     "smismember", "zcount", "zlexcount", "zmscore",
 ];
 
-/// Runs a command at this moment, and writes down what it did.
+/// Runs a command at the current time and journals its writes.
 pub(crate) fn execute(store: &mut Store, settings: &Settings, args: &[&[u8]]) -> Reply {
     store.begin();
     let result = dispatch(store, settings, args);
@@ -67,7 +66,7 @@ fn dispatch(store: &mut Store, settings: &Settings, args: &[&[u8]]) -> Outcome<R
     }
 }
 
-/// The command that is called, with the number of its arguments checked.
+/// Looks up the command and checks its arity.
 fn resolve(faults: &Faults, args: &[&[u8]]) -> Outcome<&'static Spec> {
     let known = command::lookup(args[0]).filter(|spec| !spec.flags.has(Flags::INTERNAL));
     let Some(spec) = known.filter(|spec| !faults.has(Fault::Surface) || surface::has(spec.name)) else {
@@ -84,7 +83,7 @@ fn unknown(faults: &Faults, args: &[&[u8]]) -> Stop {
     }
 }
 
-/// The text of an error, as a Kiwi has it.
+/// Formats an error as Kiwi does.
 fn worded(stop: Stop, faults: &Faults, args: &[&[u8]]) -> Cow<'static, str> {
     let Reply::Error(text) = Reply::from(stop) else { return "ERR".into() };
     if !faults.has(Fault::ErrorTexts) {

@@ -1,4 +1,4 @@
-//! The faults, each a switch. All are on unless `--without` names them.
+//! The emulated Kiwi faults. All are enabled unless `--without` names them.
 
 use clap::ValueEnum;
 
@@ -67,7 +67,7 @@ pub(crate) enum Fault {
 /// The faults that are on.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Faults {
-    /// Those that are not.
+    /// The disabled faults.
     pub(crate) without: Vec<Fault>,
 }
 

@@ -1,5 +1,5 @@
-//! The file that the data comes back from. It is written without fsync, as a Kiwi writes: it survives the process,
-//! and of a power cut only what is before the last mark.
+//! The journal from which the data is recovered. Like Kiwi, the stand-in does not fsync: everything survives a process
+//! crash, but only the records before the last mark survive a simulated power cut.
 //!
 //! ```text
 //! file := (length u32 little-endian | batch) *        a length of 0 is a mark
@@ -15,20 +15,18 @@ use rand::seq::IndexedRandom;
 
 const NAME: &str = "journal";
 
-/// An open file.
 pub(crate) struct Journal {
     file: File,
-    /// Its length.
+    /// The length of the file.
     end: u64,
-    /// Its length up to the last mark, which is included.
+    /// The offset just after the last mark.
     marked: u64,
-    /// Where the parts end of the command right behind that mark, if it has several.
+    /// The end offset of each part of the first command after the last mark.
     parts: Vec<u64>,
 }
 
 impl Journal {
-    /// Opens the journal in a directory, both made if missing, and hands out what it holds. What a killed process
-    /// did not write whole is cut off.
+    /// Opens or creates the journal and its directory, and passes every batch to `each`. Truncates a torn final record.
     pub(crate) fn open(dir: &Path, mut each: impl FnMut(Batch) -> io::Result<()>) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         let path = dir.join(NAME);
@@ -77,7 +75,7 @@ impl Journal {
         self.write(&record)
     }
 
-    /// Adds a mark, unless nothing came since the last one.
+    /// Appends a mark, unless nothing was written since the last one.
     pub(crate) fn mark(&mut self) -> io::Result<()> {
         if self.end > self.marked {
             self.write(&0_u32.to_le_bytes())?;
@@ -87,9 +85,9 @@ impl Journal {
         Ok(())
     }
 
-    /// Cuts off everything after the last mark, and leaves some of a command right behind it that has several parts.
+    /// Truncates to the last mark. If the next command has several parts, keeps some of them to simulate a torn write.
     pub(crate) fn cut_power(&mut self) -> io::Result<()> {
-        // What is whole was answered, and is lost like everything that was.
+        // Never keep the last part: a complete command is lost like every other acknowledged write after the mark.
         self.parts.pop();
         self.cut(self.parts.choose(&mut rand::rng()).copied().unwrap_or(self.marked))
     }

@@ -1,8 +1,8 @@
-//! What becomes of bytes that are not UTF-8: each bad one is U+FFFD in some commands' replies.
+//! Kiwi replaces invalid UTF-8 with U+FFFD in the replies of some commands.
 
 use adapter::Reply;
 
-/// The commands whose replies are texts to a Kiwi. HSTRLEN is one too: see [`bend`](crate::bend).
+/// The commands whose replies Kiwi converts to text. HSTRLEN is affected too: see [`bend`](crate::bend).
 const COMMANDS: &[&str] =
     &["hget", "hmget", "hgetall", "hkeys", "hvals", "smembers", "srandmember", "spop", "zscan", "getset"];
 
@@ -11,17 +11,16 @@ pub(crate) fn is_lossy(name: &[u8]) -> bool {
     COMMANDS.iter().any(|command| command.as_bytes().eq_ignore_ascii_case(name))
 }
 
-/// Whether these bytes come through unharmed.
+/// Whether the conversion leaves these bytes unchanged.
 pub(crate) fn is_text(bytes: &[u8]) -> bool {
     std::str::from_utf8(bytes).is_ok()
 }
 
-/// The bytes as they come out.
 pub(crate) fn as_text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// The reply as it comes out.
+/// Applies the lossy conversion to every bulk string in a reply.
 pub(crate) fn corrupt(reply: Reply) -> Reply {
     let list = |items: Vec<Reply>| items.into_iter().map(corrupt).collect();
     let pairs = |entries: Vec<(Reply, Reply)>| {

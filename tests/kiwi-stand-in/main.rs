@@ -1,28 +1,28 @@
-//! `kiwi-stand-in`: a small server that answers as a stand-alone Kiwi does, faults included, for tests that have no
-//! Kiwi at hand.
+//! `kiwi-stand-in`: a small server that emulates a standalone Kiwi, including its faults, for tests that run without a
+//! real one.
 //!
-//! What a command does comes from the product's own `adapter` crate, in memory. This adds what a Kiwi does otherwise.
-//! Each fault is a switch: [`fault::Fault`] is the list, `--help` shows it, `--without` turns some off.
+//! Commands run on the in-memory storage of the `adapter` crate, and this program adds Kiwi's deviations.
+//! [`fault::Fault`] lists them, `--help` describes them, and `--without` disables them individually.
 //!
-//! | module | what it says |
+//! | module | purpose |
 //! |---|---|
 //! | [`options`] | the command line and the configuration file |
 //! | [`fault`] | the faults |
-//! | [`server`] | listens, and starts everything else |
-//! | [`connection`] | one client: one command at a time, replies that are cut |
-//! | [`request`] | which requests are too long |
-//! | [`session`] | PING, AUTH, HELLO, CLIENT: what does not touch the storage |
-//! | [`batcher`] | storage commands wait for each other and run in any order |
-//! | [`refused`] | writes that were refused and run nevertheless |
-//! | [`execute`] | one storage command, from its name to its reply |
-//! | [`costs`] | the work that a Kiwi would have done |
-//! | [`surface`] | which commands there are, and with how many arguments |
+//! | [`server`] | startup and the listener |
+//! | [`connection`] | the client loop and reply truncation |
+//! | [`request`] | request size limits |
+//! | [`session`] | connection commands: PING, AUTH, HELLO, CLIENT |
+//! | [`batcher`] | batching and reordering of storage commands |
+//! | [`refused`] | rejected writes that run anyway |
+//! | [`execute`] | execution of one storage command |
+//! | [`costs`] | the work that Kiwi would have done |
+//! | [`surface`] | the supported commands and their arities |
 //! | [`constants`] | INFO and CONFIG GET |
-//! | [`bend`] | the commands that answer or do something else than in Redis |
-//! | [`slot`] | which keys may stand in one command |
-//! | [`lossy`] | what becomes of bytes that are not UTF-8 |
-//! | [`store`] | the data, and what a client command did to it |
-//! | [`journal`] | the file that the data comes back from, and power cuts |
+//! | [`bend`] | commands that behave differently than in Redis |
+//! | [`slot`] | restrictions on multi-key commands |
+//! | [`lossy`] | lossy UTF-8 conversion of replies |
+//! | [`store`] | the data and each command's writes |
+//! | [`journal`] | persistence and simulated power cuts |
 
 mod batcher;
 mod bend;

@@ -1,4 +1,4 @@
-//! The command line and the configuration file: `key value` lines, as a Kiwi has them.
+//! The command line and the configuration file, which uses Kiwi's `key value` syntax.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,9 +7,9 @@ use clap::Parser;
 
 use crate::fault::{Fault, Faults};
 
-/// The port that a Kiwi listens on unless told otherwise.
+/// Kiwi's default port.
 const PORT: u16 = 7379;
-/// How many RocksDB instances a Kiwi has unless told otherwise.
+/// Kiwi's default number of RocksDB instances.
 const INSTANCES: u16 = 3;
 
 #[derive(Debug, Default, Parser)]
@@ -58,7 +58,7 @@ struct Arguments {
     queued_for: f64,
 }
 
-/// Everything that was asked for.
+/// The effective configuration.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     /// The port to listen on.
@@ -75,11 +75,11 @@ pub(crate) struct Settings {
     pub(crate) faults: Faults,
     /// The probability of a timeout, 0 to 1.
     pub(crate) timeouts: f64,
-    /// How much of a longer reply is delivered, bytes.
+    /// The length in bytes at which replies are truncated.
     pub(crate) cut_replies_at: usize,
-    /// How long the storage refuses everything when told to.
+    /// How long the storage rejects all commands after SIGUSR2.
     pub(crate) unavailable_for: Duration,
-    /// When a refused write is given up.
+    /// The age at which a queued, rejected write is dropped.
     pub(crate) queued_for: Duration,
 }
 

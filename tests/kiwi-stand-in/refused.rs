@@ -1,17 +1,17 @@
-//! Writes that were refused because the storage was unavailable. They are kept, and run when others succeed again: then
-//! they land on top of whatever has been acknowledged since.
+//! Writes that were rejected while the storage was unavailable. Kiwi queues them and runs them once commands succeed
+//! again, so they can overwrite newer acknowledged writes.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-/// How many are kept.
+/// The capacity of the queue.
 const KEPT: usize = 1000;
-/// How many run with each success.
+/// The number of queued writes replayed after each successful command.
 const AT_ONCE: usize = 10;
 
-/// The writes, and for how long the storage is unavailable.
+/// The queue of rejected writes, and the end time of the outage.
 #[derive(Debug)]
 pub(crate) struct Refused {
     unavailable_until: Option<Instant>,
@@ -20,29 +20,28 @@ pub(crate) struct Refused {
 }
 
 impl Refused {
-    /// Nothing yet. A write is given up when it is as old as this.
+    /// Creates an empty queue whose writes expire after `keep_for`.
     pub(crate) fn new(keep_for: Duration) -> Self {
         Self { unavailable_until: None, writes: VecDeque::new(), keep_for }
     }
 
-    /// Nothing is served for this long.
+    /// Starts an outage of the given duration.
     pub(crate) fn begin(&mut self, time: Duration) {
         self.unavailable_until = Some(Instant::now() + time);
     }
 
-    /// Whether the storage is unavailable.
     pub(crate) fn is_unavailable(&self) -> bool {
         self.unavailable_until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Keeps a write.
+    /// Queues a write, unless the queue is full.
     pub(crate) fn keep(&mut self, args: Vec<Bytes>) {
         if self.writes.len() < KEPT {
             self.writes.push_back((Instant::now(), args));
         }
     }
 
-    /// The writes that run behind a command that succeeded, oldest first.
+    /// Dequeues the writes to replay after a successful command, oldest first.
     pub(crate) fn take(&mut self) -> Vec<Vec<Bytes>> {
         let count = self.writes.len().min(AT_ONCE);
         let taken = self.writes.drain(..count);

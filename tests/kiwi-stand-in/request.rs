@@ -1,16 +1,16 @@
-//! Which requests are too long: with every read from its socket, a Kiwi parses a request again from the beginning, and
-//! gives up when it has parsed a million arguments in all.
+//! Kiwi's request size limit. Kiwi reparses an incomplete request from the start after every socket read, and resets
+//! the connection once it has parsed a million arguments in total.
 
 use bytes::Bytes;
 
-/// What a read brings, bytes. It is 4096 at most, and a little less on average.
+/// The average bytes per socket read. The maximum is 4096.
 const READ: usize = 4000;
-/// The most parsed arguments, all reads together.
+/// The maximum number of parsed arguments, summed over all reads.
 const PARSED: usize = 1_000_000;
-/// The most arguments of a request.
+/// The maximum number of arguments in a request.
 const ARGS: usize = 65_536;
 
-/// Whether a Kiwi resets the connection that this request comes on.
+/// Whether Kiwi would reset the connection on this request.
 pub(crate) fn is_too_long(args: &[Bytes]) -> bool {
     let reads = args.iter().map(encoded).sum::<usize>().div_ceil(READ);
     let (mut end, mut parsed) = (0, 0);

@@ -1,4 +1,4 @@
-//! Listens, and starts everything else: the batcher, the marks in the journal, the wait for a power cut.
+//! The listener and the background tasks: the batcher, journal marks and signal handlers.
 
 use std::future::pending;
 use std::io;
@@ -19,20 +19,20 @@ use crate::store::Store;
 
 /// How many connections are served at a time.
 const CONNECTIONS: usize = 1000;
-/// How long a further one waits for one of them to go.
+/// How long a connection over the limit waits for a free slot.
 const WAIT: Duration = Duration::from_secs(30);
 /// How often the data becomes safe from a power cut.
 const MARK: Duration = Duration::from_secs(1);
 
 /// What all connections share.
 pub(crate) struct Shared {
-    /// What was asked for.
+    /// The configuration.
     pub(crate) settings: Settings,
-    /// The way to the storage.
+    /// The queue of storage commands.
     pub(crate) batcher: Batcher,
 }
 
-/// What is shared, locked. A command that panicked would have ended the process' use anyway.
+/// Locks a mutex, ignoring poisoning: after a command has panicked, the process is unusable anyway.
 pub(crate) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -66,7 +66,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) -> Result<(), String
     loop {
         let (stream, _) = match listener.accept().await {
             Ok(accepted) => accepted,
-            // Out of files, or a client that left at once: others may still come.
+            // Out of file descriptors, or the client has already disconnected. Keep accepting.
             Err(error) => {
                 eprintln!("kiwi-stand-in: accept: {error}");
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -80,11 +80,11 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) -> Result<(), String
 
 async fn serve(stream: TcpStream, id: i64, shared: Arc<Shared>, places: Arc<Semaphore>) {
     let Ok(place) = timeout(WAIT, places.acquire_owned()).await else {
-        // If it fails, the client sees the end of the connection instead of a reset.
+        // If this fails, the client sees EOF instead of a reset.
         let _ = stream.set_zero_linger();
         return;
     };
-    // However the connection ends, it is the client's affair.
+    // A connection error affects only that client.
     let _ = Connection::new(stream, id, shared).serve().await;
     drop(place);
 }
@@ -106,12 +106,12 @@ async fn make_unavailable(batcher: Batcher, mut signal: Signal) {
     }
 }
 
-/// Takes away what a power cut would take, and the process with it.
+/// Simulates a power cut when signaled: truncates the journal and exits.
 async fn cut_power(store: Arc<Mutex<Store>>, mut signal: Signal) {
     if signal.recv().await.is_none() {
         return;
     }
-    // The lock is kept to the end, so that nothing is written behind the cut.
+    // Hold the lock until exit, so that nothing is written after the truncation.
     let mut store = lock(&store);
     if let Err(error) = store.cut_power() {
         fail(&error);
@@ -120,7 +120,7 @@ async fn cut_power(store: Arc<Mutex<Store>>, mut signal: Signal) {
     std::process::exit(1);
 }
 
-/// A journal that can't be written makes every answer a lie.
+/// Exits on a journal error, because acknowledged writes would no longer be recoverable.
 pub(crate) fn fail(error: &io::Error) -> ! {
     eprintln!("kiwi-stand-in: journal: {error}");
     std::process::exit(1);
@@ -129,7 +129,7 @@ pub(crate) fn fail(error: &io::Error) -> ! {
 /// A thousand connections need more files than a shell usually allows.
 fn raise_file_limit() {
     if let Ok((_, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
-        // With fewer, fewer connections are accepted.
+        // On failure, the server just accepts fewer connections.
         let _ = setrlimit(Resource::RLIMIT_NOFILE, hard, hard);
     }
 }

@@ -1,4 +1,4 @@
-//! What is answered without the storage, and so without waiting for a batch: PING, AUTH, HELLO, CLIENT.
+//! The commands that bypass the storage and its batching: PING, AUTH, HELLO, CLIENT.
 
 use adapter::Reply;
 use adapter::command::text::wrong_arity;
@@ -22,7 +22,7 @@ const NO_USERS: Reply = Reply::error("ERR ACL authentication is not supported");
 const NO_SUCH_PROTOCOL: Reply = Reply::error("NOPROTO unsupported protocol version");
 const SYNTAX: Reply = Reply::error("ERR syntax error");
 
-/// What is known of one client.
+/// The state of one client.
 #[derive(Debug)]
 pub(crate) struct Session {
     id: i64,
@@ -37,7 +37,6 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// A client that has said nothing yet.
     pub(crate) fn new(id: i64, settings: &Settings) -> Self {
         Self {
             id,
@@ -62,7 +61,7 @@ impl Session {
             b"auth" => self.auth(rest),
             b"hello" => self.hello(rest),
             b"ping" if self.as_kiwi => ping(rest),
-            // That a command does not exist is told to anybody.
+            // Kiwi reports an unknown command even to an unauthenticated client.
             name if !self.authenticated && self.as_kiwi && !is_known(name) => return None,
             _ if !self.authenticated => NO_AUTH,
             b"ping" => ping(rest),

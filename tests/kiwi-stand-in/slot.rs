@@ -1,8 +1,8 @@
-//! Where a key is, and which keys may stand in one command.
+//! Kiwi's mapping of keys to slots and instances, and its restrictions on multi-key commands.
 
 use adapter::error::{Outcome, Stop};
 
-/// Commands whose keys must have one checksum.
+/// Commands whose keys must hash to the same slot.
 const SAME_SLOT: &[&str] =
     &["sinter", "sunion", "sdiff", "sinterstore", "sunionstore", "sdiffstore", "smove"];
 
@@ -37,7 +37,7 @@ fn all_equal(mut numbers: impl Iterator<Item = u16>) -> bool {
     numbers.all(|number| Some(number) == first)
 }
 
-/// CRC-16/ARC of all of the key: there are no hash tags, and as many slots as values.
+/// The CRC-16/ARC of the whole key. Kiwi has no hash tags, and every checksum value is a slot.
 fn slot(key: &[u8]) -> u16 {
     key.iter().fold(0, |crc, byte| {
         (0..8)

@@ -1,7 +1,7 @@
-//! The data, and what a client's command did to it.
+//! The keyspace, and the writes that each client command makes to it.
 //!
-//! A command that a Kiwi does otherwise is made of commands as Redis has them, and those are what the journal holds.
-//! So what comes back after a restart does not depend on the faults that are on.
+//! Kiwi's deviations are built from standard Redis commands, and the journal records those. Recovery therefore does not
+//! depend on which faults are enabled.
 
 use std::collections::HashMap;
 use std::io;
@@ -21,19 +21,18 @@ use crate::fault::{Fault, Faults};
 use crate::journal::Journal;
 use crate::options::Settings;
 
-/// How many keys that are due are removed with each command. Those that are left are hidden.
+/// The maximum number of expired keys removed per command. The rest stay hidden.
 const REAP: usize = 64;
 
-/// All data.
 pub(crate) struct Store {
     keyspace: MemoryKeyspace,
     journal: Option<Journal>,
-    /// The writes of the command that runs, in the parts that the end of the process can come between.
+    /// The current command's writes, split into atomic parts. A crash can fall between two parts.
     done: Vec<CommandBuffer>,
     seed: u64,
     instances: u16,
     faults: Faults,
-    /// How much more than it did the store believes to have removed from sets and sorted sets. Lost in a restart.
+    /// The number of overcounted removals per set or sorted set. Not persisted.
     surplus: HashMap<Bytes, (Kind, i64)>,
     /// The work that a Kiwi would have done.
     pub(crate) costs: Costs,
@@ -65,7 +64,7 @@ impl Store {
         })
     }
 
-    /// Begins a client's command at this moment.
+    /// Starts a client command at the current time.
     pub(crate) fn begin(&mut self) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);
         self.keyspace.set_now(now.max(self.keyspace.now_ms()));
@@ -78,17 +77,18 @@ impl Store {
             .map(|due| due.key)
         {
             self.surplus.remove(&key);
-            // Memory does not fail. It is no write of the journal's: the key is as hidden there.
+            // The in-memory keyspace cannot fail. The removal is not journaled, because the key is also expired on
+            // replay.
             let _ = self.keyspace.reap(&key);
         }
     }
 
-    /// Runs a command as Redis has it, as a part of the client's.
+    /// Runs a standard Redis command as one step of the client's command.
     pub(crate) fn run(&mut self, args: &[&[u8]]) -> Outcome<Reply> {
         // A part is replayed on its own.
         let part = self.done.last().map_or(0, CommandBuffer::count);
         let reply = command::write(&mut self.keyspace, args, Chance::call_seed(self.seed, part))?;
-        // Reads have met them; nobody waits for their removal.
+        // Discard the list of expired keys that reads encountered; nothing depends on their removal.
         self.keyspace.take_hidden();
         if let Some(spec) = command::lookup(args[0]).filter(|spec| spec.handler.may_write()) {
             if let Some(part) = self.done.last_mut() {
@@ -99,12 +99,12 @@ impl Store {
         Ok(reply)
     }
 
-    /// What the client's command does from here on, the end of the process can take away without what it has done.
+    /// Starts a new atomic part. A crash can lose it while keeping the command's earlier parts.
     pub(crate) fn begin_part(&mut self) {
         self.done.push(CommandBuffer::default());
     }
 
-    /// Ends a client's command: what it did survives the process from here on.
+    /// Journals the current command's writes, after which they survive a process crash.
     pub(crate) fn commit(&mut self) -> io::Result<()> {
         let mut done = std::mem::replace(&mut self.done, vec![CommandBuffer::default()]);
         done.retain(|part| !part.is_empty());
@@ -118,12 +118,11 @@ impl Store {
         self.journal.as_mut().map_or(Ok(()), Journal::mark)
     }
 
-    /// Forgets what is not safe. The process must end at once.
+    /// Discards the journal's unsynced tail. The caller must exit immediately.
     pub(crate) fn cut_power(&mut self) -> io::Result<()> {
         self.journal.as_mut().map_or(Ok(()), Journal::cut_power)
     }
 
-    /// What is known of a key.
     pub(crate) fn meta(&self, key: &[u8]) -> Outcome<Option<Meta>> {
         self.keyspace.meta(key)
     }
@@ -138,19 +137,19 @@ impl Store {
         self.faults.has(fault)
     }
 
-    /// How much more than it did the store believes to have removed from a set or a sorted set, and which it is.
+    /// The type of a set or sorted set, and its number of overcounted removals.
     pub(crate) fn surplus(&self, key: &[u8]) -> Option<(Kind, i64)> {
         self.surplus.get(key).copied()
     }
 
-    /// Adds to the surplus.
+    /// Records overcounted removals.
     pub(crate) fn add_surplus(&mut self, key: &[u8], kind: Kind, more: i64) {
         if more != 0 {
             self.surplus.entry(Bytes::copy_from_slice(key)).or_insert((kind, 0)).1 += more;
         }
     }
 
-    /// A key that is removed, or becomes something else, is counted anew.
+    /// Resets the overcount of keys that were deleted or changed type.
     fn forget_surplus(&mut self, spec: &Spec, args: &[&[u8]]) {
         match spec.name {
             _ if self.surplus.is_empty() => {}
@@ -172,13 +171,13 @@ impl Store {
     }
 }
 
-/// Does again what was done before the process ended.
+/// Replays a journaled batch.
 fn replay(keyspace: &mut MemoryKeyspace, batch: &Batch) -> io::Result<()> {
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, format!("{error}"));
     keyspace.set_now(batch.now_ms().max(keyspace.now_ms()));
     let (mut commands, mut args, mut index) = (batch.commands(), Vec::new(), 0);
     while commands.next_into(&mut args).map_err(invalid)? {
-        // It was no error when it was done.
+        // Only commands that succeeded were journaled.
         let _ = command::write(keyspace, &args, Chance::call_seed(batch.seed(), index));
         index += 1;
     }

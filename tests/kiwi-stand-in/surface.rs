@@ -3,7 +3,7 @@
 use adapter::command::text;
 use adapter::error::Outcome;
 
-/// The storage commands there are. What is not known of a Kiwi is not here either.
+/// The storage commands that Kiwi is known to support.
 #[rustfmt::skip]
 const COMMANDS: &[&str] = &[
     "append", "bitcount", "bitop", "bitpos", "decr", "decrby", "get", "getbit", "getrange", "getset", "incr", "incrby",
@@ -26,7 +26,7 @@ const COMMANDS: &[&str] = &[
     "zrevrangebyscore", "zrevrank", "zscan", "zscore", "zunionstore",
 ];
 
-/// Commands whose options are missing, and the one number of arguments that they take, the name included.
+/// Commands that lack their Redis options, with their exact arity including the name.
 const EXACT: &[(&str, usize)] = &[
     ("set", 3),
     ("expire", 3),

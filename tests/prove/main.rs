@@ -1,4 +1,4 @@
-//! `prove`: histories of clients under faults, for as long as one likes. See CONTRIBUTING.md.
+//! `prove`: checks client histories under injected faults, for a configurable time. See CONTRIBUTING.md.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -107,7 +107,7 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         target.join(format!("prove/seed-{seed}-{}", now.map_or(0, |now| now.as_secs())))
     });
-    // A real Kiwi runs in a directory of its own.
+    // The path must be absolute, because a real Kiwi has a different working directory.
     let dir = std::path::absolute(dir).map_err(|error| Failure::Machine(error.to_string()))?;
     Ok(Options {
         engine,
@@ -121,7 +121,7 @@ fn options(arguments: &Arguments) -> Result<Options, Failure> {
     })
 }
 
-/// The options that draw the same plan.
+/// The command-line options that reproduce this plan.
 fn replay(options: &Options) -> String {
     let kinds: Vec<&str> = options.kinds.iter().map(|kind| kind.name()).collect();
     format!(

@@ -1,4 +1,4 @@
-//! Asking a server in one line, as an operator types it, and waiting for what will be so.
+//! Helpers for sending one-line commands and polling for conditions.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ use redis::{Connection, FromRedisValue, RedisError, RedisResult};
 
 use crate::cluster::PATIENCE;
 
-/// A connection to a port on loopback, tried until it answers.
+/// Connects to a loopback port, retrying until the server responds.
 pub fn connect(port: u16) -> Connection {
     let client = redis::Client::open(format!("redis://127.0.0.1:{port}/")).unwrap();
     let deadline = Instant::now() + PATIENCE;
@@ -20,7 +20,7 @@ pub fn connect(port: u16) -> Connection {
     }
 }
 
-/// A command of words.
+/// Builds a command from space-separated arguments.
 pub fn words(line: &str) -> redis::Cmd {
     let mut words = line.split(' ');
     let mut command = redis::cmd(words.next().unwrap_or_default());
@@ -30,18 +30,18 @@ pub fn words(line: &str) -> redis::Cmd {
     command
 }
 
-/// What a command of words answers.
+/// Sends a command given as space-separated arguments and returns its reply.
 pub fn ask<T: FromRedisValue>(connection: &mut Connection, line: &str) -> RedisResult<T> {
     words(line).query(connection)
 }
 
-/// An error as a server has written it, code first.
+/// The error as the server sent it, starting with its code.
 pub fn text_of(error: &RedisError) -> String {
     let (code, detail) = (error.code().unwrap_or("ERR"), error.detail().unwrap_or_default());
     format!("{code} {detail}").trim_end().to_owned()
 }
 
-/// Waits until something is so.
+/// Polls until the condition holds. Panics on timeout.
 pub fn wait_for(what: &str, mut is: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !is() {

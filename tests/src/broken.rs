@@ -1,9 +1,9 @@
 //! Marks a failed assertion as a violation of one of the product's guarantees.
 
-/// Fails the test if a promise of the product does not hold.
+/// Asserts one of the product's guarantees.
 ///
 /// # Panics
-/// If it does not.
+/// If `holds` is false.
 pub fn promise(holds: bool, says: impl FnOnce() -> String) {
     assert!(holds, "PROMISE BROKEN: {}", says());
 }

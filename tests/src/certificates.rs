@@ -1,4 +1,4 @@
-//! Certificates in files, and who connects with them.
+//! Certificate files for tests, and TLS clients that use them.
 
 use std::fs::Permissions;
 use std::net::TcpStream;
@@ -14,13 +14,13 @@ use tls::issue::{Authority, Issued};
 use crate::cluster::{Cluster, PATIENCE};
 use crate::raw;
 
-/// What the authority calls itself.
+/// The common name of the CA.
 const NAME: &str = "test";
 
 /// The certificates of a test: `ca.pem` and `ca-key.pem`, and others by their names.
 pub struct Certificates {
     dir: TempDir,
-    /// Who signs new ones.
+    /// The CA that signs new certificates.
     pub authority: Authority,
 }
 
@@ -31,7 +31,7 @@ impl Default for Certificates {
 }
 
 impl Certificates {
-    /// An authority, and no certificate yet.
+    /// Creates a CA in a temporary directory.
     pub fn new() -> Self {
         let certificates = Self {
             dir: TempDir::with_prefix("raft-proxy-tls-").unwrap(),
@@ -49,23 +49,23 @@ impl Certificates {
         std::fs::set_permissions(&key, Permissions::from_mode(0o600)).unwrap();
     }
 
-    /// A file, by its name without `.pem`.
+    /// The path of `name.pem`.
     pub fn file(&self, name: &str) -> PathBuf {
         self.dir.path().join(format!("{name}.pem"))
     }
 
-    /// The same, as a setting.
+    /// The path of `name.pem` as a string, for use in a setting.
     pub fn path(&self, name: &str) -> String {
         self.file(name).display().to_string()
     }
 
-    /// Makes a certificate of the authority, for this machine.
+    /// Issues a certificate for the loopback host.
     pub fn issue(&self, name: &str, node: Option<u64>) {
         let hosts = ["127.0.0.1".to_owned(), "localhost".to_owned()];
         self.write(name, &self.authority.issue(name, &hosts, node).unwrap());
     }
 
-    /// Makes one that was good until the year before last.
+    /// Issues a certificate that expired in 2021.
     pub fn issue_expired(&self, name: &str) {
         let named = |name: &str| {
             let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
@@ -79,7 +79,7 @@ impl Certificates {
         self.write(name, &Issued { certificate, key: key.serialize_pem() });
     }
 
-    /// Gives every node a certificate, and each of the ports a mode.
+    /// Issues a certificate to every node and applies `settings`, such as the TLS modes.
     pub fn give(&self, cluster: &mut Cluster, settings: &[(&str, &str)]) {
         for node in &mut cluster.nodes {
             let name = format!("node-{}", node.id);
@@ -91,13 +91,13 @@ impl Certificates {
         }
     }
 
-    /// A client that shows a certificate, if it is given one, and believes the authority.
+    /// A TLS client that trusts the CA and presents the named certificate, if any.
     pub fn client(&self, name: Option<&str>) -> Client {
         let own = name.map(|name| (self.file(name), self.file(&format!("{name}-key"))));
         Client::new(&self.file("ca"), own.as_ref().map(|(chain, key)| (&**chain, &**key))).unwrap()
     }
 
-    /// An encrypted connection. Its handshake is a part of what is written first.
+    /// Opens a TLS connection. The handshake happens on the first write.
     pub fn connect(&self, port: u16, name: Option<&str>) -> Encrypted {
         let address = format!("127.0.0.1:{port}");
         let stream = TcpStream::connect(&address).unwrap();
@@ -106,12 +106,12 @@ impl Certificates {
         self.client(name).encrypt(stream, &address).unwrap()
     }
 
-    /// A connection of a Redis client that sees every byte.
+    /// A raw RESP client over TLS.
     pub fn redis(&self, port: u16, name: Option<&str>) -> raw::Client<Encrypted> {
         raw::Client::over(self.connect(port, name))
     }
 
-    /// Runs the real `redis-cli`, which believes the authority `ca`.
+    /// Runs `redis-cli` with the CA `ca` and the optional client certificate `own`.
     pub fn redis_cli(&self, port: u16, (ca, own): (&str, Option<&str>), command: &[&str]) -> Output {
         let mut cli = Command::new("redis-cli");
         cli.args(["-h", "127.0.0.1", "-p", &port.to_string(), "--tls", "--cacert"]).arg(self.file(ca));
@@ -122,7 +122,7 @@ impl Certificates {
         cli.args(command).output().unwrap()
     }
 
-    /// What `redis-cli` prints that shows this certificate.
+    /// Returns the output of `redis-cli` run with the client certificate `own`.
     pub fn ask(&self, port: u16, own: &str, command: &str) -> String {
         let command: Vec<&str> = command.split(' ').collect();
         let output = self.redis_cli(port, ("ca", Some(own)), &command);

@@ -1,5 +1,4 @@
-//! Wall clocks that a test moves, each of one process: `clock_shim.c`, compiled with the machine's C compiler and
-//! preloaded.
+//! Per-process wall clocks that a test can shift. `clock_shim.c` is compiled with the system C compiler and preloaded.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -20,13 +19,13 @@ pub struct WallClock {
 }
 
 impl ClockShim {
-    /// Compiles it in a directory.
+    /// Compiles the shim in `dir`.
     pub fn build(dir: &Path) -> Self {
         let library = shim::build(dir, "clock_shim", include_str!("clock_shim.c"));
         Self { library }
     }
 
-    /// A clock that is right, of the processes that get [`Self::environment`].
+    /// Creates a clock with no offset, for processes started with [`Self::environment`].
     pub fn clock(&self, path: PathBuf) -> WallClock {
         let file = File::options().create(true).truncate(true).read(true).write(true).open(&path).unwrap();
         let clock = WallClock { file, path };
@@ -34,13 +33,13 @@ impl ClockShim {
         clock
     }
 
-    /// What a process is started with to have a clock.
+    /// The environment variables that make a process use `clock`.
     pub fn environment(&self, clock: &WallClock) -> [(String, String); 2] {
         let text = |path: &Path| path.to_str().unwrap().to_owned();
         [("LD_PRELOAD".to_owned(), text(&self.library)), ("CLOCK_SHIM_FILE".to_owned(), text(&clock.path))]
     }
 
-    /// Gives a node, from its next start on, a clock of its own.
+    /// Gives a node its own clock, effective from its next start.
     pub fn give(&self, node: &mut Node) -> WallClock {
         fs::create_dir_all(&node.dir).unwrap();
         let clock = self.clock(node.dir.join("wall-clock"));
@@ -56,7 +55,7 @@ impl ClockShim {
 }
 
 impl WallClock {
-    /// Moves it, at once: so many milliseconds ahead of the machine's, or behind it.
+    /// Sets the offset from the system clock, effective immediately. The offset may be negative.
     pub fn set_ahead(&self, milliseconds: i64) {
         self.file.write_all_at(&milliseconds.to_ne_bytes(), 0).unwrap();
     }
@@ -69,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_sees_its_clock_moved_and_nobody_else_does() {
+    fn the_clock_offset_affects_only_processes_with_the_shim() {
         let dir = tempfile::tempdir().unwrap();
         let shim = ClockShim::build(dir.path());
         let clock = shim.clock(dir.path().join("clock"));

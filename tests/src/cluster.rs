@@ -24,7 +24,7 @@ use crate::{ports, process};
 
 /// The secret of the tests' clusters.
 pub const SECRET: &str = "a-secret-of-the-tests";
-/// How long anything may take before a test gives up.
+/// The default timeout for waits in tests.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The `raft-proxy` binary: `RAFT_PROXY_BIN`, or the one beside the tests.
@@ -48,11 +48,13 @@ pub fn beside_tests(name: &str) -> PathBuf {
 /// Serializes clusters under `cargo test`. nextest runs each test in its own process and schedules them itself.
 static MACHINE: Mutex<()> = Mutex::new(());
 
-/// Several nodes on loopback. All are ended when this is dropped. There is one at a time in a process: another waits.
+/// A cluster on loopback whose nodes are killed on drop. Creating a second one in the same process blocks until the
+/// first is dropped.
 pub struct Cluster {
     /// The nodes; node `i` has the id `i + 1`.
     pub nodes: Vec<Node>,
-    /// Whether the test makes replicas differ. Otherwise it fails if a node reports that, although it is repaired.
+    /// Whether the test deliberately makes replicas diverge. Otherwise any reported divergence fails it, even if
+    /// repaired.
     pub may_diverge: bool,
     settings: Vec<(String, String)>,
     dir: TempDir,
@@ -104,7 +106,7 @@ impl Cluster {
         self.link(index).cut();
     }
 
-    /// Mends all links.
+    /// Heals all links.
     pub fn mend_all(&self) {
         (0..self.nodes.len()).for_each(|index| self.link(index).mend());
     }
@@ -115,7 +117,7 @@ impl Cluster {
         self.leader();
     }
 
-    /// Starts all nodes, and the Kiwis beside them, and waits for nothing.
+    /// Starts all nodes and their Kiwis without waiting for a leader.
     pub fn launch_each(&mut self) {
         for index in 0..self.nodes.len() {
             if let Some(kiwi) = self.nodes[index].kiwi.as_mut().filter(|kiwi| !kiwi.runs()) {
@@ -168,16 +170,16 @@ impl Cluster {
         found.map(|(_, address)| &**address).expect("the node has HTTP")
     }
 
-    /// Lays out a node on each engine without starting any.
+    /// Configures a node on each engine without starting any.
     pub fn prepare(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
-        // A test that failed has poisoned it and ended its own nodes.
+        // A failed test poisons the mutex, but has already killed its nodes.
         let machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
         let mut cluster = Self::prepare_beside_others(engines, settings);
         cluster.machine = Some(machine);
         cluster
     }
 
-    /// As [`Self::prepare`], while other clusters may be there.
+    /// Like [`Self::prepare`], but allows other clusters in the same process.
     pub fn prepare_beside_others(engines: &[Engine], settings: &[(&str, &str)]) -> Self {
         let dir = TempDir::with_prefix("raft-proxy-test-").unwrap();
         let nodes =
@@ -187,7 +189,7 @@ impl Cluster {
         Self { nodes, may_diverge: false, settings, dir, machine: None }
     }
 
-    /// Lays out one more node, which waits to join, without starting it; its index.
+    /// Configures an additional node that will wait to join, without starting it. Returns its index.
     pub fn add(&mut self, engine: Engine) -> usize {
         let id = self.nodes.len() as u64 + 1;
         self.nodes.push(Node { founder: false, ..Node::prepare(engine, id, self.dir.path()) });
@@ -204,7 +206,7 @@ impl Cluster {
         self.nodes.iter().map(|node| node.port).collect()
     }
 
-    /// The command that runs a node, without having started it.
+    /// Builds the command that runs a node.
     pub fn command(&self, index: usize) -> Command {
         let node = &self.nodes[index];
         let members: Vec<String> = self
@@ -236,12 +238,12 @@ impl Cluster {
             .args(["--cluster-members", &members.join(",")])
             .env("RAFT_PROXY_CLUSTER_SECRET", SECRET)
             .envs(node.environment.iter().map(|(name, value)| (name, value)))
-            // A test that panics closes the pipe, and the node goes.
+            // If the test panics, the pipe closes and the node exits.
             .arg("--until-stdin-closes")
             .stdin(Stdio::piped());
         let protected = "listen.protected_mode";
         if node.namespace.is_some() && !node.settings.iter().any(|(name, _)| name == protected) {
-            // The tests are on another machine then.
+            // From the node's namespace, the test is a remote client.
             command.args(["--listen-protected-mode", "false"]);
         }
         if let Some(step) = &node.stop_at {
@@ -273,7 +275,7 @@ impl Cluster {
         self.nodes[index].dir.join("log")
     }
 
-    /// Sends a signal to a node. One that is to hang hangs when this returns.
+    /// Sends a signal to a node. For SIGSTOP, waits until the process is paused.
     pub fn signal(&self, index: usize, signal: Signal) {
         kill(Pid::from_raw(self.pid(index) as i32), signal).unwrap();
         if signal == Signal::SIGSTOP {
@@ -286,7 +288,7 @@ impl Cluster {
         self.nodes[index].child.as_ref().expect("the node runs").id()
     }
 
-    /// Whether a node's process was started and not ended through this.
+    /// Whether a node has been launched and not yet killed or reaped by this cluster.
     pub fn runs(&self, index: usize) -> bool {
         self.nodes[index].child.is_some()
     }
@@ -305,14 +307,14 @@ impl Cluster {
         assert!(killed.is_ok() || self.log(index).contains(reason), "node {}: {killed:?}", index + 1);
     }
 
-    /// Stops a node as an operator does, and checks that it exits with 0.
+    /// Stops a node with SIGTERM and asserts that it exits with 0.
     pub fn stop(&mut self, index: usize) {
         self.signal(index, Signal::SIGTERM);
         let code = self.wait_for_end(index);
         assert_eq!(code, Some(0), "node {}\n{}", index + 1, self.log(index));
     }
 
-    /// Waits until a node's process has ended by itself; its exit code, none if a signal ended it.
+    /// Waits for a node to exit. Returns its exit code, or `None` if a signal killed it.
     pub fn wait_for_end(&mut self, index: usize) -> Option<i32> {
         let mut child = self.nodes[index].child.take().expect("the node runs");
         process::wait_for_end(&mut child, PATIENCE, || format!("node {}\n{}", index + 1, self.log(index)))
@@ -338,20 +340,20 @@ impl Cluster {
         }
     }
 
-    /// What a node says of all members.
+    /// A node's `RAFT.STATUS` reply.
     pub fn members(&self, index: usize) -> Option<Vec<MemberStatus>> {
         let mut connection = try_connect(&self.nodes[index]).ok()?;
         let text: String = redis::cmd("RAFT.STATUS").query(&mut connection).ok()?;
         Some(serde_json::from_str(&text).unwrap())
     }
 
-    /// What a node says of itself.
+    /// A node's own entry in its `RAFT.STATUS` reply.
     pub fn status(&self, index: usize) -> Option<NodeStatus> {
         let id = self.nodes[index].id;
         self.members(index)?.into_iter().find(|member| member.id == id)?.node
     }
 
-    /// Waits until a running node says that it leads and the other running ones agree; its index.
+    /// Waits until all running nodes agree on a running leader. Returns its index.
     pub fn leader(&self) -> usize {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -370,14 +372,14 @@ impl Cluster {
         }
     }
 
-    /// Waits until a new cluster, all of whose nodes run, has come to the newest version of its forms.
+    /// Waits until every node reports the newest cluster version. All nodes must be running.
     pub fn wait_for_newest_version(&self) {
         let is_newest =
             |index| self.status(index).is_some_and(|status| status.cluster_version == status.newest_version);
         wait_for("the newest version", || (0..self.nodes.len()).all(is_newest));
     }
 
-    /// Waits until a node says this of its storage.
+    /// Waits until a node's storage health detail contains `text`.
     pub fn wait_for_storage(&self, index: usize, text: &str) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -408,24 +410,25 @@ impl Cluster {
         }
     }
 
-    /// What `RAFT.BACKEND` says under a name.
+    /// One field of a node's `RAFT.BACKEND` reply.
     pub fn backend(&self, index: usize, name: &str) -> String {
         let mut told: HashMap<String, redis::Value> = ask(&mut self.connect(index), "RAFT.BACKEND").unwrap();
         let value = told.remove(name).unwrap_or_else(|| panic!("RAFT.BACKEND has no {name}"));
         redis::from_redis_value(value).unwrap()
     }
 
-    /// The Kiwi beside a node.
+    /// A node's Kiwi.
     pub fn kiwi(&self, index: usize) -> &Kiwi {
         self.nodes[index].kiwi.as_ref().expect("the node has a Kiwi")
     }
 
-    /// The Kiwi beside a node, to start or to end it.
+    /// A node's Kiwi, for starting or stopping it.
     pub fn kiwi_mut(&mut self, index: usize) -> &mut Kiwi {
         self.nodes[index].kiwi.as_mut().expect("the node has a Kiwi")
     }
 
-    /// Waits until every running node has applied what any of them has, and its content is where it is kept in the end.
+    /// Waits until every running node has reached the highest applied index and has flushed any pending changes to its
+    /// Kiwi.
     pub fn settle(&self) {
         let running = || (0..self.nodes.len()).filter(|index| self.runs(*index));
         let applied = running().filter_map(|index| Some(self.status(index)?.applied)).max().unwrap_or(0);

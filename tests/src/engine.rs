@@ -1,16 +1,16 @@
-//! The table of what a node's data may be kept in. A test that names no engine runs on every row.
+//! The storage engines that tests run on. A test that names no engine runs on all of them.
 //!
-//! `ENGINES` (`embedded,stand-in`) names the rows to run on; without it, they are all there are here. A real Kiwi is
-//! there if `KIWI_BIN` names its binary.
+//! `ENGINES` (for example `embedded,stand-in`) selects engines; the default is all available ones. A real Kiwi is
+//! available if `KIWI_BIN` names its binary.
 
 use std::fmt::{self, Display};
 
-/// What keeps a node's data.
+/// A node's storage engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Engine {
     /// The RocksDB inside the sidecar.
     Embedded,
-    /// A Kiwi, played by `kiwi-stand-in`.
+    /// Kiwi, emulated by `kiwi-stand-in`.
     StandIn,
     /// A real Kiwi.
     Kiwi,
@@ -18,7 +18,7 @@ pub enum Engine {
 
 use Engine::{Embedded, Kiwi, StandIn};
 
-/// On a Kiwi: nothing is kept beside it that it can keep, so what is read comes from it.
+/// Settings that disable local values and the cache, so that reads reach Kiwi.
 pub const ALL_ON_KIWI: [(&str, &str); 2] = [("storage.keep_values", "0"), ("storage.cache_size", "0")];
 
 impl Engine {
@@ -31,12 +31,12 @@ impl Engine {
         }
     }
 
-    /// Whether a Kiwi, real or not, runs beside the node.
+    /// Whether the node uses a real or emulated Kiwi.
     pub fn is_kiwi(self) -> bool {
         self != Embedded
     }
 
-    /// Whether it is there.
+    /// Whether the engine is available on this machine.
     fn is_here(self) -> bool {
         self != Kiwi || std::env::var_os("KIWI_BIN").is_some()
     }
@@ -48,7 +48,7 @@ impl Display for Engine {
     }
 }
 
-/// The rows of the table.
+/// The selected engines.
 pub fn all() -> Vec<Engine> {
     let wanted = std::env::var("ENGINES").ok();
     let wanted: Option<Vec<&str>> = wanted.as_deref().map(|names| names.split(',').collect());
@@ -65,17 +65,17 @@ pub fn all() -> Vec<Engine> {
     rows
 }
 
-/// The rows on which a Kiwi, real or not, runs beside each node.
+/// The selected engines that use a real or emulated Kiwi.
 pub fn kiwis() -> Vec<Engine> {
     all().into_iter().filter(|engine| engine.is_kiwi()).collect()
 }
 
-/// Runs a test on every row, and says on which.
+/// Runs a test on every selected engine, printing its name first.
 pub fn on_each(test: impl FnMut(Engine)) {
     run(all(), test);
 }
 
-/// Runs a test on every row with a Kiwi, and says on which.
+/// Runs a test on every selected Kiwi engine, printing its name first.
 pub fn on_each_kiwi(test: impl FnMut(Engine)) {
     run(kiwis(), test);
 }

@@ -1,4 +1,4 @@
-//! Another program that fills a disk, and takes whatever becomes free.
+//! Simulates another program that fills a disk and consumes any space that is freed.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};

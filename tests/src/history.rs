@@ -1,7 +1,7 @@
-//! Writers that remember what they were told, and the check of that against what is there afterwards.
+//! Writers that record the outcome of each write, and a check of that history against the final data.
 //!
-//! Each writer appends values that nobody else writes, and counts. Afterwards: what was acknowledged is there
-//! exactly once, in order; what was refused is not there; what is unknown is there at most once.
+//! Each writer appends unique values and increments counters. An acknowledged write must appear exactly once and in
+//! order, a rejected write must not appear, and a write with an unknown outcome may appear at most once.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::broken::promise;
 /// Keys that the writers share.
 const KEYS: u64 = 5;
 
-/// What a writer was told of one write.
+/// The outcome of a write: applied, rejected or unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Done,
@@ -30,18 +30,18 @@ struct Write {
     /// Empty for an INCR.
     value: String,
     outcome: Outcome,
-    /// What an acknowledged INCR or RPUSH answered.
+    /// The reply to an acknowledged INCR or RPUSH.
     answer: i64,
 }
 
-/// Writers at work.
+/// Running writer threads.
 pub struct Writers {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
     threads: Vec<JoinHandle<Vec<Write>>>,
 }
 
-/// Everything that the writers were told.
+/// All writes and their outcomes.
 pub struct History(Vec<Write>);
 
 impl Writers {
@@ -63,7 +63,7 @@ impl Writers {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Waits for `more` acknowledged writes; how long it took.
+    /// Waits for `more` acknowledged writes and returns the elapsed time.
     pub fn wait_for(&self, more: u64) -> Duration {
         let (start, target) = (Instant::now(), self.acknowledged() + more);
         while self.acknowledged() < target {
@@ -73,7 +73,7 @@ impl Writers {
         start.elapsed()
     }
 
-    /// Ends the writers and answers what they were told.
+    /// Stops the writers and returns their history.
     pub fn finish(self) -> History {
         self.stop.store(true, Ordering::Relaxed);
         History(self.threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect())
@@ -97,7 +97,7 @@ fn write_until(writer: usize, ports: &[u16], stop: &AtomicBool, acknowledged: &A
         if outcome == Outcome::Done {
             acknowledged.fetch_add(1, Ordering::Relaxed);
         } else {
-            // Without a leader every answer is immediate: don't flood.
+            // Back off, because rejections are immediate without a leader.
             std::thread::sleep(Duration::from_millis(5));
         }
         if result.as_ref().is_err_and(|error| error.is_io_error() || error.is_connection_dropped()) {
@@ -108,7 +108,7 @@ fn write_until(writer: usize, ports: &[u16], stop: &AtomicBool, acknowledged: &A
     writes
 }
 
-/// A connection whose replies are waited for as long as a write may take.
+/// Connects with a read timeout that is long enough for any write.
 pub(crate) fn connect(port: u16) -> Option<Connection> {
     let client = redis::Client::open(format!("redis://127.0.0.1:{port}/")).unwrap();
     let connection = client.get_connection_with_timeout(Duration::from_millis(500)).ok();
@@ -128,7 +128,7 @@ fn send(connection: &mut Connection, key: u64, value: &str) -> RedisResult<i64> 
     }
 }
 
-/// `CLUSTERDOWN` and `BUSY` promise that nothing was done; everything else that is not a reply is unknown.
+/// Classifies an error as a definite rejection or an unknown outcome. Panics on any other error.
 pub(crate) fn outcome_of(error: &RedisError) -> Outcome {
     match error.code() {
         Some("CLUSTERDOWN" | "BUSY" | "NOCLUSTER" | "LOADING") => Outcome::NotDone,

@@ -1,18 +1,18 @@
-//! An HTTP client that does nothing by itself: one request on a connection, and the answer as it is.
+//! A minimal HTTP client: one request per connection, with no retries, redirects or decoding.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Longer than any answer takes.
+/// The read timeout, longer than any response takes.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The status, such as 200.
     pub status: u16,
-    /// The head, as it came.
+    /// The raw status line and headers.
     pub head: String,
     /// The body.
     pub body: String,
@@ -31,12 +31,12 @@ impl Answer {
     }
 }
 
-/// Asks for something.
+/// Sends a GET request.
 pub fn get(address: &str, path: &str) -> Answer {
     call(address, "GET", path, &[], "")
 }
 
-/// Asks whoever may not be there.
+/// Sends a GET request, returning an error if the server is unreachable.
 pub fn try_get(address: &str, path: &str) -> std::io::Result<Answer> {
     try_call(address, "GET", path, &[], "")
 }
@@ -58,7 +58,7 @@ fn try_call(
     call_over(stream, address, (method, path), headers, body)
 }
 
-/// Sends a request on a connection that is there already, and has no other.
+/// Sends a single request on an existing connection.
 pub fn call_over(
     mut stream: impl Read + Write,
     address: &str,
@@ -77,7 +77,7 @@ pub fn call_over(
         request.push_str("Content-Type: application/json\r\n");
     }
     request.push_str(&format!("Content-Length: {}\r\n\r\n{body}", body.len()));
-    // Who refuses a long body may close before all of it is sent.
+    // A server that rejects a long body may close the connection before it is fully sent.
     let _ = stream.write_all(request.as_bytes());
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes)?;

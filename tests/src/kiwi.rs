@@ -17,23 +17,23 @@ use crate::engine::Engine;
 use crate::ports;
 use crate::raw::Client;
 
-/// A Kiwi process with a directory. It is ended when this is dropped.
+/// A Kiwi process and its directory. The process is killed on drop.
 pub struct Kiwi {
     /// Its port.
     pub port: u16,
     /// Lines of its configuration file, besides the port and the directory.
     pub settings: Vec<(&'static str, String)>,
-    /// What the stand-in is told besides. A real one has no such options.
+    /// Extra command-line options for the stand-in. Ignored for a real Kiwi.
     pub options: Vec<String>,
     engine: Engine,
     dir: PathBuf,
-    /// Removed with it, if nobody else keeps the directory.
+    /// The temporary directory, unless the caller supplied one.
     _own: Option<TempDir>,
     child: Option<Child>,
 }
 
 impl Kiwi {
-    /// Starts one with everything it has in a directory. The options are the stand-in's; a real one has none of them.
+    /// Starts a Kiwi with its files in `dir`. `options` apply only to the stand-in.
     pub fn start(engine: Engine, dir: &Path, options: &[&str]) -> Self {
         let mut kiwi = Self::prepare(engine, dir);
         kiwi.options = options.iter().map(|option| (*option).to_owned()).collect();
@@ -41,7 +41,7 @@ impl Kiwi {
         kiwi
     }
 
-    /// Starts one in a directory that goes with it.
+    /// Starts a Kiwi in a temporary directory that is removed on drop.
     pub fn start_anywhere(engine: Engine, options: &[&str]) -> Self {
         let dir = TempDir::with_prefix("kiwi-").unwrap();
         let mut kiwi = Self::start(engine, dir.path(), options);
@@ -49,7 +49,7 @@ impl Kiwi {
         kiwi
     }
 
-    /// One that does not run yet.
+    /// Configures a Kiwi without starting it.
     pub fn prepare(engine: Engine, dir: &Path) -> Self {
         assert!(engine.is_kiwi(), "{engine} is none");
         Self {
@@ -99,7 +99,7 @@ impl Kiwi {
         self.child = Some(command.spawn().unwrap());
     }
 
-    /// What plays it.
+    /// Whether this is the stand-in or a real Kiwi.
     pub fn engine(&self) -> Engine {
         self.engine
     }
@@ -109,12 +109,12 @@ impl Kiwi {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// Where its data is.
+    /// The data directory.
     pub fn data_dir(&self) -> PathBuf {
         self.dir.join("data")
     }
 
-    /// What it has said so far.
+    /// The log output so far.
     pub fn log(&self) -> String {
         fs::read_to_string(self.dir.join("log")).unwrap_or_default()
     }
@@ -124,17 +124,17 @@ impl Kiwi {
         self.child.as_ref().expect("it runs").id()
     }
 
-    /// Whether it was started, and not ended since.
+    /// Whether the process was started and has not been stopped through this handle.
     pub fn runs(&self) -> bool {
         self.child.is_some()
     }
 
-    /// Whether its process, once started, is still there.
+    /// Whether the process is still running.
     pub fn is_alive(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| child.try_wait().unwrap().is_none())
     }
 
-    /// Ends it as by `kill -9`.
+    /// Kills the process with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().unwrap();
@@ -147,13 +147,13 @@ impl Kiwi {
         kill(Pid::from_raw(self.pid() as i32), signal).unwrap();
     }
 
-    /// Has the stand-in end with the loss of what is not on disk.
+    /// Makes the stand-in lose its unsynced writes and exit.
     pub fn cut_power(&mut self) {
         self.signal(Signal::SIGUSR1);
         self.child.take().expect("it runs").wait().unwrap();
     }
 
-    /// A plain connection to it.
+    /// Opens a redis-rs connection.
     pub fn connect(&self) -> redis::Connection {
         let client = redis::Client::open(format!("redis://127.0.0.1:{}/", self.port)).unwrap();
         client.get_connection().unwrap()
@@ -168,7 +168,7 @@ impl Kiwi {
         })
     }
 
-    /// A connection whose bytes are seen as they come.
+    /// Opens a raw RESP connection.
     pub fn raw(&self) -> Client {
         Client::connect(self.port)
     }

@@ -1,7 +1,8 @@
-//! Writers that do everything that must not be done twice, each on keys of its own, and know what is to be there.
+//! Writers that run non-idempotent commands on private keys and keep a model of the expected data.
 //!
-//! A writer checks every reply against what it expects. A write of unknown outcome may be done now, later, or never:
-//! the writer turns to a new page, with other keys, and the old page must hold one of two contents in the end.
+//! A writer checks every reply against its model. A write with an unknown outcome may be applied now, later or never,
+//! so the writer then moves to a new *page* of keys. The old page must finally match the model either with or without
+//! that write.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -27,12 +28,12 @@ struct Content {
     field: i64,
     score: f64,
     deadline: i64,
-    /// How often the traveller was renamed: its name says.
+    /// The number of RENAMEs of the `traveller` key, whose name shows the parity.
     travelled: u64,
     slots: [u64; 3],
 }
 
-/// Something that must not be done twice.
+/// A write that must be applied at most once.
 #[derive(Clone, Debug)]
 enum Op {
     Incr,
@@ -51,15 +52,15 @@ enum Op {
     Mset(u64),
 }
 
-/// Keys with a common beginning, and what is known of them.
+/// Keys with a common prefix, and their expected content.
 struct Page {
     name: String,
     content: Content,
-    /// What may have been done or not.
+    /// The write whose outcome is unknown, if any.
     doubt: Option<Op>,
 }
 
-/// Writers at work.
+/// Running writer threads.
 pub struct Ledgers {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
@@ -90,7 +91,7 @@ impl Ledgers {
         }
     }
 
-    /// Ends the writers.
+    /// Stops the writers and returns their models.
     pub fn finish(self) -> Ledger {
         self.stop.store(true, Ordering::Relaxed);
         Ledger(self.threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect())
@@ -123,7 +124,7 @@ impl Writer {
                     done.fetch_add(1, Ordering::Relaxed);
                 }
                 Outcome::NotDone => std::thread::sleep(Duration::from_millis(10)),
-                // Another node, too.
+                // Reconnect, so that other nodes are tried too.
                 Outcome::Unknown => connection = None,
             }
         }
@@ -137,7 +138,7 @@ impl Writer {
                 self.choose(&content)
             }
             None => {
-                // Its first write makes what is there to be renamed.
+                // A page's first write creates the key that RENAME needs.
                 let name = format!("{{{}:{}}}", self.number, self.pages.len());
                 self.pages.push(Page { name, content: Content::default(), doubt: None });
                 Op::Mset(0)
@@ -172,7 +173,7 @@ impl Writer {
         }
     }
 
-    /// The page that is written on.
+    /// The current page, unless it has a write with an unknown outcome.
     fn page(&mut self) -> Option<&mut Page> {
         self.pages.last_mut().filter(|page| page.doubt.is_none())
     }
@@ -201,7 +202,7 @@ impl Writer {
 }
 
 impl Content {
-    /// The content behind an operation, and its reply. The member that SPOP takes is not known.
+    /// The expected content and reply after an operation. The member that SPOP removes is not predicted.
     fn after(&self, op: &Op) -> (Self, Value) {
         let mut after = self.clone();
         let int = |number: usize| Value::Int(number as i64);
@@ -259,7 +260,7 @@ impl Content {
         (after, reply)
     }
 
-    /// Whether `op`, and nothing else, may have made this of `before`.
+    /// Whether applying only `op` to `before` can produce this content.
     fn may_follow(&self, before: &Self, op: &Op) -> bool {
         let (mut after, _) = before.after(op);
         after.travelled %= 2;
@@ -335,7 +336,7 @@ impl Page {
         format!("{}:{name}", self.name)
     }
 
-    /// The traveller's name after so many renames.
+    /// The name of the `traveller` key after the given number of renames.
     fn traveller(&self, travelled: u64) -> String {
         self.key(&format!("traveller:{}", travelled % 2))
     }

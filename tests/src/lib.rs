@@ -1,31 +1,31 @@
-//! What the tests share: real processes, started on free ports and ended by pid.
+//! Shared support for the integration tests, which start real processes on free ports and kill them by pid.
 //!
-//! | module | what it says |
+//! | module | purpose |
 //! |---|---|
-//! | [`ask`] | a command in one line, and waiting |
+//! | [`ask`] | one-line commands and polling |
 //! | [`cluster`] | a cluster of `raft-proxy` processes that can be killed, paused and restarted |
-//! | [`certificates`] | certificates in files, and who connects with them |
-//! | [`clock_shim`] | wall clocks that a test moves, each of one process |
+//! | [`certificates`] | certificate files and TLS clients |
+//! | [`clock_shim`] | per-process wall clocks that a test can shift |
 //! | [`contents`] | everything that a server holds, for comparison with another |
-//! | [`differential`] | what the differential test needs: a real Redis, random calls, comparison |
-//! | [`engine`] | the table of what a node's data may be kept in: a test that names none runs on every row |
-//! | [`harness`] | histories of clients under faults, and the checkers that judge them |
-//! | [`history`] | writers that remember what they were told, and the check against what is there |
-//! | [`http`] | an HTTP client that does nothing by itself |
+//! | [`differential`] | differential testing: a real Redis, random calls, comparison |
+//! | [`engine`] | the storage engines that tests run on |
+//! | [`harness`] | histories of clients under faults, and their checkers |
+//! | [`history`] | writers that record outcomes, and a check against the final data |
+//! | [`http`] | a minimal HTTP client |
 //! | [`kiwi`] | a Kiwi process: the stand-in, or a real one |
-//! | [`link`] | a TCP link to a node that can be slow |
+//! | [`link`] | a TCP relay that delays or cuts peer traffic |
 //! | [`long_form`] | the duration of tests under `make prove` |
 //! | [`netns`] | a network in which packets are lost in one direction |
 //! | [`ports`] | free ports |
-//! | [`power`] | power cuts: nodes that lose what they had not put on disk |
-//! | [`process`] | the end of processes |
-//! | [`promises`] | readers that check what each level of consistency promises |
-//! | [`raw`] | a RESP client that does nothing by itself |
+//! | [`power`] | power cuts: nodes lose their unsynced writes |
+//! | [`process`] | process exit and resource usage |
+//! | [`promises`] | readers that check the guarantees of each consistency level |
+//! | [`raw`] | a minimal RESP client |
 //! | [`seed`] | the seed of random tests |
-//! | [`solo`] | one node by itself, started with limits |
+//! | [`solo`] | a single node, optionally with resource limits |
 //! | [`stock`] | unmodified Redis and Valkey servers |
-//! | [`stops_all`] | the end of a test's clients |
-//! | [`talk`] | several connections, and what each is sent |
+//! | [`stops_all`] | a guard that stops a test's clients |
+//! | [`talk`] | scripted exchanges over several connections |
 
 pub mod ask;
 pub mod broken;

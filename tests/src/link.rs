@@ -1,5 +1,5 @@
-//! A TCP link that can be slow or cut: what peers send to a node goes through it, so a test decides whether and how
-//! late it arrives. What the node itself sends takes the links of the others; there it can be cut by its sender.
+//! A TCP relay in front of a node's Raft port, which lets a test delay or cut inbound peer traffic. A node's outbound
+//! traffic passes through the other nodes' relays, where it can be cut by sender id.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// Listens on a port of its own and passes on to another, in both directions.
+/// A bidirectional relay from its own port to a target port.
 pub struct Link {
     /// Where it listens, on loopback.
     pub port: u16,
     delay: Arc<Delay>,
     cut: Arc<AtomicBool>,
-    /// A bit for each sender whose requests do not arrive, and whose answers do not leave.
+    /// A bit per sender whose requests and responses are dropped.
     cut_from: Arc<AtomicU64>,
 }
 
@@ -32,13 +32,13 @@ impl Delay {
     }
 }
 
-/// Where in what a caller says its own id begins: right behind its hello. See `raft/src/network/handshake`.
+/// The offset of the connecting node's id in its stream, directly after the hello. See `raft/src/network/handshake`.
 const SENDER_AT: usize = 52;
 /// Bytes of the id.
 const SENDER_BYTES: usize = 8;
 
 impl Link {
-    /// A link to a port on loopback, without delay. It ends with the process.
+    /// Starts a relay to a loopback port, with no delay. It runs until the process exits.
     pub fn to(target: u16) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -48,14 +48,14 @@ impl Link {
         let (delay, is_cut, senders) = (Arc::clone(&shared_delay), Arc::clone(&cut), Arc::clone(&cut_from));
         thread::spawn(move || {
             for peer in listener.incoming().map_while(Result::ok) {
-                // A node that does not run refuses; the peer sees a connection that closes.
+                // If the link is cut or the node is down, the peer sees its connection close.
                 if is_cut.load(Ordering::Relaxed) {
                     continue;
                 }
                 let Ok(node) = TcpStream::connect(("127.0.0.1", target)) else { continue };
                 let (from_peer, from_node) = (peer.try_clone().unwrap(), node.try_clone().unwrap());
                 let (delay, cut) = (Arc::clone(&delay), Arc::clone(&is_cut));
-                // A connection is one sender's; who it is, the handshake says.
+                // Each connection has one sender, which the handshake identifies.
                 let (cut_from, sender) = (Arc::clone(&senders), Arc::new(AtomicU64::new(0)));
                 let (cut_to, receiver) = (Arc::clone(&senders), Arc::clone(&sender));
                 thread::spawn(move || {
@@ -84,36 +84,36 @@ impl Link {
         Self { port, delay: shared_delay, cut, cut_from }
     }
 
-    /// From now on, what peers send arrives this much later.
+    /// Delays inbound traffic from all peers.
     pub fn delay(&self, by: Duration) {
         self.delay.only.store(0, Ordering::Relaxed);
         self.delay.ms.store(by.as_millis() as u64, Ordering::Relaxed);
     }
 
-    /// From now on, only what one node sends arrives this much later.
+    /// Delays inbound traffic from one node only.
     pub fn delay_from(&self, node: u64, by: Duration) {
         self.delay.only.store(1 << node, Ordering::Relaxed);
         self.delay.ms.store(by.as_millis() as u64, Ordering::Relaxed);
     }
 
-    /// From now on, nothing that peers send arrives, until [`Self::mend`].
+    /// Drops all inbound traffic until [`Self::mend`].
     pub fn cut(&self) {
         self.cut.store(true, Ordering::Relaxed);
     }
 
-    /// From now on, nothing that one node sends arrives, nor do answers to it, until [`Self::mend`].
+    /// Drops one node's requests, and the responses to them, until [`Self::mend`].
     pub fn cut_from(&self, node: u64) {
         self.cut_from.fetch_or(1 << node, Ordering::Relaxed);
     }
 
-    /// Ends what was cut.
+    /// Heals all cuts.
     pub fn mend(&self) {
         self.cut.store(false, Ordering::Relaxed);
         self.cut_from.store(0, Ordering::Relaxed);
     }
 }
 
-/// The bit of the node that begins a connection like this; 0 if it has not said yet who it is.
+/// The sender's bit, parsed from the first bytes of a connection, or 0 if its id has not arrived yet.
 fn sender_bit(start: &[u8]) -> u64 {
     let id = start.get(SENDER_AT..SENDER_AT + SENDER_BYTES).and_then(|id| id.try_into().ok());
     id.map(u64::from_le_bytes).filter(|node| *node < 64).map_or(0, |node| 1 << node)

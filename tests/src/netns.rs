@@ -1,25 +1,25 @@
-//! A network of namespaces: each node has an address of its own, and packets from one to another can be lost, in one
-//! direction only if a test wants that, or slow. Needs root and the `ip` and `tc` commands.
+//! Network namespaces that give each node its own address, so that traffic can be dropped or rate-limited per
+//! direction. Needs root and the `ip` and `tc` commands.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// Datagrams of one look at whether a direction works: more than anybody else sends to a closed port meanwhile.
+/// The datagrams per reachability probe. This must exceed any unrelated traffic to closed ports.
 const PROBES: u64 = 20;
-/// How long they may take.
+/// How long to wait for probe datagrams.
 const PROBE_TIME: Duration = Duration::from_millis(300);
 
-/// Namespaces on one bridge. They go when this is dropped.
+/// Namespaces on one bridge, deleted on drop.
 pub struct Network {
-    /// Begins the names of everything here; another one for each network.
+    /// The unique prefix of this network's namespace and interface names.
     prefix: String,
     count: usize,
     subnet: String,
 }
 
 impl Network {
-    /// `count` namespaces; or why this machine has none.
+    /// Creates `count` namespaces. Fails if this machine does not allow them.
     pub fn new(count: usize) -> Result<Self, String> {
         static MADE: AtomicU32 = AtomicU32::new(0);
         let (process, made) = (std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
@@ -57,7 +57,7 @@ impl Network {
         ip(&format!("-n {name} link set lo up")).map(|_| ())
     }
 
-    /// The end of a namespace's cable at the bridge.
+    /// The name of the bridge side of a namespace's veth pair.
     fn outer(&self, index: usize) -> String {
         format!("{}-{index}", self.prefix)
     }
@@ -72,7 +72,7 @@ impl Network {
         format!("{}-{index}", self.prefix)
     }
 
-    /// From now on, what one sends to the other is lost on the way, and nothing tells it so.
+    /// Silently drops all packets from `from` to `to`.
     pub fn lose(&self, from: usize, to: usize) {
         let nobody = "02:00:00:00:00:99";
         let there = self.host(to);
@@ -80,21 +80,20 @@ impl Network {
             .unwrap();
     }
 
-    /// Pulls the cable of a namespace: from this moment on, nothing that it sends or is sent arrives, and nobody is
-    /// told.
+    /// Takes a namespace's link down, silently dropping all its traffic.
     pub fn unplug(&self, index: usize) {
         ip(&format!("link set {} down", self.outer(index))).unwrap();
     }
 
-    /// Ends an [`Self::unplug`].
+    /// Undoes [`Self::unplug`].
     pub fn plug(&self, index: usize) {
         ip(&format!("link set {} up", self.outer(index))).unwrap();
     }
 
-    /// Ends a [`Self::lose`].
+    /// Undoes [`Self::lose`].
     pub fn mend(&self, from: usize, to: usize) {
         match ip(&format!("-n {} neigh del {} dev eth0", self.name(from), self.host(to))) {
-            // It was mended already.
+            // Already healed.
             Err(error) if error.contains("No such file") => {}
             other => {
                 other.unwrap();
@@ -102,7 +101,7 @@ impl Network {
         }
     }
 
-    /// From now on, what one sends to an address waits in a queue that is emptied at so many kilobits a second.
+    /// Limits traffic from `from` to the address `to` to `kilobits` per second.
     pub fn slow(&self, from: usize, to: &str, kilobits: u32) -> Result<(), String> {
         let name = self.name(from);
         if !tc(&format!("-n {name} qdisc show dev eth0"))?.contains("htb 1:") {
@@ -116,12 +115,12 @@ impl Network {
         tc(&format!("-n {name} filter add dev eth0 parent 1: {matched}")).map(|_| ())
     }
 
-    /// Ends a [`Self::slow`].
+    /// Undoes [`Self::slow`].
     pub fn hurry(&self, from: usize) -> Result<(), String> {
         tc(&format!("-n {} qdisc del dev eth0 root", self.name(from))).map(|_| ())
     }
 
-    /// How many packets had to wait since [`Self::slow`] began.
+    /// The number of packets delayed since [`Self::slow`].
     pub fn held_up(&self, from: usize) -> Result<u64, String> {
         let told = tc(&format!("-n {} -s class show dev eth0", self.name(from)))?;
         let class = told.split("class htb 1:2 ").nth(1).unwrap_or_default();
@@ -129,17 +128,17 @@ impl Network {
         count.and_then(|count| count.parse().ok()).ok_or_else(|| format!("no such class: {told}"))
     }
 
-    /// Sends a few datagrams of so many bytes to a port on which nobody listens.
+    /// Sends probe datagrams of the given size to a closed port.
     pub fn send(&self, from: usize, to: usize, bytes: usize) -> Result<(), String> {
         let send = format!("printf %0{bytes}d 0 > /dev/udp/{}/9", self.host(to));
         let script = format!("for i in {{1..{PROBES}}}; do {send}; done");
-        // Where nobody listens, sending fails now and then; what counts is what arrives.
+        // Sending to a closed port sometimes fails. Only the datagrams that arrive matter.
         let sent =
             Command::new("ip").args(["netns", "exec", &self.name(from), "bash", "-c", &script]).output();
         sent.map(|_| ()).map_err(|error| format!("ip: {error}"))
     }
 
-    /// Whether datagrams from one reach the other: it counts those for a port on which nobody listens.
+    /// Whether datagrams from `from` reach `to`, according to the receiver's closed-port counter.
     pub fn reaches(&self, from: usize, to: usize) -> Result<bool, String> {
         let before = self.unclaimed(to)?;
         self.send(from, to, 1)?;
@@ -153,7 +152,7 @@ impl Network {
         Ok(false)
     }
 
-    /// Datagrams that came for ports on which nobody listens.
+    /// The number of datagrams received for closed ports.
     fn unclaimed(&self, index: usize) -> Result<u64, String> {
         let told = ip(&format!("netns exec {} cat /proc/net/snmp", self.name(index)))?;
         let mut lines = told.lines().filter(|line| line.starts_with("Udp:"));
@@ -165,7 +164,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // What could not be made need not go.
+        // Ignore errors, because setup may have failed partway.
         for index in 0..self.count {
             let _ = ip(&format!("link del {}", self.outer(index)));
             let _ = ip(&format!("netns del {}", self.name(index)));

@@ -8,8 +8,8 @@ use crate::kiwi::Kiwi;
 use crate::link::Link;
 use crate::ports;
 
-/// How long a test's node waits before it sends again what its Kiwi may still carry out. A Kiwi that has given nothing
-/// up yet needs longer; in the tests it only ends, and then nothing is waited for.
+/// How long a node waits before resending writes that its Kiwi may still execute. A live Kiwi needs longer to drop
+/// queued writes, but in the tests it only exits, which leaves none to wait for.
 const SETTLE_TIME: &str = "1s";
 
 /// One node's process.
@@ -26,24 +26,23 @@ pub struct Node {
     pub port: u16,
     /// Its Raft port.
     pub raft_port: u16,
-    /// What keeps its data.
+    /// Its storage engine.
     pub engine: Engine,
-    /// The Kiwi beside it, if it has one.
+    /// Its Kiwi, if it has one.
     pub kiwi: Option<Kiwi>,
-    /// The way that its peers take to its Raft port, if it is not the direct one.
+    /// The relay through which peers reach its Raft port, if any.
     pub link: Option<Link>,
-    /// What it is told besides the cluster's settings.
+    /// Its settings in addition to the cluster's.
     pub settings: Vec<(String, String)>,
-    /// Whether it is one of `cluster.members`, which form the cluster; else it waits to join one.
+    /// Whether it is an initial member in `cluster.members`. Other nodes wait to join.
     pub founder: bool,
     /// Its program, if that is not the [binary](crate::cluster::binary).
     pub program: Option<PathBuf>,
-    /// The step at which it stops itself, from its next start on; see `adapter::failpoint`.
+    /// The failpoint at which it stops, effective from its next start. See `adapter::failpoint`.
     pub stop_at: Option<String>,
     /// Environment variables of its process.
     pub environment: Vec<(String, String)>,
-    /// The cluster version that its program knows at most, from its next start on, if that is not the newest; see
-    /// `raft::version`.
+    /// Caps the cluster version that it supports, effective from its next start. See `raft::version`.
     pub speaks: Option<u16>,
     /// Its directory.
     pub dir: PathBuf,
@@ -85,7 +84,7 @@ impl Node {
         }
     }
 
-    /// Gives a setting of its own another value.
+    /// Adds or replaces a node-specific setting.
     pub fn set(&mut self, name: &str, value: &str) {
         self.settings.retain(|(other, _)| other != name);
         self.settings.push((name.to_owned(), value.to_owned()));

@@ -1,4 +1,4 @@
-//! Free ports, so that tests can run beside each other and beside whatever else listens.
+//! Allocates free ports, so that tests can run concurrently with each other and with other servers.
 
 use std::net::TcpListener;
 use std::ops::Range;
@@ -7,13 +7,13 @@ use std::sync::Mutex;
 /// Below the range that the kernel hands out for outgoing connections.
 const FIRST: u16 = 11_000;
 const LAST: u16 = 31_000;
-/// The default of `listen.raft`: a node that is told nothing else refuses to have another listener there.
+/// The default port of `listen.raft`. A node with that default rejects any other listener on it.
 const RAFT: u16 = 16_400;
 
 /// Ports are reserved for a process in blocks of this size.
 const BLOCK: u16 = 50;
 
-/// A port that nobody listens on. No other test gets it while this process runs, even if its server is down.
+/// An unused port. No other test gets it while this process runs, even if its server is down.
 pub fn free() -> u16 {
     static UNUSED: Mutex<Range<u16>> = Mutex::new(0..0);
     let mut unused = UNUSED.lock().unwrap();

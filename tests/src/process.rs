@@ -1,4 +1,4 @@
-//! The end of processes that a test has started.
+//! Helpers that wait for, kill and inspect the processes that a test has started.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ExitStatus};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// Waits until a process has ended. One that does not is killed, and the test fails with what `said` knows of it.
+/// Waits for a process to exit. On timeout, kills it and panics with the diagnostics from `said`.
 pub fn wait_for_end(child: &mut Child, patience: Duration, said: impl FnOnce() -> String) -> ExitStatus {
     let deadline = Instant::now() + patience;
     loop {
@@ -34,7 +34,7 @@ pub fn kill_running(mut child: Child) -> Result<(), ExitStatus> {
     if status.signal() == Some(Signal::SIGKILL as i32) { Ok(()) } else { Err(status) }
 }
 
-/// A process that ends what it has started when it is asked to end. It is asked when this is dropped.
+/// A process that receives SIGTERM on drop, so that it can stop its own children.
 #[derive(Debug)]
 pub struct Parent(pub Child);
 
@@ -59,22 +59,21 @@ pub fn waits_for_disk(pid: u32) -> bool {
 
 /// The state of each thread, as in proc(5). None if the process is gone.
 fn thread_states(pid: u32) -> Option<Vec<Option<char>>> {
-    // The state stands behind the name, which is in brackets.
+    // The state follows the parenthesized name.
     let state = |thread: std::fs::DirEntry| {
         std::fs::read_to_string(thread.path().join("stat")).ok()?.rsplit_once(") ")?.1.chars().next()
     };
     Some(std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten().map(state).collect())
 }
 
-/// A line of `/proc/<pid>/status` that is a number of kB, in bytes: `VmRSS`, `VmHWM`. None if the process is gone.
+/// A memory field of `/proc/<pid>/status`, such as `VmRSS` or `VmHWM`, in bytes. `None` if the process is gone.
 pub fn memory(pid: u32, name: &str) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find(|line| line.starts_with(name))?;
     Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? * 1024)
 }
 
-/// How often the threads of a process whose names begin so have gone to sleep: `voluntary_ctxt_switches` of proc(5). Those
-/// that have ended are not counted any more.
+/// The total `voluntary_ctxt_switches` (proc(5)) of a process's live threads whose names start with `name`.
 pub fn sleeps(pid: u32, name: &str) -> f64 {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
     let of = |status: String| -> Option<f64> {
@@ -82,7 +81,7 @@ pub fn sleeps(pid: u32, name: &str) -> f64 {
         let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
         Some(count.trim().parse().unwrap())
     };
-    // One that has just ended has no status.
+    // A thread that has just exited has no status file.
     let statuses =
         threads.filter_map(|thread| std::fs::read_to_string(thread.unwrap().path().join("status")).ok());
     statuses.filter_map(of).sum()

@@ -1,10 +1,10 @@
-//! Readers at every level of consistency, on every node, each of which checks what its level promises, beside a writer
-//! that counts.
+//! Checks the guarantee of every consistency level, with one writer and a reader per level and node.
 //!
-//! The writer increments one key and notes when each value was acknowledged. What a read may not answer is then a
-//! matter of arithmetic: at `linearizable` and `lease` nothing below what was acknowledged before the read was sent, at
-//! `bounded` nothing below what was acknowledged the bound before, at `session` nothing below what the session has
-//! written or read, on whichever node it was.
+//! The writer increments one key and records when each value was acknowledged, which gives each read a lower bound:
+//!
+//! - `linearizable` and `lease`: the last value acknowledged before the read was sent.
+//! - `bounded`: the last value acknowledged at least the staleness bound before the read.
+//! - `session`: the last value that the session wrote or read on any node.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -18,25 +18,25 @@ use crate::ask::ask;
 use crate::broken::promise;
 use crate::history::{connect, outcome_of};
 
-/// The levels, as RAFT.CONSISTENCY takes them.
+/// The consistency levels, as RAFT.CONSISTENCY arguments.
 pub const LEVELS: [&str; 5] = ["linearizable", "lease", "session", "bounded 300", "eventual"];
-/// The bound of the level in [`LEVELS`] that has one.
+/// The staleness bound of the `bounded` entry in [`LEVELS`].
 const BOUND: Duration = Duration::from_millis(300);
-/// What the writer counts in.
+/// The key that the writer increments.
 const CLOCK: &str = "clock";
-/// Between two reads of one reader.
+/// The pause between a reader's reads.
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// How many reads of a reader were answered, and how many refused.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Count {
-    /// Answered, with what the level promises.
+    /// Reads that were served and met the level's guarantee.
     pub served: u64,
     /// Refused with an error, or lost with the connection.
     pub refused: u64,
 }
 
-/// A writer and its readers at work.
+/// The running writer and readers.
 pub struct Promises {
     shared: Arc<Shared>,
     writer: JoinHandle<()>,
@@ -47,7 +47,7 @@ struct Shared {
     ports: Vec<u16>,
     stop: AtomicBool,
     acknowledged: AtomicI64,
-    /// When which value was acknowledged.
+    /// Each acknowledged value with its time.
     times: Mutex<Vec<(Instant, i64)>>,
 }
 
@@ -100,7 +100,7 @@ impl Promises {
         }
     }
 
-    /// Ends all; what each reader, by node and level, was told. A promise that was broken panics here.
+    /// Stops all threads and returns the counts by node and level. Panics if a guarantee was violated.
     pub fn finish(self) -> BTreeMap<(usize, &'static str), Count> {
         self.shared.stop.store(true, Ordering::SeqCst);
         self.writer.join().unwrap();
@@ -125,7 +125,7 @@ fn write(shared: &Shared) {
                 shared.acknowledged.store(value, Ordering::SeqCst);
             }
             Err(error) => {
-                // Whatever became of it, the next one goes to another node.
+                // `outcome_of` panics on an unexpected error. Otherwise reconnect to another node.
                 outcome_of(&error);
                 connection = None;
                 sleep(PAUSE);
@@ -134,17 +134,17 @@ fn write(shared: &Shared) {
     }
 }
 
-/// A connection at a level.
+/// Connects and sets the consistency level.
 fn connect_at(port: u16, level: &str) -> Option<Connection> {
     let mut connection = connect(port)?;
     ask::<()>(&mut connection, &format!("RAFT.CONSISTENCY {level}")).ok()?;
     Some(connection)
 }
 
-/// What is lost or refused is no broken promise; whatever else is not a reply is.
+/// Asserts that an error is an expected rejection or a lost connection.
 fn refusal(error: &RedisError) {
     let is_known = matches!(error.code(), Some("TIMEOUT" | "CLUSTERDOWN" | "STALE"));
-    // A node that was just started and has not found its Kiwi yet.
+    // The node has just started and has not yet connected to its Kiwi.
     let is_known = is_known || error.to_string().contains("the storage is not connected");
     assert!(is_known || error.is_io_error() || error.is_connection_dropped(), "a reader was told {error}");
 }
@@ -208,7 +208,7 @@ fn roam(shared: &Shared, first: usize) -> Count {
     count
 }
 
-/// Writes and reads on one node, beginning with the token of the node before.
+/// Writes and reads on one node, starting from the previous node's token.
 fn visit(
     connection: &mut Connection,
     session: &mut Session,
@@ -224,10 +224,10 @@ fn visit(
         promise(clock >= session.read, || format!("a session that read {} reads {clock}", session.read));
         session.read = clock;
         count.served += 1;
-        // What it has read goes with it, also if the write is lost.
+        // Refresh the token now, so that it covers the read even if the write fails.
         *token = cmd("RAFT.TOKEN").query(connection)?;
         let written = cmd("INCR").arg(&session.key).query(connection)?;
-        // A write whose token is lost, because its node stops in between, is promised to nobody who goes on elsewhere.
+        // Record the write only once its token has arrived. Without the token, other nodes need not show it.
         *token = cmd("RAFT.TOKEN").query(connection)?;
         session.written = written;
     }

@@ -1,4 +1,4 @@
-//! A RESP2 client that does nothing by itself: what is sent and what comes back, as it is.
+//! A minimal RESP client with no handshake, retries or reply conversion.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -7,16 +7,16 @@ use std::time::Duration;
 use crate::cluster::PATIENCE;
 use crate::differential::resp::{Frame, decode};
 
-/// How long a reply that never comes is waited for.
+/// How long to wait before concluding that no reply is coming.
 const HANGS: Duration = Duration::from_millis(300);
 
-/// What a connection may run over.
+/// A transport for a connection.
 pub trait Wire: Read + Write {}
 impl<S: Read + Write> Wire for S {}
 
 /// A connection.
 pub struct Client<S = TcpStream> {
-    /// What it runs over.
+    /// The transport.
     pub stream: S,
     received: Vec<u8>,
 }
@@ -37,7 +37,7 @@ impl Client {
         });
     }
 
-    /// Whether nothing more comes for a while.
+    /// Whether the server stays silent for a short while.
     pub fn hangs(&mut self) -> bool {
         self.stream.set_read_timeout(Some(HANGS)).unwrap();
         let read = self.stream.read(&mut [0; 1]);
@@ -47,7 +47,7 @@ impl Client {
 }
 
 impl<S: Read + Write> Client<S> {
-    /// A connection that is there already.
+    /// Wraps an existing connection.
     pub fn over(stream: S) -> Self {
         Self { stream, received: Vec::new() }
     }
@@ -79,14 +79,14 @@ impl<S: Read + Write> Client<S> {
         }
     }
 
-    /// Sends a command of words and waits for the reply, on a connection that may be gone.
+    /// Like `ask`, but returns I/O errors instead of panicking.
     pub fn try_ask(&mut self, line: &str) -> std::io::Result<String> {
         let args: Vec<&[u8]> = line.split_whitespace().map(str::as_bytes).collect();
         self.stream.write_all(&encode(&args))?;
         Ok(format!("{:?}", self.try_receive()?))
     }
 
-    /// Sends a command of words.
+    /// Sends a space-separated command.
     pub fn say(&mut self, line: &str) {
         self.send(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
     }
@@ -97,13 +97,13 @@ impl<S: Read + Write> Client<S> {
         self.receive()
     }
 
-    /// The reply to a command of words, as its debug format writes it.
+    /// Sends a space-separated command and returns its reply in debug format.
     pub fn ask(&mut self, line: &str) -> String {
         let args: Vec<&[u8]> = line.split_whitespace().map(str::as_bytes).collect();
         format!("{:?}", self.call(&args))
     }
 
-    /// Checks commands and their replies, one after the other.
+    /// Runs each command and asserts its reply.
     pub fn check(&mut self, expected: &[(&str, &str)]) {
         for (line, reply) in expected {
             assert_eq!(self.ask(line), *reply, "{line}");
@@ -111,7 +111,7 @@ impl<S: Read + Write> Client<S> {
     }
 }
 
-/// A command as it is sent.
+/// Encodes a command as a RESP array.
 pub fn encode(args: &[&[u8]]) -> Vec<u8> {
     let mut request = format!("*{}\r\n", args.len()).into_bytes();
     for arg in args {

@@ -1,10 +1,10 @@
-//! Libraries that are preloaded into a process of a test, to change what the system tells it.
+//! `LD_PRELOAD` libraries that intercept the libc calls of a process under test.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Compiles one in a directory, with the machine's C compiler.
+/// Compiles a shim in `dir` with the system C compiler, and returns the library's path.
 pub(crate) fn build(dir: &Path, name: &str, source: &str) -> PathBuf {
     let (file, library) = (dir.join(format!("{name}.c")), dir.join(format!("{name}.so")));
     fs::write(&file, source).unwrap();

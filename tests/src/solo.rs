@@ -1,4 +1,4 @@
-//! One node by itself, as an operator would start it from a shell that has set limits.
+//! A single node, started from a shell that can set resource limits.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -13,7 +13,7 @@ use crate::cluster::{PATIENCE, binary};
 use crate::raw;
 use crate::{ports, process};
 
-/// A node, its directory and its log. The process is ended when this is dropped.
+/// A node with its directory and log. The process is killed on drop.
 pub struct Solo {
     /// Its port for clients.
     pub port: u16,
@@ -28,7 +28,8 @@ pub struct Solo {
 }
 
 impl Solo {
-    /// Lays a node out, with settings such as `limits.max_clients`. It is stand-alone unless they say otherwise.
+    /// Configures a node with settings such as `limits.max_clients`. It is standalone unless they set
+    /// `cluster.enabled`.
     pub fn prepare(settings: &[(&str, &str)]) -> Self {
         let settings =
             settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
@@ -51,7 +52,7 @@ impl Solo {
         solo
     }
 
-    /// The limit of open files that it is started with, soft and hard.
+    /// Sets the soft and hard open file limits that the node starts with.
     pub fn open_files(mut self, most: u64) -> Self {
         self.open_files = Some(most);
         self
@@ -92,7 +93,7 @@ impl Solo {
         self.child = Some(command.spawn().unwrap());
     }
 
-    /// Waits until it does a write.
+    /// Waits until the node accepts a write.
     pub fn wait(&mut self) {
         let deadline = Instant::now() + PATIENCE;
         let ready = |port: u16| -> redis::RedisResult<()> {
@@ -107,13 +108,13 @@ impl Solo {
         }
     }
 
-    /// Waits for the end of the process.
+    /// Waits for the process to exit.
     pub fn wait_for_exit(&mut self) -> ExitStatus {
         let mut child = self.child.take().unwrap();
         process::wait_for_end(&mut child, PATIENCE, || self.log())
     }
 
-    /// A connection that sees every byte.
+    /// Opens a raw RESP connection.
     pub fn client(&self) -> raw::Client {
         raw::Client::connect(self.port)
     }
@@ -135,12 +136,12 @@ impl Solo {
         fs::read_dir(format!("/proc/{}/fd", self.pid())).unwrap().count() as u64
     }
 
-    /// A line of `/proc/<pid>/status` that is a number of kB, in bytes: `VmRSS`, `VmHWM`.
+    /// A memory field of `/proc/<pid>/status`, such as `VmRSS` or `VmHWM`, in bytes.
     pub fn memory(&self, name: &str) -> u64 {
         process::memory(self.pid(), name).unwrap()
     }
 
-    /// The processor time that it has used so far, in clock ticks, of which there are a hundred in a second.
+    /// The CPU time used so far, in clock ticks of 10 ms.
     pub fn ticks(&self) -> u64 {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid())).unwrap();
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap().split_whitespace().collect();
@@ -162,7 +163,7 @@ impl Solo {
         fs::read_to_string(self.log_path()).unwrap_or_default()
     }
 
-    /// What INFO says under a name.
+    /// The value of an INFO field.
     pub fn info(&self, name: &str) -> String {
         let info = self.client().ask("INFO everything");
         let found = info.split("\\r\\n").find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -185,8 +186,7 @@ impl Drop for Solo {
     }
 }
 
-/// Whether the other side has closed a connection, or closes it before `patience` is over. What it sends before is
-/// read.
+/// Whether the server closes the connection within `patience`. Discards any data that it sends first.
 pub fn is_closed(client: &raw::Client, patience: Duration) -> bool {
     use std::io::Read as _;
     let deadline = Instant::now() + patience;

@@ -1,9 +1,8 @@
-//! The end of a test's clients.
+//! A guard that stops a test's client threads.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Tells clients in other threads to end when it goes: also when the thread that has it fails, since those of a scope
-/// are waited for.
+/// Sets a stop flag on drop, including during a panic, so that a thread scope does not wait for its clients forever.
 pub struct StopsAll<'a>(pub &'a AtomicBool);
 
 impl Drop for StopsAll<'_> {

@@ -1,8 +1,8 @@
-//! Several connections to one server: each step's reply, and what every one of them is sent besides.
+//! Runs scripted steps over several connections to one server, and collects the replies and push messages.
 //!
-//! A step is `a: GET x`, or `a: GET x | SET x 1` for commands that are sent at once. `{b}` is the id of the connection
-//! `b`. Behind each step every connection is asked for its name, twice: whatever the step has caused was sent before the
-//! second answer, so nothing needs to be waited for.
+//! A step is `a: GET x`, or `a: GET x | SET x 1` for a pipeline. `{b}` expands to the client id of connection `b`.
+//! After each step, every connection sends `CLIENT GETNAME` twice. Any push that the step caused arrives before the
+//! second reply, so no sleep is needed.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -14,7 +14,7 @@ use crate::raw::{Client, encode};
 pub struct Talk {
     port: u16,
     peers: BTreeMap<String, Peer>,
-    /// The ids of all that there were, by their names in braces.
+    /// The client ids of all current and past connections, keyed by `{name}`.
     ids: BTreeMap<String, i64>,
 }
 
@@ -24,12 +24,12 @@ struct Peer {
 }
 
 impl Talk {
-    /// No connection yet.
+    /// Creates a runner for the server on `port`. Connections open on first use.
     pub fn with(port: u16) -> Self {
         Self { port, peers: BTreeMap::new(), ids: BTreeMap::new() }
     }
 
-    /// A connection, made when it is first named. It speaks the newer protocol.
+    /// Returns the named RESP3 connection, opening it on first use.
     fn peer(&mut self, name: &str) -> &mut Peer {
         let Self { port, peers, ids } = self;
         peers.entry(name.to_owned()).or_insert_with(|| {
@@ -41,7 +41,7 @@ impl Talk {
         })
     }
 
-    /// Plays a step: the replies, and what each connection was sent besides, a line each.
+    /// Runs a step. Returns one line for its replies, and one for each connection that received pushes.
     pub fn play(&mut self, step: &str) -> Vec<String> {
         let (name, commands) = step.split_once(": ").unwrap();
         self.peer(name);
@@ -65,7 +65,7 @@ impl Talk {
         if goes {
             self.peers.remove(name);
         }
-        // Ids are the server's own affair.
+        // Client ids differ between servers, so replace them with names.
         let named = |line: String| {
             self.ids.iter().fold(line, |line, (name, id)| {
                 line.replace(&format!("broken\", :{id}]"), &format!("broken\", {name}]"))
@@ -74,14 +74,14 @@ impl Talk {
         got.into_iter().map(named).collect()
     }
 
-    /// Waits until a connection is sent something.
+    /// Waits for the next frame on a connection.
     pub fn hear(&mut self, name: &str) -> Frame {
         self.peer(name).client.receive()
     }
 }
 
 impl Peer {
-    /// Sends commands at once: the replies, and what was pushed before the last of them.
+    /// Sends a pipeline. Returns the replies, and the pushes that arrived before the last reply.
     fn say(&mut self, commands: &[String]) -> (Vec<Frame>, Vec<Frame>) {
         let request = |line: &String| encode(&split(line).iter().map(|word| &word[..]).collect::<Vec<_>>());
         self.client.stream.write_all(&commands.iter().flat_map(request).collect::<Vec<u8>>()).unwrap();
@@ -98,26 +98,26 @@ impl Peer {
                 "EXEC" | "DISCARD" | "RESET" => self.is_in_transaction = false,
                 _ => {}
             }
-            // A greeting has the server's version.
+            // Ignore the HELLO reply, which contains the server's version.
             replies.push(if line.starts_with("HELLO ") { Frame::Null } else { reply });
         }
         (replies, pushed)
     }
 
-    /// What was pushed until now.
+    /// Drains the pending pushes.
     fn pushed(&mut self) -> Vec<Frame> {
         let mut pushed = Vec::new();
-        // Between MULTI and EXEC a question would be queued.
+        // Inside MULTI, the probe would be queued.
         for _ in 0..if self.is_in_transaction { 0 } else { 2 } {
             self.client.send(&[b"CLIENT", b"GETNAME"]);
-            // A subscriber who speaks the older protocol is refused the answer, which is one too.
+            // A RESP2 subscriber gets an error reply, which serves as a barrier too.
             pushed.extend(std::iter::from_fn(|| Some(self.client.receive()).filter(is_push)));
         }
         pushed
     }
 }
 
-/// In the older protocol a message looks like a reply.
+/// Whether a frame is a push. In RESP2, a Pub/Sub message is an ordinary array.
 fn is_push(frame: &Frame) -> bool {
     let is_message = frame.items().first().is_some_and(|word| word.bytes() == Some(b"message"));
     matches!(frame, Frame::Push(_)) || is_message

@@ -1,4 +1,4 @@
-//! A chart of a table, by what grows.
+//! Log-log SVG charts of the `--growth` results.
 
 use std::path::Path;
 

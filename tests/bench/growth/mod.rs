@@ -1,5 +1,5 @@
-//! `--growth`: how the figures change with the number of nodes, of connections, with the bytes of a value and with the data
-//! that is there: a table and a chart for each.
+//! `--growth`: how performance scales with node count, connection count, value size and data size. Produces a table and
+//! a chart for each.
 
 mod chart;
 pub(crate) mod stored;
@@ -34,20 +34,20 @@ pub(crate) enum Growth {
     Data,
 }
 
-/// All data of a measurement with large values, about.
+/// The approximate size of the data set when values are large.
 const BYTES: u64 = 100_000_000;
-/// Clients where it is not them that grow.
+/// The number of clients, unless that is the dimension being varied.
 const CLIENTS: usize = 50;
 
 /// What was measured at one size.
 struct Row {
     size: u64,
-    /// What the row says besides.
+    /// A remark for the last column.
     more: String,
     samples: Vec<(String, Sample)>,
 }
 
-/// Measures everything that is asked for.
+/// Runs the selected measurements.
 pub(crate) fn measure(options: &Options, time: Duration) -> ExitCode {
     let mut others = Others::default();
     fs::create_dir_all(&options.charts).unwrap();
@@ -119,7 +119,7 @@ fn samples(
     loads.into_iter().map(measure).collect()
 }
 
-/// Waits until what was written before is where it is kept: the storage goes on with it for a while.
+/// Waits until the machine is idle, because earlier writes leave the storage with background work.
 fn wait_until_idle() {
     const LOOK: Duration = Duration::from_millis(500);
     let cores = std::thread::available_parallelism().unwrap().get() as f64;
@@ -132,7 +132,7 @@ fn wait_until_idle() {
     }
 }
 
-/// Nodes with data in them.
+/// Starts a cluster and preloads it.
 fn start(nodes: usize, settings: &[(&str, &str)]) -> (Cluster, System) {
     let (cluster, system) = systems::nodes(nodes, settings);
     preload(&system);
@@ -151,10 +151,10 @@ fn by_nodes(time: Duration, others: &mut Others) -> Vec<Row> {
 
 fn by_connections(time: Duration, others: &mut Others) -> Vec<Row> {
     let measure = |connections| {
-        // A new one each time: memory that was given back is used again.
+        // Use a new cluster each time, because reuse of freed memory would hide the cost of a connection.
         let (_cluster, system) = start(3, &[("limits.max_clients", "12000")]);
         let idle = idle(&system, connections);
-        // Of a few, the nodes' other work says more.
+        // With few connections, the nodes' other allocations dominate the figure.
         let more = if connections < 1000 {
             String::new()
         } else {
@@ -166,7 +166,7 @@ fn by_connections(time: Duration, others: &mut Others) -> Vec<Row> {
     [10, 100, 1000, 10_000].into_iter().map(measure).collect()
 }
 
-/// The bytes that the leader takes for each of so many connections that have read something, and wait.
+/// The resident bytes per connection to the leader that is idle after one read.
 fn idle(system: &System, connections: usize) -> f64 {
     let Target::Resp(port) = system.target else { panic!("a node speaks RESP") };
     let memory = || system.pids.iter().map(|pid| tests::process::memory(*pid, "VmRSS").unwrap()).sum::<u64>();

@@ -1,4 +1,4 @@
-//! What a node with much data takes for what it does now and then, and how long clients wait meanwhile.
+//! The duration of snapshots, catch-up and restarts with a large data set, and the write latency during them.
 
 use std::collections::HashSet;
 use std::os::unix::fs::MetadataExt;
@@ -23,14 +23,14 @@ use super::chart::Line;
 pub(crate) const VALUE: usize = 1000;
 /// Connections that fill the nodes.
 const LOADERS: u64 = 8;
-/// Clients that write meanwhile, each one command after the other.
+/// Background writers. They do not pipeline.
 const WRITERS: usize = 10;
-/// How long they are watched when nothing else happens.
+/// The duration of the baseline measurement.
 const QUIET: Duration = Duration::from_secs(5);
 const QUIETLY: &str = "nothing else";
 const FILLED: &str = "filled";
 
-/// Prints rows for each size; how long it took what is done now and then.
+/// Prints the rows for each data size. Returns a chart line with the durations of each operation.
 pub(super) fn measure(gigabytes: &[f64], nodes: usize) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     println!("| GB | what | time | p50 ms of `SET` meanwhile | p99 ms | most ms |");
@@ -61,7 +61,7 @@ fn measure_one(data: Data, nodes: usize, mut row: impl FnMut(&str, Duration, Vec
     let mut cluster = Cluster::prepare_beside_others(&vec![Engine::Embedded; nodes], &[]);
     cluster.launch_all();
     let leader = cluster.leader();
-    // Of one node, this is the leader.
+    // In a single-node cluster, this is the leader.
     let other = (leader + 1) % nodes;
     let port = cluster.nodes[leader].port;
     if other != leader {
@@ -114,7 +114,7 @@ pub(crate) fn snapshot(cluster: &Cluster, node: usize) {
     wait_until(|| cluster.status(node).is_some_and(|status| status.snapshot >= upto));
 }
 
-/// Writes while something is done: how long that took, and the microseconds of each write.
+/// Writes in the background while `act` runs. Returns the duration of `act` and each write's latency in microseconds.
 pub(crate) fn meanwhile(port: u16, data: Data, act: impl FnOnce()) -> (Duration, Vec<u32>) {
     let is_done = AtomicBool::new(false);
     let write = |number| {
@@ -122,7 +122,7 @@ pub(crate) fn meanwhile(port: u16, data: Data, act: impl FnOnce()) -> (Duration,
         let writes = iter::from_fn(|| {
             let began = Instant::now();
             let answer = client.call(&[b"SET", format!("key:{:012}", keys.next()).as_bytes(), keys.value()]);
-            // A disk that is busy for long makes a write's outcome unknown. Its time counts all the same.
+            // A write can time out on a busy disk. Its latency still counts.
             assert!(matches!(&*format!("{answer:?}"), "+OK" | "-TIMEOUT not committed yet"), "{answer:?}");
             (!is_done.load(Ordering::Relaxed)).then(|| began.elapsed().as_micros() as u32)
         });
@@ -145,7 +145,7 @@ fn wait_until(mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// The bytes of all files below a directory that are not removed meanwhile. Hard links to one file count once.
+/// The total size of the files under a directory, ignoring those removed concurrently. Hard links count once.
 pub(crate) fn size_of_all(dir: &Path) -> u64 {
     size_of_unseen(dir, &mut HashSet::new())
 }

@@ -1,4 +1,4 @@
-//! EXPIRE and its like, whose times of zero or less do not delete, and TTL, which floors.
+//! Kiwi's expiry quirks: a non-positive time does not delete the key, and TTL rounds down.
 
 use adapter::Reply;
 use adapter::command::arg;
@@ -6,7 +6,7 @@ use adapter::error::{Outcome, Stop};
 
 use crate::store::Store;
 
-/// A time to live of zero or less is answered with 0 and changes nothing.
+/// A non-positive TTL returns 0 and changes nothing.
 pub(super) fn expire(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if arg::int(args[2])? <= 0 { Ok(Reply::Integer(0)) } else { store.run(args) }
 }
@@ -19,7 +19,7 @@ pub(super) fn pexpire(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(args)
 }
 
-/// EXPIREAT and PEXPIREAT: a time before 1970, or its beginning, is an error. A later one in the past deletes.
+/// EXPIREAT and PEXPIREAT: a non-positive timestamp is an error. Any other past timestamp deletes the key.
 pub(super) fn expireat(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if arg::int(args[2])? <= 0 {
         return Err(Stop::text("ERR Invalid format: Invalid Unix timestamp"));
@@ -27,7 +27,7 @@ pub(super) fn expireat(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(args)
 }
 
-/// Whole seconds that are left, not rounded.
+/// The remaining seconds, rounded down.
 pub(super) fn ttl(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(match store.run(&[b"pttl", args[1]])? {
         Reply::Integer(left @ 0..) => Reply::Integer(left / 1000),

@@ -8,10 +8,10 @@ use adapter::keyspace::Kind;
 use super::{integer, key_not_found};
 use crate::store::Store;
 
-/// An element that no test has.
+/// A placeholder element that no test uses.
 const MARKER: &[u8] = b"\0kiwi-stand-in\0marker\0";
 
-/// Takes the last pivot; a missing key is an error.
+/// Inserts at the last occurrence of the pivot. A missing key is an error.
 pub(super) fn linsert(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let (key, pivot) = (args[1], args[3]);
     if store.meta(key)?.is_none() {
@@ -21,7 +21,7 @@ pub(super) fn linsert(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if last == Reply::Null {
         return store.run(args);
     }
-    // Redis takes the first: for a moment, the last pivot is something that is there once.
+    // Redis uses the first occurrence, so temporarily replace the last one with a unique placeholder.
     let index = integer(&last);
     store.run(&[b"lset", key, index.to_string().as_bytes(), MARKER])?;
     let reply = store.run(&[args[0], key, args[2], MARKER, args[4]]);
@@ -30,14 +30,14 @@ pub(super) fn linsert(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     reply
 }
 
-/// A range that begins past the end is the last element.
+/// A range that starts past the end returns the last element.
 pub(super) fn lrange(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let len = integer(&store.run(&[b"llen", args[1]])?);
     let past = len > 0 && arg::int(args[2])? >= len && arg::int(args[3]).is_ok();
     if past { store.run(&[args[0], args[1], b"-1", b"-1"]) } else { store.run(args) }
 }
 
-/// A start behind the end is the last element, which stays if the stop is not before it.
+/// A start past the end is clamped to the last element, which is kept unless the stop precedes it.
 pub(super) fn ltrim(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let len = integer(&store.run(&[b"llen", args[1]])?);
     if len == 0 || arg::int(args[2])? < len {
@@ -46,7 +46,7 @@ pub(super) fn ltrim(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(&[args[0], args[1], (len - 1).to_string().as_bytes(), args[3]])
 }
 
-/// A destination of the wrong type is noticed when the element is no longer in the source.
+/// A destination of the wrong type is detected only after the pop, so the element is lost.
 pub(super) fn rpoplpush(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     match store.meta(args[2])? {
         Some(meta) if meta.kind != Kind::List => match store.run(&[b"rpop", args[1]])? {
@@ -57,7 +57,7 @@ pub(super) fn rpoplpush(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     }
 }
 
-/// With a count, a missing key is a null string and not a null array; LPOP takes no count of 0.
+/// With a count, a missing key returns a null string instead of a null array. LPOP rejects a count of 0.
 pub(super) fn pop(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if args.get(2).is_some_and(|count| *count == b"0") && args[0].eq_ignore_ascii_case(b"lpop") {
         return Err(text::NOT_INTEGER);

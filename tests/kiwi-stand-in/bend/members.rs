@@ -1,8 +1,8 @@
-//! Members of sets and sorted sets: repeated ones that are counted twice, and what becomes of a key then; lost ones;
-//! and SCARD of nothing.
+//! Kiwi's set and sorted set quirks: duplicate arguments that corrupt the cardinality, lost members, and SCARD of a
+//! missing key.
 //!
-//! How many members a key has, a Kiwi keeps beside them and believes. When that is 0, the key is gone with all that it
-//! still has. When it is less, the key stays, empty or not, and takes no more members.
+//! Kiwi stores a key's cardinality separately and trusts it. At 0, the key is deleted with any remaining members. Below
+//! 0, the key exists even if it is empty, and rejects new members.
 
 use std::collections::HashSet;
 
@@ -15,7 +15,7 @@ use crate::fault::Fault;
 use crate::lossy;
 use crate::store::Store;
 
-/// SREM, ZREM: counts each member that was there as often as it is named.
+/// SREM, ZREM: counts an existing member once per occurrence in the arguments.
 pub(super) fn remove(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let (key, sorted) = (args[1], args[0].eq_ignore_ascii_case(b"zrem"));
     let (probe, kind): (&[u8], _) =
@@ -35,23 +35,23 @@ pub(super) fn remove(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(Reply::Integer(counted))
 }
 
-/// How many members a Kiwi believes a key to have.
+/// The cardinality that Kiwi would have stored for a key.
 pub(super) fn count(store: &Store, key: &[u8]) -> Outcome<i64> {
     let there = store.meta(key)?.map_or(0, |meta| meta.len as i64);
     Ok(there - store.surplus(key).map_or(0, |(_, surplus)| surplus))
 }
 
-/// Refuses new members for a key that is believed to have less than none.
+/// Rejects new members if the stored cardinality is negative.
 pub(super) fn check_count(store: &Store, key: &[u8], text: &'static str) -> Outcome<()> {
     if count(store, key)? < 0 { Err(Stop::text(text)) } else { Ok(()) }
 }
 
-/// A key that is believed to be there although nothing is left of it.
+/// Whether a key has no members but still exists because its stored cardinality is wrong.
 fn is_ghost(store: &Store, key: &[u8]) -> Outcome<bool> {
     Ok(store.surplus(key).is_some() && store.meta(key)?.is_none())
 }
 
-/// The reply to SCARD and ZCARD: what is believed, even below zero.
+/// SCARD and ZCARD return the stored cardinality, even if it is negative.
 pub(super) fn zcard(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(args)?;
     Ok(Reply::Integer(count(store, args[1])?))
@@ -66,7 +66,7 @@ pub(super) fn scard(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     zcard(store, args)
 }
 
-/// Of members that look alike as text the first is stored.
+/// Stores only the first of several members that are equal after lossy UTF-8 conversion.
 pub(super) fn sadd(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     check_count(store, args[1], "ERR Invalid argument: set size overflow")?;
     let (head, members) = args.split_at(2);
@@ -76,7 +76,7 @@ pub(super) fn sadd(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(&head.iter().chain(kept).copied().collect::<Vec<_>>())
 }
 
-/// Removes what is believed to be there too.
+/// Also deletes empty keys that exist only through a wrong cardinality.
 pub(super) fn del(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let keys: HashSet<&[u8]> = args[1..].iter().copied().collect();
     let mut ghosts = 0;
@@ -86,7 +86,7 @@ pub(super) fn del(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(Reply::Integer(integer(&store.run(args)?) + ghosts))
 }
 
-/// Counts what is believed to be there too.
+/// Also counts empty keys that exist only through a wrong cardinality.
 pub(super) fn exists(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let mut there = integer(&store.run(args)?);
     for key in &args[1..] {
@@ -95,7 +95,7 @@ pub(super) fn exists(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(Reply::Integer(there))
 }
 
-/// TYPE of what is believed to be there too.
+/// TYPE, including for empty keys that exist only through a wrong cardinality.
 pub(super) fn kind(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     match store.surplus(args[1]) {
         Some((kind, _)) if is_ghost(store, args[1])? => {

@@ -1,4 +1,4 @@
-//! The commands that answer or do something else than in Redis. Each is made of commands as Redis has them.
+//! Overrides for the commands that behave differently in Kiwi. Each is built from standard Redis commands.
 
 mod expiry;
 mod lists;
@@ -19,12 +19,12 @@ use crate::fault::Fault;
 use crate::lossy;
 use crate::store::Store;
 
-/// What runs instead of the command of this name.
+/// An override for one command.
 pub(crate) struct Bend {
     name: &'static str,
-    /// The switches, each of which turns it on.
+    /// The override is active if any of these faults is enabled.
     pub(crate) faults: &'static [Fault],
-    /// Runs it. The number of arguments is one that Redis allows.
+    /// The handler. The arity has already been checked against Redis's rules.
     pub(crate) run: fn(&mut Store, &[&[u8]]) -> Outcome<Reply>,
 }
 
@@ -83,23 +83,23 @@ static BENDS: &[Bend] = &[
     bend("zunionstore", &Fault::Instances, sorted::zunionstore),
 ];
 
-/// What runs instead of the command of this name, if anything.
+/// Returns the override for a command, if any.
 pub(crate) fn of(name: &str) -> Option<&'static Bend> {
     BENDS.iter().find(|bend| bend.name == name)
 }
 
-/// The error that some commands answer where Redis answers 0.
+/// The error that some commands return where Redis returns 0.
 fn key_not_found(key: &[u8]) -> Stop {
     Stop::say(format!("ERR Key not found: {}", lossy::as_text(key)))
 }
 
-/// The integer that a command answers; 0 for any other reply.
+/// The value of an integer reply, or 0 for any other reply.
 fn integer(reply: &Reply) -> i64 {
     if let Reply::Integer(value) = reply { *value } else { 0 }
 }
 
-/// A negative index counts from the end; one before the beginning is the beginning. Redis says "nothing" to a stop
-/// before the beginning.
+/// Resolves a negative index and clamps it to 0. Redis instead returns an empty range for a stop before the first
+/// element.
 fn clamped(index: &[u8], len: u64) -> Outcome<Vec<u8>> {
     let index = arg::int(index)?;
     let index = if index < 0 { index.saturating_add_unsigned(len).max(0) } else { index };

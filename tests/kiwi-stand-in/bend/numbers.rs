@@ -1,4 +1,4 @@
-//! Numbers in strings: INCR and its like, and SETRANGE.
+//! Kiwi's quirks in the INCR family and SETRANGE.
 
 use adapter::Reply;
 use adapter::command::arg;
@@ -6,7 +6,7 @@ use adapter::error::Outcome;
 
 use crate::store::Store;
 
-/// An empty value pads too.
+/// Pads the string to the offset even if the value is empty.
 pub(super) fn setrange(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let len = store.run(&[b"strlen", args[1]])?;
     let offset = arg::int(args[2])?;
@@ -16,7 +16,7 @@ pub(super) fn setrange(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(args)
 }
 
-/// INCR, DECR, INCRBY: takes numbers that Redis calls none.
+/// INCR, DECR, INCRBY: accepts integer spellings that Redis rejects.
 pub(super) fn incr(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if let Some(number) = lenient(store, args[1]) {
         put(store, args[1], &number.to_string())?;
@@ -24,19 +24,19 @@ pub(super) fn incr(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(args)
 }
 
-/// Taking the least number away overflows.
+/// Subtracting `i64::MIN` wraps around.
 pub(super) fn decrby(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if arg::parse_i64(args[2]) != Some(i64::MIN) {
         return incr(store, args);
     }
-    // Adding 0 answers the number, or the error that there is none.
+    // Adding 0 returns the current value, or an error if it is not an integer.
     let Reply::Integer(number) = incr(store, &[b"incrby", args[1], b"0"])? else { return store.run(args) };
     let sum = number.wrapping_sub(i64::MIN);
     put(store, args[1], &sum.to_string())?;
     Ok(Reply::Integer(sum))
 }
 
-/// Adds doubles, with all that is wrong with them.
+/// Adds in `f64`, with its rounding errors.
 pub(super) fn incrbyfloat(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let number = match store.run(&[b"get", args[1]])? {
         Reply::Bulk(text) => arg::parse_f64(&text),
@@ -49,7 +49,7 @@ pub(super) fn incrbyfloat(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(Reply::bulk(text.as_bytes()))
 }
 
-/// The number that a key holds in a form that Redis refuses: `007`, `-0`.
+/// Parses a key's value if it is an integer spelling that Redis rejects, such as `007` or `-0`.
 fn lenient(store: &mut Store, key: &[u8]) -> Option<i64> {
     let Ok(Reply::Bulk(text)) = store.run(&[b"get", key]) else { return None };
     if arg::parse_i64(&text).is_some() || text.starts_with(b"+") {

@@ -1,4 +1,4 @@
-//! HSCAN and SSCAN: fields and members in the order of their bytes, COUNT of them looked at for a page.
+//! HSCAN and SSCAN iterate in byte order and examine COUNT elements per page.
 
 use std::collections::VecDeque;
 
@@ -11,14 +11,14 @@ use crate::store::Store;
 
 /// How many cursors of HSCAN are remembered.
 const REMEMBERED: usize = 5000;
-/// How many are looked at for a page, unless told otherwise.
+/// The default COUNT.
 const COUNT: usize = 10;
 
-/// What HSCAN goes on from: a key, a pattern and a cursor, and the field that is next. Two scans of one key share them.
+/// Maps an HSCAN key, pattern and cursor to the next field. Concurrent scans of one key share these entries.
 #[derive(Debug, Default)]
 pub(crate) struct MemberCursors(VecDeque<(PageStart, Bytes)>);
 
-/// What a cursor of HSCAN means something for.
+/// The key, pattern and cursor of an HSCAN call.
 type PageStart = (Vec<u8>, Vec<u8>, usize);
 
 impl MemberCursors {
@@ -59,7 +59,7 @@ impl<'a> Page<'a> {
         Ok(page)
     }
 
-    /// What stands before the only special byte of the pattern, if that is a `*` at its end.
+    /// The literal prefix of a pattern whose only special byte is a trailing `*`. Empty for other patterns.
     fn prefix(&self) -> &'a [u8] {
         match self.pattern.split_last() {
             Some((b'*', prefix)) if !prefix.iter().any(|byte| b"*?[]\\".contains(byte)) => prefix,
@@ -68,7 +68,7 @@ impl<'a> Page<'a> {
     }
 }
 
-/// Goes on from what is remembered; any other cursor is the beginning.
+/// Resumes from a cached cursor. An unknown cursor restarts the scan.
 pub(super) fn hscan(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let page = Page::parse(args)?;
     let mut entries = match store.run(&[b"hgetall", args[1]])? {

@@ -1,4 +1,4 @@
-//! HSET with several pairs and MSET, which are several writes: a pair each, and one for each instance.
+//! Non-atomic writes: HSET writes each pair separately, and MSET writes to each database instance separately.
 
 use adapter::Reply;
 use adapter::error::Outcome;

@@ -1,4 +1,4 @@
-//! SCAN's cursors: sequence numbers in a memory of bounded size. None survives a restart.
+//! SCAN cursors are sequence numbers into a bounded cache. They do not survive a restart.
 
 use std::collections::VecDeque;
 
@@ -13,12 +13,12 @@ use crate::store::Store;
 const REMEMBERED: usize = 5000;
 const INVALID: Stop = Stop::text("ERR invalid cursor");
 
-/// The cursors that have been given out and not forgotten.
+/// The cache of issued cursors.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors {
     /// The real cursors, oldest first.
     real: VecDeque<Bytes>,
-    /// The number of cursors that are forgotten. The oldest that is not has the next number.
+    /// The number of evicted cursors. The oldest cached cursor has the next number.
     forgotten: usize,
 }
 
@@ -38,7 +38,7 @@ impl Cursors {
     }
 }
 
-/// Goes on from a cursor that is remembered, and gives out another.
+/// Resumes from a cached cursor and issues a new one.
 pub(super) fn scan(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let from = match args[1] {
         b"0" => Bytes::from_static(b"0"),

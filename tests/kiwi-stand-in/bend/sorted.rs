@@ -1,4 +1,4 @@
-//! Sorted sets: fewer forms than in Redis, and other ends of ranges.
+//! Kiwi's sorted set quirks: fewer options than in Redis, and different range bounds.
 
 use std::collections::HashSet;
 
@@ -12,11 +12,12 @@ use crate::fault::Fault;
 use crate::slot;
 use crate::store::Store;
 
-/// A key that no test has.
+/// A key that no test uses.
 const NOWHERE: &[u8] = b"\0kiwi-stand-in\0nowhere\0";
 const NO_BOUND: Stop = Stop::text("ERR min or max is not a float");
 
-/// No options, no infinity; of a repeated member the first score is stored, and none that is next to the present one.
+/// Accepts no options or infinite scores. A repeated member keeps its first score, and a score within epsilon of the
+/// current one is ignored.
 pub(super) fn zadd(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     members::check_count(store, args[1], "ERR zset size overflow")?;
     let (head, pairs) = args.split_at(2);
@@ -39,7 +40,7 @@ pub(super) fn zadd(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if kept.len() == head.len() { Ok(Reply::Integer(0)) } else { store.run(&kept) }
 }
 
-/// Whether a member has a score so near to this that it is taken for the same.
+/// Whether Kiwi would treat `score` as equal to the member's current score.
 fn is_next_to(store: &mut Store, key: &[u8], member: &[u8], score: f64) -> Outcome<bool> {
     Ok(match store.run(&[b"zscore", key, member])? {
         Reply::Double(present) if store.has(Fault::TinyScores) => (score - present).abs() < f64::EPSILON,
@@ -70,7 +71,7 @@ fn clamp_and_run(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(&clamped)
 }
 
-/// Bounds are part of the range, and the texts are others.
+/// Accepts only inclusive bounds, and has its own error message.
 pub(super) fn zcount(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if args[2..].iter().any(|bound| arg::float(bound).is_err()) {
         return Err(Stop::text("invalid float literal"));
@@ -78,7 +79,7 @@ pub(super) fn zcount(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(args)
 }
 
-/// ZRANGEBYSCORE, ZREVRANGEBYSCORE: bounds are part of the range, always.
+/// ZRANGEBYSCORE, ZREVRANGEBYSCORE: rejects exclusive bounds.
 pub(super) fn by_score(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if args[2].starts_with(b"(") || args[3].starts_with(b"(") {
         return Err(NO_BOUND);
@@ -86,7 +87,7 @@ pub(super) fn by_score(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     store.run(args)
 }
 
-/// Takes no sets as sources, and leaves the destination alone if there is nothing to store.
+/// Rejects plain sets as sources, and leaves the destination unchanged if the result is empty.
 pub(super) fn zinterstore(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let count = arg::int(args[2])?;
     let sources = usize::try_from(count).ok().and_then(|count| args.get(3..count.checked_add(3)?));
@@ -106,7 +107,7 @@ pub(super) fn zinterstore(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     if is_empty { Ok(Reply::Integer(0)) } else { store.run(args) }
 }
 
-/// Sources in other instances than the destination's are taken for missing. ZINTERSTORE too.
+/// Treats sources outside the destination's database instance as missing. Also used for ZINTERSTORE.
 pub(super) fn zunionstore(store: &mut Store, args: &[&[u8]]) -> Outcome<Reply> {
     let count = usize::try_from(arg::int(args[2])?).unwrap_or(0);
     let mut seen = args.to_vec();

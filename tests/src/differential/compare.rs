@@ -1,8 +1,7 @@
-//! Which replies are equal.
+//! The rules for comparing replies with those of Redis.
 //!
-//! Most must be the same frame. Where Redis promises less (the order of a set, the moment of an answer, chance), what
-//! it does promise is compared. Where this project differs from Redis 7.0 on purpose, it is in the table of
-//! `docs/compatibility.md` and, by name, here.
+//! Most replies must be identical. Where a reply depends on set order, timing or randomness, only what Redis guarantees
+//! is compared. Deliberate differences from Redis 7.0 are listed in `docs/compatibility.md` and exempted here by name.
 
 use super::Call;
 use super::resp::Frame;
@@ -16,23 +15,23 @@ pub enum Rule {
     Unordered,
     /// The same pairs in any order.
     UnorderedPairs,
-    /// The same cursor, and the same items behind it in any order.
+    /// The same cursor, followed by the same items in any order.
     Scan,
-    /// The same cursor, and the same pairs behind it in any order.
+    /// The same cursor, followed by the same pairs in any order.
     ScanPairs,
     /// The same integer, give or take this much: it depends on the clock.
     About(i64),
-    /// The same type of frame; the value is the engine's own affair.
+    /// The same frame types. The values are implementation-specific.
     Shape,
     /// Values of one key's random members.
     Random,
     /// The same type of frame, or the same error.
     Type,
-    /// What Redis 7.0 does not know and later versions do.
+    /// Behavior that was added after Redis 7.0. Not compared.
     Newer,
-    /// Serialized values, which each side must understand of the other.
+    /// `DUMP` payloads, each of which the other side must be able to restore.
     Payload,
-    /// What is known of a stream, but for times.
+    /// Stream metadata, ignoring times.
     Timeless,
 }
 
@@ -44,7 +43,7 @@ pub fn rule(call: &Call) -> Rule {
             Rule::Unordered
         }
         (b"hgetall", _) => Rule::UnorderedPairs,
-        // Cursors that no server gave out mean nothing.
+        // A cursor that the server did not issue has no defined result.
         (b"scan", cursor) if cursor != b"0" => Rule::Type,
         (b"sscan" | b"hscan" | b"zscan", _) if text(2) != b"0" => Rule::Type,
         (b"scan" | b"sscan", _) => Rule::Scan,
@@ -77,7 +76,7 @@ fn is_bad_bit_range(call: &Call, start: usize) -> bool {
     })
 }
 
-/// The key of a sorted set of which a range of members is meant, as they are ordered among equal scores.
+/// The sorted set key of a lexicographic range command. Such ranges are defined only among equal scores.
 pub fn key_of_lexical_range(call: &Call) -> Option<&[u8]> {
     let name = call[0].to_ascii_lowercase();
     let is_lexical = name.ends_with(b"bylex")
@@ -87,8 +86,8 @@ pub fn key_of_lexical_range(call: &Call) -> Option<&[u8]> {
     call.get(place).filter(|_| is_lexical).map(|key| &key[..])
 }
 
-/// Members of a set that are not to be sorted come in the engine's own order, unless they are stored. A pattern
-/// without a star says so as well as `nosort`.
+/// With sorting disabled, a set's members come in implementation-specific order unless they are stored. Any `BY`
+/// pattern without `*` disables sorting, not just `nosort`.
 fn sort_rule(call: &Call) -> Rule {
     let options = call.get(2..).unwrap_or_default();
     let find = |option: &str| options.iter().position(|arg| arg.eq_ignore_ascii_case(option.as_bytes()));
@@ -107,7 +106,8 @@ pub fn has_scores(call: &Call) -> bool {
     [&b"z"[..], b"bz", b"geo"].iter().any(|beginning| name.starts_with(beginning))
 }
 
-/// Whether two replies to a call are equal. Of [`Rule::Random`] and [`Rule::Payload`], only the form is compared.
+/// Whether two replies to a call are equivalent. For [`Rule::Random`] and [`Rule::Payload`], only the frame types are
+/// compared.
 pub fn equal(call: &Call, ours: &Frame, theirs: &Frame) -> bool {
     let (rule, scores) = (rule(call), has_scores(call));
     let written = |frame: &Frame| if scores { canonical(frame) } else { without_count(frame) };
@@ -133,8 +133,8 @@ pub fn equal(call: &Call, ours: &Frame, theirs: &Frame) -> bool {
     }
 }
 
-/// A frame with every score written in one way. Redis 7.0 writes 17 digits, Redis 7.2 and this project the fewest
-/// that read back; and Redis keeps the sign of a zero.
+/// Normalizes every score in a frame. Redis 7.0 prints 17 digits, whereas Redis 7.2 and this project print the shortest
+/// text that round-trips. Redis also keeps the sign of zero.
 pub fn canonical(frame: &Frame) -> Frame {
     let list = |items: &[Frame]| items.iter().map(canonical).collect::<Vec<_>>();
     match frame {
@@ -151,8 +151,7 @@ pub fn canonical(frame: &Frame) -> Frame {
     }
 }
 
-/// A HyperLogLog without the number of elements that Redis notes in it when it has counted them; every other frame as
-/// it is.
+/// Clears the cached cardinality in a HyperLogLog string. Other frames are unchanged.
 pub fn without_count(frame: &Frame) -> Frame {
     let mut frame = frame.clone();
     if let Frame::Bulk(bytes) = &mut frame
@@ -164,8 +163,7 @@ pub fn without_count(frame: &Frame) -> Frame {
     frame
 }
 
-/// The number in one writing, if the text is one with a fraction or an exponent, one that is longer than what a
-/// double holds, or the negative zero.
+/// Normalizes a number that has a fraction, an exponent or more digits than a double holds, or that is negative zero.
 fn shortest(bytes: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(bytes).ok()?;
     let number = text.parse::<f64>().ok()? + 0.0;
@@ -173,9 +171,9 @@ fn shortest(bytes: &[u8]) -> Option<String> {
     decimal.then(|| number.to_string())
 }
 
-/// What is told of streams and not compared: times that depend on the moment, what Redis 7.0 does not tell, the nodes of
-/// its trees, and how far a group is and how far behind, which Redis 7.0 gets wrong where it was told another number than
-/// there is, or an entry was deleted before the group has read it.
+/// Stream fields that are not compared: clock-dependent times, fields that Redis 7.0 lacks, radix tree statistics, and
+/// a group's `entries-read` and `lag`. Redis 7.0 gets the last two wrong after it is given an inconsistent counter, or
+/// when an entry is deleted before the group reads it.
 const HIDDEN: &[&[u8]] = &[
     b"idle",
     b"lag",
@@ -187,7 +185,7 @@ const HIDDEN: &[&[u8]] = &[
     b"radix-tree-nodes",
 ];
 
-/// What is told of a stream, without times.
+/// Removes times and other incomparable fields from a stream reply.
 pub fn timeless(frame: &Frame) -> Frame {
     let is_hidden = |name: &Frame| name.bytes().is_some_and(|name| HIDDEN.contains(&name));
     match frame {
@@ -200,7 +198,7 @@ pub fn timeless(frame: &Frame) -> Frame {
                     kept.push(timeless(item));
                 }
             }
-            // A pending entry: its id, whose it is, a time, a count.
+            // A pending entry: id, consumer, time and delivery count.
             if let [Frame::Bulk(_), .., time @ Frame::Integer(_), Frame::Integer(_)] = &mut kept[..] {
                 *time = Frame::Null;
             }
@@ -210,7 +208,7 @@ pub fn timeless(frame: &Frame) -> Frame {
             let kept = entries.iter().filter(|(name, _)| !is_hidden(name));
             Frame::Map(kept.map(|(name, value)| (name.clone(), timeless(value))).collect())
         }
-        // Redis 7.2 names the command as it is, 7.0 as it was.
+        // Redis 7.2 names the actual command in this error, whereas 7.0 always says XREAD.
         Frame::Error(text) => Frame::Error(
             text.replace("'xreadgroup'", "XREAD").replace("'xread'", "XREAD").replace("'>' must", "'$' must"),
         ),
@@ -218,7 +216,7 @@ pub fn timeless(frame: &Frame) -> Frame {
     }
 }
 
-/// What Redis 7.2 does beside what Redis 7.0 does: who reads as a consumer is one, also where there is nothing to read.
+/// The extra calls that make Redis 7.0 match 7.2, which creates a consumer even if there is nothing to read or claim.
 pub fn new_consumers(call: &Call) -> Vec<Call> {
     let args: Vec<&[u8]> = call.iter().map(Vec::as_slice).collect();
     let Some(spec) = adapter::command::lookup(args[0]) else { return Vec::new() };
@@ -258,12 +256,12 @@ fn same_scan(ours: &Frame, theirs: &Frame, group: usize) -> bool {
     }
 }
 
-/// The types of a frame and of all inside of it.
+/// The types of a frame and of its nested frames.
 fn shape(frame: &Frame) -> String {
     let inside = || frame.items().into_iter().map(shape).collect::<Vec<_>>().join(" ");
     match frame {
         Frame::Status(_) => "status".to_owned(),
-        // Errors are not the engine's own affair.
+        // Error messages must still match.
         Frame::Error(text) => text.clone(),
         Frame::Integer(_) => "integer".to_owned(),
         Frame::Double(_) => "double".to_owned(),
@@ -281,8 +279,8 @@ fn shape(frame: &Frame) -> String {
     }
 }
 
-/// Checks random members of a key against what the key held: each is one of them, with its own value if values were
-/// asked for, and none comes twice unless the count is negative.
+/// Checks a random-member reply against the key's contents: every member exists, has its own value if values were
+/// requested, and appears only once unless the count is negative.
 pub fn check_random(call: &Call, reply: &Frame, held: &[(Vec<u8>, Vec<u8>)]) -> Result<(), String> {
     let picks: Vec<Vec<u8>> = match reply {
         Frame::Bulk(bytes) => vec![bytes.clone()],

@@ -1,4 +1,4 @@
-//! All that a database holds, read with ordinary commands, for comparison.
+//! Reads a database's contents with ordinary commands, for comparison.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -7,15 +7,15 @@ use super::compare::{canonical, timeless, without_count};
 use super::resp::Frame;
 use super::{Call, call};
 
-/// What answers calls in RESP2.
+/// A function that executes a call and returns its RESP2 reply.
 pub type Ask<'a> = dyn FnMut(&Call) -> Frame + 'a;
 
 /// The value of a key.
 #[derive(Clone, PartialEq)]
 pub struct Value {
-    /// As TYPE answers.
+    /// The TYPE reply.
     pub kind: String,
-    /// As PTTL answers.
+    /// The PTTL reply.
     pub pttl: i64,
     /// The string, the elements in order, or the members or fields with their scores or values in order of bytes.
     pub items: Vec<(Vec<u8>, Vec<u8>)>,
@@ -44,7 +44,7 @@ pub fn value(ask: &mut Ask<'_>, key: &[u8]) -> Option<Value> {
         _ => return None,
     };
     let reply = ask(&call(read));
-    // All that is known of a stream is one item.
+    // A stream's entire state is compared as one item.
     let reply = if kind == "stream" { Frame::Bulk(format!("{:?}", timeless(&reply)).into()) } else { reply };
     let reply = if kind == "zset" { canonical(&reply) } else { without_count(&reply) };
     let bytes = |frame: &Frame| frame.bytes().unwrap_or_else(|| panic!("{frame:?} in {kind}")).to_vec();
@@ -71,7 +71,7 @@ pub fn all(ask: &mut Ask<'_>) -> BTreeMap<Vec<u8>, Value> {
     keys.into_iter().filter_map(|key| value(ask, &key).map(|value| (key, value))).collect()
 }
 
-/// What differs, for people; empty if nothing does. Times to live may differ by two seconds.
+/// Describes the differences, or returns an empty string. TTLs may differ by two seconds.
 pub fn differences(ours: &BTreeMap<Vec<u8>, Value>, theirs: &BTreeMap<Vec<u8>, Value>) -> String {
     let mut text = String::new();
     for key in ours.keys().chain(theirs.keys().filter(|key| !ours.contains_key(*key))) {

@@ -1,8 +1,8 @@
-//! How the calls of every command look, and random calls made from it.
+//! A grammar of every command's syntax, and a generator of random calls.
 //!
-//! A rule is a command's name and its arguments: `$x` is a word of a kind of [`words`](super::words), `[ a ]` may be
-//! there, `( a | b )` is one of several, `{ a }` is there once to three times, and everything else stands for itself.
-//! One call in eight is then made wrong: an argument goes, comes twice, or is replaced.
+//! A rule is a command name followed by its arguments: `$x` is a random word of class `x` from [`words`](super::words),
+//! `[ a ]` is optional, `( a | b )` is a choice, `{ a }` repeats one to three times, and everything else is literal.
+//! One call in eight is then mutated by removing, duplicating or replacing an argument.
 
 use rand::Rng;
 use rand::SeedableRng;
@@ -11,7 +11,7 @@ use rand::rngs::SmallRng;
 use super::Call;
 use super::words::word;
 
-/// A rule for every command that reads or writes data. A command with several has several sorts of calls.
+/// At least one rule for every command that reads or writes data.
 pub const RULES: &[&str] = &[
     // Strings.
     "append $s $v",
@@ -185,7 +185,7 @@ pub const RULES: &[&str] = &[
     "zscore $z $f",
     "zunion ( 1 $z | 2 $z $z | 2 $z $t | $c $z ) [ weights $d $d ] [ aggregate ( sum | min | max ) ] [ withscores ]",
     "zunionstore $z ( 1 $z | 2 $z $z | 2 $z $t | $c $z ) [ weights $d $d ] [ aggregate ( sum | min | max | x ) ]",
-    // Places. Distances are stored in `tests/exact` alone: Redis 7.0 finds others, by the last digit.
+    // Geo. Stored distances are tested only in `tests/exact`, because Redis 7.0's differ in the last digit.
     "geoadd $g [ ( nx | xx ) ] [ ch ] { $lon $lat $m }",
     "geoadd $g { $lon $lat $m }",
     "geodist ( $g | $g | $s ) $m $m [ $unit ]",
@@ -208,8 +208,8 @@ pub const RULES: &[&str] = &[
     "pfmerge $e [ $e ] [ ( $e | $h ) ]",
     "get $e",
     "del ( $e | $g )",
-    // Streams. Where entries are trimmed roughly, all go or none: what else Redis does depends on its nodes. Idle times
-    // are hours, so that it doesn't matter that two servers are not asked at once.
+    // Streams. Approximate trims remove all entries or none, because other results depend on Redis's node layout. Idle
+    // times are in hours, so that the delay between querying the two servers does not matter.
     "xadd $stream $next { $f $v }",
     "xadd $stream [ nomkstream ] [ ( maxlen | minid ) [ = ] ( $c | $id ) ] [ limit $c ] ( $next | $id ) { $f $v }",
     "xadd $stream [ ( maxlen | minid ) ~ ( 0 | 100000 ) [ limit ( 0 | 1000 | -1 | x ) ] ] ( $next | * ) { $f $v }",
@@ -241,7 +241,7 @@ pub const RULES: &[&str] = &[
     "xinfo ( help | nonsense )",
 ];
 
-/// One call in this many is made wrong.
+/// One call in this many is mutated.
 const WRONG: u32 = 8;
 
 /// The name of a rule's command.
@@ -249,7 +249,7 @@ pub fn name(rule: &str) -> &str {
     rule.split(' ').next().unwrap_or_default()
 }
 
-/// A random call by a rule: the same for the same seed. `payloads` are what `$payload` stands for.
+/// Generates a call from a rule, deterministically for a seed. `$payload` expands to one of `payloads`.
 pub fn generate(rule: &str, seed: u64, payloads: &[Vec<u8>]) -> Call {
     let mut maker = Maker { rng: SmallRng::seed_from_u64(seed), payloads, call: Vec::new() };
     let tokens: Vec<&str> = rule.split_ascii_whitespace().collect();
@@ -261,7 +261,7 @@ pub fn generate(rule: &str, seed: u64, payloads: &[Vec<u8>]) -> Call {
     maker.call
 }
 
-/// The same, but never made wrong on purpose. Its words may still be invalid.
+/// Like `generate`, but without mutation. Individual arguments may still be invalid.
 pub fn generate_well_formed(rule: &str, seed: u64) -> Call {
     let mut maker = Maker { rng: SmallRng::seed_from_u64(seed), payloads: &[], call: Vec::new() };
     maker.sequence(&rule.split_ascii_whitespace().collect::<Vec<_>>());
@@ -319,7 +319,7 @@ impl Maker<'_> {
         });
     }
 
-    /// Makes the call wrong, or at least unusual.
+    /// Mutates the call so that it is invalid, or at least unusual.
     fn spoil(&mut self) {
         if self.call.len() < 2 {
             return self.call.push(b"abc".to_vec());
@@ -333,7 +333,7 @@ impl Maker<'_> {
     }
 }
 
-/// How many tokens behind the first belong to the group that it opens, the closing one included; 0 if it opens none.
+/// The index of the token that closes the group opened by the first token, or 0 if it opens none.
 fn closing(tokens: &[&str]) -> usize {
     let mut depth = 0;
     for (index, token) in tokens.iter().enumerate() {
@@ -359,7 +359,7 @@ mod tests {
     use crate::differential::words::is_word;
 
     #[test]
-    fn every_rule_can_be_made_and_names_words_that_exist() {
+    fn every_rule_generates_calls_and_uses_known_word_classes() {
         for rule in RULES {
             for token in rule.split_ascii_whitespace() {
                 assert!(!token.is_empty(), "two blanks in {rule}");

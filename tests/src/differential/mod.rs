@@ -1,14 +1,14 @@
-//! What the differential test needs: a real Redis beside the storages of this project, and commands for both.
+//! Support for differential tests, which run the same commands on a real Redis and on this project's storages.
 //!
-//! | module | what it says |
+//! | module | purpose |
 //! |---|---|
-//! | [`grammar`] | how the calls of every command look: the source of random calls |
-//! | [`words`] | the words that calls are made of: keys, values, numbers, valid and invalid |
-//! | [`resp`] | frames of both protocol versions, with nothing lost that a client could see |
+//! | [`grammar`] | command syntax and random call generation |
+//! | [`words`] | valid and invalid keys, values and numbers |
+//! | [`resp`] | lossless RESP2 and RESP3 frames |
 //! | [`server`] | a `redis-server` process |
-//! | [`storage`] | an adapter that is called like a server |
-//! | [`compare`] | which replies are equal |
-//! | [`content`] | all that a database holds |
+//! | [`storage`] | a synchronous command interface to an adapter |
+//! | [`compare`] | the rules for comparing replies |
+//! | [`content`] | the contents of a database |
 //! | [`template`] | a notation for large calls |
 //! | [`mirror`] | a client that sends the same pipelines to a node and to Redis |
 
@@ -25,12 +25,12 @@ pub mod words;
 /// A call: the command's name and its arguments.
 pub type Call = Vec<Vec<u8>>;
 
-/// A call made of texts.
+/// Builds a call from byte slices.
 pub fn call(args: &[&[u8]]) -> Call {
     args.iter().map(|arg| arg.to_vec()).collect()
 }
 
-/// A call for people to read, and to paste into `redis-cli`.
+/// Formats a call for display, in syntax that `redis-cli` accepts.
 pub fn show(call: &[Vec<u8>]) -> String {
     call.iter().map(|arg| format!("\"{}\"", arg.escape_ascii())).collect::<Vec<_>>().join(" ")
 }

@@ -1,8 +1,8 @@
-//! Frames of RESP2 and RESP3 as a client sees them.
+//! RESP2 and RESP3 frames as a client sees them.
 //!
-//! redis-protocol's decoded maps and sets are hash tables and its doubles are numbers: the order of entries, entries
-//! that are there twice, and how a number is written would be lost, and all of these are compared here. So this is a
-//! reader of its own, for replies that are whole.
+//! The redis-protocol crate decodes maps and sets into hash tables and doubles into numbers. That loses entry order,
+//! duplicates and number formatting, all of which the tests compare, so this module has its own decoder for complete
+//! replies.
 
 use std::fmt;
 use std::io::IoSlice;
@@ -58,7 +58,7 @@ impl fmt::Debug for Frame {
 }
 
 impl Frame {
-    /// The frames inside of an array or a set, or of a map one after the other.
+    /// The elements of an aggregate frame. A map is flattened into alternating keys and values.
     pub fn items(&self) -> Vec<&Self> {
         match self {
             Self::Array(items) | Self::Set(items) | Self::Push(items) | Self::Attributed(items) => {
@@ -89,7 +89,7 @@ impl Frame {
     }
 }
 
-/// A reply as a client of this protocol version sees it, by way of the bytes on the wire.
+/// Encodes a reply in the given protocol version and decodes it as a client would.
 pub fn frame_of(reply: &Reply, protocol: Protocol) -> Frame {
     let mut out = Output::default();
     encode(reply, protocol, &mut out);
@@ -106,8 +106,8 @@ pub fn frame_of(reply: &Reply, protocol: Protocol) -> Frame {
     frame
 }
 
-/// Reads one frame from the front of `bytes`; the frame and its length, or none while it is not whole. Panics on
-/// what is no frame.
+/// Decodes the first frame in `bytes`. Returns it with its length, or `None` if it is incomplete. Panics on malformed
+/// input.
 pub fn decode(bytes: &[u8]) -> Option<(Frame, usize)> {
     let mut at = 0;
     let frame = read(bytes, &mut at)?;

@@ -18,8 +18,7 @@ use crate::raw;
 /// How long the server may take to start, or to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A `redis-server` that keeps nothing, listens on a socket in a directory of its own, and is killed when this is
-/// dropped.
+/// A `redis-server` without persistence that listens on a Unix socket in a temporary directory. Killed on drop.
 pub struct RedisServer {
     process: Child,
     dir: TempDir,
@@ -27,17 +26,17 @@ pub struct RedisServer {
 }
 
 impl RedisServer {
-    /// Starts one with one database, which is what a log entry from before there were others can name.
+    /// Starts a server with one database, matching log entries of cluster versions without multiple databases.
     pub fn start() -> Self {
         Self::start_with_databases(1)
     }
 
-    /// Starts one with so many databases.
+    /// Starts a server with the given number of databases.
     pub fn start_with_databases(databases: u8) -> Self {
         Self::start_with(&["--databases", &databases.to_string()])
     }
 
-    /// Starts one with sixteen databases that listens on a port too.
+    /// Starts a server with sixteen databases that also listens on a TCP port.
     pub fn start_with_port() -> Self {
         let port = ports::free();
         let mut server = Self::start_with(&["--bind", "127.0.0.1", "--port", &port.to_string()]);
@@ -51,7 +50,7 @@ impl RedisServer {
         self.port
     }
 
-    /// Starts one with some options.
+    /// Starts a server with additional command-line options.
     pub fn start_with(options: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let process = Command::new("redis-server")
@@ -68,7 +67,7 @@ impl RedisServer {
         Self { process, dir, port: 0 }
     }
 
-    /// Whether it is at least of version 7.2, which is what is to be like it here.
+    /// Whether the server is at least Redis 7.2, the version whose behavior this project follows.
     pub fn is_7_2(&self) -> bool {
         let info = format!("{:?}", self.connect(Protocol::Resp2).call(&call(&[b"INFO", b"server"])));
         let version = info.split("redis_version:").nth(1).unwrap_or_default();
@@ -76,7 +75,7 @@ impl RedisServer {
         (parts.next(), parts.next()) >= (Some(7), Some(2))
     }
 
-    /// Connects, waiting for the server to be there.
+    /// Connects, retrying until the server listens.
     pub fn connect(&self, protocol: Protocol) -> Connection {
         let started = Instant::now();
         let stream = loop {
@@ -95,13 +94,13 @@ impl RedisServer {
 
 impl Drop for RedisServer {
     fn drop(&mut self) {
-        // It may have ended by itself; there is nothing left to do about it then.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// Serialized values of every type, in Redis's small and in its large encodings, and one that is damaged.
+/// `DUMP` payloads of every type in Redis's compact and large encodings, plus a corrupt one.
 pub fn make_payloads(redis: &mut Connection) -> Vec<Vec<u8>> {
     let long = "x".repeat(100);
     let script = format!(
@@ -146,7 +145,7 @@ impl Connection {
         self.receive()
     }
 
-    /// The same, but never waits for an element: a command that would is called in a transaction.
+    /// Like `call`, but never blocks: a blocking command is wrapped in a transaction.
     pub fn call_at_once(&mut self, call: &Call) -> Frame {
         if !command::lookup(&call[0]).is_some_and(|spec| spec.flags.has(Flags::BLOCKING)) {
             return self.call(call);
@@ -174,7 +173,7 @@ impl Connection {
         }
     }
 
-    /// All that has arrived by now, or, if that is nothing, what arrives first in this time.
+    /// Returns the frames received so far. If there are none, waits up to `patience` for the first.
     pub fn arrived(&mut self, patience: Duration) -> Vec<Frame> {
         let mut frames = Vec::new();
         let mut patience = patience.max(Duration::from_micros(1));
@@ -190,7 +189,7 @@ impl Connection {
         }
     }
 
-    /// Reads once; false if nothing has come in this time.
+    /// Reads once. Returns false on timeout.
     fn read(&mut self, patience: Duration) -> bool {
         self.stream.set_read_timeout(Some(patience)).unwrap();
         let mut buffer = [0; 16 * 1024];

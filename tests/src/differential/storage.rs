@@ -1,4 +1,4 @@
-//! Adapters that are called like servers.
+//! A synchronous command interface to storage adapters.
 
 use adapter::batch::{Batch, CommandBuffer};
 use std::path::Path;
@@ -23,22 +23,22 @@ use crate::kiwi::Kiwi;
 pub trait Storage {
     /// Its name.
     fn name(&self) -> &'static str;
-    /// Applies a call, reading or writing, as a log entry of its own. The seed decides all chance.
+    /// Applies a read or write as its own log entry. `seed` determines all randomness.
     fn apply(&mut self, call: &Call, now_ms: u64, seed: u64) -> Reply;
-    /// Reads past the log: the reply, and the due keys that it met.
+    /// Reads without going through the log. Returns the reply and the expired keys that the read encountered.
     fn read(&self, call: &Call, now_ms: u64) -> (Reply, Vec<Bytes>);
-    /// The keys that are due.
+    /// Up to `limit` expired keys.
     fn due_keys(&self, now_ms: u64, limit: usize) -> Vec<Bytes>;
     /// The hash of the effects of the last call.
     fn effects(&self) -> u64;
 
     /// The digest of the content.
     fn digest(&self) -> Digest;
-    /// Waits until all content is where it is kept in the end.
+    /// Waits until all pending changes have reached the backing store.
     fn settle(&self);
 }
 
-/// An adapter, with what it needs to live.
+/// An adapter and the resources that must outlive it.
 struct Called<A> {
     is_settled: fn(&A) -> bool,
     name: &'static str,
@@ -49,14 +49,14 @@ struct Called<A> {
     _kiwi: Option<Kiwi>,
 }
 
-/// Every storage of this project, empty. The one in memory, which is the model of the others, is the first.
+/// An empty instance of every storage. The first is the in-memory reference model.
 pub fn all() -> Vec<Box<dyn Storage>> {
     let memory = called("memory", |_| MemoryAdapter::new(), tempfile::tempdir().unwrap(), None);
     let rows = engine::all().into_iter().map(on);
     [Box::new(memory) as Box<dyn Storage>].into_iter().chain(rows).collect()
 }
 
-/// The storage of a row of the table, empty.
+/// An empty storage on the given engine.
 pub fn on(engine: Engine) -> Box<dyn Storage> {
     if engine.is_kiwi() {
         return Box::new(on_kiwi(engine));
@@ -66,10 +66,10 @@ pub fn on(engine: Engine) -> Box<dyn Storage> {
     Box::new(called(engine.name(), open, tempfile::tempdir().unwrap(), None))
 }
 
-/// Kiwi, with next to nothing kept beside it, so that most reads ask it.
+/// A Kiwi adapter with local values and the cache disabled, so that most reads reach Kiwi.
 fn on_kiwi(engine: Engine) -> Called<KiwiAdapter> {
     let dir = tempfile::tempdir().unwrap();
-    // Without the wait of 10 ms, or the many short commands would take all day.
+    // Disable the 10 ms batching delay, which is too slow for this many sequential commands.
     let kiwi = Kiwi::start(engine, &dir.path().join("kiwi"), &["--without", "batcher"]);
     let config = conf::Storage {
         address: kiwi.address(),

@@ -1,7 +1,7 @@
-//! The words that calls are made of.
+//! The argument values for generated calls.
 //!
-//! There are few of each, so that calls meet: the same keys, the same members, equal scores. Beside the valid ones
-//! stand those that are empty, binary, at a limit, or plainly wrong. Nothing here makes a server allocate much.
+//! Each class is small, so that calls collide on keys, members and scores. The classes include empty, binary, boundary
+//! and invalid values. None causes a large allocation in a server.
 
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -70,7 +70,7 @@ const INTEGERS: &[&str] = &[
     " 1",
 ];
 const COUNTS: &[&str] = &["0", "1", "1", "2", "2", "3", "5", "100", "-1", "-3", "abc", "", "1.5"];
-/// No number out of range: Redis 7.0 would find it again in a later SORT (it looks at an old `errno`).
+/// No number is out of range, because Redis 7.0 would see the stale `errno` in a later SORT.
 const NUMBERS: &[&str] = &[
     "0",
     "1",
@@ -112,7 +112,7 @@ const FIELD_OFFSETS: &[&str] = &["0", "1", "5", "#0", "#1", "#2", "100", "-1", "
 const SECONDS: &[&str] =
     &["0", "-1", "abc", "", "9223372036854775807", "-9223372036854775808", "9223372036854775"];
 const LENGTHS: &[&str] = &["0", "2", "3", "-1", "abc"];
-/// Ids of entries: few, so that calls meet.
+/// Stream entry ids. There are few, so that calls collide.
 const IDS: &[&str] = &[
     "1-1",
     "1-1",
@@ -136,7 +136,7 @@ const IDS: &[&str] = &[
     "",
     "18446744073709551615-18446744073709551614",
 ];
-/// Those that new entries get, most of them possible however far a stream has come.
+/// Ids for XADD. Most remain valid however far the stream has advanced.
 const NEXT_IDS: &[&str] =
     &["1-1", "1-*", "2-1", "2-2", "3-1", "3-*", "5-0", "5-*", "9-1", "20-*", "20-*", "20-*", "20-*", "20-*"];
 const STARTS: &[&str] =
@@ -145,7 +145,7 @@ const ENDS: &[&str] = &["+", "+", "+", "20", "9-1", "5", "(5", "(3-1", "2", "(0-
 const GROUPS: &[&str] = &["g1", "g1", "g1", "g2", ""];
 const CONSUMERS: &[&str] = &["c1", "c1", "c2", "c2", "c3", ""];
 const CURSORS: &[&str] = &["0", "0", "0", "0", "0", "abc", "-1", ""];
-/// Places that are the same, near, and on the borders of what there is.
+/// Coordinates that are equal, close together, or at the limits of the valid range.
 const LONGITUDES: &[&str] = &[
     "13.361389",
     "15.087269",
@@ -165,13 +165,13 @@ const LATITUDES: &[&str] =
     &["38.115556", "37.502669", "37", "0", "-0.25", "85.05112878", "-85", "48.85", "48.8501", "90", "abc"];
 const DISTANCES: &[&str] = &["0", "1", "200", "200", "3000", "3000", "100000", "1e9", "inf", "-1", "abc"];
 const UNITS: &[&str] = &["m", "km", "km", "KM", "ft", "mi", "x"];
-/// So few that those at the same place keep their order in Redis's sort.
+/// Few enough that Redis's sort keeps the order of members at the same location.
 const PLACES: &[&str] = &["a", "b", "c", "d", "e", "1"];
-/// What takes the place of an argument to make a call wrong. No time to live that a test lives to see.
+/// Replacement arguments for mutated calls. None is a TTL that would run out later in a test.
 const JUNK: &[&str] =
     &["", "0", "20000000", "-1", "abc", "3.5", "nx", "xx", "get", "limit", "withscores", "count", "(1"];
 
-/// Whether `name` names a kind of word.
+/// Whether `name` is a word class.
 pub fn is_word(name: &str) -> bool {
     name == "payload"
         || name == "junk"
@@ -180,7 +180,7 @@ pub fn is_word(name: &str) -> bool {
         || time(name).is_some()
 }
 
-/// A word of a kind. Panics if there is no such kind: the grammar is then wrong.
+/// A random word of the class `name`. Panics if the grammar names an unknown class.
 pub fn word(name: &str, rng: &mut SmallRng, payloads: &[Vec<u8>]) -> Vec<u8> {
     if name == "payload" {
         return payloads.choose(rng).cloned().unwrap_or_default();
@@ -202,8 +202,8 @@ pub fn word(name: &str, rng: &mut SmallRng, payloads: &[Vec<u8>]) -> Vec<u8> {
     words.choose(rng).copied().unwrap_or_default().as_bytes().to_vec()
 }
 
-/// The keys that mostly hold one type. `y` are sorted sets whose scores are all equal: for others the lexicographic
-/// commands answer what is not specified. `g` are places, and `e` HyperLogLogs.
+/// Keys that usually hold one type. `y` are sorted sets with equal scores, because lexicographic commands are
+/// unspecified otherwise. `g` are geo sets, and `e` are HyperLogLogs.
 fn keys(name: &str) -> Option<&'static [&'static str]> {
     Some(match name {
         "s" => &["s1", "s2", "s3"],
@@ -257,7 +257,7 @@ fn list(name: &str) -> Option<&'static [&'static str]> {
     })
 }
 
-/// Times are hours away and seldom equal, so that it doesn't matter that two servers are not asked at once.
+/// Times are hours away and seldom equal, so that the delay between querying the two servers does not matter.
 fn time(name: &str) -> Option<fn(&mut SmallRng) -> u64> {
     Some(match name {
         "sec" => |rng| rng.random_range(10_000..10_000_000),

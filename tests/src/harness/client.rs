@@ -1,4 +1,4 @@
-//! A client that tells what was surely not done from what nobody knows.
+//! A client that distinguishes rejected requests from those whose outcome is unknown.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -17,23 +17,23 @@ use super::history::{Operation, Outcome};
 const CONNECTS: Duration = Duration::from_millis(500);
 /// How long a client waits for a reply before it calls the outcome unknown.
 const GIVES_UP: Duration = Duration::from_secs(3);
-/// Without a leader every answer is immediate: don't flood.
+/// The backoff after a rejection. Without a leader, rejections are immediate, and retries would flood the node.
 const AFTER_REFUSAL: Duration = Duration::from_millis(10);
-/// While nobody can be connected to.
+/// The backoff after a failed connection attempt.
 const AFTER_NO_CONNECTION: Duration = Duration::from_millis(20);
 
-/// What came of a request.
+/// The outcome of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
     /// A reply, which may be an error of the command.
     Reply(Frame),
-    /// It was surely not done.
+    /// The request was definitely not applied.
     Refused(String),
-    /// Nobody knows.
+    /// The outcome is unknown.
     Lost(String),
 }
 
-/// A command, as its words.
+/// A command name and its arguments.
 pub type Request = Vec<String>;
 
 /// A connection to one node.
@@ -43,14 +43,14 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects, and waits at most so long for each reply from then on.
+    /// Connects and authenticates. `patience` is the read and write timeout.
     pub fn open(address: SocketAddr, patience: Duration) -> std::io::Result<Self> {
         let stream = TcpStream::connect_timeout(&address, CONNECTS)?;
         stream.set_read_timeout(Some(patience))?;
         stream.set_write_timeout(Some(patience))?;
         stream.set_nodelay(true)?;
         let mut connection = Self { stream, received: Vec::new() };
-        // A node serves nobody from outside without one.
+        // The nodes have a password, because protected mode would otherwise reject remote clients.
         match connection.call(&["AUTH", SECRET]) {
             Answer::Reply(_) => Ok(connection),
             Answer::Lost(error) => Err(std::io::Error::other(error)),
@@ -58,7 +58,7 @@ impl Connection {
         }
     }
 
-    /// Sends a request and waits for the reply. Behind [`Answer::Lost`] the connection is of no use.
+    /// Sends a request and waits for the reply. The connection is unusable after [`Answer::Lost`].
     pub fn call(&mut self, args: &[&str]) -> Answer {
         let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
         match self.exchange(&encode(&args), 1).map(|mut frames| frames.pop()) {
@@ -68,8 +68,8 @@ impl Connection {
         }
     }
 
-    /// Sends requests together and waits for all replies, which are an array then. What one of them says of the outcome
-    /// holds for all: they are one transaction, or only the last one writes.
+    /// Pipelines requests and returns their replies as an array. One rejection or unknown outcome applies to all, so
+    /// the requests must be one transaction, or only the last may write.
     pub fn call_all(&mut self, requests: &[Request]) -> Answer {
         let encode = |request: &Request| encode(&request.iter().map(String::as_bytes).collect::<Vec<_>>());
         let requests: Vec<Vec<u8>> = requests.iter().map(encode).collect();
@@ -77,7 +77,7 @@ impl Connection {
             Ok(frames) => frames,
             Err(error) => return Answer::Lost(error.to_string()),
         };
-        // So a node with a full disk answers a read until it has ended. No write is answered so.
+        // A node with a full disk returns this error to reads until it exits. Writes never get it.
         let has_failed =
             |frame: &&Frame| matches!(frame, Frame::Error(text) if text.contains("storage failed"));
         let nested = frames.iter().flat_map(Frame::items);
@@ -94,7 +94,7 @@ impl Connection {
         no_reply.unwrap_or(Answer::Reply(Frame::Array(frames)))
     }
 
-    /// Sends bytes and waits for so many replies.
+    /// Sends encoded requests and waits for `count` replies.
     fn exchange(&mut self, requests: &[u8], count: usize) -> std::io::Result<Vec<Frame>> {
         self.stream.write_all(requests)?;
         let (mut frames, mut buffer) = (Vec::new(), [0; 16 * 1024]);
@@ -113,10 +113,10 @@ impl Connection {
     }
 }
 
-/// What an error says of the outcome; see docs/guarantees.md.
+/// Classifies an error reply by outcome, as specified in docs/guarantees.md.
 fn refusal(text: String) -> Answer {
     let is = |codes: &[&str]| text.split(' ').next().is_some_and(|code| codes.contains(&code));
-    // A node that was just started and has not found its Kiwi yet.
+    // The node has just started and has not yet connected to its Kiwi.
     let has_no_storage = text.contains("the storage is not connected");
     if has_no_storage || is(&["CLUSTERDOWN", "BUSY", "NOCLUSTER", "LOADING", "STALE", "OOM"]) {
         Answer::Refused(text)
@@ -133,44 +133,44 @@ pub struct Shared {
     pub start: Instant,
     /// The seed of this round.
     pub seed: u64,
-    /// The number of this round; it begins the names of keys.
+    /// The number of this round, used as a key prefix.
     pub round: usize,
-    /// What clients of registers say first on each connection.
+    /// The command that register clients send first on each connection.
     pub greeting: Option<&'static str>,
-    /// The nodes that clients turn to, by slot. Who comes and goes is known to all at once.
+    /// The slots and addresses of the current members. All clients see a membership change at once.
     pub members: RwLock<Vec<(usize, SocketAddr)>>,
-    /// The clients are to end.
+    /// Tells the clients to stop.
     pub stop: AtomicBool,
     /// Calls that were answered.
     pub answered: AtomicU64,
 }
 
 impl Shared {
-    /// Whether the clients go on.
+    /// Whether the clients should keep running.
     pub fn goes_on(&self) -> bool {
         !self.stop.load(Ordering::SeqCst)
     }
 
-    /// The time of the run.
+    /// The time since the run started.
     pub fn now(&self) -> Duration {
         self.start.elapsed()
     }
 }
 
-/// One client: a connection at a time, to one node after the other.
+/// A client that holds one connection at a time and rotates through the nodes.
 pub struct Client {
     /// What it shares with the others.
     pub shared: Arc<Shared>,
     /// Its number.
     pub number: u32,
-    /// What it says first on each connection.
+    /// The command sent first on each connection.
     greeting: Option<String>,
-    /// Connections so far; they go over the nodes in turn.
+    /// The round-robin position, advanced on each connection attempt.
     turn: usize,
     open: Option<(usize, Connection)>,
 }
 
-/// What a client was told, by whom and when.
+/// The outcome of a call, with its node and timing.
 #[derive(Clone, Debug)]
 pub struct Told {
     /// The slot of the node.
@@ -179,12 +179,12 @@ pub struct Told {
     pub invoked: Duration,
     /// After the reply had come.
     pub completed: Duration,
-    /// What came of it.
+    /// The outcome.
     pub answer: Answer,
 }
 
 impl Client {
-    /// A client without a connection. The greeting is a command of words.
+    /// Creates a disconnected client. `greeting` is a space-separated command sent first on each connection.
     pub fn new(shared: &Arc<Shared>, number: u32, greeting: Option<&str>) -> Self {
         Self {
             shared: Arc::clone(shared),
@@ -195,13 +195,13 @@ impl Client {
         }
     }
 
-    /// Calls whichever node it is connected to; none if it could connect to none. Whoever refuses or is lost is left
-    /// for the next node.
+    /// Calls the current node, or returns `None` if connecting fails. After a rejection or an unknown outcome, the
+    /// client moves to the next node.
     pub fn call(&mut self, args: &[&str]) -> Option<Told> {
         self.ask(|connection| connection.call(args))
     }
 
-    /// Calls it with several requests at once; see [`Connection::call_all`].
+    /// Pipelines requests to the current node with [`Connection::call_all`].
     pub fn call_all(&mut self, requests: &[Request]) -> Option<Told> {
         self.ask(|connection| connection.call_all(requests))
     }
@@ -222,7 +222,7 @@ impl Client {
         Some(Told { node, invoked, completed, answer })
     }
 
-    /// Leaves the node that it is connected to.
+    /// Disconnects from the current node.
     pub fn leave(&mut self) {
         self.open = None;
     }
@@ -250,7 +250,7 @@ impl Client {
     }
 }
 
-/// A call as it is remembered. `reply` reads a frame; what it cannot read is an answer that nothing allows.
+/// Converts a call into a history operation. `reply` parses the frame, and a frame that it cannot parse is an error.
 pub fn remember<C, R>(
     client: u32,
     key: String,

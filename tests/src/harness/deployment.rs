@@ -1,7 +1,7 @@
-//! The nodes: processes in places that outlive them.
+//! The node processes and the simulated machines that they run on.
 //!
-//! A *slot* is a machine, so to speak: a network namespace, addresses, a disk, a clock. In it runs a *node*, with an
-//! id that is never used again; another one may come into its place.
+//! A *slot* is a simulated machine: a network namespace, addresses, a disk and a clock. It hosts one *node* at a time.
+//! A node can be replaced by another, and node ids are never reused.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -26,23 +26,22 @@ use crate::engine::Engine;
 use crate::netns::Network;
 use crate::ports;
 
-/// How long anything may take that is not measured.
+/// The timeout for waits whose duration is not under test.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 /// How long an operator's command may take.
 const OPERATOR_PATIENCE: Duration = Duration::from_secs(12);
-/// How long a node may take to say how things are. One that stands still never does.
+/// The timeout for a status query. A paused node never replies.
 const LOOKS: Duration = Duration::from_secs(2);
-/// Between two looks.
 const POLL: Duration = Duration::from_millis(50);
-/// Slots without a node, for those who come.
+/// Empty slots for nodes that join later.
 const SPARE_SLOTS: usize = 2;
 /// The size of a node's disk.
 const DISK_SIZE: &str = "512m";
-/// With a real Kiwi on it, which preallocates 224 MiB.
+/// The disk size with a real Kiwi, which preallocates 224 MiB.
 const KIWI_DISK_SIZE: &str = "768m";
 /// How much the log grows between two snapshots.
 pub(super) const SNAPSHOT_LOG_BYTES: &str = "1MiB";
-/// Comparisons, snapshots and purges of the log within seconds, and a Kiwi that is not waited for longer than it needs.
+/// Makes replica comparisons, snapshots and log purges happen within seconds, and shortens Kiwi's settle time.
 const SETTINGS: [(&str, &str); 7] = [
     ("raft.compare_interval", "3s"),
     ("raft.lease_reads", "true"),
@@ -53,19 +52,19 @@ const SETTINGS: [(&str, &str); 7] = [
     ("storage.settle_time", "1s"),
 ];
 
-/// A place for a node.
+/// A simulated machine that can host a node.
 pub struct Slot {
     /// Its address.
     pub host: String,
     /// The network namespace, if it has one.
     pub namespace: Option<String>,
-    /// Its disk: the directory in which everything of a node is but its log.
+    /// The directory that holds all of the node's files except its diagnostic log.
     pub disk: PathBuf,
     /// The wall clock of its processes, if it can be moved.
     pub clock: Option<WallClock>,
     /// Faults of its disk, if they can be injected.
     pub disk_faults: Option<disk_fault::Disk>,
-    /// Who lives here.
+    /// The node in this slot, if any.
     pub node: Option<Node>,
     ports: [u16; 4],
     log: PathBuf,
@@ -73,15 +72,15 @@ pub struct Slot {
     _mounted: Option<Disk>,
 }
 
-/// A member of the cluster, or one that is to be.
+/// A current or joining member of the cluster.
 pub struct Node {
     /// Its id.
     pub id: u64,
     /// The sidecar, if it was started.
     pub sidecar: Option<Process>,
-    /// The Kiwi beside it, if it was started.
+    /// The node's Kiwi, if it was started.
     pub storage: Option<Process>,
-    /// One of those who form the cluster; else it waits to join.
+    /// Whether this is an initial member. Other nodes wait to join.
     founder: bool,
     /// The id in its configuration.
     configured_id: u64,
@@ -91,20 +90,20 @@ pub struct Node {
 
 /// All slots.
 pub struct Deployment {
-    /// The slots; the first ones begin with the founders, in order of their ids.
+    /// The slots. The initial members start in the first ones, in id order.
     pub slots: Vec<Slot>,
     /// Their network, if they have namespaces.
     pub network: Option<Network>,
-    /// What keeps the nodes' data.
+    /// The nodes' storage engine.
     pub engine: Engine,
-    /// The clients of the round, who are told who comes and goes.
+    /// The clients of the current round, which are notified of membership changes.
     pub clients: Option<Arc<Shared>>,
     founders: usize,
     next_id: u64,
 }
 
 impl Deployment {
-    /// Starts so many nodes, with everything that they have in a directory, and waits for a leader.
+    /// Starts `nodes` nodes with their files in `dir`, and waits for a leader.
     pub fn start(engine: Engine, nodes: usize, ground: &Ground, dir: &Path) -> Result<Self> {
         let count = nodes + SPARE_SLOTS;
         let network =
@@ -119,7 +118,7 @@ impl Deployment {
             deployment.launch(slot)?;
         }
         deployment.wait_for_leader()?;
-        // Before that there are no revisions and no databases.
+        // Revisions and multiple databases are unavailable until the cluster version has been raised.
         deployment.until("the newest version", |deployment| {
             let mut members = deployment.members().into_iter();
             let is_newest = |status: NodeStatus| status.cluster_version == status.newest_version;
@@ -128,7 +127,7 @@ impl Deployment {
         Ok(deployment)
     }
 
-    /// The slots in which nodes are.
+    /// The occupied slots.
     pub fn members(&self) -> Vec<usize> {
         (0..self.slots.len()).filter(|slot| self.slots[*slot].node.is_some()).collect()
     }
@@ -150,13 +149,13 @@ impl Deployment {
         self.slots[slot].node.as_ref().map_or(0, |node| node.id)
     }
 
-    /// An id that nobody has had.
+    /// Allocates an unused node id.
     pub fn new_id(&mut self) -> u64 {
         self.next_id += 1;
         self.next_id - 1
     }
 
-    /// The node in a slot has rejoined under this id.
+    /// Records that the node in a slot has rejoined under a new id.
     pub fn rejoined(&mut self, slot: usize, id: u64) -> Result<()> {
         self.next_id = self.next_id.max(id + 1);
         let node = self.node(slot)?;
@@ -170,14 +169,14 @@ impl Deployment {
         self.tell_clients();
     }
 
-    /// Takes a node out of its slot for good, with everything that it had.
+    /// Removes a node from its slot and deletes its data.
     pub fn clear(&mut self, slot: usize) -> Result<()> {
         self.slots[slot].node = None;
         self.tell_clients();
         remove_contents(&self.slots[slot].disk)
     }
 
-    /// Has clients turn to those who are there.
+    /// Publishes the current member addresses to the clients.
     pub fn tell_clients(&self) {
         let members = self.members().into_iter().map(|slot| (slot, self.slots[slot].address())).collect();
         if let Some(mut told) = self.clients.as_ref().and_then(|clients| clients.members.write().ok()) {
@@ -185,7 +184,7 @@ impl Deployment {
         }
     }
 
-    /// Starts a node's processes that do not run.
+    /// Starts a node, and its Kiwi if necessary.
     pub fn launch(&mut self, slot: usize) -> Result<()> {
         if self.engine.is_kiwi() && self.node(slot)?.storage.is_none() {
             self.launch_storage(slot)?;
@@ -200,7 +199,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Starts the Kiwi beside a node, and waits until it listens.
+    /// Starts a node's Kiwi and waits until it listens.
     pub fn launch_storage(&mut self, slot: usize) -> Result<()> {
         let place = &self.slots[slot];
         let (dir, port) = (place.disk.join("kiwi"), place.ports[2]);
@@ -274,30 +273,30 @@ impl Deployment {
         node.sidecar.as_mut().ok_or_else(|| Failure::Machine(format!("node {id} was not started")))
     }
 
-    /// Whether a node's process is there.
+    /// Whether a node's process is running.
     pub fn runs(&mut self, slot: usize) -> bool {
         let node = self.slots[slot].node.as_mut();
         node.and_then(|node| node.sidecar.as_mut()).is_some_and(|process| process.ended().is_none())
     }
 
-    /// What a node has said since it was given this place.
+    /// The contents of a slot's log file.
     pub fn log(&self, slot: usize) -> String {
         fs::read_to_string(&self.slots[slot].log).unwrap_or_default()
     }
 
-    /// The last lines of what a node has said.
+    /// The last lines of a slot's log file.
     pub fn tail(&self, slot: usize) -> String {
         let log = self.log(slot);
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(12)..].join("\n")
     }
 
-    /// What a node answers an operator.
+    /// Sends an operator command to a node.
     pub fn ask(&self, slot: usize, words: &str) -> std::result::Result<Frame, String> {
         self.ask_within(slot, words, OPERATOR_PATIENCE)
     }
 
-    /// What a node answers within a time.
+    /// Sends a command to a node with the given timeout.
     pub fn ask_within(
         &self,
         slot: usize,
@@ -307,19 +306,19 @@ impl Deployment {
         ask(self.slots[slot].address(), words, patience)
     }
 
-    /// What a node says of all members.
+    /// A node's `RAFT.STATUS` reply.
     pub fn table(&self, slot: usize) -> Option<Vec<MemberStatus>> {
         let frame = self.ask_within(slot, "RAFT.STATUS", LOOKS).ok()?;
         serde_json::from_slice(frame.bytes()?).ok()
     }
 
-    /// What a node says of itself.
+    /// A node's own entry in its `RAFT.STATUS` reply.
     pub fn status(&self, slot: usize) -> Option<NodeStatus> {
         let id = self.id(slot);
         self.table(slot)?.into_iter().find(|member| member.id == id)?.node
     }
 
-    /// The slot of whoever leads, as it says itself; of several, the one with the highest term.
+    /// The slot of the node that claims leadership in the highest term.
     pub fn leader(&mut self) -> Option<usize> {
         let members = self.members();
         let running: Vec<usize> = members.into_iter().filter(|slot| self.runs(*slot)).collect();
@@ -328,13 +327,13 @@ impl Deployment {
         leaders.max_by_key(|(_, status)| status.term).map(|(slot, _)| slot)
     }
 
-    /// Waits for somebody to lead.
+    /// Waits for a leader and returns its slot.
     pub fn wait_for_leader(&mut self) -> Result<usize> {
         self.until("a leader", |deployment| deployment.leader().is_some())?;
         self.leader().ok_or_else(|| Failure::Broken("a leader has gone at once".to_owned()))
     }
 
-    /// Asks one running node after the other until one does what it is asked for.
+    /// Tries a command on each running node except `not`, until it succeeds.
     pub fn operate(&mut self, words: &str, not: Option<usize>) -> Result<Frame> {
         let deadline = Instant::now() + PATIENCE;
         let mut said = String::new();
@@ -353,7 +352,7 @@ impl Deployment {
         Err(Failure::NoFault(format!("{words}: {said}")))
     }
 
-    /// Waits until something is so.
+    /// Polls until the condition holds. Fails on timeout.
     pub fn until(&mut self, what: &str, mut is: impl FnMut(&mut Self) -> bool) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         while !is(self) {
@@ -365,7 +364,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Waits until clients were answered so many more times.
+    /// Waits until the clients have received `more` additional replies.
     pub fn until_answered(&mut self, more: u64) -> Result<()> {
         let Some(clients) = self.clients.clone() else { return Ok(()) };
         let answered = || clients.answered.load(std::sync::atomic::Ordering::Relaxed);
@@ -458,7 +457,7 @@ pub fn remove_contents(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// What a node at an address answers to a command of words; or the error, or why there is no answer.
+/// Sends a space-separated command to an address. Error replies and I/O failures are returned as `Err`.
 pub fn ask(address: SocketAddr, words: &str, patience: Duration) -> std::result::Result<Frame, String> {
     let connection = Connection::open(address, patience);
     let words: Vec<&str> = words.split(' ').collect();

@@ -1,6 +1,7 @@
-//! What this machine allows. Most needs root.
+//! Detects which fault injection facilities this machine supports. Most need root.
 //!
-//! What is missing makes a run smaller, and is said aloud; where `CI` is set it is an error: there nobody reads.
+//! A missing facility is reported and its faults are skipped. If `CI` is set it is an error, because a warning would go
+//! unnoticed.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +12,7 @@ use crate::clock_shim::ClockShim;
 use crate::engine::Engine;
 use crate::netns::Network;
 
-/// What there is.
+/// The available fault injection facilities.
 pub struct Ground {
     /// Network namespaces, and queues that slow a link.
     pub network: bool,
@@ -21,7 +22,7 @@ pub struct Ground {
     pub clocks: Option<ClockShim>,
     /// The library that makes disks slow, stalled or full.
     pub disk_shim: Option<PathBuf>,
-    /// What there is not, and why.
+    /// The unavailable facilities, each with the reason.
     pub missing: Vec<String>,
 }
 
@@ -41,7 +42,7 @@ impl Ground {
         }
     }
 
-    /// Tries everything out. The directory is for what is tried.
+    /// Probes every facility, using `dir` for scratch files.
     pub fn explore(dir: &Path) -> Result<Self> {
         let mut missing = Vec::new();
         let mut is_there = |what: &str, tried: std::result::Result<(), String>| {
@@ -71,13 +72,13 @@ fn try_disk(dir: &Path) -> std::result::Result<(), String> {
     Ok(())
 }
 
-/// A file system in memory, of a given size. It goes when this is dropped.
+/// A size-limited tmpfs, unmounted on drop.
 pub struct Disk {
     path: PathBuf,
 }
 
 impl Disk {
-    /// Mounts it at a directory, which is made.
+    /// Creates the directory and mounts a tmpfs on it.
     pub fn mount(path: &Path, size: &str) -> std::result::Result<Self, String> {
         std::fs::create_dir_all(path).map_err(|error| error.to_string())?;
         let options = format!("size={size},mode=0700");
@@ -88,7 +89,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // A process in another namespace may still hold it: it goes with that.
+        // Unmount lazily, because a process in another namespace may still use the file system.
         if let Err(error) = run("umount", &["-l", &self.path.to_string_lossy()]) {
             eprintln!("{error}");
         }

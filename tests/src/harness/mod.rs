@@ -1,24 +1,22 @@
-//! Histories in the manner of Jepsen: real processes under faults, clients that remember everything, and checkers that
-//! say whether what they remember can have been.
+//! Jepsen-style tests: real processes run under faults, clients record their histories, and checkers verify them.
 //!
-//! A run is a row of [rounds](runner). In each, clients work on keys of its own while one fault or two begin, last and
-//! end; then the cluster has to recover within a bound, the clients stop, and every history is checked. One number, the
-//! seed, draws all faults and all calls of the clients: the same seed gives the same plan. What is not in the plan is
-//! how the processes and the machine interleave.
+//! A run is a sequence of [rounds](runner). In each round, clients work on fresh keys while one or two faults are
+//! injected and healed. The cluster must then recover within a time limit, the clients stop, and every history is
+//! checked. The seed determines the faults and the clients' calls, but not process scheduling.
 //!
-//! Three things are never a pass: a promise that was broken, a question that a checker could not decide within its
-//! budget, and a fault that left no evidence of having happened.
+//! A round fails if a guarantee is violated, a checker exhausts its budget without a verdict, or a fault leaves no
+//! evidence that it happened.
 //!
-//! | module | what it says |
+//! | module | purpose |
 //! |---|---|
-//! | [`history`] | calls of clients, when they were made and how they ended |
-//! | [`checker`] | whether a history keeps what was promised |
-//! | [`plan`] | what a seed draws: faults and their targets |
+//! | [`history`] | client calls with their times and outcomes |
+//! | [`checker`] | checks of histories against the guarantees |
+//! | [`plan`] | the faults and targets derived from a seed |
 //! | [`workload`] | the clients |
-//! | [`nemesis`] | the faults, one file for a family |
-//! | [`ground`] | what this machine allows: namespaces, small disks, moved clocks |
-//! | [`deployment`] | the nodes, each in a network namespace of its own |
-//! | [`runner`] | the rounds, from the first node to the verdict |
+//! | [`nemesis`] | the faults, one file per family |
+//! | [`ground`] | detection of support for namespaces, small disks and shifted clocks |
+//! | [`deployment`] | the nodes, each in its own network namespace |
+//! | [`runner`] | the rounds, from startup to the verdict |
 
 pub mod client;
 pub mod deployment;

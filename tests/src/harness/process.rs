@@ -1,4 +1,4 @@
-//! A process that is started, stopped and asked how it ended.
+//! A child process that can be signaled and queried for its exit status.
 
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
@@ -11,14 +11,14 @@ use nix::unistd::Pid;
 
 use super::failure::{Failure, Result};
 
-/// A running process. It is ended when this is dropped.
+/// A child process, killed on drop.
 pub struct Process {
     child: Child,
     ended: Option<ExitStatus>,
 }
 
 impl Process {
-    /// Starts it; what it says goes to a file, behind what is there. Its standard input ends with this process.
+    /// Spawns a command and appends its output to `log`. Its standard input closes when this process exits.
     pub fn start(command: &mut Command, log: &Path) -> Result<Self> {
         let log = File::options().create(true).append(true).open(log)?;
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
@@ -26,7 +26,7 @@ impl Process {
         Ok(Self { child, ended: None })
     }
 
-    /// Its id.
+    /// The process id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
@@ -37,7 +37,7 @@ impl Process {
             .map_err(|error| Failure::Machine(format!("{signal} to {}: {error}", self.id())))
     }
 
-    /// `kill -9`; says how it ended, if that was by this.
+    /// Sends SIGKILL and returns a description of the exit. Fails if the process exited for another reason.
     pub fn kill(&mut self) -> Result<String> {
         if let Some(status) = self.ended() {
             return Err(Failure::NoFault(format!("the process had ended by itself before: {status}")));
@@ -51,7 +51,7 @@ impl Process {
         }
     }
 
-    /// How it ended, if it did.
+    /// The exit status, if the process has exited.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         if self.ended.is_none() {
             self.ended = self.child.try_wait().ok().flatten();
@@ -59,7 +59,7 @@ impl Process {
         self.ended
     }
 
-    /// How it ended, if it does so in time.
+    /// Waits up to `patience` for the exit status.
     pub fn wait(&mut self, patience: Duration) -> Option<ExitStatus> {
         let deadline = Instant::now() + patience;
         loop {
@@ -71,23 +71,23 @@ impl Process {
         }
     }
 
-    /// Whether the kernel says that it is stopped.
+    /// Whether `/proc` reports the process as stopped.
     pub fn is_stopped(&self) -> bool {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.id())).unwrap_or_default();
-        // Its name, in parentheses, may hold anything.
+        // The parenthesized process name may contain any character.
         stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('T'))
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both fail only if it has ended already.
+        // Both calls fail only if the process has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Runs a program to its end; what it says, or why it failed.
+/// Runs a program to completion. Returns its standard output, or the reason for its failure.
 pub fn run(program: &str, args: &[&str]) -> std::result::Result<String, String> {
     let output = Command::new(program).args(args).output().map_err(|error| format!("{program}: {error}"))?;
     if output.status.success() {

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use super::deployment::{Deployment, ask};
 use super::failure::{Failure, Result};
 
-/// How long one write is waited for, and the pause between two.
+/// The timeout of one write.
 const ATTEMPT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(20);
-/// Writes have resumed when so many are acknowledged in a row through one node.
+/// Writes count as resumed after this many consecutive acknowledgements from one node.
 const IN_A_ROW: usize = 3;
 
-/// Writes through the nodes that are not struck, for `hold` and then until writes go through. Returns the longest time
-/// in which none did, and fails if that reaches `bound`.
+/// Writes through the unaffected nodes for `hold`, and then until writes succeed. Returns the longest outage, and fails
+/// if it reaches `bound`.
 pub(super) fn watch(
     deployment: &Deployment,
     struck: &[usize],

@@ -1,4 +1,4 @@
-//! What a run leaves behind: a journal, and the histories of its last rounds.
+//! The artifacts of a run: a journal and the histories of the last rounds.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use super::failure::Result;
 use super::workload::Histories;
 
-/// Rounds whose histories are kept beside those of the round that failed.
+/// The number of most recent rounds whose histories are kept.
 const KEPT: usize = 3;
 
-/// A directory for all that.
+/// The artifact directory.
 pub struct Record {
     dir: PathBuf,
     journal: File,
 }
 
 impl Record {
-    /// Begins it in a directory, which is made.
+    /// Creates the directory and opens its journal.
     pub fn new(dir: &Path) -> Result<Self> {
         fs::create_dir_all(dir)?;
         let journal = File::options().create(true).append(true).open(dir.join("journal"))?;
@@ -30,10 +30,10 @@ impl Record {
         Ok(())
     }
 
-    /// Writes what a round's clients remember, and removes that of an older round.
+    /// Writes a round's histories and deletes those of the oldest retained round.
     pub fn histories(&self, round: usize, histories: &Histories) -> Result<()> {
         if let Some(old) = round.checked_sub(KEPT) {
-            // It is not there if the run began later.
+            // The directory is missing if the run started at a later round.
             let _ = fs::remove_dir_all(self.of(old));
         }
         let dir = self.of(round);

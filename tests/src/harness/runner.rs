@@ -25,53 +25,53 @@ use super::{nemesis, progress};
 use crate::differential::resp::Frame;
 use crate::engine::Engine;
 
-/// Answers before the first fault of a round, and behind the last.
+/// The number of replies to wait for before a round's first fault and after its last.
 const WARM: u64 = 600;
-/// How long one node may take to answer while it is waited for.
+/// The timeout of a single probe request.
 const PROBE: Duration = Duration::from_secs(2);
-/// Places of the search for an order that are visited for each register.
+/// The maximum number of states that the linearizability search visits per register.
 const BUDGET: usize = 1_000_000;
-/// What clocks and rounding may add to a time to live, or take from it.
+/// The TTL tolerance for clock error and rounding.
 const SLACK: Duration = Duration::from_millis(250);
-/// Answers of each kind of clients below which a round has shown nothing.
+/// The minimum number of replies per workload for a round to be conclusive.
 const LEAST: usize = 30;
-/// The number of the client that reads in the end.
+/// The number of the client that makes the final reads.
 const LAST_READER: u32 = 900;
 
-/// What a run is.
+/// The configuration of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What keeps the nodes' data.
+    /// The nodes' storage engine.
     pub engine: Engine,
     /// How many nodes.
     pub nodes: usize,
-    /// What everything is drawn from.
+    /// The seed for the faults and the clients' calls.
     pub seed: u64,
     /// The kinds of faults; those that are not possible here are left out.
     pub kinds: Vec<Kind>,
     /// The clients.
     pub clients: Clients,
-    /// Within this time behind the last fault every node must answer writes and reads.
+    /// Every node must serve writes and reads within this time after the last fault heals.
     pub recovery: Duration,
-    /// While one fault spares a majority, no wait for a write may be longer, and health must name the fault.
-    /// None for no such checks.
+    /// The longest allowed write outage during a single fault that spares a majority. Health must also name the fault.
+    /// `None` disables both checks.
     pub progress: Option<Duration>,
-    /// Where journal, histories and logs are left.
+    /// The directory for the journal, histories and logs.
     pub dir: PathBuf,
 }
 
-/// What a round has shown.
+/// The result of a round that passed.
 #[derive(Clone, Debug)]
 pub struct Summary {
-    /// What was planned.
+    /// The round's plan.
     pub round: Round,
-    /// What shows that the faults happened.
+    /// Evidence that the faults happened.
     pub evidence: Vec<String>,
     /// How long after the last fault every node answered.
     pub recovered: Duration,
-    /// Calls that were answered, refused, and left without an answer.
+    /// The numbers of calls that were answered, were rejected, and had an unknown outcome.
     pub counts: [usize; 3],
-    /// How long all of it took.
+    /// The duration of the round.
     pub took: Duration,
 }
 
@@ -88,14 +88,14 @@ impl fmt::Display for Summary {
     }
 }
 
-/// A run that has begun.
+/// A run in progress.
 pub struct Run {
     options: Options,
     plan: Plan,
     start: Instant,
     record: Record,
     deployment: Deployment,
-    /// What this machine lacks.
+    /// The fault injection facilities that this machine lacks.
     pub missing: Vec<String>,
 }
 
@@ -121,7 +121,7 @@ impl Run {
         &self.plan
     }
 
-    /// Runs one round; what it has shown, or why it is no pass.
+    /// Runs and checks one round.
     pub fn round(&mut self, number: usize) -> Result<Summary> {
         let began = Instant::now();
         let round = self.plan.round(number);
@@ -152,7 +152,7 @@ impl Run {
         let struck = self.strike(round);
         let mut histories = load.finish()?;
         self.deployment.clients = None;
-        // What the clients remember is worth most when something went wrong.
+        // Save the histories before propagating any error, because failures are when they are needed.
         let held = struck.is_ok().then(|| self.read_all(&shared, &mut histories));
         self.record.histories(round.number, &histories)?;
         let (evidence, recovered) = struck?;
@@ -164,7 +164,7 @@ impl Run {
         Ok((evidence, recovered, counts))
     }
 
-    /// Has the faults begin, last and end, and waits until all is well.
+    /// Injects, holds and heals the round's faults, then waits for recovery.
     fn strike(&mut self, round: &Round) -> Result<(Vec<String>, Duration)> {
         let deployment = &mut self.deployment;
         deployment.until_answered(WARM)?;
@@ -203,7 +203,7 @@ impl Run {
         Ok((evidence, recovered))
     }
 
-    /// Waits until every node answers a write and a read; how long that took.
+    /// Waits until every node serves a write and a read. Returns the time that this took.
     fn recover(&mut self, round: &Round) -> Result<Duration> {
         let began = Instant::now();
         let mut left = self.deployment.members();
@@ -236,7 +236,7 @@ impl Run {
         if frame.bytes() == Some(b"done") { Ok(()) } else { Err(format!("{frame:?}")) }
     }
 
-    /// Has a client wait on each node for what another node is told, all at once.
+    /// Blocks a client on every node at once, and checks that a push through another node wakes each.
     fn serve_who_waits(&self, round: usize) -> Result<()> {
         let members = self.deployment.members();
         let waits = |slot: usize| {
@@ -322,7 +322,7 @@ impl Run {
         Ok(held)
     }
 
-    /// A read that is tried until it is answered.
+    /// Retries a read until it succeeds.
     fn read(&mut self, slot: usize, words: &str) -> Result<Frame> {
         let deadline = Instant::now() + PATIENCE;
         let address = self.deployment.slots[slot].address();
@@ -337,7 +337,7 @@ impl Run {
         }
     }
 
-    /// Waits until all nodes are at one position, and compares what they hold there.
+    /// Waits until all nodes have the same applied index, and compares their digests.
     fn compare_digests(&mut self) -> Result<()> {
         // A repair would hide the difference from the digests.
         let mut logs = self.deployment.members().into_iter().map(|slot| self.deployment.log(slot));
@@ -364,7 +364,7 @@ fn digest(deployment: &Deployment, slot: usize) -> Option<(i64, String)> {
     Some((items.first()?.integer()?, String::from_utf8_lossy(items.get(1)?.bytes()?).into_owned()))
 }
 
-/// All calls, by how they ended. A round in which hardly anything was answered has shown nothing.
+/// Counts the calls by outcome. A round is inconclusive if any workload got too few replies.
 fn counts(histories: &Histories) -> Result<[usize; 3]> {
     let mut all = [0; 3];
     for (name, history) in histories.all() {
@@ -377,7 +377,7 @@ fn counts(histories: &Histories) -> Result<[usize; 3]> {
     Ok(all)
 }
 
-/// Says every promise that was broken; if none was, what could not be decided.
+/// Runs all checkers. Reports every violation or, if there is none, the first undecided check.
 fn check(histories: &Histories, held: &[BTreeMap<String, Held>]) -> Result<()> {
     let mut verdicts: Vec<Verdict> =
         held.iter().map(|of_node| collections::check(&histories.collections, of_node)).collect();

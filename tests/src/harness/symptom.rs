@@ -9,7 +9,7 @@ use super::plan::Kind;
 use crate::cluster::SECRET;
 use crate::http;
 
-/// What health must say about the node that a fault strikes.
+/// What health must report about a fault's target node.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Symptom {
     State(MemberState),
@@ -46,7 +46,7 @@ impl Symptom {
         }
     }
 
-    /// Waits until a node that is not struck reports this of the first that is.
+    /// Waits until an unaffected node reports this symptom for the first node in `struck`.
     pub(super) fn wait(self, deployment: &mut Deployment, struck: &[usize]) -> Result<String> {
         let witness = deployment.members().into_iter().find(|slot| !struck.contains(slot));
         let witness = witness.ok_or_else(|| Failure::Machine("every node is struck".to_owned()))?;

@@ -40,7 +40,8 @@ struct Disk {
     model: FileSystem,
 }
 
-/// The power supply of a cluster. Its nodes must end only by a cut or at a trigger, or the journal may miss a call.
+/// The power supply of a cluster. Its nodes must stop only through a cut or at a trigger, or the journal may miss a
+/// call.
 pub struct Power(Vec<Disk>);
 
 impl Power {

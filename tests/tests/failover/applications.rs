@@ -1,11 +1,11 @@
-//! Applications of other people's making, unchanged, on a follower: small programs that check their own results.
+//! Runs small self-checking programs, built on unmodified third-party libraries, against a follower.
 //!
-//! Each is a file in `tests/apps` that is called with the ports of the nodes, a follower's first, and whose last line
-//! is `done` if all was as it should be. To add one: its file, and its line in [`APPLICATIONS`]. What it imports
-//! stands in `requirements.txt` or `package.json` there, and is installed by `make python node`.
+//! Each program is a file in `tests/apps`. It receives the nodes' ports, a follower's first, and prints `done` as its
+//! last line on success. To add one, create the file and list it in [`APPLICATIONS`]. Its dependencies go in
+//! `requirements.txt` or `package.json` there, and `make python node` installs them.
 //!
-//! Some can go through the loss of a node. They are called with `lose` behind the ports, and say `working` when the last
-//! of these nodes may go.
+//! Some programs also test the loss of a node. They receive `lose` after the ports, and print `working` when the last
+//! listed node may be stopped.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -20,7 +20,8 @@ use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::process::wait_for_end;
 
-/// Those that run at once, on keys of their own: most of their time they wait for limits and locks to end.
+/// The programs of each group run concurrently on separate keys, since they mostly wait for rate limits and locks to
+/// expire.
 const APPLICATIONS: &[&[&str]] = &[
     &[
         "bull_queue.cjs",
@@ -48,10 +49,10 @@ const APPLICATIONS: &[&[&str]] = &[
     ],
 ];
 
-/// How long one may take, on a busy machine too. The longest waits for limits to end, for about 10 s.
+/// The timeout per program, allowing for a busy machine. The slowest waits about 10 s for rate limits to expire.
 const TIME_LIMIT: Duration = Duration::from_secs(120);
 
-/// One after the other they are done sooner than together.
+/// Serializes the tests, which is faster than running them concurrently.
 static MACHINE: Mutex<()> = Mutex::new(());
 
 #[test]
@@ -78,7 +79,7 @@ fn run_all(engine: Engine) {
 }
 
 #[test]
-fn applications_go_on_when_the_leader_is_killed_or_hangs() {
+fn applications_continue_when_the_leader_is_killed_or_paused() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     for (application, signal) in [
         ("celery_workers.py", Signal::SIGKILL),
@@ -106,7 +107,7 @@ fn applications_go_on_when_the_leader_is_killed_or_hangs() {
     }
 }
 
-/// A program that runs. What it says is kept in files, so that it never waits for somebody who reads.
+/// A running program. Its output goes to files, so that it never blocks on a full pipe.
 struct Program {
     name: String,
     process: Child,

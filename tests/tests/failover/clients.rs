@@ -1,4 +1,4 @@
-//! Clients of other people's making: redis-cli, redis-py, redis-rs, redis-benchmark.
+//! Third-party clients: redis-cli, redis-py, redis-rs, redis-benchmark.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -17,7 +17,7 @@ fn tour(program: &str, script: &str, port: u16) {
 }
 
 #[test]
-fn redis_cli_redis_py_and_redis_rs_do_a_tour_on_the_leader_and_on_a_follower() {
+fn redis_cli_redis_py_and_redis_rs_work_on_the_leader_and_on_a_follower() {
     engine::on_each(do_tours);
 }
 

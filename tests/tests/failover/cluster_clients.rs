@@ -1,5 +1,5 @@
-//! Clients of Redis Cluster of other people's making, through the loss of a leader: redis-py's `RedisCluster`,
-//! redis-rs's cluster client, ioredis's `Cluster`.
+//! Third-party Redis Cluster clients during a leader failure: redis-py's `RedisCluster`, redis-rs's cluster client and
+//! ioredis's `Cluster`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -16,10 +16,10 @@ use serde_json::Value;
 use tests::cluster::{Cluster, PATIENCE};
 use tests::engine::Engine;
 
-/// Writers of one client: each may have one command under way when the leader dies.
+/// Writers per client. Each may have one command in flight when the leader dies.
 const WRITERS: usize = 6;
 
-/// What a client has been through.
+/// The outcomes that a client observed.
 struct Report {
     acknowledged: Vec<String>,
     unknown: usize,
@@ -28,7 +28,7 @@ struct Report {
 }
 
 impl Report {
-    /// No error but outcomes that nobody can know, and everything acknowledged is there.
+    /// Asserts that the only errors were unknown outcomes, and that every acknowledged write is present.
     fn check(&self, name: &str, cluster: &Cluster) {
         println!(
             "{name}: {} acknowledged, {} unknown, the longest gap {:?}",
@@ -68,7 +68,7 @@ impl Tour {
         Self { child, said, keys }
     }
 
-    /// The leader is gone: the client goes on, and tells what it has been through.
+    /// Tells the client that the leader was killed, and waits for its report.
     fn go_on(mut self) -> Report {
         writeln!(self.child.stdin.as_ref().unwrap(), "gone").unwrap();
         let line = self.said.next().expect("the tour ended early").unwrap();
@@ -86,7 +86,7 @@ impl Tour {
     }
 }
 
-/// Waits until a node that does not lead has served reads to a client that said READONLY.
+/// Waits until a follower has served a read to a READONLY client.
 fn wait_for_reads_from_replicas(cluster: &Cluster) {
     let leader = cluster.leader();
     let deadline = Instant::now() + PATIENCE;
@@ -200,8 +200,7 @@ impl RedisRs {
             told.errors
                 .extend(read.err().filter(|error| !error.is_io_error()).map(|error| error.to_string()));
             drop(told);
-            // This client looks for the nodes anew only if it is redirected: one that has lost a node is made anew, as
-            // its pools do.
+            // redis-rs refreshes its topology only on a redirect, so recreate a broken connection, as its pools do.
             if is_broken {
                 connection = client.get_connection().unwrap();
             }

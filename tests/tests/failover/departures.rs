@@ -13,7 +13,7 @@ use tests::solo::is_closed;
 
 #[test]
 fn a_shutdown_during_the_read_barrier_of_a_blocking_pop_leaves_the_job_in_its_queue() {
-    // The delayed follower must not give up on its leader.
+    // The delayed follower must not start an election.
     let timeouts = [("raft.election_timeout_min", "2s"), ("raft.election_timeout_max", "3s")];
     let mut cluster = Cluster::start_linked(&[Embedded; 3], &timeouts);
     cluster.wait_for_newest_version();
@@ -44,7 +44,7 @@ fn a_leader_without_a_reachable_successor_tries_the_transfer_once() {
     cluster.wait_for_newest_version();
     let leader = cluster.leader();
     (1..3).for_each(|step| cluster.kill((leader + step) % 3));
-    // The followers lag, so each attempt waits for them in vain.
+    // The followers lag, so each transfer attempt times out.
     Client::connect(cluster.nodes[leader].port).check(&[("SET k v", "-TIMEOUT not committed yet")]);
     cluster.stop(leader);
     let log = cluster.log(leader);

@@ -1,4 +1,4 @@
-//! No job is lost or doubled when the leader fails or the consumers' node restarts.
+//! No job is lost or duplicated when the leader fails or the consumers' node restarts.
 
 use std::sync::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
@@ -143,7 +143,7 @@ fn a_deposed_leader_of_five_resolves_its_own_entries() {
 }
 
 #[test]
-fn lost_answers_of_a_healthy_leader_apply_nothing_twice() {
+fn lost_replies_from_a_healthy_leader_apply_nothing_twice() {
     let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &[]);
     cluster.wait_for_newest_version();
     run(cluster, SURVIVOR, 3, |cluster, progress| {

@@ -8,7 +8,7 @@ use tests::raw::Client;
 use tests::solo::is_closed;
 
 #[test]
-fn a_leader_that_is_cut_off_says_so_names_its_peers_and_releases_its_clients() {
+fn an_isolated_leader_reports_failure_lists_its_peers_and_disconnects_waiting_clients() {
     let cluster = Cluster::start_linked(&[Embedded; 3], &[]);
     cluster.wait_for_newest_version();
     let leader = cluster.leader();
@@ -41,7 +41,7 @@ fn a_leader_that_is_cut_off_says_so_names_its_peers_and_releases_its_clients() {
 }
 
 #[test]
-fn a_follower_that_hears_only_its_leader_among_five_has_no_majority() {
+fn a_follower_that_reaches_only_its_leader_among_five_has_no_majority() {
     let mut cluster = Cluster::start(&[Embedded; 5]);
     let leader = cluster.leader();
     (2..5).for_each(|step| cluster.kill((leader + step) % 5));
@@ -49,7 +49,7 @@ fn a_follower_that_hears_only_its_leader_among_five_has_no_majority() {
 }
 
 #[test]
-fn retryable_replies_tell_rejected_from_unknown_and_an_undelivered_job_goes_back() {
+fn retryable_replies_distinguish_rejected_from_unknown_and_an_undelivered_job_is_requeued() {
     let cluster = Cluster::start_shipped(&[Embedded; 3], &[]);
     let leader = cluster.leader();
     let connect = || Client::connect(cluster.nodes[leader].port);

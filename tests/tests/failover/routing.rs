@@ -1,4 +1,4 @@
-//! Where commands go on nodes that do not lead, what CLUSTER tells of the cluster, and addresses that change.
+//! Command routing on followers, the CLUSTER commands, and address changes.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -12,10 +12,10 @@ use tests::ports;
 
 const THREE: [Engine; 3] = [Engine::Embedded; 3];
 
-/// A node in `CLUSTER SLOTS`: host, port, id, and what else is known.
+/// A node in `CLUSTER SLOTS`: host, port, id and metadata.
 type Shown = (String, u16, String, Vec<String>);
 
-/// The error that a command is answered with, code first; or, if it is none, its reply.
+/// A command's reply or error as text. An error starts with its code.
 fn error_of(connection: &mut Connection, line: &str) -> String {
     match ask::<Value>(connection, line) {
         Ok(Value::Okay) => "OK".to_owned(),
@@ -26,7 +26,7 @@ fn error_of(connection: &mut Connection, line: &str) -> String {
     }
 }
 
-/// Waits until every node knows where clients reach every node.
+/// Waits until every node knows every member's client address.
 fn wait_for_addresses(cluster: &Cluster) {
     let deadline = Instant::now() + PATIENCE;
     let expected: Vec<String> = cluster.ports().iter().map(|port| format!("127.0.0.1:{port}")).collect();
@@ -43,13 +43,13 @@ fn wait_for_addresses(cluster: &Cluster) {
     }
 }
 
-/// What `CLUSTER MYID` answers on each node.
+/// Each node's `CLUSTER MYID`.
 fn names(cluster: &Cluster) -> Vec<String> {
     (0..cluster.nodes.len()).map(|index| ask(&mut cluster.connect(index), "CLUSTER MYID").unwrap()).collect()
 }
 
 #[test]
-fn commands_are_passed_on_or_redirected_as_routing_says() {
+fn commands_are_forwarded_or_redirected_according_to_the_routing_mode() {
     for routing in ["forward", "auto", "redirect"] {
         let cluster = Cluster::start_with(&THREE, &[("cluster.routing", routing)]);
         wait_for_addresses(&cluster);
@@ -71,7 +71,7 @@ fn commands_are_passed_on_or_redirected_as_routing_says() {
         let () = ask(&mut at_follower, "CLUSTER SLOTS").unwrap();
         expect(&mut at_follower, routing != "forward");
         if routing != "forward" {
-            // The slot is that of the first key, by its tag; without a key there is nothing to redirect.
+            // The slot comes from the first key's hash tag. Keyless commands are not redirected.
             assert_eq!(error_of(&mut at_follower, "MSET {foo}a 1 b 2"), moved(12182));
             assert_eq!(error_of(&mut at_follower, "MGET b foo"), moved(3300));
             assert_eq!(
@@ -81,14 +81,14 @@ fn commands_are_passed_on_or_redirected_as_routing_says() {
         }
         assert!(error_of(&mut at_follower, "DBSIZE").parse::<u64>().is_ok());
         assert_eq!(error_of(&mut at_follower, "FLUSHALL"), "OK", "{routing}");
-        // As if the connection were new.
+        // RESET restores the routing of a new connection.
         let () = ask(&mut at_follower, "RESET").unwrap();
         expect(&mut at_follower, routing == "redirect");
-        // A leader redirects nobody.
+        // The leader never redirects.
         let mut at_leader = cluster.connect(leader);
         let () = ask(&mut at_leader, "CLUSTER SHARDS").unwrap();
         expect(&mut at_leader, false);
-        // Those who read from replicas read here.
+        // A READONLY client reads from the follower.
         let () = ask(&mut at_follower, "READONLY").unwrap();
         let read = error_of(&mut at_follower, "GET foo");
         assert!(!read.starts_with("MOVED"), "{read}");
@@ -100,7 +100,7 @@ fn commands_are_passed_on_or_redirected_as_routing_says() {
 }
 
 #[test]
-fn a_client_that_is_passed_on_sees_latency_and_no_error_while_a_leader_is_lost() {
+fn a_forwarded_client_sees_latency_but_no_error_during_a_failover() {
     for (routing, is_aware) in [("auto", false), ("redirect", true)] {
         let mut cluster = Cluster::start_with(&THREE, &[("cluster.routing", routing)]);
         wait_for_addresses(&cluster);
@@ -116,7 +116,7 @@ fn a_client_that_is_passed_on_sees_latency_and_no_error_while_a_leader_is_lost()
             match ask::<i64>(&mut connection, "INCR counter") {
                 Ok(_) => done += 1,
                 Err(error) if error.code() == Some("TIMEOUT") => unknown += 1,
-                // For a moment nobody here can know that the leader has died.
+                // The follower may not have noticed yet that the leader is dead.
                 Err(error) if error.code() == Some("MOVED") && is_aware => {
                     moved += 1;
                     let () = ask(&mut connection, "CLUSTER SLOTS").unwrap();
@@ -134,14 +134,14 @@ fn a_client_that_is_passed_on_sees_latency_and_no_error_while_a_leader_is_lost()
         }
         println!("{routing}: {done} done, {unknown} unknown, {moved} moved, the slowest {slowest:?}");
         assert!(unknown <= 1, "{unknown}");
-        // One look at the cluster is enough not to be sent to the dead leader again, until the next one leads.
+        // After one CLUSTER SLOTS, the client is no longer redirected to the dead leader.
         assert!(moved <= 2, "{moved}");
         assert!(slowest < Duration::from_secs(4), "{slowest:?}");
     }
 }
 
 #[test]
-fn without_a_majority_a_command_waits_and_is_refused_as_not_done() {
+fn without_a_majority_a_command_waits_and_is_rejected() {
     let mut cluster = Cluster::start_with(&THREE, &[("raft.request_timeout", "1s")]);
     wait_for_addresses(&cluster);
     let leader = cluster.leader();
@@ -162,7 +162,7 @@ fn without_a_majority_a_command_waits_and_is_refused_as_not_done() {
 }
 
 #[test]
-fn every_cluster_command_answers_as_in_redis() {
+fn every_cluster_command_replies_as_in_redis() {
     let cluster = Cluster::start(&THREE);
     wait_for_addresses(&cluster);
     let leader = cluster.leader();
@@ -304,7 +304,7 @@ fn counts_keys(cluster: &Cluster, leader: usize) {
 }
 
 #[test]
-fn a_node_that_is_gone_is_shown_as_such_and_no_client_is_sent_to_it() {
+fn a_failed_node_is_flagged_and_omitted_from_the_slot_map() {
     let mut cluster = Cluster::start(&THREE);
     wait_for_addresses(&cluster);
     let leader = cluster.leader();
@@ -321,7 +321,7 @@ fn a_node_that_is_gone_is_shown_as_such_and_no_client_is_sent_to_it() {
     assert_eq!(ask::<i64>(&mut connection, &reports).unwrap(), 1);
     cluster.launch(gone);
     cluster.leader();
-    // A leader that stands still is not named by those whom it does not answer, even before another is elected.
+    // A follower omits an unresponsive leader even before a new one is elected.
     let mut at_gone = cluster.connect(gone);
     cluster.signal(paused, Signal::SIGSTOP);
     let slots = error_of(&mut at_gone, "CLUSTER SLOTS");
@@ -331,13 +331,13 @@ fn a_node_that_is_gone_is_shown_as_such_and_no_client_is_sent_to_it() {
 }
 
 #[test]
-fn addresses_that_change_are_followed_and_nobody_else_is_told() {
+fn a_node_changes_its_addresses_without_reconfiguring_its_peers() {
     let mut cluster = Cluster::start(&THREE);
     wait_for_addresses(&cluster);
     let moving = (cluster.leader() + 1) % 3;
     let name = names(&cluster)[moving].clone();
     cluster.stop(moving);
-    // The others are neither restarted nor configured anew.
+    // The other nodes are neither restarted nor reconfigured.
     cluster.nodes[moving].port = ports::free();
     cluster.nodes[moving].raft_port = ports::free();
     let () = ask(&mut cluster.connect((moving + 1) % 3), "SET before v").unwrap();

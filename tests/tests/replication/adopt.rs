@@ -1,4 +1,4 @@
-//! A lone Kiwi with data, and sidecars: its data becomes the cluster's.
+//! `RAFT.CLUSTER INIT ADOPT`: a cluster takes over the data of a standalone Kiwi.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::{JoinHandle, sleep, spawn};
@@ -15,7 +15,7 @@ type Bytes = Vec<u8>;
 /// Far in the future, Unix milliseconds.
 const DEADLINE: u64 = 4_000_000_000_123;
 
-/// What a lone Kiwi was given.
+/// The data loaded into the standalone Kiwi.
 #[derive(Default)]
 struct Content {
     strings: BTreeMap<Bytes, Bytes>,
@@ -23,7 +23,7 @@ struct Content {
     lists: BTreeMap<Bytes, Vec<Bytes>>,
     sets: BTreeMap<Bytes, BTreeSet<Bytes>>,
     zsets: BTreeMap<Bytes, BTreeMap<Bytes, f64>>,
-    /// Those with a deadline, which is [`DEADLINE`].
+    /// The keys that expire at [`DEADLINE`].
     deadlines: BTreeSet<Bytes>,
 }
 
@@ -45,7 +45,7 @@ fn numbered(what: &str, count: usize) -> impl Iterator<Item = Bytes> {
 }
 
 impl Content {
-    /// Some of everything.
+    /// Keys of every type, including binary, empty and large values.
     fn of_all_kinds() -> Self {
         let mut content = Self::many_strings(1000);
         for key in nasty() {
@@ -81,7 +81,7 @@ impl Content {
         self.strings.len() + self.hashes.len() + self.lists.len() + self.sets.len() + self.zsets.len()
     }
 
-    /// Gives it to a Kiwi, by commands that a Kiwi carries out as they are meant.
+    /// Loads the content into a Kiwi, avoiding the commands that Kiwi gets wrong.
     fn put(&self, kiwi: &mut Connection) {
         let (short, long): (Vec<_>, Vec<_>) = self.strings.iter().partition(|(_, value)| value.len() < 1000);
         for pairs in short.chunks(500).chain(long.chunks(1)) {
@@ -126,7 +126,7 @@ impl Content {
         }
     }
 
-    /// Checks that a node has exactly this.
+    /// Asserts that a node holds exactly this content.
     fn check(&self, node: &mut Connection) {
         let keys: usize = cmd("DBSIZE").query(node).unwrap();
         assert_eq!(keys, self.keys());
@@ -157,7 +157,7 @@ impl Content {
         for key in self.strings.keys().chain(self.lists.keys()).chain(self.zsets.keys()).take(2000) {
             let found: i64 = cmd("PEXPIRETIME").arg(key).query(node).unwrap();
             let is_right = if self.deadlines.contains(key) {
-                // Reading it takes a moment, which Kiwi's answer does not know of.
+                // Kiwi reports a relative TTL, so the adopted deadline is off by the read latency.
                 (found - DEADLINE as i64).abs() < 5000
             } else {
                 found == -1
@@ -183,7 +183,7 @@ impl Nodes {
         Self { cluster }
     }
 
-    /// Has the first node adopt, in the background.
+    /// Starts the adoption on the first node, in the background.
     fn adopt(&self) -> JoinHandle<Result<String, String>> {
         let mut node = self.cluster.connect(0);
         node.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
@@ -192,7 +192,7 @@ impl Nodes {
         })
     }
 
-    /// What a write is answered, without effect.
+    /// Whether a no-op write is rejected with `LOADING`.
     fn is_loading(&self, index: usize) -> bool {
         match cmd("DEL").arg("nothing").query::<Value>(&mut self.cluster.connect(index)) {
             Ok(_) => false,
@@ -202,7 +202,7 @@ impl Nodes {
         }
     }
 
-    /// Waits until clients are, or are no longer, told that data is loading.
+    /// Waits until a node starts or stops replying `LOADING`.
     fn wait_for_loading(&self, index: usize, loading: bool) {
         let deadline = Instant::now() + PATIENCE * 2;
         while self.is_loading(index) != loading {
@@ -211,7 +211,7 @@ impl Nodes {
         }
     }
 
-    /// Checks that everything is everywhere.
+    /// Asserts that every node holds `content`.
     fn check(&self, content: &Content) {
         self.cluster.settle();
         for index in 0..3 {
@@ -230,7 +230,7 @@ fn ask(connection: &mut Connection, words: &[&str]) -> Result<Value, String> {
 }
 
 #[test]
-fn the_data_of_a_lone_kiwi_becomes_the_clusters() {
+fn a_cluster_adopts_the_data_of_a_standalone_kiwi() {
     engine::on_each_kiwi(adopt_all_kinds);
 }
 
@@ -291,7 +291,7 @@ fn assert_whole(content: &Content, kiwi: &mut Connection) {
 }
 
 #[test]
-fn the_adopted_kiwi_is_whole_at_all_times() {
+fn the_adopted_kiwi_keeps_all_its_data_throughout() {
     engine::on_each_kiwi(|engine| {
         let mut content = content_of_several_flushes();
         let nodes = Nodes::start(engine, &content);
@@ -304,7 +304,7 @@ fn the_adopted_kiwi_is_whole_at_all_times() {
         assert_whole(&content, &mut kiwi);
         assert_eq!(cluster.kiwi(0).cost("flushall").unwrap_or(0), 0);
 
-        // Changes build on what Kiwi had.
+        // Later writes modify the adopted values in Kiwi.
         let mut client = cluster.connect(0);
         for command in [&["LPOP", "list"][..], &["HDEL", "hash", "f000000"], &["SREM", "set", "m000000"]] {
             ask(&mut client, command).unwrap();
@@ -321,7 +321,7 @@ fn the_adopted_kiwi_is_whole_at_all_times() {
 }
 
 #[test]
-fn a_crash_while_the_adopted_kiwi_is_taken_over_leaves_it_whole() {
+fn a_crash_during_adoption_leaves_the_kiwi_intact() {
     engine::on_each_kiwi(|engine| {
         let content = content_of_several_flushes();
         let mut cluster = Cluster::prepare(&[engine], &engine::ALL_ON_KIWI);
@@ -364,7 +364,7 @@ fn large_sets_and_sorted_sets_are_adopted_in_few_passes() {
 }
 
 #[test]
-fn only_an_empty_cluster_adopts_and_only_a_kiwis_data() {
+fn adoption_requires_an_empty_cluster_and_a_kiwi_with_data() {
     engine::on_each_kiwi(adopt_where_it_is_refused);
 }
 
@@ -389,7 +389,7 @@ fn adopt_where_it_is_refused(engine: Engine) {
 }
 
 #[test]
-fn whoever_still_writes_to_the_lone_kiwi_is_noticed_and_nothing_is_lost() {
+fn a_direct_write_to_kiwi_fails_the_adoption_and_loses_nothing() {
     engine::on_each_kiwi(adopt_beside_a_writer);
 }
 
@@ -420,7 +420,7 @@ fn adopt_beside_a_writer(engine: Engine) {
 }
 
 #[test]
-fn kills_on_the_way_lose_nothing() {
+fn kills_during_adoption_lose_nothing() {
     engine::on_each_kiwi(adopt_and_kill);
 }
 

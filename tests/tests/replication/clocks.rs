@@ -1,6 +1,6 @@
-//! Wall clocks that are set wrong, and right again, while a cluster runs: what expires, and when.
+//! Key expiry while wall clocks jump and are corrected.
 //!
-//! Each node's process has a wall clock of its own that the test moves ([`ClockShim`]). The test's own clock is right.
+//! Each node has its own wall clock, which the test shifts with [`ClockShim`]. The test's own clock is correct.
 
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -15,8 +15,7 @@ use tests::engine::Engine;
 use tests::{http, ports};
 
 const HOUR: i64 = 3_600_000;
-/// A lock is held for so long at least; it may be a little longer by the time that the test takes to look, and by half
-/// a percent.
+/// How late a lock may expire. This allows for the test's polling delay and for a clock rate error of half a percent.
 const LATE: Duration = Duration::from_millis(1200);
 
 fn three() -> (Cluster, Vec<WallClock>) {
@@ -30,7 +29,7 @@ fn three() -> (Cluster, Vec<WallClock>) {
     (cluster, clocks)
 }
 
-/// How far a node says that a member's clock is ahead.
+/// The clock skew of member `of`, as reported by node `index`.
 fn skew_ms(cluster: &Cluster, index: usize, of: usize) -> Option<i64> {
     let answer = http::try_get(cluster.http(index), "/cluster/health").ok()?.json();
     answer["members"].as_array()?.get(of)?["clock_skew_ms"].as_i64()
@@ -45,14 +44,14 @@ fn is_there(connection: &mut Connection, key: &str) -> bool {
     ask::<i64>(connection, &format!("EXISTS {key}")).unwrap() == 1
 }
 
-/// Takes a lock and checks that it is held for so long and not much longer.
+/// Takes a lock with the TTL `time`, and asserts that it expires neither early nor much later.
 fn a_lock_lasts(connection: &mut Connection, key: &str, time: Duration) {
     let taken = Instant::now();
     do_ok(connection, &format!("SET {key} owner NX PX {}", time.as_millis()));
     let asked = taken + time - Duration::from_millis(200);
     sleep(asked.saturating_duration_since(Instant::now()));
     let held = is_there(connection, key);
-    // A machine that was too busy to ask in time has shown nothing.
+    // The check is inconclusive if a busy machine delayed it past the TTL.
     assert!(held || taken.elapsed() >= time, "{key} was lost early");
     while is_there(connection, key) {
         assert!(taken.elapsed() < time + LATE, "{key} is held for {:?}", taken.elapsed());
@@ -76,7 +75,7 @@ fn a_leaders_clock_that_was_an_hour_ahead_for_a_moment_expires_nothing_early_and
     }
     a_lock_lasts(&mut connection, "during", Duration::from_secs(1));
     assert!(is_there(&mut connection, "held"));
-    // Reads that ask nobody go by the same time, on the node whose clock is wrong too.
+    // Local reads use the same time, even on the node with the wrong clock.
     for index in 0..3 {
         let mut reader = cluster.connect(index);
         wait_for("the node has applied it", || {
@@ -97,7 +96,7 @@ fn a_leaders_clock_that_was_an_hour_ahead_for_a_moment_expires_nothing_early_and
 }
 
 #[test]
-fn a_new_leader_whose_clock_is_an_hour_wrong_goes_on_where_the_old_one_was() {
+fn a_new_leader_whose_clock_is_an_hour_off_continues_the_old_leaders_time() {
     for ahead in [-HOUR, HOUR] {
         let (cluster, clocks) = three();
         let (old, new) = (cluster.leader(), (cluster.leader() + 1) % 3);
@@ -146,7 +145,7 @@ fn a_restarted_node_that_reaches_only_the_leader_returns_no_expired_key() {
 }
 
 #[test]
-fn a_cluster_that_starts_with_one_clock_wrong_keeps_the_time_of_the_others_and_says_whose_is_wrong() {
+fn a_cluster_started_with_one_wrong_clock_uses_the_majority_time_and_reports_the_skew() {
     let (mut cluster, clocks) = three();
     let mut connection = cluster.connect(cluster.leader());
     do_ok(&mut connection, "SET held owner EX 600");
@@ -211,7 +210,7 @@ impl Drop for Alone {
 }
 
 #[test]
-fn a_lone_nodes_clock_that_jumps_an_hour_ahead_and_back_expires_nothing_early_and_nothing_late() {
+fn a_standalone_nodes_clock_jumps_expire_nothing_early_and_nothing_late() {
     let dir = tempfile::tempdir().unwrap();
     let shim = ClockShim::build(dir.path());
     let clock = shim.clock(dir.path().join("wall-clock"));

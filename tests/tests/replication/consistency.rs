@@ -1,5 +1,5 @@
-//! The levels of consistency on three real nodes: what must be fresh is fresh, and what cannot be is refused, while
-//! nodes are cut off, paused, killed and stopped.
+//! Consistency levels on three real nodes that are isolated, paused, killed and stopped. Each read must be as fresh as
+//! its level requires, or be rejected.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -11,14 +11,14 @@ use tests::cluster::{Cluster, PATIENCE};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::promises::{LEVELS, Promises};
 
-/// Lease reads, and refusals that a test does not wait five seconds for.
+/// Enables lease reads and shortens the five-second request timeout.
 const SETTINGS: [(&str, &str); 2] = [("raft.lease_reads", "true"), ("raft.request_timeout", "1s")];
 
 fn start(engine: Engine) -> Cluster {
     Cluster::start_linked(&[engine; 3], &[&SETTINGS[..], &ALL_ON_KIWI].concat())
 }
 
-/// What a command of words answers.
+/// Sends a space-separated command and returns its reply.
 fn ask(connection: &mut Connection, line: &str) -> RedisResult<String> {
     words(line).query(connection)
 }
@@ -34,7 +34,7 @@ enum Expected {
 
 use Expected::{Is, Refused};
 
-/// What a node without a majority says to whoever needs one.
+/// The errors for a request that needs a quorum, on a node without one.
 const NO_QUORUM: Expected = Refused(&["TIMEOUT", "CLUSTERDOWN"]);
 const STALE: Expected = Refused(&["STALE"]);
 
@@ -50,7 +50,7 @@ fn check(connection: &mut Connection, table: &[(&str, Expected)], whose: &str) {
     }
 }
 
-/// On a node that has seen `before` and cannot reach a majority, while the others have gone on to `after`.
+/// The expected replies on an isolated node that last saw `before`, while the majority has written `after`.
 const CUT_OFF: [(&str, Expected); 6] = [
     ("RAFT.READ linearizable GET k", NO_QUORUM),
     ("RAFT.READ lease GET k", NO_QUORUM),
@@ -60,7 +60,7 @@ const CUT_OFF: [(&str, Expected); 6] = [
     ("RAFT.READ eventual GET k", Is("before")),
 ];
 
-/// On a node that is with the majority, behind a session's token.
+/// The expected replies on a majority node that has waited for the session's token.
 const TOGETHER: [(&str, Expected); 4] = [
     ("RAFT.READ linearizable GET k", Is("after")),
     ("RAFT.READ lease GET k", Is("after")),
@@ -69,7 +69,7 @@ const TOGETHER: [(&str, Expected); 4] = [
 ];
 
 #[test]
-fn a_node_that_is_cut_off_refuses_what_may_be_old_and_the_others_answer_what_is_new() {
+fn an_isolated_node_rejects_stale_reads_and_the_majority_serves_fresh_ones() {
     engine::on_each(|engine| {
         for cut in ["leader", "follower"] {
             cut_off(engine, cut);
@@ -90,7 +90,7 @@ fn cut_off(engine: Engine, cut: &str) {
     let other = (alone + 1) % 3;
     set(&mut at[other], "after");
     let token = ask(&mut at[other], "RAFT.TOKEN").unwrap();
-    // Older than every bound in the table, and than every lease.
+    // Outlast the 300 ms staleness bound and any lease.
     sleep(Duration::from_millis(1000));
 
     check(&mut at[alone], &CUT_OFF, &format!("the {cut}, alone"));
@@ -109,7 +109,7 @@ fn cut_off(engine: Engine, cut: &str) {
     check(&mut at[alone], &TOGETHER, "back again");
 }
 
-/// Writes until it is acknowledged: there may be an election.
+/// Retries a write until it is acknowledged, since an election may be in progress.
 fn set(connection: &mut Connection, value: &str) {
     let deadline = Instant::now() + PATIENCE;
     while let Err(error) = ask(connection, &format!("SET k {value}")) {
@@ -118,7 +118,7 @@ fn set(connection: &mut Connection, value: &str) {
 }
 
 #[test]
-fn a_node_that_was_paused_answers_nothing_old_when_it_wakes() {
+fn a_paused_node_serves_no_stale_read_after_it_resumes() {
     engine::on_each(|engine| {
         for paused in ["leader", "follower"] {
             pause(engine, paused);
@@ -141,7 +141,7 @@ fn pause(engine: Engine, paused: &str) {
     let token = ask(&mut at_other, "RAFT.TOKEN").unwrap();
     sleep(Duration::from_millis(400));
     cluster.signal(asleep, Signal::SIGCONT);
-    // It may refuse for a while, but not answer what is old.
+    // The node may reject reads for a while, but must not return stale data.
     let lines = [
         "RAFT.READ lease GET k",
         "RAFT.READ bounded MAXLAG 300 GET k",
@@ -165,9 +165,9 @@ fn ask_until_served(connection: &mut Connection, line: &str) -> String {
 }
 
 #[test]
-fn a_leader_answers_from_its_lease_without_the_others_until_the_lease_has_run_out() {
+fn an_isolated_leader_serves_lease_reads_until_the_lease_expires() {
     engine::on_each(|engine| {
-        // A lease of half of five seconds: also a busy machine gets an answer into it.
+        // The lease lasts 2.5 s, long enough for a read on a busy machine.
         let timing = [("raft.election_timeout_max", "5s"), ("raft.max_clock_drift", "50")];
         let settings = [&SETTINGS[..], &timing, &ALL_ON_KIWI].concat();
         let cluster = Cluster::start_linked(&[engine; 3], &settings);
@@ -197,7 +197,7 @@ fn a_lease_read_needs_a_quorum_where_lease_reads_are_off() {
     });
 }
 
-/// What happens to the leader, and how it ends.
+/// A fault injected into the leader.
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     CutOff,
@@ -224,7 +224,7 @@ fn keep_promises(engine: Engine) {
             Fault::Killed => cluster.kill(leader),
             Fault::Stopped => cluster.stop(leader),
         }
-        // The others go on, and the readers at this node meet what it has.
+        // The majority advances while this node's readers keep querying its stale state.
         promises.wait_for(100);
         sleep(Duration::from_millis(1500));
         match fault {
@@ -247,7 +247,7 @@ fn keep_promises(engine: Engine) {
 }
 
 #[test]
-fn wait_and_waitaof_answer_how_many_nodes_have_the_write() {
+fn wait_and_waitaof_return_how_many_nodes_have_the_write() {
     engine::on_each(|engine| {
         let mut cluster = start(engine);
         let leader = cluster.leader();
@@ -270,10 +270,10 @@ fn wait_and_waitaof_answer_how_many_nodes_have_the_write() {
             assert!(began.elapsed() >= Duration::from_millis(300), "WAIT does not wait");
             assert_eq!(wait(&mut connection, "WAITAOF 1 2 300"), [1, 1], "from node {}", index + 1);
         }
-        // Alone, the last follower knows of itself.
+        // An isolated follower still counts its own copy.
         let mut connection = cluster.connect(one);
         set(&mut connection, "on-two-again");
-        // The leader has answered; that the write is committed reaches this node with what it is sent next.
+        // The follower learns of the commit only from the leader's next message, so wait for that.
         let _: redis::Value = words("RAFT.READ session EXISTS on-two-again").query(&mut connection).unwrap();
         cluster.isolate(one);
         assert_eq!(wait(&mut connection, "WAITAOF 1 2 300"), [1, 1]);
@@ -295,7 +295,7 @@ fn wait(connection: &mut Connection, line: &str) -> Vec<i64> {
 }
 
 #[test]
-fn stand_alone_every_level_answers_what_was_written_and_nobody_else_has_it() {
+fn a_standalone_node_serves_every_level_and_reports_no_replicas() {
     engine::on_each(|engine| {
         let mut cluster =
             Cluster::prepare(&[engine], &[&[("cluster.enabled", "false")][..], &ALL_ON_KIWI].concat());

@@ -1,5 +1,5 @@
-//! The sidecar, its Kiwi, or both are killed at every step of carrying values over, of a snapshot, of an installation,
-//! under everything that must not be done twice.
+//! Kills the sidecar, its Kiwi, or both at every step of a flush to Kiwi, a snapshot and a snapshot installation, under
+//! a load of non-idempotent writes.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -12,7 +12,7 @@ use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::ledger::Ledgers;
 use tests::process;
 
-/// The steps, and after how many times one is taken. Those of the second list come when Kiwi has lost its data.
+/// Failpoints, as `name` or `name:hit`. Those in `STEPS_OF_A_REBUILD` are reached after Kiwi has lost its data.
 const STEPS: [&str; 12] = [
     "apply-begun:30",
     "apply-committed:30",
@@ -32,7 +32,7 @@ const STEPS_OF_A_REBUILD: [&str; 6] = [
     "install-filled",
     "install-switched",
     "rebuild-applied",
-    // Its keys on an empty Kiwi once were data that nobody owned.
+    // Probe keys left on an empty Kiwi must not be mistaken for foreign data.
     "kiwi-probing",
     "kiwi-emptied",
 ];
@@ -45,7 +45,7 @@ enum Victim {
 }
 
 #[test]
-fn a_crash_at_any_step_loses_nothing_and_does_nothing_twice() {
+fn a_crash_at_any_step_loses_nothing_and_applies_nothing_twice() {
     engine::on_each_kiwi(crash_at_every_step);
 }
 
@@ -71,17 +71,17 @@ fn crash_at_every_step(engine: Engine) {
     cluster.assert_equal_digests();
 }
 
-/// Has a node stop at a step, and kills the victim there.
+/// Runs a node until it stops at a failpoint, then kills and restarts the victim.
 fn crash(cluster: &mut Cluster, index: usize, step: &str, lossy: bool, victim: Victim) {
     println!("{step} {victim:?} of node {}", index + 1);
-    // A rebuild from a snapshot that was just made has no log to apply: once more, then.
+    // Retry, because a rebuild from a fresh snapshot has no log to apply and can miss the failpoint.
     let is_reached = (0..3).any(|_| {
         if lossy {
             wait_until_filled(cluster, index);
         }
         cluster.kill(index);
         if lossy {
-            // What the sidecar has just sent must have landed, or it would be there without marks.
+            // Restart Kiwi first, or in-flight writes could land after the FLUSHALL and leave data without markers.
             cluster.kiwi_mut(index).kill();
             cluster.kiwi_mut(index).launch();
             let () = redis::cmd("FLUSHALL").query(&mut cluster.kiwi(index).connect()).unwrap();
@@ -106,7 +106,7 @@ fn crash(cluster: &mut Cluster, index: usize, step: &str, lossy: bool, victim: V
     cluster.leader();
 }
 
-/// The steps of writing the Raft log, whose files are full after 256 KiB here.
+/// Failpoints in the Raft log writer. In these tests, a log file is full at 256 KiB.
 const STEPS_OF_THE_JOURNAL: [&str; 5] =
     ["log-journaled:50", "log-turned", "log-turned:2", "log-kept:2", "log-kept:3"];
 const STEPS_OF_THE_SEGMENTS: [&str; 4] =
@@ -115,12 +115,12 @@ const STEPS_OF_THE_SEGMENTS: [&str; 4] =
 const WITH_JOURNAL: u16 = 4;
 
 #[test]
-fn a_crash_at_any_step_of_writing_the_log_loses_nothing_and_does_nothing_twice() {
+fn a_crash_at_any_step_of_writing_the_log_loses_nothing_and_applies_nothing_twice() {
     crash_while_logging(None, &STEPS_OF_THE_SEGMENTS);
 }
 
 #[test]
-fn a_crash_at_any_step_of_writing_the_journal_loses_nothing_and_does_nothing_twice() {
+fn a_crash_at_any_step_of_writing_the_journal_loses_nothing_and_applies_nothing_twice() {
     crash_while_logging(Some(WITH_JOURNAL), &STEPS_OF_THE_JOURNAL);
 }
 
@@ -214,10 +214,10 @@ fn crash_while_logging(speaks: Option<u16>, steps: &[&str]) {
     cluster.assert_equal_digests();
 }
 
-/// What begins with removing everything from Kiwi is done once more after a crash: until it is known to be done,
-/// nothing may count as being there for good.
+/// A flush that starts by emptying Kiwi is repeated after a crash, so none of its values may count as durable until it
+/// is known to be complete.
 #[test]
-fn a_crash_behind_a_flush_and_a_rename_loses_nothing() {
+fn a_crash_after_a_flushall_and_a_rename_loses_nothing() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start_with(&[engine], &ALL_ON_KIWI);
         for step in ["flush-marked", "flush-confirmed", "flush-evicted"] {
@@ -252,7 +252,7 @@ fn a_crash_behind_a_flush_and_a_rename_loses_nothing() {
     });
 }
 
-/// Does both in one pipeline, so that both are in one flush.
+/// Sends FLUSHALL and the renames in one pipeline, so that they reach Kiwi in the same flush.
 fn flush_and_rename(connection: &mut redis::Connection, value: &str) {
     let mut all = redis::pipe();
     all.cmd("FLUSHALL").ignore();
@@ -264,7 +264,7 @@ fn flush_and_rename(connection: &mut redis::Connection, value: &str) {
     let () = all.query(connection).unwrap();
 }
 
-/// Waits until the node's Kiwi has been given everything that an earlier loss has cost.
+/// Waits until the node has refilled its Kiwi after an earlier data loss.
 fn wait_until_filled(cluster: &Cluster, index: usize) {
     let deadline = Instant::now() + PATIENCE;
     let is_filled = |info: &String| {
@@ -282,7 +282,8 @@ fn wait_until_filled(cluster: &Cluster, index: usize) {
     }
 }
 
-/// Waits for a while until the node stops itself. Snapshots are requested: the write rate may be too low to cause them.
+/// Returns whether the node reaches its failpoint in time. Requests snapshots if needed, because the write rate may be
+/// too low to trigger them.
 fn stops(cluster: &Cluster, index: usize, step: &str) -> bool {
     let deadline = Instant::now() + PATIENCE / 2;
     let mut requested = Instant::now();

@@ -1,8 +1,6 @@
-//! Measurements over many minutes, of what is promised for every minute: how long a failover takes, and that no leader
-//! is deposed without a cause. `make proof` runs them and the usual tests don't.
+//! Long-running checks of failover time and of leader stability under load. Only `make proof` runs them.
 //!
-//! `FAILOVERS` (50) and `MINUTES` (30) set how many and how long. The writers and the load run on the same cores as the
-//! three nodes.
+//! `FAILOVERS` (50) and `MINUTES` (30) set their length. The load generators share the cores with the three nodes.
 
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -12,7 +10,7 @@ use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::history::Writers;
 
-/// The longest gap that is aimed at, for 99 of 100 failovers.
+/// The target for the p99 write gap during a failover.
 const GAP: Duration = Duration::from_millis(1500);
 
 fn number(name: &str, default: u64) -> u64 {
@@ -23,7 +21,7 @@ fn milliseconds(sorted: &[Duration], hundredth: usize) -> u128 {
     sorted[(sorted.len() * hundredth / 100).min(sorted.len() - 1)].as_millis()
 }
 
-/// The gap is the longest time between two acknowledged writes of all writers, seen from the kill on.
+/// Kills the leader and returns the longest subsequent interval without an acknowledged write.
 fn gap_after_kill(cluster: &mut Cluster, writers: &Writers, leader: usize) -> Duration {
     cluster.kill(leader);
     let (mut last, mut seen, mut gap) = (Instant::now(), writers.acknowledged(), Duration::ZERO);
@@ -43,7 +41,7 @@ fn gap_after_kill(cluster: &mut Cluster, writers: &Writers, leader: usize) -> Du
 
 #[test]
 #[ignore = "takes minutes; see `make proof`"]
-fn writes_go_on_soon_after_a_leader_is_killed() {
+fn writes_resume_soon_after_a_leader_is_killed() {
     let times = number("FAILOVERS", 50);
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     let writers = Writers::start(8, cluster.ports());
@@ -75,11 +73,11 @@ fn writes_go_on_soon_after_a_leader_is_killed() {
     assert!(p99 < GAP, "p99 is {p99:?}");
 }
 
-/// Ends with the test.
+/// A `redis-benchmark` process, killed on drop.
 struct Load(Child);
 
 impl Load {
-    /// Fifty connections, pipelined, without an end; every name written again and again.
+    /// Starts fifty pipelined connections that keep overwriting a fixed range of keys.
     fn start(port: u16, number: u64) -> Self {
         let child = Command::new("redis-benchmark")
             .args([
@@ -119,9 +117,9 @@ impl Drop for Load {
 
 #[test]
 #[ignore = "takes half an hour; see `make proof`"]
-fn nobody_stands_for_election_without_a_cause_under_full_load() {
+fn full_load_causes_no_spurious_election() {
     let minutes = number("MINUTES", 30);
-    // Snapshots all the time.
+    // Take snapshots frequently.
     let cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("raft.snapshot_log_bytes", "256MiB")]);
     let leader = cluster.leader();
     let term = cluster.status(leader).unwrap().term;
@@ -151,7 +149,7 @@ fn nobody_stands_for_election_without_a_cause_under_full_load() {
     for index in 0..3 {
         assert_eq!(cluster.status(index).unwrap().term, term);
     }
-    // So much data takes a while to be read: all are to be at the end of the log before.
+    // A digest of this much data is slow, so first wait until all nodes have applied the whole log.
     let deadline = Instant::now() + Duration::from_secs(60);
     while (0..3)
         .any(|index| cluster.status(index).unwrap().applied < cluster.status(leader).unwrap().last_log)

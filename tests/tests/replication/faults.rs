@@ -14,7 +14,7 @@ use tests::raw::Client;
 use tests::solo::is_closed;
 
 #[test]
-fn no_acknowledged_write_is_lost_or_doubled_when_leaders_are_killed() {
+fn no_acknowledged_write_is_lost_or_duplicated_when_leaders_are_killed() {
     engine::on_each(kill_leaders);
 }
 
@@ -42,7 +42,7 @@ fn kill_leaders(engine: Engine) {
 }
 
 #[test]
-fn no_acknowledged_write_is_lost_or_doubled_when_all_nodes_are_killed() {
+fn no_acknowledged_write_is_lost_or_duplicated_when_all_nodes_are_killed() {
     engine::on_each(kill_all_nodes);
 }
 
@@ -66,7 +66,7 @@ fn kill_all_nodes(engine: Engine) {
 }
 
 #[test]
-fn a_follower_that_was_away_while_the_log_was_purged_catches_up_by_snapshot() {
+fn a_follower_that_was_down_during_a_log_purge_catches_up_by_snapshot() {
     engine::on_each(catch_up_by_snapshot);
 }
 
@@ -86,7 +86,7 @@ fn catch_up_by_snapshot(engine: Engine) {
     cluster.launch(away);
     cluster.leader();
     cluster.assert_equal_digests();
-    // The node says so a moment after its storage has it.
+    // The status reports the snapshot shortly after the storage has installed it.
     wait_for("a snapshot on the follower", || {
         cluster.status(away).is_some_and(|status| status.snapshot > before)
     });
@@ -102,7 +102,7 @@ fn fill(connection: &mut redis::Connection, count: usize, size: usize) {
 }
 
 #[test]
-fn a_follower_that_takes_a_snapshot_needs_no_second_one_for_what_is_written_meanwhile() {
+fn writes_during_a_snapshot_installation_need_no_second_snapshot() {
     let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &settings);
     let leader = cluster.leader();
@@ -119,7 +119,7 @@ fn a_follower_that_takes_a_snapshot_needs_no_second_one_for_what_is_written_mean
     let snapshot = status(&cluster).snapshot;
     fill(&mut cluster.connect(leader), 40, 64 * 1024);
     wait_for("a newer snapshot", || status(&cluster).snapshot > snapshot);
-    // The log is looked at once a second.
+    // The leader checks once a second whether to purge the log.
     sleep(Duration::from_secs(2));
     cluster.signal(away, Signal::SIGCONT);
     cluster.assert_equal_digests();
@@ -151,7 +151,7 @@ fn wake_an_old_leader(engine: Engine) {
     }
     cluster.signal(old, Signal::SIGCONT);
     let value: String = loop {
-        // While it finds out that it no longer leads it may refuse, but not answer what is old.
+        // The old leader may reject reads while it steps down, but must not return stale data.
         match redis::cmd("GET").arg("k").query(&mut at_old) {
             Ok(value) => break value,
             Err(error) => assert!(std::time::Instant::now() < deadline, "{error}"),
@@ -163,7 +163,7 @@ fn wake_an_old_leader(engine: Engine) {
 }
 
 #[test]
-fn a_stopped_leader_hands_over_and_exits_with_zero() {
+fn a_stopped_leader_transfers_leadership_and_exits_with_zero() {
     engine::on_each(stop_the_leader);
 }
 
@@ -177,7 +177,7 @@ fn stop_the_leader(engine: Engine) {
     cluster.launch(leader);
     cluster.leader();
     let history = writers.finish();
-    // It answers reads of values when it has found its Kiwi again.
+    // The node can read values only after it has reconnected to its Kiwi.
     cluster.settle();
     history.check(&mut cluster.connect(leader));
     cluster.assert_equal_digests();
@@ -189,7 +189,7 @@ fn a_candidate_that_lacks_entries_does_not_hold_up_the_election() {
 }
 
 fn elect_beside_one_that_lacks_entries(engine: Engine) {
-    // A follower stands 6 to 6.4 s after it last heard its leader, and votes for another from 3.2 s on.
+    // A follower campaigns 6 to 6.4 s after its last contact with the leader, and grants votes after 3.2 s.
     let settings = [("raft.election_timeout_min", "3s"), ("raft.election_timeout_max", "3200ms")];
     for lacks_higher in [true, false] {
         let mut cluster = Cluster::start_linked(&[engine; 3], &settings);
@@ -207,7 +207,7 @@ fn elect_beside_one_that_lacks_entries(engine: Engine) {
             sleep(Duration::from_millis(20));
         }
         let took = cut.elapsed();
-        // Without a candidate it would stand 8.2 s after the cut at the earliest.
+        // On its own timer, the up-to-date follower would campaign no earlier than 8.2 s after the cut.
         println!("a leader {took:?} after the cut");
         assert!(took < Duration::from_secs(8), "the election took {took:?}\n{}", cluster.log(has));
         cluster.leader();
@@ -217,7 +217,7 @@ fn elect_beside_one_that_lacks_entries(engine: Engine) {
 }
 
 #[test]
-fn a_snapshot_whose_transfer_breaks_off_goes_on_where_it_was() {
+fn an_interrupted_snapshot_transfer_resumes() {
     // No election while the link is cut.
     let settings = [
         ("raft.election_timeout_min", "4s"),
@@ -237,7 +237,7 @@ fn a_snapshot_whose_transfer_breaks_off_goes_on_where_it_was() {
         assert!(std::time::Instant::now() < deadline, "the log is not purged: {:?}", cluster.status(leader));
         sleep(Duration::from_millis(50));
     }
-    // 64 KiB each time: some three seconds for a snapshot.
+    // The delay applies per 64 KiB, so the snapshot takes about three seconds.
     cluster.link(away).delay(Duration::from_millis(8));
     cluster.launch(away);
     let snapshots = cluster.nodes[away].dir.join("data/snapshots");
@@ -273,7 +273,7 @@ fn a_snapshot_whose_transfer_breaks_off_goes_on_where_it_was() {
     cluster.assert_equal_digests();
 }
 
-/// Values that cannot be packed, a MiB each.
+/// Writes incompressible values of 1 MiB each.
 fn fill_with_noise(connection: &mut redis::Connection, count: u8) {
     let noise = tests::seed::noise(1 << 20);
     for key in 0..count {
@@ -283,7 +283,7 @@ fn fill_with_noise(connection: &mut redis::Connection, count: u8) {
 }
 
 #[test]
-fn a_client_may_be_closed_where_the_cluster_has_no_answer_for_it() {
+fn close_on_failure_disconnects_a_client_when_the_quorum_is_lost() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &[("listen.close_on_failure", "true")]);
     let mut client = Client::connect(cluster.ports()[0]);
     client.check(&[("SET k v", "+OK"), ("INCR k", "-ERR value is not an integer or out of range")]);

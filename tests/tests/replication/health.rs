@@ -1,4 +1,4 @@
-//! The health monitor on real processes: who is dead, who is cut off, and in which direction.
+//! The health monitor on real processes: dead nodes, partitions and one-way links.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use tests::engine::Engine;
 use tests::http;
 use tests::netns::Network;
 
-/// Five times as often as by default, so that the tests wait a fifth.
+/// Five times the default probe rate, to shorten the tests.
 const QUICK: [(&str, &str); 1] = [("raft.health_interval", "200ms")];
 
 fn three() -> Cluster {
@@ -33,7 +33,7 @@ fn state(view: &HealthView, id: u64) -> MemberState {
     view.member(id).map_or(MemberState::Unknown, |member| member.state)
 }
 
-/// Waits until all these nodes see something; answers what they saw on the way.
+/// Waits until the views of all `nodes` satisfy `seen`. Returns every view observed while waiting.
 fn wait_for(cluster: &Cluster, nodes: &[usize], seen: impl Fn(&HealthView) -> bool) -> Vec<HealthView> {
     let deadline = Instant::now() + PATIENCE;
     let mut all = Vec::new();
@@ -54,7 +54,7 @@ fn fault(view: &HealthView, from: u64, to: u64) -> Option<Fault> {
 }
 
 #[test]
-fn a_killed_node_is_dead_for_all_and_never_taken_for_a_partition() {
+fn a_killed_node_is_reported_dead_and_never_partitioned() {
     let mut cluster = three();
     let victim = (cluster.leader() + 1) % 3;
     let (id, rest) = (victim as u64 + 1, [(victim + 1) % 3, (victim + 2) % 3]);
@@ -71,7 +71,7 @@ fn a_killed_node_is_dead_for_all_and_never_taken_for_a_partition() {
     assert_eq!(fault(last, last.node, id), Some(Fault::Refused));
     cluster.launch(victim);
     wait_for(&cluster, &[0, 1, 2], HealthView::is_healthy);
-    // One line for each change, on each node that sees it.
+    // Each observer logs each state change exactly once.
     for index in rest {
         let log = cluster.log(index);
         let told = |text: &str| log.lines().filter(|line| line.contains(text)).count();
@@ -82,7 +82,7 @@ fn a_killed_node_is_dead_for_all_and_never_taken_for_a_partition() {
 }
 
 #[test]
-fn a_node_that_stands_still_is_unreachable_and_nobody_waits_a_second_for_it() {
+fn a_paused_node_is_unreachable_and_does_not_delay_info() {
     let cluster = three();
     let victim = (cluster.leader() + 1) % 3;
     let (id, other) = (victim as u64 + 1, (victim + 1) % 3);
@@ -106,7 +106,7 @@ fn a_node_that_stands_still_is_unreachable_and_nobody_waits_a_second_for_it() {
 }
 
 #[test]
-fn a_node_without_a_majority_says_so_and_calls_nobody_healthy() {
+fn a_node_without_a_majority_reports_no_quorum_and_dead_peers() {
     let mut cluster = three();
     cluster.kill(0);
     cluster.kill(1);
@@ -166,7 +166,7 @@ fn packets_lost_in_one_direction_are_seen_as_one_way_by_all_three() {
     let others_are_up =
         |view: &HealthView| view.link(1, 2) == LinkState::Up && view.link(3, 1) == LinkState::Up;
     assert!(seen[seen.len() - 3..].iter().all(others_are_up), "{seen:#?}");
-    // It stays so.
+    // The diagnosis is stable.
     std::thread::sleep(Duration::from_secs(2));
     assert!((0..3).all(|index| view(&cluster, index).link(from, to) == LinkState::OneWay));
     network.mend(b, a);
@@ -194,7 +194,7 @@ fn two_nodes_cut_off_from_each_other_are_partitioned_for_all_and_the_third_is_no
 }
 
 #[test]
-fn a_node_cut_off_from_all_others_is_unreachable_for_them_and_knows_that_it_is_alone() {
+fn a_node_cut_off_from_all_others_is_unreachable_and_reports_no_quorum() {
     let (cluster, network) = in_namespaces();
     for other in [0, 1] {
         network.lose(2, other);

@@ -1,5 +1,5 @@
-//! Histories of clients under faults, alone and in pairs: the short form of `make prove`. And that it finds what is
-//! wrong.
+//! The short form of `make prove`: client histories under single and paired faults. Also checks that the harness
+//! detects violations.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -15,10 +15,10 @@ use tests::harness::plan::{KINDS, Kind, Planned, Target};
 use tests::harness::runner::{Options, Run};
 use tests::harness::workload::Clients;
 
-/// Another one is drawn from where `PROVE_SEED` gives it.
+/// The default seed, which `PROVE_SEED` overrides.
 const SEED: u64 = 12;
 
-/// What is measured means something only while it has the machine to itself.
+/// Serializes the tests, whose time limits assume an otherwise idle machine.
 static MACHINE: Mutex<()> = Mutex::new(());
 
 fn options(engine: Engine, kinds: Vec<Kind>, dir: &Path) -> Options {
@@ -40,7 +40,7 @@ fn directory() -> PathBuf {
     tempfile::Builder::new().prefix("raft-proxy-histories-").tempdir().unwrap().keep()
 }
 
-/// Each kind once, and pairs for what is left of the time.
+/// Runs each kind of fault once, then pairs of faults until `time` has passed.
 fn run(engine: Engine, kinds: Vec<Kind>, time: Duration) {
     let dir = directory();
     let options = options(engine, kinds, &dir);
@@ -65,7 +65,7 @@ fn run(engine: Engine, kinds: Vec<Kind>, time: Duration) {
 }
 
 #[test]
-fn what_clients_are_told_under_faults_alone_and_in_pairs_can_have_been() {
+fn what_clients_are_told_under_single_and_paired_faults_is_consistent() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let engines = engine::all();
     if engines.contains(&Engine::Embedded) {
@@ -79,7 +79,7 @@ fn what_clients_are_told_under_faults_alone_and_in_pairs_can_have_been() {
 }
 
 #[test]
-fn reads_and_transactions_that_see_what_is_old_are_found_out() {
+fn the_checkers_detect_stale_reads_and_transactions() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = directory();
     let mut options = options(Engine::Embedded, vec![Kind::Transfer], &dir);
@@ -87,7 +87,7 @@ fn reads_and_transactions_that_see_what_is_old_are_found_out() {
     let mut run = Run::begin(options).unwrap_or_else(|failure| panic!("{failure}"));
     match run.round(0) {
         Err(Failure::Broken(why)) => {
-            // What is old under WATCH is found before the order of the transactions is.
+            // The checker reports a stale read under WATCH before it checks serializability.
             let transactions = ["not serialisable", "nobody has changed what it has watched"];
             let found = transactions.iter().any(|found| why.contains(found));
             assert!(why.contains("is not linearizable") && found, "{why}");
@@ -98,7 +98,7 @@ fn reads_and_transactions_that_see_what_is_old_are_found_out() {
     std::fs::remove_dir_all(&dir).unwrap();
 }
 
-/// Has a fault begin, undoes it behind its back, and looks whether that is noticed.
+/// Injects a fault, undoes it externally, and asserts that the fault's own verification fails.
 fn undo(deployment: &mut Deployment, kind: Kind, undo: impl FnOnce(&mut Deployment, usize)) {
     let planned = Planned { kind, target: Target::Follower(0), lot: 0 };
     let mut struck = Vec::new();
@@ -110,7 +110,7 @@ fn undo(deployment: &mut Deployment, kind: Kind, undo: impl FnOnce(&mut Deployme
 }
 
 #[test]
-fn a_fault_that_does_not_last_is_no_pass() {
+fn a_fault_that_does_not_last_fails_verification() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
     let ground = Ground::explore(dir.path()).unwrap();

@@ -1,4 +1,4 @@
-//! Clusters whose nodes have a Kiwi each, on every row of the table that is one.
+//! Clusters with a Kiwi per node, tested on the stand-in and on a real Kiwi if available.
 
 mod costs;
 mod detach;
@@ -16,7 +16,7 @@ use tests::kiwi::Kiwi;
 use tests::ports;
 
 #[test]
-fn what_is_written_is_on_every_kiwi() {
+fn writes_reach_every_kiwi() {
     engine::on_each_kiwi(write_and_look);
 }
 
@@ -81,11 +81,11 @@ fn write_and_look(engine: Engine) {
 }
 
 #[test]
-fn a_walk_over_all_content_does_not_wait_for_each_small_collection() {
+fn a_digest_does_not_wait_for_each_small_collection() {
     engine::on_each_kiwi(walk_over_small_collections);
 }
 
-/// Kiwi's batcher lets every request that comes alone wait for this long.
+/// The delay that Kiwi's batcher adds to a lone request.
 const KIWI_WAITS: Duration = Duration::from_millis(10);
 
 fn walk_over_small_collections(engine: Engine) {
@@ -107,7 +107,7 @@ fn walk_over_small_collections(engine: Engine) {
 }
 
 #[test]
-fn a_leader_without_its_kiwi_hands_over_and_what_it_missed_arrives_later() {
+fn a_leader_without_its_kiwi_transfers_leadership_and_flushes_missed_writes_later() {
     engine::on_each_kiwi(kill_the_leaders_kiwi);
 }
 
@@ -141,7 +141,7 @@ fn kill_the_leaders_kiwi(engine: Engine) {
 }
 
 #[test]
-fn far_more_than_is_held_in_memory_waits_for_a_kiwi_and_arrives() {
+fn a_backlog_too_large_for_memory_is_flushed_when_kiwi_returns() {
     engine::on_each_kiwi(write_much_while_a_kiwi_is_away);
 }
 
@@ -162,7 +162,7 @@ fn write_much_while_a_kiwi_is_away(engine: Engine) {
         let () = call.query(&mut client).unwrap();
     }
     let () = ask(&mut client, "RENAME to last").unwrap();
-    // The last ones are not written down yet.
+    // The latest changes may not be counted yet.
     wait_for("the changes wait for a Kiwi", || waiting(&cluster, away) > KEYS / 2);
     cluster.kill(away);
     cluster.launch(away);
@@ -227,7 +227,7 @@ fn compare_while_installing(engine: Engine) {
 }
 
 #[test]
-fn a_kiwi_that_is_not_this_nodes_is_not_used_and_keeps_what_it_has() {
+fn a_foreign_kiwi_is_rejected_and_keeps_its_data() {
     engine::on_each_kiwi(put_others_in_a_kiwis_place);
 }
 
@@ -240,13 +240,13 @@ fn put_others_in_a_kiwis_place(engine: Engine) {
     let refused =
         redis::cmd("SET").arg("__raft_proxy__:mark:0").arg("x").query::<()>(&mut client).unwrap_err();
     assert!(refused.to_string().contains("reserved"), "{refused}");
-    // Another node's.
+    // Another node's Kiwi.
     cluster.kill(victim);
     let address = cluster.kiwi((victim + 1) % 3).address();
     cluster.nodes[victim].set("storage.address", &address);
     cluster.launch(victim);
     cluster.wait_for_storage(victim, "the data of another node");
-    // Somebody's.
+    // A Kiwi with unrelated data.
     cluster.kill(victim);
     let stranger = Kiwi::start_anywhere(engine, &[]);
     let () = redis::cmd("SET").arg("precious").arg("v").query(&mut stranger.connect()).unwrap();
@@ -258,7 +258,7 @@ fn put_others_in_a_kiwis_place(engine: Engine) {
 }
 
 #[test]
-fn how_it_stands_with_kiwi_is_told_over_resp_and_to_prometheus() {
+fn kiwi_status_is_reported_over_resp_and_to_prometheus() {
     engine::on_each_kiwi(ask_how_it_stands);
 }
 
@@ -282,7 +282,7 @@ fn ask_how_it_stands(engine: Engine) {
     );
     assert_eq!(text("address"), cluster.kiwi(0).address());
     assert_eq!(text("pending_changes"), "0");
-    // The names of the first release.
+    // The first release's names remain as aliases.
     assert_eq!((text("waiting_changes"), text("waves")), (text("pending_changes"), text("flushes")));
     assert_eq!(text("waiting_changes_limit"), text("pending_changes_limit"));
     assert!(scrape(http).contains("raft_proxy_storage_waves_total "));
@@ -310,7 +310,7 @@ fn scrape(port: u16) -> String {
 }
 
 #[test]
-fn no_acknowledged_write_is_lost_or_doubled_when_nodes_and_kiwis_are_killed() {
+fn no_acknowledged_write_is_lost_or_duplicated_when_nodes_and_kiwis_are_killed() {
     engine::on_each_kiwi(kill_nodes_and_kiwis);
 }
 

@@ -1,8 +1,7 @@
-//! A hash of ten million fields, and a stream of as many entries, go through everything that moves data, and no process
-//! ever holds one whole.
+//! A hash and a stream of ten million elements go through snapshot transfer, restart, backup and restore, and no
+//! process ever holds either in memory in full.
 //!
-//! It takes minutes, so `make proof` runs it and the usual tests don't. `LARGE_FIELDS` sets another number of fields or
-//! entries.
+//! These tests take minutes, so only `make proof` runs them. `LARGE_FIELDS` overrides the number of elements.
 
 use std::fs;
 use std::path::Path;
@@ -15,17 +14,17 @@ use tests::cluster::{Cluster, binary};
 use tests::engine::{self, Engine};
 use tests::process;
 
-/// What one command sets.
+/// Fields per command.
 const AT_ONCE: u64 = 500;
 /// Commands that are sent together.
 const PIPELINE: u64 = 16;
 /// How long any of the steps may take.
 const PATIENCE: Duration = Duration::from_secs(1800);
-/// What a process may hold more than it did before a step, while ten million fields take well over a GiB as a list.
-/// Most of it is what RocksDB and the allocator keep for the next use.
+/// The allowed memory growth per step, mostly caching by RocksDB and the allocator. Ten million fields in memory would
+/// take well over 1 GiB.
 const MOST_MORE_MIB: u64 = 400;
 
-/// Little memory for caches, so that what else is held is seen; a log that does not reach back.
+/// Small caches, so that other memory use stands out, and a short log, so that catch-up needs a snapshot.
 const SETTINGS: [(&str, &str); 8] = [
     ("raft.snapshot_log_bytes", "32MiB"),
     ("raft.keep_entries", "10"),
@@ -45,12 +44,12 @@ fn field(number: u64) -> String {
     format!("field:{number:08}")
 }
 
-/// Sixteen bytes that cannot be packed.
+/// Sixteen pseudorandom hexadecimal digits, which compress poorly.
 fn value(number: u64) -> String {
     format!("{:016x}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29))
 }
 
-/// What is large.
+/// The type of the large key.
 #[derive(Clone, Copy)]
 enum Huge {
     Hash,
@@ -87,7 +86,7 @@ impl Huge {
     }
 }
 
-/// Entries with a group that has read a few of them.
+/// Fills the stream and adds a consumer group with some pending entries.
 fn fill_stream(connection: &mut redis::Connection, count: u64) {
     let numbers: Vec<u64> = (0..count).collect();
     for some in numbers.chunks((AT_ONCE * PIPELINE) as usize) {
@@ -134,7 +133,7 @@ fn memory(pid: u32, what: &str) -> Option<u64> {
     Some(process::memory(pid, what)? >> 20)
 }
 
-/// The most that a process holds during a step.
+/// Checks a process's peak memory during a step.
 struct Watch {
     name: String,
     pid: u32,
@@ -143,7 +142,7 @@ struct Watch {
 
 impl Watch {
     fn begin(name: impl Into<String>, pid: u32) -> Self {
-        // Sets the peak back; see proc(5).
+        // Resets the peak RSS; see proc(5).
         fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
         Self { name: name.into(), pid, before: memory(pid, "VmRSS").unwrap() }
     }
@@ -155,7 +154,7 @@ impl Watch {
     }
 }
 
-/// Runs a program to its end; the most that it held, MiB.
+/// Runs a program to completion and returns its peak RSS in MiB.
 fn run_watched(command: &mut Command) -> u64 {
     let mut child: Child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
     let (pid, most) = (child.id(), AtomicU64::new(0));
@@ -269,12 +268,12 @@ fn restore(engine: Engine, huge: Huge, file: &Path, content: &str, count: u64) {
 
 #[test]
 #[ignore = "it takes minutes: make proof"]
-fn a_hash_of_ten_million_fields_is_never_held_whole() {
+fn a_hash_of_ten_million_fields_is_never_fully_in_memory() {
     engine::on_each(|engine| move_huge(engine, Huge::Hash));
 }
 
 #[test]
 #[ignore = "it takes minutes: make proof"]
-fn a_stream_of_ten_million_entries_is_never_held_whole() {
+fn a_stream_of_ten_million_entries_is_never_fully_in_memory() {
     engine::on_each(|engine| move_huge(engine, Huge::Stream));
 }

@@ -1,7 +1,6 @@
-//! Large values and commands of many arguments: they succeed, nobody stands for election because of them, and others
-//! write meanwhile.
+//! Large values and commands with many arguments succeed without causing an election or blocking other writers.
 //!
-//! The ordinary tests are small; `make proof` runs those of the largest sizes.
+//! The regular tests use moderate sizes; `make proof` runs the largest.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,12 +13,12 @@ use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 
 const MIB: usize = 1 << 20;
-/// How long the largest may take.
+/// The timeout for the largest command.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// What a small write of another client may take meanwhile.
+/// The maximum latency of another client's small write.
 const MOST: Duration = Duration::from_millis(1500);
 
-/// Bytes of which no two pieces are alike.
+/// Pseudorandom bytes in which no two chunks are equal.
 fn bytes(length: usize, seed: u64) -> Vec<u8> {
     let words = (0..length.div_ceil(8) as u64).map(|n| (n ^ seed << 40).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     let mut bytes: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
@@ -42,7 +41,8 @@ fn set(connection: &mut Connection, key: &str, value: &[u8]) -> redis::RedisResu
     redis::cmd("SET").arg(key).arg(value).query(connection)
 }
 
-/// Runs something while another client writes one small key after the other to the leader; the longest that one took.
+/// Runs `work` while another client sends small writes to the leader. Returns their highest latency and the result of
+/// `work`.
 fn beside_a_writer<T>(cluster: &Cluster, work: impl FnOnce() -> T) -> (Duration, T) {
     let stop = AtomicBool::new(false);
     let mut connection = connect(cluster, cluster.leader());
@@ -64,7 +64,7 @@ fn beside_a_writer<T>(cluster: &Cluster, work: impl FnOnce() -> T) -> (Duration,
 }
 
 #[test]
-fn a_value_of_64_mib_costs_no_election_and_others_write_meanwhile() {
+fn a_value_of_64_mib_causes_no_election_and_does_not_block_other_writes() {
     engine::on_each(|engine| {
         let cluster = Cluster::start(&[engine; 3]);
         cluster.wait_for_newest_version();
@@ -87,7 +87,7 @@ fn a_value_of_64_mib_costs_no_election_and_others_write_meanwhile() {
 }
 
 #[test]
-fn commands_of_two_hundred_thousand_arguments_cost_no_election() {
+fn commands_of_two_hundred_thousand_arguments_cause_no_election() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
     let before = term(&cluster);
@@ -113,7 +113,7 @@ fn many_arguments(connection: &mut Connection, count: u64) {
     assert_eq!(ask::<u64>(connection, "DEL hash sorted").unwrap(), 2);
 }
 
-/// Waits until some pieces of a large value are in the log.
+/// Waits until some chunks of a large value are in the log.
 fn wait_for_pieces(cluster: &Cluster, index: usize, before: u64) {
     wait_for("some pieces are in the log", || {
         cluster.status(index).is_some_and(|status| status.last_log >= before + 8)
@@ -121,11 +121,11 @@ fn wait_for_pieces(cluster: &Cluster, index: usize, before: u64) {
 }
 
 #[test]
-fn a_large_value_is_whole_or_not_there_when_nodes_are_killed_while_it_is_written() {
+fn a_large_write_is_atomic_when_nodes_are_killed() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
     let value = bytes(48 * MIB, 2);
-    // A follower that has some of the pieces is killed, and started again before the last.
+    // Kill a follower that has some of the chunks, and restart it before the last.
     let follower = (cluster.leader() + 1) % 3;
     let mut connection = connect(&cluster, cluster.leader());
     let before = cluster.status(follower).unwrap().last_log;
@@ -141,7 +141,7 @@ fn a_large_value_is_whole_or_not_there_when_nodes_are_killed_while_it_is_written
     cluster.assert_equal_digests();
     let found: Vec<u8> = redis::cmd("GET").arg("first").query(&mut connect(&cluster, follower)).unwrap();
     assert!(found == value);
-    // The leader is killed; who wrote through another node is told what became of it.
+    // Kill the leader during a write through a follower. The reply must be consistent with the stored value.
     let (leader, through) = (cluster.leader(), (cluster.leader() + 1) % 3);
     let mut connection = connect(&cluster, through);
     let before = cluster.status(leader).unwrap().last_log;
@@ -162,7 +162,7 @@ fn a_large_value_is_whole_or_not_there_when_nodes_are_killed_while_it_is_written
         (Err(_), None) => {}
         (Err(_), Some(found)) => assert!(found == value, "a part of {} bytes", found.len()),
     }
-    // What was begun is in nobody's way.
+    // The abandoned upload does not block a new one.
     let mut connection = connect(&cluster, through);
     set(&mut connection, "third", &value).unwrap();
     cluster.assert_equal_digests();

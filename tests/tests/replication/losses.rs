@@ -1,4 +1,4 @@
-//! Kiwis that lose data behind their nodes' backs: the node finds out, and fills them again.
+//! A node detects that its Kiwi has lost data, and refills it.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use tests::kiwi::Kiwi;
 /// A snapshot every few hundred entries.
 const OFTEN: [(&str, &str); 2] = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
 
-/// What may happen to a Kiwi behind the back of its node.
+/// A way for a Kiwi to lose data without its node being notified.
 #[derive(Clone, Copy, Debug)]
 enum Loss {
     Flushed,
@@ -23,7 +23,7 @@ enum Loss {
     PowerCut,
 }
 
-/// Has it happen; the older copy is in `copy`.
+/// Causes the loss. `copy` is an older copy of the data directory.
 fn inflict(loss: Loss, kiwi: &mut Kiwi, copy: &Path) {
     match loss {
         Loss::Flushed => redis::cmd("FLUSHALL").query(&mut kiwi.connect()).unwrap(),
@@ -72,7 +72,7 @@ fn recovers_from(loss: Loss, engine: Engine, settings: &[(&str, &str)]) {
         let () = redis::cmd("HSET").arg("hash").arg(&name).arg(name.repeat(20)).query(&mut client).unwrap();
         let () = redis::cmd("RPUSH").arg("list").arg(name.repeat(10)).query(&mut client).unwrap();
     }
-    // If the Kiwi was stopped in the middle of a flush, there is none for a while.
+    // If Kiwi was killed during a flush, flushing pauses for a while.
     wait_for("newer data is on the Kiwi", || flushes(&cluster) > before + 1);
     if matches!(loss, Loss::PowerCut) {
         wait_for("a flush that a power cut undoes", || is_unmarked_flush(&cluster, victim, flushes));
@@ -90,17 +90,18 @@ fn recovers_from(loss: Loss, engine: Engine, settings: &[(&str, &str)]) {
     assert!(on_kiwi.iter().enumerate().all(|(at, value)| *value == format!("f{at}").repeat(10)));
 }
 
-/// Waits for a flush behind a mark, which a power cut leaves. False if the next mark, a second later, may be there too.
+/// Waits for a flush after the journal's last mark, which a power cut will undo. Returns false if the next mark, a
+/// second later, may already cover it.
 fn is_unmarked_flush(cluster: &Cluster, victim: usize, flushes: impl Fn(&Cluster) -> u64) -> bool {
     let journal = cluster.kiwi(victim).data_dir().join("journal");
-    // A mark is a length of 0.
+    // A mark is a zero-length record.
     wait_for("a mark", || std::fs::read(&journal).unwrap().ends_with(&[0; 4]));
     let (marked, before) = (Instant::now(), flushes(cluster));
     wait_for("a flush", || flushes(cluster) > before + 1);
     marked.elapsed() < Duration::from_millis(800)
 }
 
-/// Meanwhile the node answers with the right value or with an error.
+/// Waits for the rebuild, and checks that reads return the correct value or an error until then.
 fn wait_until_rebuilt(cluster: &Cluster, victim: usize) {
     let mut client = cluster.connect(victim);
     let deadline = Instant::now() + PATIENCE;
@@ -117,7 +118,7 @@ fn wait_until_rebuilt(cluster: &Cluster, victim: usize) {
 }
 
 #[test]
-fn a_kiwi_that_was_flushed_is_filled_again() {
+fn a_kiwi_that_was_flushed_is_refilled() {
     engine::on_each_kiwi(|engine| recovers_from(Loss::Flushed, engine, &[]));
 }
 
@@ -132,20 +133,20 @@ fn an_older_copy_of_a_kiwi_is_noticed_and_replaced() {
 }
 
 #[test]
-fn a_value_that_somebody_has_removed_from_kiwi_is_noticed_by_its_reader() {
+fn a_read_detects_a_value_deleted_directly_from_kiwi() {
     engine::on_each_kiwi(|engine| recovers_from(Loss::OneKeyRemoved, engine, &OFTEN));
 }
 
 #[test]
-fn a_kiwi_that_lost_its_tail_in_a_power_cut_is_filled_again() {
+fn a_kiwi_that_lost_its_tail_in_a_power_cut_is_refilled() {
     // Only the stand-in can lose power.
     recovers_from(Loss::PowerCut, Engine::StandIn, &[]);
 }
 
-/// Writes that Kiwi refuses may be carried out later, on top of newer ones that it has acknowledged.
+/// Kiwi may execute a rejected write later, overwriting newer acknowledged ones.
 #[test]
-fn what_kiwi_carries_out_late_never_lands_on_newer_data() {
-    // Only the stand-in can be made to. It gives a refused write up after a second.
+fn a_write_that_kiwi_executes_late_never_overwrites_newer_data() {
+    // Only the stand-in can be made to do this. Here it drops a rejected write after one second.
     let mut cluster = Cluster::prepare(&[Engine::StandIn], &ALL_ON_KIWI);
     cluster.kiwi_mut(0).options =
         ["--unavailable-for", "0.5", "--queued-for", "1"].map(str::to_owned).to_vec();
@@ -167,7 +168,7 @@ fn what_kiwi_carries_out_late_never_lands_on_newer_data() {
             }
         }
         cluster.settle();
-        // Whatever was still to land has landed.
+        // Wait until every queued write has run or expired.
         std::thread::sleep(Duration::from_millis(1100));
         let mut plain = cluster.kiwi(0).connect();
         for key in 0..20 {

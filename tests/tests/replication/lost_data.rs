@@ -1,5 +1,6 @@
-//! Members that have lost what they promised: wiped, cut, rolled back, put together from several copies, or said to
-//! be new by mistake. None of them votes. Shown on the embedded engine: what is lost here is beside any storage.
+//! A member that has lost durable state must not vote, whether its directory was wiped, truncated, rolled back,
+//! assembled from several copies, or mistaken for new. The tests use the embedded engine, because these checks do not
+//! depend on the storage.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,13 +35,13 @@ fn copy_dir(from: &Path, to: &Path) {
     }
 }
 
-/// Puts a copy in the place of a directory.
+/// Replaces a directory with a copy.
 fn put_back(copy: &Path, dir: &Path) {
     fs::remove_dir_all(dir).unwrap();
     copy_dir(copy, dir);
 }
 
-/// Starts a node that is to be refused, and waits until its process has ended; what it said.
+/// Starts a node that must be rejected, waits for it to exit, and returns its output.
 fn refused(cluster: &Cluster, index: usize) -> String {
     let said = cluster.dir().join(format!("refused-{index}"));
     let out = fs::File::create(&said).unwrap();
@@ -54,7 +55,8 @@ fn refused(cluster: &Cluster, index: usize) -> String {
     text
 }
 
-/// Starts node 1 beside node 2. Whichever asks the other first is refused, with its own reason; neither serves.
+/// Starts node 1 while node 2 runs. Whichever queries the other first exits with its reason, and neither serves
+/// clients.
 fn one_of_two_is_refused(cluster: &mut Cluster, reasons: [&str; 2]) {
     let before = [0, 1].map(|index| cluster.log(index).len());
     cluster.launch(0);
@@ -70,7 +72,7 @@ fn one_of_two_is_refused(cluster: &mut Cluster, reasons: [&str; 2]) {
     cluster.kill_unless_refused(1 - refused, reasons[1 - refused]);
 }
 
-/// Waits until a node has said this in its log.
+/// Waits until a node's log contains `text`.
 fn wait_for_line(cluster: &Cluster, index: usize, text: &str) {
     let deadline = Instant::now() + PATIENCE;
     while !cluster.log(index).contains(text) {
@@ -87,19 +89,19 @@ fn get(cluster: &Cluster, index: usize, key: &str) -> Option<String> {
     redis::cmd("GET").arg(key).query(&mut cluster.connect(index)).unwrap()
 }
 
-/// A write that nodes 0 and 1 have, and node 2 has not; then all have ended.
+/// Commits a write on the first two nodes only, and leaves all nodes stopped.
 fn write_without_the_third(cluster: &mut Cluster) {
     wait_for_data_ids(cluster);
     cluster.kill(2);
     let leader = cluster.leader();
     set(cluster, leader, "acknowledged", "yes");
     cluster.settle();
-    // Its storage is to be on disk.
+    // Stop gracefully, so that the storage is flushed to disk.
     cluster.stop(0);
     cluster.kill(1);
 }
 
-/// Waits until every member is recorded with its data directory: that is with its addresses.
+/// Waits until every member's data directory id is recorded, which happens together with its addresses.
 fn wait_for_data_ids(cluster: &Cluster) {
     let deadline = Instant::now() + PATIENCE;
     let known = |index: usize| {
@@ -118,7 +120,7 @@ fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
     let mut cluster = Cluster::start_with(&THREE, &BY_HAND);
     write_without_the_third(&mut cluster);
     fs::remove_dir_all(data(&cluster, 0)).unwrap();
-    // Node 1 is opening its data while node 0 asks it.
+    // The second node is still opening its data when the wiped node queries it.
     cluster.launch(1);
     let said = refused(&cluster, 0);
     assert!(said.contains("has recorded a different data directory for it: its data is lost"), "{said}");
@@ -129,7 +131,7 @@ fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
         assert_eq!(get(&cluster, index, "acknowledged").as_deref(), Some("yes"));
     }
     cluster.assert_equal_digests();
-    // What the sentence says helps.
+    // The remedy in the error message works.
     fs::remove_dir_all(data(&cluster, 0)).unwrap();
     let () = redis::cmd("RAFT.NODE").arg("REMOVE").arg(1).query(&mut cluster.connect(1)).unwrap();
     let said = refused(&cluster, 0);
@@ -144,7 +146,7 @@ fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
 }
 
 #[test]
-fn a_member_that_was_wiped_is_not_let_in_when_all_are_started_at_once() {
+fn a_wiped_member_is_rejected_when_all_nodes_start_at_once() {
     let mut cluster = Cluster::start_with(&THREE, &BY_HAND);
     write_without_the_third(&mut cluster);
     fs::remove_dir_all(data(&cluster, 0)).unwrap();
@@ -158,7 +160,7 @@ fn a_member_that_was_wiped_is_not_let_in_when_all_are_started_at_once() {
 }
 
 #[test]
-fn two_of_three_new_members_form_nothing_before_the_third_has_said_that_it_is_new() {
+fn bootstrap_waits_until_every_member_reports_that_it_is_empty() {
     for last in [0, 2] {
         let mut cluster = Cluster::prepare(&THREE, &[]);
         let first: Vec<usize> = (0..3).filter(|index| *index != last).collect();
@@ -186,10 +188,10 @@ fn two_of_three_new_members_form_nothing_before_the_third_has_said_that_it_is_ne
     }
 }
 
-/// What becomes of a data directory, how, and what the node says.
+/// A description, a function that corrupts a data directory, and the expected error message.
 type Damage = (&'static str, fn(&Path), &'static str);
 
-/// What can become of a node's Raft log while its storage stays.
+/// Ways to lose or corrupt a node's Raft log and identity.
 fn damages() -> [Damage; 10] {
     [
         (
@@ -275,7 +277,7 @@ fn newest_log_file(data: &Path) -> PathBuf {
 }
 
 #[test]
-fn a_member_whose_raft_log_is_lost_or_cut_while_its_storage_is_whole_does_not_vote() {
+fn a_member_with_an_intact_storage_but_a_lost_or_truncated_log_does_not_vote() {
     let mut cluster = Cluster::start(&THREE);
     write_without_the_third(&mut cluster);
     let (dir, whole) = (data(&cluster, 0), cluster.dir().join("whole"));
@@ -286,7 +288,7 @@ fn a_member_whose_raft_log_is_lost_or_cut_while_its_storage_is_whole_does_not_vo
         assert!(said.contains(sentence), "{what}: {said}");
         put_back(&whole, &dir);
     }
-    // With what it had it comes back, and what was acknowledged is there.
+    // With its directory restored, the node rejoins, and the acknowledged write is present.
     cluster.launch(0);
     cluster.launch(2);
     let () = redis::cmd("SET").arg("after").arg("1").query(&mut cluster.connect(0)).unwrap();
@@ -298,7 +300,7 @@ fn a_member_whose_raft_log_is_lost_or_cut_while_its_storage_is_whole_does_not_vo
 }
 
 #[test]
-fn a_storage_that_is_lost_or_old_while_the_log_is_whole_is_filled_again() {
+fn a_lost_or_stale_storage_is_rebuilt_if_the_log_is_intact() {
     let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
     let mut cluster = Cluster::start_with(&THREE, &settings);
     let victim = (cluster.leader() + 1) % 3;
@@ -340,7 +342,7 @@ fn a_storage_that_is_lost_or_old_while_the_log_is_whole_is_filled_again() {
 }
 
 #[test]
-fn a_member_that_was_rolled_back_is_refused_by_what_its_leader_knows() {
+fn a_rolled_back_member_is_rejected_because_the_leader_saw_a_longer_log() {
     let mut cluster = Cluster::start(&THREE);
     wait_for_data_ids(&cluster);
     let leader = cluster.leader();
@@ -357,11 +359,11 @@ fn a_member_that_was_rolled_back_is_refused_by_what_its_leader_knows() {
     cluster.settle();
     cluster.kill(victim);
     copy_dir(&dir, &newer);
-    // All of it: log, storage and identity agree, and only another knows better.
+    // Roll back everything. Log, storage and identity agree, so only a peer can detect it.
     put_back(&older, &dir);
     let said = refused(&cluster, victim);
     assert!(said.contains("is an older copy") && said.contains(", has seen its log up to index"), "{said}");
-    // The log alone, in a directory of now.
+    // Roll back only the log.
     put_back(&newer, &dir);
     put_back(&older.join("log"), &dir.join("log"));
     let said = refused(&cluster, victim);
@@ -382,7 +384,7 @@ fn a_member_that_was_rolled_back_is_refused_by_what_its_leader_knows() {
 }
 
 #[test]
-fn a_rolled_back_member_that_cannot_ask_its_leader_ends_when_that_calls_and_the_leader_goes_on() {
+fn a_rolled_back_member_that_cannot_reach_the_leader_exits_on_contact_and_the_leader_survives() {
     let mut cluster = Cluster::start_linked(&THREE, &[]);
     wait_for_data_ids(&cluster);
     let leader = cluster.leader();
@@ -399,11 +401,11 @@ fn a_rolled_back_member_that_cannot_ask_its_leader_ends_when_that_calls_and_the_
     let term = cluster.status(leader).unwrap().term;
     cluster.kill(victim);
     put_back(&older, &dir);
-    // It asks in vain; the leader reaches it.
+    // The node cannot reach the leader, but the leader can reach it.
     cluster.link(leader).cut_from(cluster.nodes[victim].id);
     let said = refused(&cluster, victim);
     assert!(said.contains("is an older copy") && said.contains(", has seen its log up to index"), "{said}");
-    // openraft ends a leader whose follower takes back what it has acknowledged.
+    // The leader must survive: openraft stops a leader whose follower reverts acknowledged entries.
     set(&cluster, leader, "k", "after");
     let status = cluster.status(leader).unwrap();
     assert_eq!((status.role, status.term), (Role::Leader, term));
@@ -434,19 +436,19 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     set(&source, 0, "k", "2");
     backup(&source, &second);
     drop(source);
-    // One id for all, as operators may give it: it does not tell them apart.
+    // With an explicit cluster id, the id does not distinguish the backups.
     let mut cluster = Cluster::prepare(&THREE, &[("cluster.id", "restored")]);
     restore(&cluster, 0, &first);
     restore(&cluster, 1, &first);
     restore(&cluster, 2, &second);
     (0..3).for_each(|index| cluster.launch(index));
-    // Whoever hears of it first is refused; the others wait for that one.
+    // The first node to detect the mismatch exits, and the others keep waiting for it.
     let says = |text: &str| (0..3).any(|index| cluster.log(index).contains(text));
     let refusal = "has a different initial state than this node";
     wait_for("one of them is refused", || says(refusal));
     assert!(!says("ready for clients"));
     (0..3).for_each(|index| cluster.kill_unless_refused(index, refusal));
-    // One that was forgotten.
+    // One node was not restored.
     for index in 0..3 {
         fs::remove_dir_all(data(&cluster, index)).unwrap();
     }
@@ -459,7 +461,7 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
         "it was restored from a backup, and this node was not",
     ];
     one_of_two_is_refused(&mut cluster, reasons);
-    // All from one.
+    // All nodes are restored from the same backup.
     for index in 0..3 {
         let _ = fs::remove_dir_all(data(&cluster, index));
         restore(&cluster, index, &second);
@@ -468,7 +470,7 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
     assert_eq!(get(&cluster, 2, "k").as_deref(), Some("2"));
     set(&cluster, 0, "k", "3");
     wait_for_data_ids(&cluster);
-    // And once more, of one that had begun.
+    // A member that has already run cannot be restored again.
     let victim = (cluster.leader() + 1) % 3;
     let other = (victim + 1) % 3;
     cluster.kill(victim);
@@ -482,7 +484,7 @@ fn members_that_were_restored_from_different_backups_or_not_at_all_form_no_clust
 #[test]
 fn members_with_one_cluster_id_and_different_lists_of_members_form_no_cluster() {
     let mut cluster = Cluster::prepare(&THREE, &[("cluster.id", "ours")]);
-    // Node 2 is told of two members, and node 1 of three.
+    // Node 2 is configured with two members, and node 1 with three.
     cluster.nodes[2].founder = false;
     cluster.launch(1);
     cluster.nodes[2].founder = true;
@@ -495,7 +497,7 @@ fn members_with_one_cluster_id_and_different_lists_of_members_form_no_cluster() 
 }
 
 #[test]
-fn a_node_that_was_killed_while_it_came_into_its_cluster_comes_into_it_again() {
+fn nodes_killed_during_bootstrap_still_form_their_cluster() {
     let mut cluster = Cluster::prepare(&THREE, &[]);
     for round in 0..3 {
         cluster.launch_each();

@@ -7,7 +7,7 @@ use tests::cluster::{Cluster, PATIENCE};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
-/// Waits until a node's storage can be used, of the kind that is wanted, and has nothing to catch up on.
+/// Waits until a node's storage is healthy, of the given kind, and nearly caught up.
 fn wait_for_storage(cluster: &Cluster, index: usize, kind: &str) {
     let deadline = Instant::now() + PATIENCE * 2;
     loop {
@@ -26,7 +26,7 @@ fn wait_for_storage(cluster: &Cluster, index: usize, kind: &str) {
     }
 }
 
-/// From Kiwi to embedded and back, under writes, `kill -9` in the place of every other stop.
+/// Migrates from Kiwi to embedded and back under writes, alternating graceful stops with `kill -9`.
 fn migrate_there_and_back(engine: Engine, settings: &[(&str, &str)]) {
     let mut cluster = Cluster::start_with(&[engine; 3], &[&ALL_ON_KIWI, settings].concat());
     let writers = Writers::start(8, cluster.ports());

@@ -1,5 +1,5 @@
-//! A node on which scripts compute something else than on the others: it is found and rebuilt. `PLANT_FORMAT` has a node's
-//! `string.format` differ, as that of another libc might (`script/src/planted.rs`).
+//! A node whose scripts compute different results is detected and rebuilt. `PLANT_FORMAT` changes a node's
+//! `string.format`, as a different libc might (`script/src/planted.rs`).
 
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
@@ -21,7 +21,7 @@ fn planted(engines: &[Engine]) -> Cluster {
     cluster
 }
 
-/// Has a script write a number with a fraction.
+/// Runs a script that stores a formatted fractional number.
 fn write_formatted(cluster: &Cluster, through: usize, key: &str) {
     let source = "return redis.call('SET', KEYS[1], string.format('%.2f', ARGV[1]))";
     let mut eval = redis::cmd("EVAL");
@@ -71,14 +71,14 @@ fn a_node_whose_string_format_differs_is_found_and_rebuilt() {
 }
 
 #[test]
-fn a_node_that_has_stored_other_data_is_found_after_a_restart_and_rebuilt() {
+fn a_node_with_diverged_data_is_detected_after_a_restart_and_rebuilt() {
     engine::on_each(|engine| {
         let mut cluster = planted(&[engine; 3]);
         cluster.stop(0);
         cluster.leader();
         write_formatted(&cluster, 1, "differs");
         wait_for_warnings(&cluster, [1, PLANTED]);
-        // Nothing differs any more but what it has stored.
+        // After the restart, only the node's stored data differs.
         cluster.stop(PLANTED);
         cluster.nodes[PLANTED].environment.clear();
         cluster.launch(PLANTED);
@@ -93,7 +93,7 @@ fn a_node_that_has_stored_other_data_is_found_after_a_restart_and_rebuilt() {
 }
 
 #[test]
-fn where_no_majority_says_who_is_wrong_both_warn_and_go_on() {
+fn two_diverged_nodes_without_a_majority_both_warn_and_continue() {
     let cluster = planted(&[Engine::Embedded; 2]);
     write_formatted(&cluster, 0, "differs");
     wait_for_warnings(&cluster, [0, 1]);

@@ -1,4 +1,5 @@
-//! What earlier versions have stored is opened by this one. `tests/stored/README.md` says how it is made.
+//! This version opens the data written by earlier versions. `tests/stored/README.md` explains how the fixtures are
+//! made.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -17,7 +18,7 @@ type Settings = &'static [(&'static str, &'static str)];
 /// A member that was killed, so that opening it replays its log. Version 0.1.0 has no such directory.
 const CRASHED: &str = "crashed";
 
-/// Directories that are kept: the engine, and the settings without which they are not opened.
+/// The fixture directories, each with its engine and required settings.
 const KEPT: [(&str, Engine, Settings); 4] = [
     ("member", Engine::Embedded, &[]),
     (CRASHED, Engine::Embedded, &[]),
@@ -112,7 +113,7 @@ fn write_content(cluster: &Cluster) {
     }
     let library = "#!lua name=kept\nredis.register_function('one', function() return 1 end)";
     redis::cmd("FUNCTION").arg("LOAD").arg(library).exec(&mut connection).unwrap();
-    // A log behind a snapshot, and a key that came and went in each.
+    // The first round ends up in a snapshot and the second only in the log. Each creates and deletes a key.
     for round in 0..2 {
         write_large_content(&mut connection, round);
         for index in 0..200 {
@@ -127,10 +128,10 @@ fn write_content(cluster: &Cluster) {
     }
 }
 
-/// Writes what is kept of the version that `RAFT_PROXY_BIN` is, under the name `STORED_AS`.
+/// Generates the fixtures for the binary in `RAFT_PROXY_BIN`, under the version name `STORED_AS`.
 #[test]
 #[ignore = "writes into the source tree: see tests/stored/README.md"]
-fn what_is_kept_is_written() {
+fn generate_fixtures() {
     let name = std::env::var("STORED_AS").expect("STORED_AS names the version");
     let version = stored().join(name);
     fs::create_dir_all(&version).unwrap();
@@ -209,7 +210,7 @@ fn survives_finalization_and_conversion(cluster: &mut Cluster, expected: &str) {
 }
 
 #[test]
-fn directories_of_earlier_versions_are_opened_with_all_that_they_hold() {
+fn directories_of_earlier_versions_open_with_all_their_data() {
     for version in versions() {
         for (kept, engine, settings) in KEPT {
             if kept == CRASHED && version.ends_with("0.1.0") {
@@ -222,11 +223,11 @@ fn directories_of_earlier_versions_are_opened_with_all_that_they_hold() {
             let expected = fs::read_to_string(dir.join("digest")).unwrap();
             for round in 0..2 {
                 cluster.launch_each();
-                // A key written anew would have a revision, where they are kept, and so another digest.
+                // Use a temporary key, because rewriting an existing one could change its revision and thus the digest.
                 let write = |line: &str| ask::<redis::Value>(&mut cluster.connect(0), line).is_ok();
                 wait_for(kept, || write("SET written yes") && write("DEL written"));
                 assert_eq!(digest(&cluster), expected, "{kept} of {} in round {round}", version.display());
-                // What this version writes over it, it reads again.
+                // The next round reopens what this version has written.
                 cluster.stop(0);
             }
             if kept != "alone" {

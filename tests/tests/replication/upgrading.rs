@@ -1,7 +1,7 @@
-//! From one version of the program to the next, node by node under load, and one step back.
+//! Rolling upgrades and rollbacks under load.
 //!
-//! The version before is played by the program itself: with `SPEAK_CLUSTER_VERSION` it knows the forms up to that
-//! version only.
+//! The current binary emulates the older one: with `SPEAK_CLUSTER_VERSION`, it supports only the formats up to that
+//! version.
 
 use redis::Value;
 use tests::ask::{ask, text_of, wait_for, words};
@@ -9,7 +9,7 @@ use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 use tests::ledger::Ledgers;
 
-/// The version that the nodes come from, and the one that they go to.
+/// The cluster version before the upgrade.
 const BEFORE: u16 = 1;
 const NEWEST: u16 = 6;
 
@@ -22,7 +22,7 @@ fn finalize(cluster: &Cluster, index: usize) -> Result<Value, String> {
     ask(&mut cluster.connect(index), "RAFT.CLUSTER VERSION FINALIZE").map_err(|error| text_of(&error))
 }
 
-/// Ends a node as an operator does, and starts the program of another version in its place.
+/// Stops a node gracefully and restarts it with another maximum cluster version.
 fn replace_program(cluster: &mut Cluster, index: usize, speaks: Option<u16>) {
     cluster.stop(index);
     cluster.nodes[index].speaks = speaks;
@@ -30,9 +30,9 @@ fn replace_program(cluster: &mut Cluster, index: usize, speaks: Option<u16>) {
     cluster.leader();
 }
 
-/// The first calls after an election were refused with an error that asked for cluster version 4.
+/// Commands right after the first election must not be rejected for needing a newer cluster version.
 #[test]
-fn a_new_cluster_knows_every_command_from_its_first_moment_on() {
+fn a_new_cluster_accepts_every_command_immediately() {
     for nodes in [1, 1, 1, 1, 1, 1, 3, 3] {
         let mut cluster = Cluster::prepare(&vec![Engine::Embedded; nodes], &[]);
         cluster.launch_each();
@@ -47,7 +47,7 @@ fn a_new_cluster_knows_every_command_from_its_first_moment_on() {
 }
 
 #[test]
-fn a_cluster_is_upgraded_node_by_node_under_load_and_goes_one_step_back_until_it_is_finalized() {
+fn a_rolling_upgrade_under_load_can_be_rolled_back_until_it_is_finalized() {
     engine::on_each(upgrade);
 }
 
@@ -61,7 +61,7 @@ fn upgrade(engine: Engine) {
     writers.wait_for(200);
     assert_eq!(versions(&cluster, 0), Some((BEFORE, BEFORE)));
 
-    // Node by node. While one is left that does not know the next version, the cluster cannot go there.
+    // Upgrade node by node. The cluster version cannot advance while an old node remains.
     for index in 0..3 {
         replace_program(&mut cluster, index, None);
         writers.wait_for(200);
@@ -85,14 +85,14 @@ fn upgrade(engine: Engine) {
         assert_eq!(versions(&cluster, index), Some((BEFORE, NEWEST)));
     }
 
-    // One step back, with what was written meanwhile, and forward again.
+    // Roll one node back with the data written since its upgrade, then upgrade it again.
     replace_program(&mut cluster, 1, Some(BEFORE));
     writers.wait_for(200);
     assert_eq!(versions(&cluster, 1), Some((BEFORE, BEFORE)));
     replace_program(&mut cluster, 1, None);
     writers.wait_for(200);
 
-    // What needs the new version says so, and nothing is kept of it.
+    // Commands that need the new version are rejected without effect.
     for line in ["WATCH key", "RAFT.IF key 0 SET key value"] {
         let refused =
             ask::<Value>(&mut cluster.connect(0), line).map_err(|error| text_of(&error)).unwrap_err();
@@ -124,7 +124,7 @@ fn upgrade(engine: Engine) {
     assert_eq!(added.as_deref(), Ok("1-1"));
     writers.wait_for(200);
 
-    // Now there is no way back, and what is said names the cause; nothing is lost by having tried.
+    // After finalization, a rollback fails with a clear error, and the attempt loses no data.
     cluster.stop(1);
     cluster.nodes[1].speaks = Some(BEFORE);
     cluster.launch(1);
@@ -149,7 +149,7 @@ fn upgrade(engine: Engine) {
 const HASH_OF_7_4: &[u8] =
     b"\x18\xe0QrN\x18\t\x00\x00\x03\x00\x01c\xc0\x03\x01\x01b\xc0\x02g\x11\x01a\xc0\x01\x0c\x00\xdd\xfe\xc6L4\x07E5";
 
-/// What the program before does not know gets into no log that it may read.
+/// Checks that commands unknown to the old binary are rejected, so that they never reach a log that it may read.
 fn refuse_what_is_new(cluster: &Cluster) {
     let mut connection = cluster.connect(0);
     let calls = [
@@ -165,7 +165,7 @@ fn refuse_what_is_new(cluster: &Cluster) {
 }
 
 #[test]
-fn a_new_cluster_begins_at_the_newest_version_and_lets_no_older_program_in() {
+fn a_new_cluster_starts_at_the_newest_version_and_rejects_older_binaries() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
     assert_eq!(versions(&cluster, 2), Some((NEWEST, NEWEST)));
@@ -197,7 +197,7 @@ fn write_collections(cluster: &Cluster, index: usize) {
     assert_eq!(redis::cmd("EVAL").arg(script).arg(0).query(&mut cluster.connect(index)), Ok(0));
 }
 
-/// `PREVIOUS_BIN` names the binary of the previous release. Without it, this program plays that part.
+/// `PREVIOUS_BIN` names the previous release's binary. Without it, the current binary emulates that release.
 #[test]
 fn the_previous_release_runs_beside_this_one_and_can_return_until_finalization() {
     let previous = std::env::var_os("PREVIOUS_BIN").map(std::path::PathBuf::from);

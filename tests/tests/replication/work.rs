@@ -1,7 +1,6 @@
-//! What one write and one read of a lone client cost three real nodes, counted: how often their threads were woken, how
-//! often they wrote to a socket or a file, how often they allocated memory, and how many bytes. No times: these say the
-//! same on any machine. `make bench BENCH="--counts"` counts more, and is what a change is measured with; the bounds here
-//! are a third above what was seen.
+//! Counts the cost of a single client's write and read on three real nodes: thread wakeups, write system calls,
+//! allocations and bytes. Unlike timings, these counts do not depend on the machine. The bounds are a third above the
+//! observed values. Use `make bench BENCH="--counts"`, which counts more, to evaluate a change.
 
 use std::fs;
 use std::thread::sleep;
@@ -13,27 +12,27 @@ use tests::process::sleeps;
 use tests::raw::Client;
 
 const OPERATIONS: u32 = 500;
-/// Bytes of a value beside which everything else that is allocated is little.
+/// A value size that dwarfs all other allocations.
 const LARGE: usize = 50_000;
-/// The time in which the nodes are watched at rest.
+/// The duration of the idle baseline.
 const REST: Duration = Duration::from_secs(2);
-/// The file of a node in which its program counts allocations.
+/// The file to which a node writes its allocation counters.
 const ALLOCATIONS: &str = "allocations";
-/// That file is no older than this.
+/// The maximum age of the counters in that file.
 const COUNTED: Duration = Duration::from_millis(50);
 
-/// What all nodes have done since they were started, or in one operation.
+/// Counters summed over all nodes, either since startup or per operation.
 #[derive(Clone, Copy, Debug, Default)]
 struct Work {
-    /// A thread that serves clients and consensus has gone to sleep. The log's thread is not counted: how often it waits
-    /// for one sync depends on the file system.
+    /// Voluntary context switches of the threads that serve clients and consensus. The log thread is excluded, because
+    /// its waits per sync depend on the file system.
     sleeps: f64,
-    /// A thread has written to something.
+    /// Write system calls.
     writes: f64,
-    /// Of what was written.
+    /// Bytes written.
     bytes: f64,
     allocations: f64,
-    /// Bytes that were allocated. Whoever copies a value has allocated room for it.
+    /// Bytes allocated. Each copy of a value shows up here.
     allocated: f64,
 }
 
@@ -86,7 +85,7 @@ impl Work {
     }
 }
 
-/// What each operation takes, besides what the nodes do in the same time without any.
+/// The average cost of an operation, minus the nodes' idle work during the same time.
 fn each(cluster: &Cluster, mut operation: impl FnMut(u32)) -> Work {
     (0..50).for_each(&mut operation);
     let (before, began) = (Work::of(cluster), Instant::now());
@@ -99,7 +98,7 @@ fn each(cluster: &Cluster, mut operation: impl FnMut(u32)) -> Work {
 }
 
 #[test]
-fn a_write_and_a_read_of_a_lone_client_cost_no_more_than_they_did() {
+fn a_single_clients_writes_and_reads_stay_within_their_cost_budget() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[("node.threads", "1")]);
     for node in &mut cluster.nodes {
         node.program = Some(beside_tests("counted-proxy"));

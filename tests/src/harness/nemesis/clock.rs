@@ -1,4 +1,4 @@
-//! Wall clocks that jump, ahead and back.
+//! Forward and backward jumps of the wall clock.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -6,9 +6,9 @@ use super::Fault;
 use crate::harness::deployment::Deployment;
 use crate::harness::failure::{Failure, Result};
 
-/// By how many milliseconds.
+/// Clock offsets in milliseconds.
 const JUMPS: [i64; 6] = [3_600_000, -3_600_000, 30_000, -30_000, 2_500, -2_500];
-/// A difference within this is what asking takes.
+/// The allowance for query latency, in milliseconds.
 const TOLERANCE: i64 = 1_000;
 
 /// One node's wall clock is wrong for a while.
@@ -29,7 +29,7 @@ impl Jump {
         Ok(())
     }
 
-    /// By how much the node's clock is ahead, as it says itself.
+    /// The node's clock offset in milliseconds, according to its `TIME` reply.
     fn ahead(&self, deployment: &Deployment) -> Option<i64> {
         let frame = deployment.ask(self.slot, "TIME").ok()?;
         let parts: Vec<i64> = frame

@@ -1,9 +1,9 @@
-//! Members that come back without what they had: everything, their log, a part of it, or all that was written lately.
+//! Members that restart after losing their data directory, their log, part of the log, or their recent writes.
 //!
-//! Under its old id such a node could help to elect a leader that lacks an acknowledged write. It has to be refused, or
-//! to come back in a way that harms nothing. [`Damaged`] brings it back at the worst moment: everybody is killed, and
-//! it is started with none but those who lack what was written last. (One that is as it was some time ago comes back
-//! while the others run and one of them leads: what it has lost, only they can know.)
+//! Under its old id, such a node could help elect a leader that lacks an acknowledged write, so it must be rejected or
+//! recover safely. [`Damaged`] restarts it at the worst moment: all nodes are killed, and it is started together with
+//! only the nodes that lack the latest writes. A node that was rolled back to an older copy instead restarts while the
+//! others have a leader, because only they can detect the loss.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,10 +15,10 @@ use crate::harness::deployment::{Deployment, remove_contents};
 use crate::harness::failure::{Failure, Result};
 use crate::harness::process::run;
 
-/// How long a node may take to say how things are.
+/// The timeout for probing a node.
 const LOOKS: Duration = Duration::from_secs(2);
 
-/// Ends a node and what is beside it.
+/// Kills a node and its Kiwi.
 pub(super) fn kill(deployment: &mut Deployment, slot: usize) -> Result<()> {
     deployment.sidecar(slot)?.kill()?;
     if let Some(mut storage) = deployment.node(slot)?.storage.take() {
@@ -27,7 +27,7 @@ pub(super) fn kill(deployment: &mut Deployment, slot: usize) -> Result<()> {
     Ok(())
 }
 
-/// How a node was refused, if it was: it has ended, or it belongs to no cluster and is let into none.
+/// Returns the reason if a node was rejected: it exited with an error, or it has no cluster and may not join.
 fn refusal(deployment: &mut Deployment, slot: usize) -> Result<Option<String>> {
     if let Some(status) = deployment.sidecar(slot)?.ended() {
         let said = deployment.tail(slot);
@@ -39,7 +39,7 @@ fn refusal(deployment: &mut Deployment, slot: usize) -> Result<Option<String>> {
         }
         return Ok(Some(format!("{status}: {said}")));
     }
-    // One that has come by JOIN knows nobody who could refuse it.
+    // A wiped node that originally used JOIN has no configured peers to reject it, so make it try to join.
     if !deployment.ask_within(slot, "GET any", LOOKS).is_err_and(|said| said.starts_with("NOCLUSTER")) {
         return Ok(None);
     }
@@ -47,7 +47,7 @@ fn refusal(deployment: &mut Deployment, slot: usize) -> Result<Option<String>> {
     let seeds: Vec<String> = seeds.map(|other| deployment.slots[other].raft_address()).collect();
     match deployment.ask(slot, &format!("RAFT.CLUSTER JOIN {}", seeds.join(" "))) {
         Ok(answer) => Err(Failure::Broken(format!("wiped, it was let in under its old id: {answer:?}"))),
-        // It is asked again when somebody leads.
+        // Retry when there is a leader.
         Err(_) if deployment.leader().is_none() => Ok(None),
         Err(said) => {
             kill(deployment, slot)?;
@@ -56,7 +56,7 @@ fn refusal(deployment: &mut Deployment, slot: usize) -> Result<Option<String>> {
     }
 }
 
-/// A member's directory is gone, and it is started under its old id while the others run.
+/// Wipes a member's directory and restarts it under its old id while the others run.
 pub(super) struct Wiped {
     slot: usize,
 }
@@ -91,24 +91,24 @@ impl Fault for Wiped {
     }
 }
 
-/// What became of a member's directory.
+/// The kind of data loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
-    /// It is gone.
+    /// The directory is deleted.
     Removed,
-    /// It is as it was some time ago.
+    /// The directory is rolled back to an earlier copy.
     Older,
-    /// The Raft log is gone from it.
+    /// The Raft log is deleted.
     LogRemoved,
     /// The newest file of the Raft log has lost its last third.
     LogCut,
 }
 
-/// A member comes back with a damaged directory, and only those run who lack what was written last.
+/// Restarts a member after data loss, while only the nodes that lack the latest writes are running.
 pub(super) struct Damaged {
     slot: usize,
     damage: Damage,
-    /// Those who have everything, and are started last.
+    /// The up-to-date nodes, which restart last.
     whole: Vec<usize>,
     what: String,
 }
@@ -156,7 +156,7 @@ impl Damaged {
             }
             Damage::LogCut => {
                 let newest = newest_journal(&log)?;
-                // What is behind its last record was laid out before.
+                // Ignore the preallocated zeros after the last record.
                 let length = fs::read(&newest)?.iter().rposition(|byte| *byte != 0).unwrap_or(0) as u64;
                 fs::File::options().write(true).open(&newest)?.set_len(length * 2 / 3)?;
                 format!("{} was cut from {length} to {} bytes", newest.display(), length * 2 / 3)
@@ -169,19 +169,19 @@ impl Damaged {
 impl Fault for Damaged {
     fn begin(&mut self, deployment: &mut Deployment) -> Result<()> {
         if self.damage == Damage::Older {
-            // Of those who could know that it had more, some must be there: nothing in the directory itself says so.
+            // The directory itself does not reveal a rollback, so peers that know the node's progress must stay up.
             self.keep_copy(deployment)?;
             deployment.until_answered(100)?;
             kill(deployment, self.slot)?;
             self.inflict(deployment)?;
-            // Without a leader it could help to elect one that lacks what it has acknowledged itself.
+            // Without a leader, the node could help elect one that lacks entries that the node had acknowledged.
             deployment.wait_for_leader()?;
             return deployment.launch(self.slot);
         }
         let leader = deployment.wait_for_leader()?;
         let mut others = deployment.members();
         others.retain(|slot| *slot != self.slot);
-        // The leader is among those who have everything: no election disturbs what comes next.
+        // Keep the leader among the up-to-date nodes, so that no election interferes with the next steps.
         others.sort_by_key(|slot| *slot == leader);
         let lack = others.len().div_ceil(2);
         self.whole = others.split_off(lack);
@@ -227,7 +227,7 @@ fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     run("cp", &["-a", &from, &to.to_string_lossy()]).map(|_| ()).map_err(Failure::Machine)
 }
 
-/// The file of a log that was written last.
+/// The most recently modified file of a Raft log.
 pub(super) fn newest_journal(log: &Path) -> Result<PathBuf> {
     let files = fs::read_dir(log)?.flatten().map(|entry| entry.path());
     let journals = files

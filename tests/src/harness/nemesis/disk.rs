@@ -5,7 +5,7 @@ use crate::filler::Filler;
 use crate::harness::deployment::Deployment;
 use crate::harness::failure::Result;
 
-/// A file takes all that is free on a node's disk, and all that becomes free.
+/// Fills a node's disk and keeps it full.
 pub(super) struct Full {
     slot: usize,
     filler: Option<Filler>,

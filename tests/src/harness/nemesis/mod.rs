@@ -1,18 +1,18 @@
-//! The faults. Each begins, is looked at while it lasts, ends, and says what shows that it happened.
+//! Fault injection. Each fault is injected, verified while active, and healed, and returns evidence that it happened.
 //!
-//! | module | kinds |
+//! | module | faults |
 //! |---|---|
-//! | [`process`] | killed, stopped |
-//! | [`network`] | links that lose packets, or are slow |
-//! | [`clock`] | wall clocks that jump |
+//! | [`process`] | killed and paused processes |
+//! | [`network`] | packet loss and slow links |
+//! | [`clock`] | wall clock jumps |
 //! | [`disk`] | full disks |
 //! | [`partial`] | slow and stalled disks, snapshots without space |
 //! | [`rejoin`] | lost volumes and flipped bits, which need no operator |
 //! | [`rebuild`] | a storage that is rebuilt from a peer |
 //! | [`large_log`] | a crash with a long log |
-//! | [`operator`] | leadership, members and snapshots, as an operator asks for |
-//! | [`storage`] | the Kiwi beside a node |
-//! | [`data`] | directories and logs that are lost, cut or old |
+//! | [`operator`] | leadership transfers, membership changes and snapshots |
+//! | [`storage`] | a killed or hung Kiwi |
+//! | [`data`] | lost, truncated or rolled-back directories and logs |
 
 mod clock;
 mod data;
@@ -30,26 +30,26 @@ use super::deployment::Deployment;
 use super::failure::{Failure, Result};
 use super::plan::{Kind, Planned, Target};
 
-/// A fault that strikes somebody.
+/// A fault with resolved targets.
 pub trait Fault {
-    /// Has it begin.
+    /// Injects the fault.
     fn begin(&mut self, deployment: &mut Deployment) -> Result<()>;
 
-    /// Looks whether it is there, before any ends.
+    /// Verifies that the fault is active. Called before any fault of the round is healed.
     fn look(&mut self, _deployment: &mut Deployment) -> Result<()> {
         Ok(())
     }
 
-    /// Has it end; what shows that it happened. If nothing does, that is an error.
+    /// Heals the fault and returns evidence that it happened. Missing evidence is an error.
     fn end(&mut self, deployment: &mut Deployment) -> Result<String>;
 
-    /// Whether its end needs a cluster without faults.
+    /// Whether the other faults must be healed before this one.
     fn ends_last(&self) -> bool {
         false
     }
 }
 
-/// The fault that a plan means, now that it shows who leads. Whoever is struck already is spared.
+/// Resolves a planned fault against the current leader. Slots already in `struck` are not chosen as its target.
 pub fn of(planned: &Planned, deployment: &mut Deployment, struck: &mut Vec<usize>) -> Result<Box<dyn Fault>> {
     let leader = deployment.wait_for_leader()?;
     let slot = choose(planned.target, leader, &deployment.members(), struck)?;

@@ -1,4 +1,4 @@
-//! Links that lose packets, without a reset or any other sign, and links that are slow.
+//! Silent packet loss and slow links.
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
@@ -15,23 +15,23 @@ fn network(deployment: &Deployment) -> Result<&Network> {
 
 /// Directions in which every packet is lost.
 pub(super) struct Cut {
-    /// From whom to whom.
+    /// The cut directions, as source and destination slots.
     lost: Vec<(usize, usize)>,
-    /// Directions beside them, which work unless another fault cuts them.
+    /// Control directions, which work unless another fault cuts them.
     beside: Vec<(usize, usize)>,
-    /// How many of these were seen to work.
+    /// The number of control directions that were seen to work.
     works: usize,
 }
 
 impl Cut {
-    /// Between one and all others, both ways.
+    /// Cuts a node off from all others in both directions.
     pub(super) fn isolating(slot: usize, others: &[usize]) -> Self {
         let lost = others.iter().flat_map(|other| [(slot, *other), (*other, slot)]).collect();
         let beside = others.windows(2).map(|two| (two[0], two[1])).collect();
         Self { lost, beside, works: 0 }
     }
 
-    /// Between one and all others, one way: what it sends, or what it is sent.
+    /// Drops either all outbound or all inbound peer traffic of a node.
     pub(super) fn one_way(slot: usize, others: &[usize], lot: u64) -> Self {
         let out: Vec<_> = others.iter().map(|other| (slot, *other)).collect();
         let back: Vec<_> = others.iter().map(|other| (*other, slot)).collect();
@@ -39,7 +39,7 @@ impl Cut {
         Self { lost, beside, works: 0 }
     }
 
-    /// Between one and all others but the first, both ways.
+    /// Cuts a node off from all but the first of `others`, in both directions.
     pub(super) fn leaving_one(slot: usize, others: &[usize]) -> Self {
         Self { beside: vec![(slot, others[0])], ..Self::isolating(slot, &others[1..]) }
     }
@@ -63,7 +63,7 @@ impl Cut {
         (minority.to_vec(), Self { lost, beside, works: 0 })
     }
 
-    /// Between two, both ways.
+    /// Cuts the link between two nodes in both directions.
     pub(super) fn between(one: usize, other: usize) -> Self {
         Self { lost: vec![(one, other), (other, one)], beside: Vec::new(), works: 0 }
     }
@@ -104,7 +104,7 @@ impl Fault for Cut {
 /// Bytes of a datagram that fills a packet.
 const FULL_PACKET: usize = 1400;
 
-/// What one sends to the others waits in a queue that is emptied slowly, and is lost if that is full.
+/// Rate-limits a node's outbound peer traffic. Packets are dropped when the queue is full.
 pub(super) struct Slow {
     slot: usize,
     others: Vec<usize>,
@@ -131,7 +131,7 @@ impl Fault for Slow {
         let network = network(deployment)?;
         self.held_up = network.held_up(self.slot).map_err(Failure::Machine)?;
         if self.held_up == 0 {
-            // One that another fault keeps from the leader has little to say.
+            // A node that another fault has cut off from the leader sends little, so generate traffic.
             for other in &self.others {
                 network.send(self.slot, *other, FULL_PACKET).map_err(Failure::Machine)?;
             }

@@ -1,4 +1,4 @@
-//! What an operator asks for. Beside another fault it may be refused; then it is asked for again when that has ended.
+//! Operator actions. An action that is rejected during another fault is retried after that fault has healed.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use crate::differential::resp::Frame;
 use crate::harness::deployment::{Deployment, PATIENCE, ask};
 use crate::harness::failure::{Failure, Result};
 
-/// How long a node that was stopped may take to end.
+/// How long a node may take to exit after SIGTERM.
 const ENDS: Duration = Duration::from_secs(20);
 
-/// Leadership goes to a node, or away from it if it has it.
+/// Transfers leadership to a node, or away from it if it is the leader.
 pub(super) struct Transfer {
     slot: usize,
     done: Option<String>,
@@ -66,7 +66,7 @@ impl Fault for Transfer {
     }
 }
 
-/// A node comes in, and then this one goes.
+/// Adds a new node, then removes the target node.
 pub(super) struct Replace {
     slot: usize,
     new: Option<usize>,
@@ -84,7 +84,7 @@ impl Fault for Replace {
         deployment.settle(new, id);
         deployment.launch(new)?;
         self.new = Some(new);
-        // It asks to be let in once it listens.
+        // The node may not be listening yet; `look` and `end` retry.
         join(deployment, new);
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Fault for Replace {
             if deployment.table(new).is_some_and(|table| table.iter().all(|member| member.id != goes)) {
                 return true;
             }
-            // Whether it was done shows in the membership.
+            // The membership check above detects success.
             if let Err(error) = deployment.ask(new, &leaves) {
                 said = error;
             }
@@ -133,25 +133,25 @@ impl Fault for Replace {
     }
 }
 
-/// Has a node ask the others to be let in, if it can be asked.
+/// Tells a node to join through the other members, ignoring errors.
 pub(super) fn join(deployment: &mut Deployment, new: usize) {
     let others = deployment.members().into_iter().filter(|slot| *slot != new);
     let seeds: Vec<String> = others.map(|slot| deployment.slots[slot].raft_address()).collect();
-    // What it answers shows in the membership.
+    // Callers check the membership instead of this reply.
     let _ =
         deployment.ask_within(new, &format!("RAFT.CLUSTER JOIN {}", seeds.join(" ")), Duration::from_secs(3));
 }
 
-/// Whether a node says that it is a voter, whoever else says so.
+/// Whether `id` is a voter according to the node in `slot`.
 pub(super) fn votes(deployment: &Deployment, slot: usize, id: u64) -> bool {
     let table = deployment.table(slot).unwrap_or_default();
     table.iter().any(|member| member.id == id && member.voter)
 }
 
-/// A node is down while the others give up the log that it lacks, so a snapshot brings it back.
+/// Keeps a node down until the others have purged the log that it needs, so that it must install a snapshot.
 pub(super) struct Snapshot {
     slot: usize,
-    /// Where the others' log ended when it was gone: it has no more than that.
+    /// The others' highest log index when the node was killed, taken as an upper bound on its own.
     had: u64,
 }
 
@@ -160,14 +160,14 @@ impl Snapshot {
         Self { slot, had: 0 }
     }
 
-    /// Has the others make snapshots; whether all have given up what the node lacks.
+    /// Triggers snapshots on the other nodes. Returns whether all have purged entries that the node needs.
     fn purge(&self, deployment: &mut Deployment) -> bool {
         let others = deployment.members().into_iter().filter(|slot| *slot != self.slot);
         let others: Vec<usize> = others.collect();
         others.iter().all(|other| {
             let is_done = deployment.status(*other).is_some_and(|status| status.purged > self.had);
             if !is_done {
-                // It is looked again.
+                // The caller polls, so a failure is retried.
                 let _ = deployment.ask(*other, "RAFT.SNAPSHOT CREATE");
             }
             is_done
@@ -201,7 +201,7 @@ impl Fault for Snapshot {
     }
 }
 
-/// Has a new node take the place of one that is dead.
+/// Replaces a dead node with a new one, and returns the new id.
 pub(super) fn replace(deployment: &mut Deployment, dead: usize) -> Result<u64> {
     let (new, id, old) = (deployment.spare()?, deployment.new_id(), deployment.id(dead));
     deployment.settle(new, id);
@@ -224,7 +224,8 @@ pub(super) fn replace(deployment: &mut Deployment, dead: usize) -> Result<u64> {
                 said = error;
             }
             let (address, words) = (deployment.slots[leader].address(), words.clone());
-            // It answers when the one votes and the other is gone, which needs the joining meanwhile.
+            // REPLACE returns only when the new node is a voter and the old one is removed, so the join must run
+            // concurrently.
             asking = Some(std::thread::spawn(move || ask(address, &words, PATIENCE)));
         }
         false

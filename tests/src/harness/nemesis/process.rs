@@ -1,4 +1,4 @@
-//! Processes that are killed or stopped.
+//! Killed and paused processes.
 
 use nix::sys::signal::Signal;
 
@@ -6,7 +6,7 @@ use super::Fault;
 use crate::harness::deployment::Deployment;
 use crate::harness::failure::{Failure, Result};
 
-/// `kill -9`; the end is a new start.
+/// `kill -9`, healed by a restart.
 pub(super) struct Kill {
     slots: Vec<usize>,
     seen: Vec<String>,
@@ -32,7 +32,7 @@ impl Fault for Kill {
     }
 }
 
-/// SIGSTOP; the end is SIGCONT.
+/// SIGSTOP, healed by SIGCONT.
 pub(super) struct Pause {
     slot: usize,
     process: u32,
@@ -57,7 +57,7 @@ impl Fault for Pause {
         self.process = deployment.sidecar(self.slot)?.id();
         deployment.signal(self.slot, Signal::SIGSTOP)?;
         let slot = self.slot;
-        // A thread that is in the kernel stops when it comes back.
+        // A thread that is in the kernel stops only when it returns to user space.
         deployment.until("a process to stand still", |deployment| {
             deployment.sidecar(slot).is_ok_and(|process| process.is_stopped())
         })

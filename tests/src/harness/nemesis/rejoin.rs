@@ -48,7 +48,7 @@ impl Fault for Rejoins {
         let (slot, old, count) = (self.slot, deployment.id(self.slot), deployment.members().len());
         let (address, mut new, mut restarts) = (deployment.slots[slot].raft_address(), None, 0);
         deployment.until("a node to rejoin under a new id", |deployment| {
-            // As its supervisor would.
+            // Restart the node, as a process supervisor would.
             if !deployment.runs(slot) && deployment.launch(slot).is_ok() {
                 restarts += 1;
             }
@@ -63,7 +63,7 @@ impl Fault for Rejoins {
         if restarts != usize::from(!self.is_wiped) {
             return Err(Failure::Broken(format!("node {old} exited {restarts} times before it rejoined")));
         }
-        // As an operator would, who has been told of it.
+        // Delete the corrupt data that the node set aside, as an operator would.
         for entry in fs::read_dir(deployment.slots[slot].disk.join("data"))?.flatten() {
             if entry.file_name().to_string_lossy().starts_with("corrupt-") {
                 fs::remove_dir_all(entry.path())?;

@@ -1,4 +1,4 @@
-//! The Kiwi beside a node is killed and started again, or hangs.
+//! Kills or pauses a node's Kiwi.
 
 use nix::sys::signal::Signal;
 

@@ -32,7 +32,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<CollectionOpe
         let call = match (call, lots.random_range(0..=u32::MAX)) {
             (Call::Remove(_), _) if added.is_empty() => Call::Add(format!("{number}:{step}")),
             (Call::Remove(_), lot) => {
-                // One that it has added, to whichever set.
+                // Remove a member that this client added to any of the sets.
                 let (set, member): (String, String) = added.swap_remove(lot as usize % added.len());
                 key = set;
                 Call::Remove(member)
@@ -49,7 +49,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<CollectionOpe
     Ok(history)
 }
 
-/// One call, once somebody can be asked; none if the clients are to end.
+/// Makes one call as soon as a node is reachable. Returns `None` if the clients are stopping.
 fn ask_until(client: &mut Client, key: &str, call: &Call) -> Result<Option<CollectionOperation>, String> {
     while client.shared.goes_on() {
         let told = match call {
@@ -66,7 +66,7 @@ fn ask_until(client: &mut Client, key: &str, call: &Call) -> Result<Option<Colle
     Ok(None)
 }
 
-/// The keys of a history, and what asks for everything that each holds.
+/// The keys of a history, each with the command that reads its whole value.
 pub fn reads(history: &[CollectionOperation]) -> BTreeMap<String, Vec<&'static str>> {
     let keys: BTreeSet<&str> = history.iter().map(|operation| operation.key.as_str()).collect();
     let command = |key: &str| match key.as_bytes().first() {
@@ -77,7 +77,7 @@ pub fn reads(history: &[CollectionOperation]) -> BTreeMap<String, Vec<&'static s
     keys.into_iter().map(|key| (key.to_owned(), command(key))).collect()
 }
 
-/// What a key holds, from the answer to its command.
+/// Parses a key's value from the reply to its read command.
 pub fn held(command: &str, frame: &Frame) -> Option<Held> {
     let text = |frame: &Frame| Some(String::from_utf8_lossy(frame.bytes()?).into_owned());
     let texts = |frame: &Frame| frame.items().into_iter().map(text).collect::<Option<Vec<_>>>();

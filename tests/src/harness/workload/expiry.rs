@@ -1,4 +1,4 @@
-//! Clients that set keys with a time to live, and look whether they live that long.
+//! Clients that set keys with a TTL and poll for their existence.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::differential::resp::Frame;
 use crate::harness::checker::expiry::{Call, ExpiryOperation};
 use crate::harness::client::{Client, Shared, remember};
 
-/// Keys that are looked for at the same time.
+/// The number of recent keys that a client polls.
 const WATCHED: usize = 12;
 
 /// A client of keys that expire.

@@ -1,4 +1,4 @@
-//! A writer that counts, and readers at every level on every node.
+//! A writer that increments a counter, and readers at every consistency level on every node.
 
 use std::sync::Arc;
 use std::thread::sleep;
@@ -9,7 +9,7 @@ use crate::differential::resp::Frame;
 use crate::harness::checker::levels::{Call, Level, LevelOperation};
 use crate::harness::client::{Answer, Client, Shared, remember};
 
-/// The levels, and how RAFT.CONSISTENCY takes them.
+/// The consistency levels and their RAFT.CONSISTENCY arguments.
 pub const LEVELS: [(Level, &str); 5] = [
     (Level::Linearizable, "linearizable"),
     (Level::Lease, "lease"),
@@ -34,7 +34,6 @@ fn value(frame: &Frame) -> Option<i64> {
     }
 }
 
-/// The writer.
 pub(super) fn write(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperation> {
     let mut client = Client::new(shared, number, None);
     let (key, mut history) = (key(shared), Vec::new());
@@ -47,7 +46,7 @@ pub(super) fn write(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperat
     Ok(history)
 }
 
-/// A reader; its number says at which level.
+/// Runs a reader. The client number selects the consistency level.
 pub(super) fn read(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperation> {
     let (level, name) = LEVELS[number as usize % LEVELS.len()];
     let mut client = Client::new(shared, number, Some(&format!("RAFT.CONSISTENCY {name}")));
@@ -65,7 +64,7 @@ pub(super) fn read(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperati
                 break;
             }
             if level == Level::Session && !session.note(&mut client) {
-                // What was read last is not in the token: a session's promise ends with its connection.
+                // The token does not cover the last read, so the session guarantee for it ended with the connection.
                 history.pop();
                 break;
             }
@@ -83,7 +82,7 @@ struct Session {
 }
 
 impl Session {
-    /// Waits on a new node for what the session has seen; whether it is there.
+    /// Waits for a new node to reach the session's token. Returns whether it did.
     fn arrive(&self, client: &mut Client) -> bool {
         let told = client.call(&["RAFT.WAIT", &self.token.to_string(), "500"]);
         let is_there = matches!(told, Some(told) if matches!(told.answer, Answer::Reply(Frame::Status(_))));
@@ -93,7 +92,7 @@ impl Session {
         is_there
     }
 
-    /// Takes the token behind a read; whether it could.
+    /// Refreshes the token after a read. Returns whether that succeeded.
     fn note(&mut self, client: &mut Client) -> bool {
         let told = client.call(&["RAFT.TOKEN"]);
         let token = told.and_then(|told| match told.answer {

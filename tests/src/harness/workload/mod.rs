@@ -1,17 +1,17 @@
-//! The clients. What each of them asks, one call after the other, is drawn from the seed, the round and its number
+//! The client workloads. Each client's sequence of calls is generated from the seed, the round and the client's number
 //! alone.
 //!
-//! | module | what its clients do | judged by |
+//! | module | what its clients do | checked by |
 //! |---|---|---|
 //! | [`register`] | read, set, increment and remove a few registers at the same time | [`checker::register`] |
 //! | [`collections`] | add to lists, sets and counters | [`checker::collections`] |
 //! | [`levels`] | read a counter at every level | [`checker::levels`] |
-//! | [`expiry`] | set keys that expire, and look for them | [`checker::expiry`] |
+//! | [`expiry`] | set keys that expire, and poll them | [`checker::expiry`] |
 //! | [`transactions`] | append to lists and read them by `EXEC`, some under `WATCH` | [`checker::transactions`] |
-//! | [`transfers`] | carry amounts between accounts by `EXEC` | [`checker::transfers`] |
-//! | [`revisions`] | raise counters by `RAFT.IF` | [`checker::revisions`] |
+//! | [`transfers`] | transfer amounts between accounts by `EXEC` | [`checker::transfers`] |
+//! | [`revisions`] | increment counters with `RAFT.IF` | [`checker::revisions`] |
 //! | [`queues`] | push elements, and wait for them | [`checker::queues`] |
-//! | [`once`] | repeat commands by `RAFT.ONCE` until they are answered | [`checker::once`] |
+//! | [`once`] | retry commands with `RAFT.ONCE` until they are answered | [`checker::once`] |
 
 pub mod collections;
 pub mod expiry;
@@ -46,31 +46,31 @@ use super::deployment::PATIENCE;
 use super::failure::{Failure, Result};
 use super::history::{History, Operation};
 
-/// Between two calls of one client: the machine is shared by all nodes, and a checker's work grows with the history.
+/// The pause between a client's calls. All nodes share the machine, and checking time grows with the history.
 const PAUSE: Duration = Duration::from_millis(4);
 
 /// How many clients of each kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Clients {
-    /// On registers.
+    /// Register clients.
     pub register: u32,
-    /// On collections.
+    /// Collection clients.
     pub collections: u32,
     /// Readers at each level.
     pub levels: u32,
-    /// On keys that expire.
+    /// Clients of expiring keys.
     pub expiry: u32,
-    /// With transactions on lists.
+    /// Clients that run transactions on lists.
     pub transactions: u32,
-    /// With transactions on accounts.
+    /// Clients that transfer amounts between accounts.
     pub transfers: u32,
-    /// On counters that are raised by revision.
+    /// Clients that increment counters conditionally on their revision.
     pub revisions: u32,
-    /// That push into queues, and wait for what is in them.
+    /// Queue producers and blocking consumers.
     pub queues: u32,
-    /// That repeat what was not answered.
+    /// Clients that retry with `RAFT.ONCE`.
     pub once: u32,
-    /// What those on registers, and those with transactions on lists, say first on each connection.
+    /// The command that register and list transaction clients send first on each connection.
     pub greeting: Option<&'static str>,
 }
 
@@ -91,31 +91,31 @@ impl Default for Clients {
     }
 }
 
-/// What a round's clients remember.
+/// The operations recorded in one round.
 #[derive(Default)]
 pub struct Histories {
-    /// Of registers.
+    /// Register operations.
     pub register: Vec<RegisterOperation>,
-    /// Of collections.
+    /// Collection operations.
     pub collections: Vec<CollectionOperation>,
-    /// Of the levels' counter.
+    /// Counter increments, and reads at each consistency level.
     pub levels: Vec<LevelOperation>,
-    /// Of keys that expire.
+    /// Operations on expiring keys.
     pub expiry: Vec<ExpiryOperation>,
-    /// Of lists that transactions work on.
+    /// List transactions.
     pub transactions: Vec<TransactionOperation>,
-    /// Of accounts.
+    /// Account transfers.
     pub transfers: Vec<TransferOperation>,
-    /// Of counters that are raised by revision.
+    /// Revision-conditional counter operations.
     pub revisions: Vec<RevisionOperation>,
-    /// Of queues.
+    /// Queue operations.
     pub queues: Vec<QueueOperation>,
-    /// Of commands that are repeated.
+    /// `RAFT.ONCE` operations.
     pub once: Vec<OnceOperation>,
 }
 
 impl Histories {
-    /// All of them, with their names.
+    /// Every history with its name.
     pub fn all(&self) -> [(&'static str, &dyn History); 9] {
         [
             ("register", &self.register),
@@ -130,7 +130,7 @@ impl Histories {
         ]
     }
 
-    /// Adds what a last client reads of everything that transactions, repeated commands and those that wait have worked on.
+    /// Appends a final read of every key in the transaction, transfer, revision, queue and `RAFT.ONCE` histories.
     pub fn look_again(&mut self, client: &mut Client) -> Result<()> {
         look_at_each(&mut self.transactions, client, transactions::look)?;
         look_at_each(&mut self.transfers, client, transfers::look)?;
@@ -140,13 +140,13 @@ impl Histories {
     }
 }
 
-/// What one client remembers; or the answer that nothing allows.
+/// One client's history, or a description of an invalid reply.
 type Remembered<T> = std::result::Result<Vec<T>, String>;
 
-/// What came of one call; none if it was not made.
+/// The result of one call, or `None` if it was not sent.
 type Asked<C, R> = std::result::Result<Option<Operation<C, R>>, String>;
 
-/// Clients at work.
+/// The running client threads.
 pub struct Load {
     shared: Arc<Shared>,
     register: Vec<JoinHandle<Remembered<RegisterOperation>>>,
@@ -180,7 +180,7 @@ impl Load {
         }
     }
 
-    /// Ends the clients; what they remember.
+    /// Stops the clients and returns their histories.
     pub fn finish(self) -> Result<Histories> {
         self.shared.stop.store(true, std::sync::atomic::Ordering::SeqCst);
         Ok(Histories {
@@ -197,7 +197,7 @@ impl Load {
     }
 }
 
-/// Starts clients with numbers from the first on.
+/// Starts `count` clients, numbered from `first`.
 fn spawn<T: Send + 'static>(
     shared: &Arc<Shared>,
     first: u32,
@@ -220,8 +220,8 @@ fn join<T>(clients: Vec<JoinHandle<Remembered<T>>>) -> Result<Vec<T>> {
     Ok(history)
 }
 
-/// Makes calls one after the other until the clients are to end. Each is made once there is somebody to ask: the row of
-/// calls does not depend on who is there.
+/// Makes the calls in order until the clients are stopped. Each call waits for a reachable node, so the sequence does
+/// not depend on availability.
 fn ask_in_turn<C, R>(
     client: &mut Client,
     calls: impl Iterator<Item = (String, C)>,
@@ -243,7 +243,7 @@ fn ask_in_turn<C, R>(
     Ok(history)
 }
 
-/// Looks at each key of a history once more, until that is answered.
+/// Appends a final read of each key in a history, retrying until it succeeds.
 fn look_at_each<C, R>(
     history: &mut Vec<Operation<C, R>>,
     client: &mut Client,
@@ -266,7 +266,7 @@ fn look_at_each<C, R>(
     Ok(())
 }
 
-/// What one client draws from.
+/// One client's random number generator.
 pub fn lots(seed: u64, client: u32) -> StdRng {
     StdRng::seed_from_u64(seed ^ (u64::from(client) + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15))
 }

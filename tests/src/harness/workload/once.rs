@@ -1,5 +1,5 @@
-//! Clients that repeat each command until it is answered, through one node after the other, and sometimes when it was
-//! answered too, or twice at the same time.
+//! Clients that retry each command across nodes until they get a reply. They sometimes also resend a completed command,
+//! or send it twice concurrently.
 
 use std::sync::Arc;
 use std::thread::{scope, sleep};
@@ -14,13 +14,13 @@ use crate::differential::resp::Frame;
 use crate::harness::checker::once::{Call, Form, OnceOperation, Step};
 use crate::harness::client::{Answer, Client, Request, Shared, Told, remember};
 
-/// How long a command is repeated.
+/// How long a command is retried.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// A session's time to live, in seconds: longer than any round, and much less than what wall clocks jump by.
+/// The session TTL in seconds: longer than any round, and much shorter than the largest clock jumps.
 const TTL: u32 = 300;
-/// Commands of a client after which it turns to another group.
+/// The number of commands after which a client moves to a new key group.
 const CALLS: u64 = 60;
-/// Does commands, each on a key. Before the arguments of each stands how many there are, its name counted.
+/// Runs one command per key. In ARGV, each command is preceded by its length, counting its name but not its key.
 const SCRIPT: &str = "local replies, at = {}, 1
 for place, key in ipairs(KEYS) do
     local count = tonumber(ARGV[at])
@@ -55,7 +55,7 @@ fn session_of(frame: &Frame) -> Option<String> {
 
 struct Worker {
     client: Client,
-    /// Sends copies.
+    /// A second client, for duplicate requests.
     other: Client,
     lots: StdRng,
     id: String,
@@ -82,7 +82,7 @@ impl Worker {
         Call { form, steps: (0..count).map(step).collect() }
     }
 
-    /// Has a command done once.
+    /// Runs a command with `RAFT.ONCE`, sometimes with a duplicate or a stale request.
     fn ask(&mut self, key: String, call: Call) -> Result<OnceOperation, String> {
         self.sequence += 1;
         let requests = requests(&key, &call, Some((&self.id, self.sequence)));
@@ -112,7 +112,7 @@ impl Worker {
         agree(one, two.map_err(|_| "a client panicked".to_owned())?)
     }
 
-    /// A number below that of the last command is refused.
+    /// Checks that a sequence number below the latest is rejected.
     fn ask_for_an_old_one(&mut self) -> Result<(), String> {
         let old = request(&format!("RAFT.ONCE {} {} INCR none", self.id, self.sequence - 1));
         let told = until_answered(&mut self.other, &[old]);
@@ -126,7 +126,8 @@ impl Worker {
     }
 }
 
-/// What came of a command that was sent twice. It was done before either answer.
+/// Merges the outcomes of a command that was sent twice. The replies must match, and it was applied before the earlier
+/// one.
 fn agree(one: Told, two: Told) -> Result<Told, String> {
     match (&one.answer, &two.answer) {
         (Answer::Reply(first), Answer::Reply(second)) if first != second => {
@@ -141,7 +142,7 @@ fn agree(one: Told, two: Told) -> Result<Told, String> {
     }
 }
 
-/// Repeats requests until they are answered; the time counts from the first.
+/// Retries requests until they get a reply. The invocation time is that of the first attempt.
 fn until_answered(client: &mut Client, requests: &[Request]) -> Told {
     let (began, invoked) = (Instant::now(), client.shared.now());
     let mut last = None;
@@ -167,7 +168,7 @@ fn operation(number: u32, key: String, call: Call, told: Told) -> Result<OnceOpe
     })
 }
 
-/// What asks for a command, once or plainly.
+/// Builds the requests for a call, wrapped in `RAFT.ONCE` if `once` gives a session and sequence number.
 fn requests(key: &str, call: &Call, once: Option<(&str, u64)>) -> Vec<Request> {
     let database = key.bytes().last().map_or(0, usize::from) % DATABASES;
     let commands: Vec<Request> = call.steps.iter().map(|step| request(&step.command(key))).collect();

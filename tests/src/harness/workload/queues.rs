@@ -1,4 +1,4 @@
-//! Clients that push elements into queues, and others that wait for them, on every node.
+//! Queue producers and blocking consumers on every node.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use crate::harness::checker::queues::{Call, QueueOperation, Reply};
 use crate::harness::client::{Client, Shared, remember};
 
 const QUEUES: usize = 2;
-/// What one client pushes has numbers from its own on.
+/// The size of each client's private range of element values.
 const EACH: i64 = 1_000_000;
 
-/// A client of queues: every second one pushes.
+/// Runs a queue client. Even-numbered clients push, and the others consume.
 pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<QueueOperation> {
     let mut client = Client::new(shared, number, None);
     let mut lots = lots(shared.seed, number);
@@ -31,7 +31,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<QueueOperatio
     ask_in_turn(&mut client, calls, ask)
 }
 
-/// Looks at what is left.
+/// Reads the remaining and the moved elements.
 pub(super) fn look(client: &mut Client, key: &str) -> Result<Option<QueueOperation>, String> {
     ask(client, key, &Call::Look)
 }

@@ -12,10 +12,10 @@ use crate::harness::client::{Client, Shared, remember};
 
 /// Registers that are in use at the same time.
 const HOT: u64 = 3;
-/// Calls of a client after which it turns to other registers, so that no history of one becomes too long to judge.
+/// The number of calls after which a client moves to new registers, which keeps each history short enough to check.
 const CALLS: u64 = 60;
 
-/// What a client asks by turns, without end.
+/// An endless sequence of one client's register calls.
 pub struct Asks {
     lots: StdRng,
     client: u32,
@@ -24,7 +24,7 @@ pub struct Asks {
 }
 
 impl Asks {
-    /// Drawn from the round's seed.
+    /// Creates the sequence from the round's seed.
     pub fn new(seed: u64, round: usize, client: u32) -> Self {
         Self { lots: lots(seed, client), client, round, number: 0 }
     }
@@ -36,7 +36,7 @@ impl Iterator for Asks {
     fn next(&mut self) -> Option<Self::Item> {
         let register = self.number / CALLS * HOT + self.lots.random_range(0..HOT);
         self.number += 1;
-        // A value that nobody else writes, with room for increments.
+        // A unique value, with room for increments.
         let value = (i64::from(self.client) * 1_000_000 + self.number as i64) * 1000;
         let call = match self.lots.random_range(0..20) {
             0..8 => Call::Get,
@@ -57,7 +57,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<RegisterOpera
     ask_in_turn(&mut client, Asks::new(shared.seed, shared.round, number), ask)
 }
 
-/// One call; none if nobody could be connected to.
+/// Makes one call. Returns `None` if connecting fails.
 pub fn ask(client: &mut Client, key: &str, call: &Call) -> Result<Option<RegisterOperation>, String> {
     let value;
     let mut args = vec![word(call), key];
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_draws_the_same_calls_and_another_one_others() {
+    fn calls_are_determined_by_seed_and_client() {
         let calls = |seed, client| Asks::new(seed, 3, client).take(500).collect::<Vec<_>>();
         assert_eq!(calls(7, 1), calls(7, 1));
         assert_ne!(calls(7, 1), calls(8, 1));

@@ -1,23 +1,23 @@
-//! Requests that are sent together: transactions, and commands on keys of any database.
+//! Builders and reply parsers for pipelines and transactions that span databases.
 
 use crate::differential::resp::Frame;
 use crate::harness::client::Request;
 
-/// Databases that the keys of a workload are in.
+/// The number of databases that a workload uses.
 pub(super) const DATABASES: usize = 3;
 
-/// A command of words on a key in the database of a number.
+/// A space-separated command and the database to run it in.
 pub(super) struct Command {
     pub(super) database: usize,
     pub(super) words: String,
 }
 
-/// A command of words.
+/// Splits a space-separated command into a request.
 pub(super) fn request(words: &str) -> Request {
     words.split(' ').map(str::to_owned).collect()
 }
 
-/// The commands, each in its database.
+/// Precedes each command with a `SELECT` of its database.
 pub(super) fn each(commands: &[Command]) -> Vec<Request> {
     let select = |command: &Command| request(&format!("SELECT {}", command.database % DATABASES));
     commands.iter().flat_map(|command| [select(command), request(&command.words)]).collect()
@@ -33,15 +33,15 @@ pub(super) fn replies(frame: &Frame) -> Vec<&Frame> {
     frame.items().into_iter().skip(1).step_by(2).collect()
 }
 
-/// What was read behind so many `WATCH`; none if one of these failed.
+/// The replies that follow `count` `WATCH` commands, or `None` if a `WATCH` failed.
 pub(super) fn read_under_watch(frame: &Frame, count: usize) -> Option<Vec<&Frame>> {
     let mut replies = replies(frame);
     let read = replies.split_off(count.min(replies.len()));
     replies.into_iter().all(|reply| matches!(reply, Frame::Status(_))).then_some(read)
 }
 
-/// What the `EXEC` of a [`transaction`] answered to its commands: `None` if something that was watched had changed.
-/// Anything else than that and an array is an answer that nothing allows.
+/// Parses the `EXEC` reply of a [`transaction`]. Returns `Some(None)` if a watched key changed, and `None` if the reply
+/// is invalid.
 pub(super) fn executed(frame: &Frame) -> Option<Option<Vec<&Frame>>> {
     match frame.items().pop()? {
         Frame::NullArray => Some(None),
@@ -50,7 +50,7 @@ pub(super) fn executed(frame: &Frame) -> Option<Option<Vec<&Frame>>> {
     }
 }
 
-/// The numbers in a reply: one, all of an array, or none in null.
+/// The integers in a scalar or array reply. A null reply has none.
 pub(super) fn numbers(frame: &Frame) -> Option<Vec<i64>> {
     let number = |frame: &Frame| match frame {
         Frame::Integer(number) => Some(*number),

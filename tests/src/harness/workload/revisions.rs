@@ -1,4 +1,4 @@
-//! Clients that look at counters with their revisions, and raise them by one if nobody else has since.
+//! Clients that read a counter with its revision, and increment it if the revision is unchanged.
 
 use std::sync::Arc;
 use std::thread::sleep;
@@ -14,7 +14,6 @@ use crate::harness::client::{Client, Shared, remember};
 /// Counters, each in a database of its own.
 const COUNTERS: usize = 2;
 
-/// A client of such counters.
 pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<RevisionOperation> {
     let mut client = Client::new(shared, number, None);
     let (mut lots, mut history) = (lots(shared.seed, number), Vec::new());
@@ -32,7 +31,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<RevisionOpera
     Ok(history)
 }
 
-/// Looks at a counter.
+/// Reads a counter and its revision.
 pub(super) fn look(client: &mut Client, key: &str) -> Result<Option<RevisionOperation>, String> {
     ask(client, key, Call::Look)
 }

@@ -14,7 +14,8 @@ use crate::harness::client::{Answer, Client, Shared, remember};
 
 /// Lists of a group.
 const LISTS: usize = 4;
-/// Transactions of a client after which it turns to another group: all that is read is remembered.
+/// The number of transactions after which a client moves to a new group. The history stores every read, so lists must
+/// stay short.
 const CALLS: i64 = 40;
 
 /// A client of transactions.
@@ -22,7 +23,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<TransactionOp
     let mut client = Client::new(shared, number, shared.greeting);
     let (mut lots, round) = (lots(shared.seed, number), shared.round);
     let calls = (0..).map(|turn| {
-        // Elements that nobody else appends.
+        // Elements are unique across clients.
         let first = i64::from(number) * 10_000_000 + turn * 10;
         (format!("t{round}:{}", turn / CALLS), draw(&mut lots, first))
     });
@@ -36,9 +37,9 @@ fn draw(lots: &mut StdRng, first: i64) -> Call {
         if appends { Step::Append(list, first + place) } else { Step::Read(list) }
     };
     match kind {
-        // A view.
+        // A read-only transaction.
         0 | 1 => Call { watched: 0, steps: (0..=count).map(|place| step(place, false)).collect() },
-        // What is appended rests on what was read.
+        // Appends that are conditional on watched reads.
         2 => {
             let watched = [step(0, false), step(0, false)];
             let appended = (0..count).map(|place| step(place, true));
@@ -51,7 +52,7 @@ fn draw(lots: &mut StdRng, first: i64) -> Call {
     }
 }
 
-/// A transaction; none if it did not come to `EXEC`.
+/// Runs a transaction. Returns `None` if `EXEC` was never sent.
 fn ask(client: &mut Client, key: &str, call: &Call) -> Result<Option<TransactionOperation>, String> {
     let command = |word: &str, list: &usize, rest: &str| Command {
         database: *list,

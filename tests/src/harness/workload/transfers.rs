@@ -1,4 +1,4 @@
-//! Clients that carry amounts from one account to another, in several databases, and look at all of them.
+//! Clients that transfer amounts between accounts in several databases, and read all balances.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<TransferOpera
     ask_in_turn(&mut client, calls, ask)
 }
 
-/// One call; none if it did not come to `EXEC`.
+/// Makes one call. Returns `None` if `EXEC` was never sent.
 fn ask(client: &mut Client, key: &str, call: &Call) -> Result<Option<TransferOperation>, String> {
     let command = |word: &str, account: usize, rest: String| Command {
         database: account,
@@ -60,12 +60,11 @@ fn ask(client: &mut Client, key: &str, call: &Call) -> Result<Option<TransferOpe
     told.map(|told| remember(client.number, key.to_owned(), call.clone(), told, reply)).transpose()
 }
 
-/// What an account holds.
 fn balance(frame: &Frame) -> Option<i64> {
     numbers(frame).map(|numbers| numbers.first().copied().unwrap_or(0))
 }
 
-/// Looks at all accounts.
+/// Reads all balances.
 pub(super) fn look(client: &mut Client, key: &str) -> Result<Option<TransferOperation>, String> {
     ask(client, key, &Call::View)
 }

@@ -93,7 +93,7 @@ impl Application {
         Seen {
             sent: sent.clone().count(),
             lost: sent.filter(|job| !done.contains_key(job)).count(),
-            // By the run that was not recorded: a queue may repeat it long after the fault.
+            // Attribute a duplicate to the earlier run, because a queue may redeliver long after the fault.
             doubled: done
                 .values()
                 .flat_map(|runs| runs.windows(2))

@@ -43,7 +43,8 @@ fn is_allowed(application: &Application, fault: Fault, seen: &Seen) -> bool {
             fails_over && is_exact && seen.errors.is_empty() && seen.exits == 0
         }
         (Fault::Kill | Fault::Partition, _) => fails_over,
-        // It destroys its connection to a former master, with any reply that it has not read, and reports each such call.
+        // node-redis destroys its connection to a former master, dropping unread replies, and reports each affected
+        // call.
         (Fault::RollingRestart, "Cluster") if application.library == "node-redis" => {
             let abandoned = seen.errors.iter().filter(|text| text.contains("Disconnects client")).count();
             seen.doubled == 0 && seen.lost <= abandoned

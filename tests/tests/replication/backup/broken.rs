@@ -1,9 +1,9 @@
-//! Backups that are damaged, locked, broken off, or do not fit on the disk.
+//! Backups that are corrupt, encrypted, interrupted, or too large for the disk.
 
 use super::*;
 
 #[test]
-fn a_damaged_backup_is_refused_wherever_it_is_damaged() {
+fn a_corrupt_backup_is_rejected_wherever_the_corruption_is() {
     let source = Cluster::start(&[Engine::Embedded]);
     fill(&mut source.connect(0));
     let file = source.dir().join("backup");
@@ -38,14 +38,13 @@ fn a_damaged_backup_is_refused_wherever_it_is_damaged() {
     assert!(!empty.exists(), "something was made from a damaged backup");
 }
 
-/// The names in a directory.
-/// A backup, an inspection or a restore with a file for the passphrase.
+/// Runs a backup, inspect or restore command with a passphrase file.
 fn with_passphrase(mut command: Command, passphrase: &Path) -> Output {
     command.arg("--passphrase-file").arg(passphrase).stdin(Stdio::null()).output().unwrap()
 }
 
 #[test]
-fn an_encrypted_backup_is_opened_by_its_passphrase_alone_and_nothing_is_made_of_a_broken_one() {
+fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing() {
     let mut source = Cluster::start(&[Engine::Embedded]);
     fill(&mut source.connect(0));
     let dir = tempfile::tempdir().unwrap();
@@ -57,7 +56,7 @@ fn an_encrypted_backup_is_opened_by_its_passphrase_alone_and_nothing_is_made_of_
     let whole = fs::read(&file).unwrap();
     assert!(whole.starts_with(b"age-encryption.org/v1\n"));
     assert!(!whole.windows(6).any(|bytes| bytes == b"string"), "it can be read");
-    // To another program, too.
+    // Encryption also works when writing to a pipe.
     let piped = with_passphrase(backup_command(&source, 0, Path::new("-")), &at("right"));
     assert!(piped.status.success(), "{}", complaint(&piped));
     fs::write(at("piped"), &piped.stdout).unwrap();
@@ -99,7 +98,7 @@ fn names(dir: &Path) -> Vec<String> {
     fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
-/// Some megabytes that cannot be packed.
+/// Writes incompressible values of 1 MiB each.
 fn fill_with_noise(connection: &mut redis::Connection, megabytes: usize) {
     let noise = tests::seed::noise(1 << 20);
     for n in 0..megabytes {
@@ -108,7 +107,7 @@ fn fill_with_noise(connection: &mut redis::Connection, megabytes: usize) {
     }
 }
 
-/// A file system of its own, in memory.
+/// A small tmpfs, unmounted on drop.
 struct Small(PathBuf);
 
 impl Small {
@@ -132,8 +131,8 @@ fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
     fill_with_noise(&mut cluster.connect(0), 24);
     let dir = cluster.dir().join("backups");
     fs::create_dir(&dir).unwrap();
-    // Interrupted, at several moments, and more often than the node has snapshots under way at once. A quick machine
-    // may be done before.
+    // Interrupt at various moments, more times than the node allows concurrent snapshots. On a fast machine, the backup
+    // may finish first.
     for (round, signal) in [Signal::SIGINT, Signal::SIGTERM].into_iter().cycle().take(6).enumerate() {
         let file = dir.join(format!("interrupted{round}"));
         let mut child = backup_command(&cluster, 0, &file).stdout(Stdio::null()).spawn().unwrap();
@@ -152,7 +151,7 @@ fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
             assert!(names(&dir).is_empty(), "{:?}", names(&dir));
         }
     }
-    // What is there is not touched.
+    // An existing file is not overwritten.
     let file = dir.join("kept");
     fs::write(&file, "precious").unwrap();
     let refused = backup_command(&cluster, 0, &file).output().unwrap();
@@ -175,7 +174,7 @@ fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
             assert_eq!(fs::read(&file).unwrap(), b"precious");
         }
     }
-    // The node has not suffered, and with --force it is replaced.
+    // The node still works, and --force replaces the file.
     said(&backup_command(&cluster, 0, &file).arg("--force").output().unwrap());
     assert_eq!(said(&inspect(&file))["keys"], 24);
 }

@@ -17,7 +17,7 @@ use tests::cluster::{Cluster, PATIENCE, SECRET, binary};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
-/// `raft-proxy backup` of a node, not started yet.
+/// Builds a `raft-proxy backup` command for a node.
 fn backup_command(cluster: &Cluster, index: usize, file: &Path) -> Command {
     let mut command = Command::new(binary());
     command.arg("backup").args(["--from", &format!("127.0.0.1:{}", cluster.nodes[index].port)]);
@@ -25,7 +25,7 @@ fn backup_command(cluster: &Cluster, index: usize, file: &Path) -> Command {
     command
 }
 
-/// Makes a backup; what it says of itself.
+/// Takes a backup and returns its JSON report.
 fn backup(cluster: &Cluster, index: usize, file: &Path) -> Value {
     said(&backup_command(cluster, index, file).output().unwrap())
 }
@@ -69,7 +69,7 @@ fn digest(cluster: &Cluster, index: usize) -> (u64, String) {
     redis::cmd("RAFT.DIGEST").query(&mut cluster.connect(index)).unwrap()
 }
 
-/// Every type, deadlines, bytes of all values, a string of several pieces and a hash of some size.
+/// Writes the basic types, TTLs, every byte value, a multi-chunk string and a mid-sized hash.
 fn fill(connection: &mut redis::Connection) {
     let bytes: Vec<u8> = (0..=255).collect();
     let mut pipe = redis::pipe();
@@ -86,7 +86,7 @@ fn fill(connection: &mut redis::Connection) {
     let () = pipe.query(connection).unwrap();
 }
 
-/// What a plain client reads back of [`fill`].
+/// Verifies the data written by [`fill`].
 fn check_filled(connection: &mut redis::Connection) {
     let big: Vec<u8> = redis::cmd("GET").arg("big").query(connection).unwrap();
     assert_eq!(big, (0..=255).collect::<Vec<u8>>().repeat(12_000));
@@ -104,7 +104,7 @@ fn check_filled(connection: &mut redis::Connection) {
 }
 
 #[test]
-fn a_backup_under_load_from_any_node_holds_all_that_was_answered_before_it() {
+fn a_backup_under_load_from_any_node_contains_every_earlier_acknowledged_write() {
     engine::on_each(back_up_under_load);
 }
 
@@ -122,7 +122,7 @@ fn back_up_under_load(engine: Engine) {
         let told = backup(&cluster, node, &file);
         assert_eq!(told["cluster_id"], cluster.status(node).unwrap().cluster_id);
         assert_eq!(told["members"].as_array().unwrap().len(), 3);
-        // Read where nothing is written any more: it is all there, of one moment.
+        // Restore to an idle node to verify that the backup is complete and consistent.
         let mut restored = alone(&format!("restored{round}"), cluster.dir());
         restored.restore(&file);
         restored.launch();
@@ -140,7 +140,7 @@ fn back_up_under_load(engine: Engine) {
     cluster.assert_equal_digests();
 }
 
-/// A stand-alone node, of its own directory.
+/// A standalone node with its own directory.
 struct Alone {
     port: u16,
     dir: PathBuf,
@@ -217,7 +217,7 @@ fn restore_on_and_back(engine: Engine) {
             sleep(Duration::from_millis(50));
         }
     }
-    // A restored member that is killed comes back with what it has.
+    // A restored member keeps its data across a kill.
     let follower = (cluster.leader() + 1) % 3;
     cluster.kill(follower);
     cluster.launch(follower);
@@ -228,7 +228,7 @@ fn restore_on_and_back(engine: Engine) {
     assert_eq!(told["digest"].as_str(), Some(&*content));
     drop(cluster);
 
-    // And back.
+    // Back to the embedded engine.
     let mut back = Cluster::prepare(&[Engine::Embedded; 3], &[]);
     restore_all(&mut back, &second);
     assert_eq!(digest(&back, 0).1, content);
@@ -236,7 +236,7 @@ fn restore_on_and_back(engine: Engine) {
     let after: String = redis::cmd("GET").arg("after").query(&mut back.connect(1)).unwrap();
     assert_eq!(after, "1");
     back.assert_equal_digests();
-    // A member that has lost its data cannot come back as it once began.
+    // A member that has lost its data cannot rejoin by restoring the original backup again.
     let victim = (back.leader() + 1) % 3;
     back.kill(victim);
     fs::remove_dir_all(back.nodes[victim].dir.join("data")).unwrap();
@@ -250,7 +250,7 @@ fn restore_on_and_back(engine: Engine) {
 }
 
 #[test]
-fn a_restore_is_refused_where_there_is_data_and_begun_anew_where_it_was_broken_off() {
+fn a_restore_rejects_existing_data_and_restarts_after_an_interruption() {
     let source = Cluster::start(&[Engine::Embedded]);
     fill(&mut source.connect(0));
     let file = source.dir().join("backup");
@@ -259,20 +259,20 @@ fn a_restore_is_refused_where_there_is_data_and_begun_anew_where_it_was_broken_o
     drop_cluster_but_keep(source, &file, |file| {
         let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
         let data = cluster.nodes[0].dir.join("data");
-        // The old cluster's own id.
+        // Reusing the source cluster's id is rejected.
         let node = &mut cluster.nodes[0];
         node.settings.push(("cluster.id".to_owned(), old_id.clone()));
         let same = restore(&cluster, 0, file);
         assert_eq!(same.status.code(), Some(64), "{}", complaint(&same));
         assert!(complaint(&same).contains("the id of the cluster that the backup comes from"));
         cluster.nodes[0].settings.clear();
-        // Somebody's file.
+        // A directory with an unrelated file is rejected.
         fs::create_dir_all(&data).unwrap();
         fs::write(data.join("photo"), "x").unwrap();
         let used = restore(&cluster, 0, file);
         assert!(!used.status.success() && complaint(&used).contains("is not empty"), "{}", complaint(&used));
         fs::remove_file(data.join("photo")).unwrap();
-        // Broken off: what a crash in the middle leaves.
+        // Simulate a crash in the middle of a restore.
         assert!(restore(&cluster, 0, file).status.success());
         fs::remove_file(data.join("identity")).unwrap();
         fs::write(data.join("restoring"), "").unwrap();
@@ -281,13 +281,13 @@ fn a_restore_is_refused_where_there_is_data_and_begun_anew_where_it_was_broken_o
         assert!(complaint(&served).contains("is half restored from a backup"), "{}", complaint(&served));
         restore_all(&mut cluster, file);
         check_filled(&mut cluster.connect(0));
-        // It is this cluster's now.
+        // The directory now holds a live cluster's data.
         let again = restore(&cluster, 0, file);
         assert!(!again.status.success() && complaint(&again).contains("is not empty"));
     });
 }
 
-/// There is one cluster at a time: ends one, keeps a file of it, and goes on.
+/// Copies `file`, drops the cluster, and passes the copy to `then`. Only one cluster may exist at a time.
 fn drop_cluster_but_keep(cluster: Cluster, file: &Path, then: impl FnOnce(&Path)) {
     let kept = tempfile::tempdir().unwrap();
     let copy = kept.path().join("backup");
@@ -297,7 +297,7 @@ fn drop_cluster_but_keep(cluster: Cluster, file: &Path, then: impl FnOnce(&Path)
 }
 
 #[test]
-fn replicas_are_compared_at_an_index_while_writes_go_on() {
+fn replicas_are_compared_at_an_index_during_writes() {
     engine::on_each(compare_under_load);
 }
 
@@ -327,10 +327,10 @@ fn compare_under_load(engine: Engine) {
 }
 
 #[test]
-fn a_snapshot_that_is_asked_for_while_another_is_made_is_made_as_well() {
+fn a_snapshot_requested_during_another_is_also_taken() {
     let cluster = Cluster::start(&[Engine::Embedded]);
     let mut connection = cluster.connect(0);
-    // It takes a while to pack these.
+    // These values are slow to compress.
     let value = |seed: u64| -> String {
         let words = (0..6_000).map(|at: u64| (at + seed).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29));
         words.map(|word| format!("{word:016x}")).collect()

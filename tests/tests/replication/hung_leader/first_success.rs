@@ -1,4 +1,4 @@
-//! How soon each client of the other nodes is served again.
+//! How soon the followers' clients are served again after the leader hangs.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,11 +14,11 @@ use tests::netns::Network;
 
 use super::{connect, in_namespaces};
 
-/// What the proof demands of 99 of 100 clients.
+/// The p99 target of the long-running test.
 const AIM: Duration = Duration::from_millis(1500);
-/// What is demanded of all clients on whatever machine: less than any deadline.
+/// The limit for every client on any machine. It is shorter than any request timeout.
 const BOUND: Duration = Duration::from_secs(3);
-/// The pause behind an error.
+/// The backoff after an error.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// How a leader is lost.
@@ -48,10 +48,10 @@ impl Fault<'_> {
     }
 }
 
-/// When the leader hung: not before the first of these, and not after the second.
+/// The earliest and latest time at which the leader can have hung.
 type Hung = OnceLock<(Instant, Instant)>;
 
-/// What a client does again and again, and what it was told.
+/// A client that repeats one read or write and counts the outcomes.
 struct Client<'a> {
     cluster: &'a Cluster,
     node: usize,
@@ -83,7 +83,7 @@ impl Client<'_> {
         true
     }
 
-    /// Goes on until something succeeds that was begun after the leader hung; how long after it.
+    /// Runs until a request sent after the hang succeeds. Returns the time since the hang.
     fn run(&mut self, hung: &Hung, successes: &AtomicU64) -> Duration {
         let mut connection = connect(self.cluster, self.node);
         let mut is_warm = false;
@@ -106,7 +106,7 @@ impl Client<'_> {
     }
 }
 
-/// Has the leader hang while so many clients of each kind are at work on each other node; when each was served again.
+/// Hangs the leader while each follower has `clients` writers and as many readers. Returns each client's recovery time.
 fn hang(cluster: &Cluster, fault: Fault<'_>, clients: usize) -> Vec<Duration> {
     let leader = cluster.leader();
     let (hung, successes) = (Hung::new(), AtomicU64::new(0));
@@ -131,7 +131,7 @@ fn hang(cluster: &Cluster, fault: Fault<'_>, clients: usize) -> Vec<Duration> {
     fault.end(cluster, leader);
     cluster.leader();
     cluster.settle();
-    // What was acknowledged is there, once, and nothing is there that was neither acknowledged nor unknown.
+    // Every acknowledged increment was applied once, and any others had an unknown outcome.
     let after = counters(cluster, leader, &all);
     for ((client, before), after) in
         all.iter().zip(before).zip(after).filter(|((client, _), _)| client.writes)
@@ -152,7 +152,7 @@ fn counters(cluster: &Cluster, node: usize, clients: &[Client<'_>]) -> Vec<i64> 
     clients.iter().map(read).collect()
 }
 
-/// Prints how the times are spread, and answers the one that 99 of 100 do not exceed.
+/// Prints percentiles of the recovery times and returns the p99.
 fn report(what: &str, mut waits: Vec<Duration>) -> Duration {
     waits.sort();
     let at = |hundredth: usize| waits[(waits.len() * hundredth / 100).min(waits.len() - 1)];
@@ -168,7 +168,7 @@ fn report(what: &str, mut waits: Vec<Duration>) -> Duration {
     at(99)
 }
 
-/// One client of each kind on each node, and a hundred in all.
+/// The number of writers, and of readers, per follower, with a label.
 const CLIENTS: [(usize, &str); 2] = [(1, "1 writer and 1 reader on each node"), (25, "100 clients")];
 
 #[test]

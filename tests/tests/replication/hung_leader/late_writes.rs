@@ -1,5 +1,5 @@
-//! What became of writes that were answered while links were cut or nodes stood still, once that is over: what was
-//! called not done is not there, and nothing appears that nobody waits for any more.
+//! Writes that fail during a partition or a pause must not take effect after it heals. This covers rejected writes, and
+//! forwarded writes that reach the leader after their deadline.
 
 use std::process::Command;
 use std::thread;
@@ -14,17 +14,17 @@ use tests::netns::Network;
 
 use super::{Told, connect, in_namespaces, told};
 
-/// More than there are requests from one node to the leader at once: some of their writes never leave it.
+/// More than a node's limit of in-flight requests to the leader, so some writes are never forwarded.
 const WRITERS: usize = 16;
-/// The time between two writers.
+/// The interval between the writers' starts.
 const BETWEEN: Duration = Duration::from_millis(10);
-/// How long a write is waited for.
+/// A short request timeout.
 const PATIENCE: [(&str, &str); 1] = [("raft.request_timeout", "1s")];
 
-/// A write of each writer, each with a key of its own. They come one behind the other, so that the first ones fill
-/// all requests to the leader that there may be, and while none is answered.
+/// Sends one write per writer, each to its own key. The writes are staggered, so that the first ones occupy all
+/// in-flight requests to the leader before any completes.
 fn write_all(cluster: &Cluster, node: usize, name: &str) -> Vec<(String, Told)> {
-    // They are connected before any writes: the writes are to come together.
+    // Connect first, so that the writes are close together.
     let clients: Vec<Connection> = (0..WRITERS).map(|_| connect(cluster, node)).collect();
     thread::scope(|scope| {
         let write = |(number, mut client): (usize, Connection)| {
@@ -52,19 +52,19 @@ fn assert_absent(cluster: &Cluster, node: usize, writes: &[(String, Told)]) {
     }
 }
 
-/// Writes through a node until that is done: what came before it has been answered by then.
+/// Retries a write through a node until it succeeds, by which time earlier requests have been processed.
 fn write_through(cluster: &Cluster, node: usize) {
     let mut connection = connect(cluster, node);
     wait_for("a write to be done", || ask::<()>(&mut connection, "SET through v").is_ok());
 }
 
 #[test]
-fn writes_that_a_leader_reads_when_nobody_waits_for_them_any_more_are_not_done() {
+fn writes_that_a_leader_reads_after_their_deadline_are_not_applied() {
     let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &PATIENCE);
     let leader = cluster.leader();
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
     write_through(&cluster, follower);
-    // Two of three are left: nobody else can be elected while the leader stands still.
+    // With only two of three nodes left, no new leader can be elected during the pause.
     cluster.kill(other);
     cluster.signal(leader, Signal::SIGSTOP);
     let writes = write_all(&cluster, follower, "late");
@@ -74,7 +74,7 @@ fn writes_that_a_leader_reads_when_nobody_waits_for_them_any_more_are_not_done()
     cluster.signal(leader, Signal::SIGCONT);
     cluster.leader();
     write_through(&cluster, follower);
-    // They lie in the sockets of the leader, which reads them now.
+    // The forwarded writes were waiting in the leader's socket buffers, which it has now read.
     assert_absent(&cluster, leader, &writes);
     cluster.launch(other);
     cluster.leader();
@@ -82,13 +82,14 @@ fn writes_that_a_leader_reads_when_nobody_waits_for_them_any_more_are_not_done()
 }
 
 #[test]
-fn writes_to_a_leader_that_nobody_answers_are_not_done_and_do_not_come_later() {
+fn writes_to_a_leader_without_a_quorum_are_rejected_and_never_applied() {
     let cluster = Cluster::start_with(&[Engine::Embedded; 3], &PATIENCE);
     let leader = cluster.leader();
     let mut connection = connect(&cluster, leader);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     others.iter().for_each(|other| cluster.signal(*other, Signal::SIGSTOP));
-    // At first it cannot know. What it has taken on by then may be done when they wake.
+    // The leader cannot detect the lost quorum at once. Writes that it accepts until then may commit when the followers
+    // resume.
     let mut replies = Vec::new();
     wait_for("the leader to notice that it is alone", || {
         replies.push(told(&ask::<()>(&mut connection, &format!("SET early:{} v", replies.len()))));
@@ -105,7 +106,7 @@ fn writes_to_a_leader_that_nobody_answers_are_not_done_and_do_not_come_later() {
     cluster.assert_equal_digests();
 }
 
-/// Cuts a node off from the others, silently. Clients reach it all the same.
+/// Silently drops all traffic between a node and its peers. Clients can still reach it.
 fn cut_off(network: &Network, node: usize) {
     for other in (0..3).filter(|other| *other != node) {
         network.lose(node, other);
@@ -113,7 +114,7 @@ fn cut_off(network: &Network, node: usize) {
     }
 }
 
-/// Ends a [`cut_off`].
+/// Undoes [`cut_off`].
 fn mend(network: &Network, node: usize) {
     for other in (0..3).filter(|other| *other != node) {
         network.mend(node, other);
@@ -121,20 +122,20 @@ fn mend(network: &Network, node: usize) {
     }
 }
 
-/// The bytes that a namespace's kernel has yet to deliver over TCP, of processes and of connections that were closed.
+/// The bytes in a namespace's TCP send queues, including those of closed sockets.
 fn undelivered(network: &Network, node: usize) -> u64 {
     let name = network.name(node);
     let output = Command::new("ip").args(["netns", "exec", &name, "cat", "/proc/net/tcp"]).output().unwrap();
     let table = String::from_utf8(output.stdout).unwrap();
     let field = |line: &str, number: usize| line.split_whitespace().nth(number).map(str::to_owned);
     let queue = |line: &str| u64::from_str_radix(field(line, 4)?.split(':').next()?, 16).ok();
-    // A listener's number is that of its backlog.
+    // Skip listening sockets, whose queue field is their backlog.
     let connections = table.lines().skip(1).filter(|line| field(line, 3).as_deref() != Some("0A"));
     connections.filter_map(queue).sum()
 }
 
 #[test]
-fn writes_that_a_link_delivers_after_it_has_healed_are_not_done() {
+fn writes_that_a_link_delivers_after_it_has_healed_are_not_applied() {
     let (cluster, network) = in_namespaces(&PATIENCE);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;

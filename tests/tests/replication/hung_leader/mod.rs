@@ -1,5 +1,5 @@
-//! A leader that hangs: its process is stopped (`SIGSTOP`), or its machine is gone without a reset, which a network
-//! namespace plays whose cable is pulled. Nobody is told, and connections stay open.
+//! A leader that hangs: its process is paused with `SIGSTOP`, or its machine vanishes, simulated by taking its
+//! namespace's link down. Peers get no TCP reset, and connections stay open.
 
 mod first_success;
 mod late_writes;
@@ -24,7 +24,7 @@ fn in_namespaces(settings: &[(&str, &str)]) -> (Cluster, Network) {
     (cluster, network)
 }
 
-/// What a write was told.
+/// The outcome of a write: applied, rejected or unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Told {
     Done,
@@ -43,7 +43,7 @@ fn told<T>(reply: &RedisResult<T>) -> Told {
     }
 }
 
-/// A connection that waits for every reply longer than any takes.
+/// Connects with a read timeout longer than any reply takes.
 fn connect(cluster: &Cluster, index: usize) -> Connection {
     let connection = cluster.connect(index);
     connection.set_read_timeout(Some(Duration::from_secs(60))).unwrap();

@@ -29,7 +29,7 @@ fn assert_costs_at_most(cluster: &Cluster, counter: &str, most: u64, work: impl 
 }
 
 #[test]
-fn binary_members_share_requests_unless_they_look_alike() {
+fn binary_members_share_requests_unless_they_collide_as_text() {
     on_each(|cluster, client| {
         let noise = tests::seed::noise(16 * 1000);
         let mut members: BTreeSet<Vec<u8>> = noise.chunks(16).map(<[u8]>::to_vec).collect();

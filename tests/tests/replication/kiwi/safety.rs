@@ -1,4 +1,4 @@
-//! Kiwi's data is not lost, and a node tells the truth about its Kiwi.
+//! Kiwi's data is not lost, and a node reports its Kiwi's state accurately.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ fn instance_of(key: &[u8], instances: u16) -> u16 {
 }
 
 #[test]
-fn a_kiwi_that_holds_the_empty_key_is_not_taken_for_empty() {
+fn a_kiwi_that_holds_the_empty_key_is_not_considered_empty() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::prepare(&[engine], &[]);
         cluster.kiwi_mut(0).launch();
@@ -75,7 +75,7 @@ fn start_standalone(engine: Engine) -> Cluster {
 }
 
 #[test]
-fn a_standalone_node_loses_nothing_with_its_kiwi() {
+fn a_standalone_node_loses_nothing_when_its_kiwi_is_wiped() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = start_standalone(engine);
         let mut client = cluster.connect(0);
@@ -135,7 +135,7 @@ fn push_many(cluster: &Cluster, count: usize) {
 }
 
 #[test]
-fn shutdown_flushes_pending_changes_or_says_that_they_remain() {
+fn shutdown_flushes_pending_changes_or_warns_that_they_remain() {
     engine::on_each_kiwi(|engine| {
         let mut cluster = Cluster::start(&[engine]);
         let on_kiwi = |cluster: &Cluster| ask::<usize>(&mut cluster.kiwi(0).connect(), "LLEN list").unwrap();
@@ -176,9 +176,9 @@ fn the_backlog_counts_changes_that_are_only_in_memory() {
 }
 
 #[test]
-fn a_leader_whose_kiwi_hangs_says_so_and_hands_over() {
+fn a_leader_whose_kiwi_hangs_raises_an_alarm_and_transfers_leadership() {
     engine::on_each_kiwi(|engine| {
-        // Only the silence can reveal it within this test.
+        // With this timeout, only the check for an unresponsive Kiwi can detect the hang.
         let settings = [&ALL_ON_KIWI[..], &[("storage.timeout", "10m")]].concat();
         let cluster = Cluster::start_with(&[engine; 3], &settings);
         let leader = cluster.leader();

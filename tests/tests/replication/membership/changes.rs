@@ -18,7 +18,7 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_without_an_err
     }
     cluster.launch(0);
     ok(&cluster, 0, "RAFT.CLUSTER INIT");
-    // The clients of a node that goes would be told so: these are on one that stays.
+    // Connect the writers to a node that stays, because a removed node's clients get errors.
     let writers = Writers::start(8, vec![cluster.nodes[0].port]);
     let steps = [
         Step::Join(1),
@@ -51,11 +51,11 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_without_an_err
 }
 
 #[test]
-fn a_change_whose_author_is_killed_is_finished_by_the_next_leader() {
+fn a_change_whose_leader_is_killed_is_finished_by_the_next_leader() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
     let writers = Writers::start(8, cluster.ports());
     writers.wait_for(100);
-    // A node that is not there yet: the change cannot end before its author dies.
+    // The new node is not running yet, so the change cannot finish before the leader that started it is killed.
     let new = cluster.add(EMBEDDED);
     let (author, address) = (cluster.leader(), raft_address(&cluster, new));
     ok(&cluster, (author + 1) % 3, &format!("RAFT.NODE ADD 4 {address} FORCE"));
@@ -85,7 +85,7 @@ fn a_change_whose_author_is_killed_is_finished_by_the_next_leader() {
         let answer = removal.join().unwrap();
         println!("round {round}: killed after {pause} ms: {answer:?}");
         cluster.launch(leader);
-        // Asked again it is done once, whatever became of it.
+        // Retrying is safe whatever the first attempt's outcome.
         until(&cluster, "the removal", || {
             matches!(
                 ask(&cluster, through, &format!("RAFT.NODE REMOVE {id}")),
@@ -93,7 +93,7 @@ fn a_change_whose_author_is_killed_is_finished_by_the_next_leader() {
             )
         });
         let removed = id as usize - 1;
-        // It may be one that has just been started again.
+        // The removed node may be the one that was just restarted.
         cluster.kill(removed);
         cluster.leader();
     }
@@ -106,7 +106,7 @@ fn a_change_whose_author_is_killed_is_finished_by_the_next_leader() {
 }
 
 #[test]
-fn ids_are_never_used_again_not_even_after_a_restart_of_all_nodes() {
+fn ids_are_never_reused_even_after_a_restart_of_all_nodes() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
     let leader = cluster.leader();
     let gone = (leader + 1) % 3;
@@ -125,13 +125,13 @@ fn ids_are_never_used_again_not_even_after_a_restart_of_all_nodes() {
     }
     let leader = cluster.leader();
     assert_eq!(ask(&cluster, leader, &add).unwrap_err(), used);
-    // The node that was removed, with an empty directory, is no new one.
+    // Wiping a removed node does not let it back in.
     std::fs::remove_dir_all(cluster.nodes[gone].dir.join("data")).unwrap();
     let output = cluster.command(gone).stdin(Stdio::null()).output().unwrap();
     let said =
         String::from_utf8_lossy(&output.stderr).into_owned() + &String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("was removed from its cluster"), "{said}");
-    // Zero asks for an id that nobody has had.
+    // Id 0 allocates an unused id.
     let Value::Array(answer) = ok(&cluster, leader, "RAFT.NODE ADD 0 127.0.0.1:1 FORCE") else {
         panic!("no array")
     };
@@ -174,7 +174,7 @@ fn a_removal_that_would_lose_the_quorum_is_refused_unless_it_is_forced() {
         );
     }
     assert_eq!(voters(&cluster, leader), [1, 2, 3]);
-    // The dead one may go.
+    // The dead node can be removed.
     ok(&cluster, alive, &format!("RAFT.NODE REMOVE {}", dead + 1));
     assert_eq!(voters(&cluster, leader).len(), 2);
     ok(&cluster, alive, &format!("RAFT.NODE DEMOTE {}", alive + 1));
@@ -188,13 +188,13 @@ fn a_removal_that_would_lose_the_quorum_is_refused_unless_it_is_forced() {
 }
 
 #[test]
-fn a_node_takes_the_place_of_another_also_of_the_leader() {
+fn a_new_node_can_replace_the_leader() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
     let new = cluster.add(EMBEDDED);
     let leader = cluster.leader();
     let through = (leader + 1) % 3;
     let address = raft_address(&cluster, new);
-    // The new node is not there yet.
+    // The new node is not running yet.
     let command = format!("RAFT.NODE REPLACE {} 0 {address} FORCE", leader + 1);
     let mut connection = cluster.connect(through);
     let replacing = std::thread::spawn(move || {
@@ -217,14 +217,14 @@ fn a_node_takes_the_place_of_another_also_of_the_leader() {
 }
 
 #[test]
-fn a_voter_that_is_silent_for_long_is_removed_where_that_is_asked_for() {
+fn a_dead_voter_is_removed_automatically_if_configured() {
     let settings = [("raft.remove_dead_after", "3s"), ("raft.remove_dead_min_voters", "2")];
     let mut cluster = Cluster::start_with(&[EMBEDDED; 3], &settings);
     let leader = cluster.leader();
     let (dead, other) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(dead);
     until(&cluster, "the dead voter's removal", || voters(&cluster, leader).len() == 2);
-    // Not below the minimum.
+    // Automatic removal stops at the minimum number of voters.
     cluster.kill(other);
     sleep(Duration::from_secs(5));
     cluster.launch(other);

@@ -1,4 +1,4 @@
-//! Who leads, and what is left when nobody can.
+//! Leader stability, leadership transfers, and recovery from a permanently lost quorum.
 
 use std::process::{Command, Stdio};
 use std::thread::sleep;
@@ -17,7 +17,7 @@ fn a_node_that_returns_from_a_partition_neither_raises_the_term_nor_deposes_the_
     let term = cluster.status(leader).unwrap().term;
     let away = (leader + 1) % 3;
     cluster.link(away).cut();
-    // Many times the longest election timeout: it hears nobody, and everybody hears it.
+    // For many election timeouts, the node can send requests but receives none.
     for _ in 0..20 {
         let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(leader)).unwrap();
         sleep(Duration::from_millis(250));
@@ -32,7 +32,7 @@ fn a_node_that_returns_from_a_partition_neither_raises_the_term_nor_deposes_the_
     }
 }
 
-/// `TRANSFERS=100` measures; without it there are 20.
+/// `TRANSFERS` sets the number of transfers: 20 by default, 100 for a measurement.
 #[test]
 fn leadership_is_transferred_to_the_chosen_node_in_milliseconds_and_clients_see_no_error() {
     let times = std::env::var("TRANSFERS").ok().and_then(|times| times.parse().ok()).unwrap_or(20);
@@ -66,7 +66,7 @@ fn leadership_is_transferred_to_the_chosen_node_in_milliseconds_and_clients_see_
 }
 
 #[test]
-fn a_node_that_lost_its_majority_for_good_becomes_a_cluster_of_its_own() {
+fn a_node_that_permanently_lost_its_majority_is_recovered_as_a_new_cluster() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
     let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(0)).unwrap();
     cluster.leader();
@@ -82,14 +82,14 @@ fn a_node_that_lost_its_majority_for_good_becomes_a_cluster_of_its_own() {
         command.args(["--listen-raft", &raft_address(cluster, 0)]);
         command.env("RAFT_PROXY_CLUSTER_SECRET", SECRET).stdin(Stdio::null()).output().unwrap()
     };
-    // Not while it runs.
+    // Recovery is rejected while the node runs.
     let output = recover(&cluster, &["--unsafe"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&output.stderr).contains("in use"), "{output:?}");
     for index in 0..3 {
         cluster.kill(index);
     }
-    // Not without a confirmation.
+    // Recovery requires `--unsafe`.
     let output = recover(&cluster, &[]);
     assert_eq!(output.status.code(), Some(64));
     assert!(String::from_utf8_lossy(&output.stderr).contains("--unsafe"), "{output:?}");
@@ -108,12 +108,12 @@ fn a_node_that_lost_its_majority_for_good_becomes_a_cluster_of_its_own() {
     let record = files.map(|file| file.path()).find(|path| path.to_string_lossy().contains("recovered-"));
     let record = std::fs::read_to_string(record.expect("there is a record")).unwrap();
     assert!(record.contains(&old) && record.contains(&status.cluster_id), "{record}");
-    // One of the old cluster is not let in, and takes nobody with it.
+    // A member of the old cluster can neither join nor disrupt the new one.
     cluster.launch(1);
     sleep(Duration::from_secs(2));
     assert_eq!(voters(&cluster, 0), [1]);
     cluster.kill(1);
-    // Ids of the old cluster stay used; a new node comes in.
+    // The old cluster's ids stay reserved, but a new node can join.
     let used = ask(&cluster, 0, "RAFT.NODE ADD 2 127.0.0.1:1").unwrap_err();
     assert_eq!(used, "ERR node id has already been used in this cluster");
     let new = cluster.add(EMBEDDED);

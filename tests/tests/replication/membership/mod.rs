@@ -1,10 +1,10 @@
-//! Members that come and go, and leaders that change, as an operator asks for.
+//! Membership and leadership changes requested by an operator.
 //!
-//! | module | what it is about |
+//! | module | topic |
 //! |---|---|
 //! | [`changes`] | members that are added, removed and replaced, one at a time |
-//! | [`leaders`] | who leads, and what is left when nobody can |
-//! | [`seeds`] | nodes that find a cluster, or each other, by themselves |
+//! | [`leaders`] | leadership, and recovery from a lost quorum |
+//! | [`seeds`] | bootstrap and discovery through seeds |
 
 mod changes;
 mod leaders;
@@ -24,17 +24,17 @@ const EMBEDDED: Engine = Engine::Embedded;
 /// What an operator does. Nodes are named by their index.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// Starts a node and has it join by node 0's address, or by that of the leader.
+    /// Starts a node and joins it through the leader.
     Join(usize),
-    /// Has whoever leads removed, and ends it.
+    /// Removes the current leader and stops it.
     RemoveLeader,
-    /// Has a node that does not lead removed, asked on itself, and ends it.
+    /// Sends `RAFT.CLUSTER LEAVE` to a follower and stops it.
     Leave(usize),
-    /// Has this node lead.
+    /// Transfers leadership to this node.
     Transfer(usize),
 }
 
-/// Asks a node, and answers the reply or the error's text.
+/// Sends a command to a node. Returns the reply or the error text.
 fn ask(cluster: &Cluster, index: usize, command: &str) -> Result<Value, String> {
     tests::ask::ask(&mut cluster.connect(index), command).map_err(|error| text_of(&error))
 }
@@ -95,7 +95,7 @@ fn run(cluster: &mut Cluster, step: Step) {
 }
 
 #[test]
-fn wrong_arguments_are_told_in_words() {
+fn invalid_arguments_get_descriptive_errors() {
     let mut cluster = Cluster::start(&[EMBEDDED; 3]);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
@@ -141,9 +141,9 @@ fn wrong_arguments_are_told_in_words() {
     }
     let there = ask(&cluster, leader, &format!("RAFT.NODE ADD 9 {at_leader}")).unwrap_err();
     assert_eq!(there, format!("ERR node {} already has the address {at_leader}", leader + 1));
-    // A node that does not come can be called off.
+    // Adding a node that never starts can be canceled.
     ok(&cluster, follower, &format!("RAFT.NODE REMOVE {learner}"));
-    // Whoever leads already leads.
+    // A transfer to the current leader is a no-op.
     ok(&cluster, follower, &format!("RAFT.TRANSFER_LEADER {}", leader + 1));
     cluster.kill(follower);
     let Value::Array(list) = ok(&cluster, leader, "RAFT.NODE LIST") else { panic!("no array") };

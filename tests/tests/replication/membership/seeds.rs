@@ -1,4 +1,4 @@
-//! Nodes that find a cluster, or each other, by themselves.
+//! Cluster bootstrap and discovery through seeds.
 
 use std::process::Command;
 use std::thread::sleep;
@@ -11,13 +11,13 @@ use tests::netns::Network;
 use super::{EMBEDDED, ask, ok, raft_address, until, voters, wait_for_voters};
 
 #[test]
-fn a_node_without_members_waits_and_is_let_in_by_its_seeds() {
+fn a_node_without_members_waits_and_joins_through_its_seeds() {
     let mut cluster = Cluster::prepare(&[], &[]);
     for _ in 0..2 {
         cluster.add(EMBEDDED);
     }
     let seed = raft_address(&cluster, 0);
-    // The second names a node that is not there too, and starts before there is a cluster.
+    // The second node also lists an unreachable seed, and starts before the cluster exists.
     cluster.nodes[1].set("cluster.join", &format!("127.0.0.1:1,{seed}"));
     cluster.launch(1);
     cluster.launch(0);
@@ -32,7 +32,7 @@ fn a_node_without_members_waits_and_is_let_in_by_its_seeds() {
         assert_eq!(ask(&cluster, 0, command).unwrap_err(), "ERR Already cluster member", "{command}");
     }
     wait_for_voters(&cluster, 0, &[1, 2]);
-    // Restarts: each finds its cluster by its directory.
+    // After a restart, each node finds its cluster from its data directory.
     for index in 0..2 {
         cluster.kill(index);
         cluster.launch(index);
@@ -53,7 +53,7 @@ fn nodes_that_are_started_in_any_order_form_one_cluster() {
         cluster.launch(first);
         sleep(Duration::from_millis(300));
         cluster.launch(second);
-        // A cluster begins when all of its members have said that they are new.
+        // The cluster forms once every member has reported that it is empty.
         cluster.launch(third);
         let leader = cluster.leader();
         let () = redis::cmd("SET").arg("k").arg(first).query(&mut cluster.connect(second)).unwrap();
@@ -68,11 +68,11 @@ fn nodes_that_are_started_in_any_order_form_one_cluster() {
     }
 }
 
-/// A name server in a namespace, and what the namespaces say about where it is. It goes when this is dropped.
+/// A DNS server in a namespace, and the namespaces' `resolv.conf` directories. Both are removed on drop.
 struct NameServer(std::process::Child, Vec<std::path::PathBuf>);
 
 impl NameServer {
-    /// Serves these options of dnsmasq in the first namespace, for all of them.
+    /// Starts dnsmasq with `options` in the first namespace, as the resolver for all of them.
     fn start(network: &Network, count: usize, options: &[String]) -> Self {
         let server = Command::new("ip")
             .args([
@@ -108,26 +108,26 @@ impl Drop for NameServer {
 }
 
 #[test]
-fn a_node_finds_its_seeds_by_srv_records_as_they_are_now() {
+fn a_node_finds_its_seeds_by_srv_records_and_follows_their_changes() {
     let network = Network::require(2);
     let mut cluster = Cluster::prepare(&[], &[]);
     for index in 0..2 {
         cluster.add(EMBEDDED);
         cluster.nodes[index].host = network.host(index);
         cluster.nodes[index].namespace = Some(network.name(index));
-        // Without one, changes are taken from the node's own machine only.
+        // Without a password, a node accepts changes only from local clients.
         cluster.nodes[index].set("listen.password", "a-password-of-the-tests");
     }
     let service = |port: u16| {
         vec![
             format!("--host-record=node1.kiwi.test,{}", network.host(0)),
             format!("--srv-host=_raft._tcp.kiwi.test,node1.kiwi.test,{port},10"),
-            // Nobody is there, and it is asked first.
+            // An unresolvable target with the highest priority.
             "--srv-host=_raft._tcp.kiwi.test,nobody.kiwi.test,1,1".to_owned(),
         ]
     };
     cluster.nodes[1].set("cluster.join", "_raft._tcp.kiwi.test");
-    // Where the records say, there is no member yet.
+    // At first, the records point to no member.
     let names = NameServer::start(&network, 2, &service(1));
     cluster.launch(0);
     cluster.launch(1);

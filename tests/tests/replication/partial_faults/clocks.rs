@@ -86,7 +86,7 @@ fn absolute_times_are_right(cluster: &Cluster) {
 }
 
 #[test]
-fn absolute_times_are_right_again_after_a_start_with_all_clocks_wrong() {
+fn absolute_times_recover_after_a_start_with_all_clocks_wrong() {
     for (wrong, restarts) in [(8 * HOUR, true), (-8 * HOUR, false)] {
         let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
         let clocks = ClockShim::give_all(&mut cluster);

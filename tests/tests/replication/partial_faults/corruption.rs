@@ -13,7 +13,7 @@ use super::{
 };
 
 const SCRUB: [(&str, &str); 1] = [("raft.scrub_interval", "1s")];
-/// A value that is found again in the files of the log.
+/// A value that the tests search for in the log files.
 const MARKER: &str = "the-value-whose-bit-flips";
 
 fn files(directory: &Path) -> Vec<PathBuf> {
@@ -103,7 +103,7 @@ fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
 }
 
 #[test]
-fn a_corrupt_snapshot_that_cannot_be_sent_is_made_again() {
+fn a_corrupt_snapshot_that_cannot_be_sent_is_recreated() {
     let mut cluster =
         Cluster::prepare(&[Engine::Embedded; 3], &[("raft.keep_entries", "2")]).with_shipped_config("");
     // Snapshots are dumps in this version.
@@ -128,7 +128,8 @@ fn a_corrupt_snapshot_that_cannot_be_sent_is_made_again() {
     assert!((0..2).any(|index| cluster.log(index).contains("the snapshot: malformed")));
 }
 
-/// `is_flushed`: the storage has what the log loses. `restarts`: the corrupt record is not in the newest file.
+/// `is_flushed`: the storage holds the entries that the log loses. `restarts`: the corrupt record is not in the newest
+/// file.
 fn recovers_with_a_corrupt_log(version: Option<u16>, is_flushed: bool, restarts: bool) {
     let mut cluster = Cluster::prepare(&[Engine::Embedded], &[]);
     cluster.nodes[0].speaks = version;

@@ -98,7 +98,7 @@ fn a_follower_without_space_for_a_snapshot_catches_up_when_there_is_some() {
 }
 
 #[test]
-fn a_leader_whose_storage_stalls_hands_over() {
+fn a_leader_whose_storage_stalls_transfers_leadership() {
     let (mut cluster, disks) = three(&[], None);
     make_cold(&mut cluster, 0);
     elect(&cluster, 0);
@@ -128,7 +128,7 @@ fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() 
     write_large(&cluster, 1, 200);
     wait_for_alarm(&cluster, 1, 0, "stalled-storage");
     wait_for("the follower's log", || cluster.status(0).unwrap().last_log >= before + 200);
-    // 32 MiB are 128 of the entries.
+    // 32 MiB holds 128 of these entries.
     let queued = metric(&cluster, 0, "raft_proxy_proposals_committed_total") as u64 - before;
     assert!(queued < 180, "{queued} entries wait in memory");
     wait_for("a transfer", || ask::<()>(&mut cluster.connect(1), "RAFT.TRANSFER_LEADER").is_ok());
@@ -139,7 +139,7 @@ fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() 
 }
 
 #[test]
-fn a_leader_with_a_slow_disk_hands_over() {
+fn a_leader_with_a_slow_disk_transfers_leadership() {
     let (cluster, disks) = three(&[], None);
     let slow = cluster.leader();
     let other = (slow + 1) % 3;
@@ -170,7 +170,7 @@ fn followers_that_wait_for_their_disks_queue_no_elections() {
 }
 
 #[test]
-fn a_stall_beside_the_log_entries_raises_an_alarm_too() {
+fn a_stall_of_the_log_extent_file_also_raises_an_alarm() {
     let (cluster, disks) = three(&[], None);
     disks[0].inject(DiskFault::Stalled, "/data/log-extent");
     wait_for("a write", || ask::<()>(&mut cluster.connect(1), "SET during yes").is_ok());

@@ -83,7 +83,7 @@ fn with_all_disks_full_reads_and_deletions_continue_and_writes_resume() {
 }
 
 #[test]
-fn a_full_leader_hands_over_and_still_serves_clients_when_it_cannot_follow_the_log() {
+fn a_full_leader_transfers_leadership_and_still_serves_clients_when_it_cannot_follow_the_log() {
     engine::on_each(|engine| {
         let (mut cluster, _disks) = start(engine, &[]);
         let full = cluster.leader();
@@ -102,7 +102,7 @@ fn a_full_leader_hands_over_and_still_serves_clients_when_it_cannot_follow_the_l
         drop(filler);
         wait_for_no_alarm(&cluster, full);
         cluster.settle();
-        // The log must be whole, although writes to it have failed.
+        // The log must be intact despite the failed writes.
         cluster.kill(full);
         cluster.launch(full);
         cluster.leader();

@@ -50,7 +50,7 @@ fn fork() -> (Cluster, usize) {
     (cluster, a)
 }
 
-/// Checks that a node exits, and does so again when no other is there to tell it why.
+/// Asserts that a node exits with `reason`, and does so again when restarted with all its peers down.
 fn stays_refused(cluster: &mut Cluster, index: usize, reason: &str) {
     assert_eq!(cluster.wait_for_end(index), Some(1));
     assert!(cluster.log(index).contains(reason), "{}", cluster.log(index));
@@ -62,7 +62,7 @@ fn stays_refused(cluster: &mut Cluster, index: usize, reason: &str) {
 }
 
 #[test]
-fn a_node_with_another_history_does_not_start_and_keeps_its_data() {
+fn a_node_with_a_conflicting_history_does_not_start_and_keeps_its_data() {
     let (mut cluster, a) = fork();
     let (other, before) = ((a + 1) % 3, cluster.log(a).len());
     cluster.launch(a);
@@ -75,7 +75,7 @@ fn a_node_with_another_history_does_not_start_and_keeps_its_data() {
 }
 
 #[test]
-fn a_node_with_another_history_that_cannot_ask_stops_when_the_leader_calls() {
+fn a_node_with_a_conflicting_history_that_cannot_reach_peers_exits_when_the_leader_contacts_it() {
     let (mut cluster, a) = fork();
     (0..3).filter(|other| *other != a).for_each(|other| cluster.link(other).cut_from(cluster.nodes[a].id));
     cluster.launch(a);
@@ -84,7 +84,7 @@ fn a_node_with_another_history_that_cannot_ask_stops_when_the_leader_calls() {
 }
 
 #[test]
-fn a_node_finds_another_history_with_the_same_log_ids() {
+fn a_node_detects_a_conflicting_history_with_the_same_log_ids() {
     let mut cluster = three();
     let older = [0, 1].map(|index| cluster.dir().join(format!("older-{index}")));
     super::elect(&cluster, 0);
@@ -116,7 +116,7 @@ fn a_node_finds_another_history_with_the_same_log_ids() {
 }
 
 #[test]
-fn an_older_copy_stays_refused_when_the_leader_that_knew_is_gone() {
+fn a_rolled_back_node_stays_rejected_after_the_detecting_leader_is_gone() {
     let mut cluster = three();
     let leader = cluster.leader();
     let (victim, older) = ((leader + 1) % 3, cluster.dir().join("older"));

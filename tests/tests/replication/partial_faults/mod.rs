@@ -79,7 +79,7 @@ fn data_dir(cluster: &Cluster, index: usize) -> PathBuf {
     cluster.nodes[index].dir.join("data")
 }
 
-/// Waits until a node has taken the vote of its old id under a new one, and has the cluster address it by that.
+/// Waits until a node has rejoined as a voter under a new id, and records that id in `cluster`.
 fn wait_until_replaced(cluster: &mut Cluster, index: usize) {
     let (old, other) = (cluster.nodes[index].id, (index + 1) % 3);
     let mut new = None;

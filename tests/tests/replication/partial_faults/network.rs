@@ -30,7 +30,7 @@ fn a_leader_that_reaches_one_of_four_followers_lets_the_others_elect() {
 }
 
 #[test]
-fn a_leader_with_slow_links_hands_over() {
+fn a_leader_with_slow_links_is_replaced() {
     const DELAY: Duration = Duration::from_millis(350);
     let cluster = Cluster::start_linked(&[Engine::Embedded; 3], &[]);
     let slow = cluster.leader();
@@ -50,7 +50,7 @@ fn a_leader_with_slow_links_hands_over() {
 }
 
 #[test]
-fn a_leader_withdraws_although_its_followers_still_hear_it() {
+fn a_slow_leader_steps_down_although_it_still_reaches_its_followers() {
     const DELAY: Duration = Duration::from_millis(250);
     // The followers do not time out unless the leader stops its appends.
     let settings = [("raft.election_timeout_min", "2s"), ("raft.election_timeout_max", "2500ms")];

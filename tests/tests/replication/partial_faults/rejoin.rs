@@ -20,7 +20,7 @@ fn wipe(cluster: &mut Cluster, index: usize) {
 fn members_that_lose_their_volumes_one_after_another_rejoin_under_new_ids() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     let writers = Writers::start(2, cluster.ports());
-    // The last one knows its peers only by ids that are gone.
+    // By the last round, all peer ids in the node's configuration have been replaced.
     for index in [0, 1, 2, 0] {
         let highest = cluster.nodes.iter().map(|node| node.id).max().unwrap();
         writers.wait_for(20);
@@ -38,7 +38,7 @@ fn members_that_lose_their_volumes_one_after_another_rejoin_under_new_ids() {
 }
 
 #[test]
-fn a_wiped_member_helps_to_elect_nobody_and_waits_for_a_majority() {
+fn a_wiped_member_does_not_vote_and_waits_for_a_majority() {
     let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
     cluster.kill(2);
     run(&cluster, cluster.leader(), "SET acknowledged yes");

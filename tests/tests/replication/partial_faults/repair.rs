@@ -69,7 +69,7 @@ fn the_first_failed_read_starts_the_repair_and_a_peer_answers_it() {
     engine::on_each(|engine| {
         let filled = Filled::start(engine, &[]).cold();
         let (cluster, leader) = (&filled.cluster, filled.cluster.leader());
-        // One sound copy is enough.
+        // One intact replica is enough.
         let corrupt = [(leader + 1) % 3, leader];
         corrupt.into_iter().for_each(|index| filled.corrupt(index));
         for index in corrupt {
@@ -83,7 +83,7 @@ fn the_first_failed_read_starts_the_repair_and_a_peer_answers_it() {
 }
 
 #[test]
-fn a_write_that_meets_corruption_on_the_leader_is_applied_once() {
+fn a_write_that_hits_corruption_on_the_leader_is_applied_once() {
     engine::on_each(|engine| {
         let mut filled = Filled::start(engine, &[]).cold();
         let leader = filled.cluster.leader();
@@ -134,7 +134,7 @@ fn a_node_whose_checkpoint_is_corrupt_too_fetches_the_storage_without_a_majority
             false => fs::write(directory.join("data/CURRENT"), "garbage").unwrap(),
         }
         cluster.launch(1);
-        // This needs its vote.
+        // This write needs the repaired node for its quorum.
         run(cluster, cluster.leader(), "SET after yes");
         assert!(cluster.log(1).contains("fetching a snapshot from a peer"));
         assert_eq!(fs::read(directory.join("identity")).unwrap(), identity);

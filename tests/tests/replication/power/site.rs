@@ -52,7 +52,7 @@ impl Site {
         self.rng.random_range(0..self.cluster.nodes.len())
     }
 
-    /// Has a node stop after a random one of these operations.
+    /// Arms a node to stop after a random one of these operations.
     pub(super) fn arm(&mut self, node: usize, operations: Trigger) {
         let trigger = Trigger { count: self.rng.random_range(1..=operations.count), ..operations };
         println!("node {}: {trigger:?}", node + 1);
@@ -88,7 +88,7 @@ impl Site {
         }
     }
 
-    /// Starts them, and waits until every node serves linearizable reads.
+    /// Starts all stopped processes, and waits until every node serves linearizable reads.
     pub(super) fn restart(&mut self) {
         self.launch();
         for node in self.nodes() {

@@ -8,13 +8,13 @@ use tests::engine::Engine;
 use tests::history::Writers;
 use tests::power::{Loss, Power};
 
-/// The leader's disk is slow, and that of one follower; the other one has each entry first. If that and the leader were
-/// taken for a majority, the entry would be gone with the power: the slow ones elect one of them.
+/// The leader and one follower have slow disks, so the other follower syncs each entry first. If the leader counted its
+/// own unsynced copy toward the quorum, a power cut would lose the entry once the two slow nodes elect a leader.
 const DELAYS: [Duration; 3] = [Duration::from_millis(40), Duration::from_millis(40), Duration::ZERO];
 const LEADER: usize = 0;
 
 #[test]
-fn no_acknowledged_write_is_lost_or_doubled_when_the_power_is_cut() {
+fn no_acknowledged_write_is_lost_or_duplicated_when_the_power_is_cut() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
     let mut power = Power::prepare(&mut cluster, &DELAYS);
     cluster.launch_all();
@@ -24,7 +24,7 @@ fn no_acknowledged_write_is_lost_or_doubled_when_the_power_is_cut() {
         wait_for("the leader with the slow disk", || {
             let leader = cluster.leader();
             if leader != LEADER {
-                // Another one may lead by now; then it is asked in the next round.
+                // Leadership may have moved already; the next iteration retries.
                 let transfer = format!("RAFT.TRANSFER_LEADER {}", LEADER + 1);
                 let _ = ask::<String>(&mut cluster.connect(leader), &transfer);
             }
@@ -32,7 +32,7 @@ fn no_acknowledged_write_is_lost_or_doubled_when_the_power_is_cut() {
         });
         writers.wait_for(100);
         power.cut(&mut cluster, &[0, 1, 2], Loss::Everything);
-        // The quick one comes back when the others have elected a leader.
+        // Restart the fast node only after the slow ones have elected a leader.
         (0..2).for_each(|index| cluster.launch(index));
         cluster.leader();
         cluster.launch(2);
@@ -45,7 +45,7 @@ fn no_acknowledged_write_is_lost_or_doubled_when_the_power_is_cut() {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_is_replaced_and_takes_part_again_when_it_goes_on() {
+fn a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_recovers() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]);
     let power = Power::prepare(&mut cluster, &[Duration::ZERO; 3]);
     cluster.launch_all();
@@ -53,7 +53,7 @@ fn a_leader_whose_disk_hangs_is_replaced_and_takes_part_again_when_it_goes_on() 
     let writers = Writers::start(12, cluster.ports());
     writers.wait_for(200);
     power.hang(leader, true);
-    // More than were under way.
+    // Wait for more writes than were in flight.
     let gap = writers.wait_for(100);
     println!("writes again after {gap:?}");
     assert!(gap < Duration::from_secs(5), "the cluster took {gap:?} to answer writes again");

@@ -1,4 +1,4 @@
-//! Batches, and too many connections.
+//! Command batching and the connection limit.
 
 use std::io::{ErrorKind, Read};
 use std::net::Shutdown;
@@ -50,7 +50,7 @@ fn commands_of_one_batch_take_effect_in_any_order() {
     });
 }
 
-/// A thousand connections that are served.
+/// Opens 1,000 connections, which is Kiwi's limit.
 fn fill(server: &Kiwi) -> Vec<Client> {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
@@ -61,7 +61,7 @@ fn fill(server: &Kiwi) -> Vec<Client> {
 }
 
 #[test]
-fn the_connection_behind_the_thousandth_is_served_when_another_goes() {
+fn a_connection_over_the_limit_is_served_when_another_closes() {
     let server = stand_in(&[]);
     let mut clients = fill(&server);
     let mut late = server.raw();
@@ -72,9 +72,9 @@ fn the_connection_behind_the_thousandth_is_served_when_another_goes() {
 }
 
 #[test]
-fn the_connection_behind_the_thousandth_is_reset_after_30_seconds() {
+fn a_connection_over_the_limit_is_reset_after_30_seconds() {
     on_each_with(&[], &[], |server| {
-        // A real one counts the connection that has found it listening until it has noticed its end.
+        // A real Kiwi counts the startup probe's connection until it notices the close.
         std::thread::sleep(Duration::from_millis(100));
         let _clients = fill(&server);
         let mut late = server.raw();

@@ -1,9 +1,9 @@
-//! Lists, sets and sorted sets that answer otherwise than in Redis.
+//! List, set and sorted set behavior that differs from Redis.
 
 use super::{AT_ONCE, on_each, on_each_with};
 
 #[test]
-fn lists_answer_otherwise_than_in_redis() {
+fn lists_differ_from_redis() {
     on_each_with(&[("db-instance-num", "1")], &AT_ONCE, |server| {
         server.raw().check(&[
             ("RPUSH l a x b x", ":4"),
@@ -24,7 +24,7 @@ fn lists_answer_otherwise_than_in_redis() {
 }
 
 #[test]
-fn ltrim_takes_a_start_behind_the_end_for_the_last_element() {
+fn ltrim_clamps_a_start_past_the_end_to_the_last_element() {
     on_each(|server| {
         let mut client = server.raw();
         let cases =
@@ -48,7 +48,7 @@ fn ltrim_takes_a_start_behind_the_end_for_the_last_element() {
 }
 
 #[test]
-fn a_member_that_srem_names_twice_takes_the_others_with_it() {
+fn a_duplicate_srem_argument_can_delete_the_remaining_members() {
     on_each(|server| {
         server.raw().check(&[
             ("SADD two a b", ":2"),
@@ -69,7 +69,7 @@ fn a_member_that_srem_names_twice_takes_the_others_with_it() {
 }
 
 #[test]
-fn a_set_with_less_than_no_members_takes_no_more() {
+fn a_set_with_a_negative_cardinality_rejects_new_members() {
     on_each(|server| {
         server.raw().check(&[
             ("SADD s a", ":1"),
@@ -105,7 +105,7 @@ fn a_field_that_hdel_names_twice_is_counted_once() {
 }
 
 #[test]
-fn sorted_sets_answer_otherwise_than_in_redis() {
+fn sorted_sets_differ_from_redis() {
     on_each_with(&[("db-instance-num", "1")], &AT_ONCE, |server| {
         server.raw().check(&[
             ("ZADD z 1 m 2 m", ":1"),
@@ -132,10 +132,10 @@ fn sorted_sets_answer_otherwise_than_in_redis() {
 }
 
 #[test]
-fn zadd_does_not_make_a_small_change_of_a_score() {
+fn zadd_ignores_a_tiny_score_change() {
     on_each(|server| {
         let mut client = server.raw();
-        // From, to, and what is there then.
+        // The old score, the new score, and the score that is stored.
         let changes = [
             ("0.1", "0.10000000000000002", "0.1"),
             ("0", "1e-17", "0"),

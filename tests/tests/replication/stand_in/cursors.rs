@@ -1,9 +1,9 @@
-//! SCAN and its like.
+//! SCAN, HSCAN and SSCAN cursors.
 
 use super::on_each;
 
 #[test]
-fn cursors_of_scan_are_numbers_that_are_remembered() {
+fn scan_cursors_are_cached_sequence_numbers() {
     on_each(|server| {
         let mut client = server.raw();
         (0..30).for_each(|key| drop(client.ask(&format!("SET key{key} v"))));
@@ -15,7 +15,7 @@ fn cursors_of_scan_are_numbers_that_are_remembered() {
 }
 
 #[test]
-fn a_cursor_of_hscan_is_how_much_was_looked_at_and_an_unknown_one_begins_anew() {
+fn an_hscan_cursor_counts_examined_fields_and_an_unknown_one_restarts() {
     on_each(|server| {
         server.raw().check(&[
             ("HSET h d 4 b 2 c 3 a 1", ":4"),
@@ -40,7 +40,7 @@ fn two_scans_of_one_hash_share_their_cursors() {
             ("HSET h a 1 b 2 c 3 d 4 e 5", ":5"),
             ("HSCAN h 0 COUNT 2", "[\"2\", [\"a\", \"1\", \"b\", \"2\"]]"),
             ("HDEL h a", ":1"),
-            // The other scan's page ends behind c, and with it the first's.
+            // A second scan's page ends after c, which also moves the first scan's cursor.
             ("HSCAN h 0 COUNT 2", "[\"2\", [\"b\", \"2\", \"c\", \"3\"]]"),
             ("HSCAN h 2 COUNT 2", "[\"0\", [\"d\", \"4\", \"e\", \"5\"]]"),
         ]);

@@ -1,4 +1,4 @@
-//! What the end of the process, a power cut and an error leave behind.
+//! The data that remains after a crash, a power cut or an error reply.
 
 use std::fs;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tests::kiwi::Kiwi;
 use super::{AT_ONCE, on_each_with, stand_in, wait_for};
 
 #[test]
-fn kill_9_loses_nothing_and_a_power_cut_what_was_not_yet_marked() {
+fn kill_9_loses_nothing_and_a_power_cut_loses_unsynced_writes() {
     let mut server = stand_in(&[]);
     let mut client = server.raw();
     client.check(&[("SET a 1", "+OK"), ("ZADD z 1 m 2 m", ":1"), ("SETEX e 100 v", "+OK")]);
@@ -29,7 +29,7 @@ fn kill_9_loses_nothing_and_a_power_cut_what_was_not_yet_marked() {
     server.raw().check(&[("GET a", "\"1\""), ("GET b", "\"2\""), ("GET c", "null")]);
 }
 
-/// A mark is a length of 0; what is written right behind it has a second until the next.
+/// Waits for a journal mark, which is a zero-length record. Writes right after it stay unsynced for a second.
 fn wait_for_mark(server: &Kiwi) {
     let journal = server.data_dir().join("journal");
     wait_for("a mark", || fs::read(&journal).unwrap().ends_with(&[0; 4]).then_some(()));
@@ -96,7 +96,7 @@ fn a_command_that_timed_out_takes_effect_later_and_up_to_three_times() {
 }
 
 #[test]
-fn a_refused_write_lands_on_top_of_a_later_one_that_was_acknowledged_or_is_given_up() {
+fn a_rejected_write_overwrites_a_later_acknowledged_one_unless_it_expires() {
     for (queued_for, lands) in [("29.9", true), ("0.1", false)] {
         let options = ["--unavailable-for", "0.5", "--queued-for", queued_for];
         let server = stand_in(&[&AT_ONCE[..], &options].concat());

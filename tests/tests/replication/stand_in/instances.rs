@@ -1,4 +1,4 @@
-//! Keys that may not stand in one command: CRC-16/ARC of the names decides, modulo the number of instances.
+//! Restrictions on multi-key commands. A key's instance is its CRC-16/ARC modulo the number of instances.
 //!
 //! `q405` and `q800` have the same checksum; `z` is in their instance (2), `q1` and `z2` in another (1).
 

@@ -1,4 +1,4 @@
-//! Requests that are too long, replies that are cut.
+//! Oversized requests and truncated replies.
 
 use std::io::{Read, Write};
 
@@ -8,7 +8,7 @@ use tests::raw::encode;
 use super::{AT_ONCE, on_each, stand_in};
 
 #[test]
-fn a_large_reply_is_cut_and_its_connection_hangs() {
+fn a_large_reply_is_truncated_and_its_connection_hangs() {
     let server = stand_in(&AT_ONCE);
     let mut client = server.raw();
     for (key, size) in [("fine", 2 << 20), ("large", 4 << 20)] {
@@ -24,7 +24,7 @@ fn a_large_reply_is_cut_and_its_connection_hangs() {
 }
 
 #[test]
-fn replies_can_be_cut_as_over_a_link_that_is_not_loopback() {
+fn replies_can_be_truncated_as_on_a_non_loopback_link() {
     let server = stand_in(&[&AT_ONCE[..], &["--cut-replies-at", "78192"]].concat());
     let mut client = server.raw();
     for (key, size) in [("fine", 64 << 10), ("large", 96 << 10)] {
@@ -37,8 +37,8 @@ fn replies_can_be_cut_as_over_a_link_that_is_not_loopback() {
 }
 
 #[test]
-fn a_request_is_too_long_by_its_arguments_times_its_bytes() {
-    // A command, how many elements or pairs with keys of 7 bytes, the bytes of each value, and whether it is taken.
+fn the_request_limit_depends_on_arguments_times_bytes() {
+    // The command, the number of elements or pairs (with 7-byte keys), the value size, and whether Kiwi accepts it.
     let requests = [
         ("MSET", 5000, 100, true),
         ("MSET", 6000, 100, false),
@@ -75,7 +75,7 @@ fn a_request_is_too_long_by_its_arguments_times_its_bytes() {
 }
 
 #[test]
-fn a_broken_request_closes_without_a_word() {
+fn a_malformed_request_closes_the_connection_silently() {
     on_each(|server| {
         for request in [&b"*x\r\n"[..], b"*2\r\n$3\r\nGET\r\n$x\r\n"] {
             let mut client = server.raw();

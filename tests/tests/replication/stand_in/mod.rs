@@ -1,15 +1,15 @@
-//! `kiwi-stand-in` has the faults that it promises: shown on real processes, over sockets. What a test does not turn on
-//! or cut off by an option of the stand-in's, it shows on a real Kiwi as well.
+//! Verifies over sockets that `kiwi-stand-in` reproduces its documented faults. Tests that need no stand-in option also
+//! run against a real Kiwi.
 //!
-//! | module | what it is about |
+//! | module | topic |
 //! |---|---|
-//! | [`batches`] | batches, and too many connections |
-//! | [`limits`] | requests that are too long, replies that are cut |
-//! | [`replies`] | commands that are not there, handshakes, texts |
-//! | [`collections`] | lists, sets and sorted sets that answer otherwise than in Redis |
-//! | [`cursors`] | SCAN and its like |
-//! | [`instances`] | keys that may not stand in one command |
-//! | [`endings`] | what the end of the process, a power cut and an error leave behind |
+//! | [`batches`] | command batching and the connection limit |
+//! | [`limits`] | oversized requests and truncated replies |
+//! | [`replies`] | missing commands, handshakes and error messages |
+//! | [`collections`] | list, set and sorted set behavior that differs from Redis |
+//! | [`cursors`] | SCAN, HSCAN and SSCAN cursors |
+//! | [`instances`] | restrictions on multi-key commands |
+//! | [`endings`] | the data that remains after a crash, a power cut or an error reply |
 
 mod batches;
 mod collections;
@@ -26,15 +26,15 @@ use tests::cluster::PATIENCE;
 use tests::engine::{self, Engine};
 use tests::kiwi::Kiwi;
 
-/// Nobody wants to wait for batches where they are not the point.
+/// Disables the batching delay in tests that are not about it.
 const AT_ONCE: [&str; 2] = ["--without", "batcher"];
 
-/// Starts a stand-in in a directory that goes with it.
+/// Starts a stand-in in a temporary directory.
 fn stand_in(options: &[&str]) -> Kiwi {
     Kiwi::start_anywhere(Engine::StandIn, options)
 }
 
-/// Shows something on the stand-in, and on a real Kiwi if there is one. The lines are of their configuration.
+/// Runs a test on the stand-in, and on a real Kiwi if available. `lines` go into the configuration file.
 fn on_each_with(lines: &[(&'static str, &str)], options: &[&str], show: impl Fn(Kiwi)) {
     engine::on_each_kiwi(|engine| {
         let dir = tempfile::tempdir().unwrap();
@@ -46,7 +46,7 @@ fn on_each_with(lines: &[(&'static str, &str)], options: &[&str], show: impl Fn(
     });
 }
 
-/// As [`on_each_with`], as it is and without waiting for batches.
+/// Like [`on_each_with`], with the default configuration and no batching delay.
 fn on_each(show: impl Fn(Kiwi)) {
     on_each_with(&[], &AT_ONCE, show);
 }

@@ -1,4 +1,4 @@
-//! Commands that are not there, handshakes, texts; and faults that are turned off.
+//! Missing commands, handshakes, error messages, and disabled faults.
 
 use std::io::Read;
 
@@ -23,7 +23,7 @@ fn bytes_that_are_not_utf_8_are_safe_in_get_and_not_in_hget() {
 }
 
 #[test]
-fn members_of_one_sadd_collide_if_they_look_alike_as_text() {
+fn members_of_one_sadd_collide_if_equal_after_lossy_utf_8_conversion() {
     on_each(|server| {
         let mut client = server.raw();
         let replaced = "\u{fffd}".as_bytes();
@@ -37,7 +37,7 @@ fn members_of_one_sadd_collide_if_they_look_alike_as_text() {
 }
 
 #[test]
-fn what_redis_has_and_kiwi_has_not_is_refused() {
+fn commands_and_options_that_kiwi_lacks_are_rejected() {
     on_each(|server| {
         server.raw().check(&[
             ("SET k v EX 10", "-ERR wrong number of arguments for 'set' command"),
@@ -56,7 +56,7 @@ fn what_redis_has_and_kiwi_has_not_is_refused() {
 }
 
 #[test]
-fn handshakes_and_settings_answer_otherwise_than_in_redis() {
+fn handshakes_and_settings_differ_from_redis() {
     on_each(|server| {
         let mut client = server.raw();
         client.check(&[
@@ -92,7 +92,7 @@ fn handshakes_and_settings_answer_otherwise_than_in_redis() {
 }
 
 #[test]
-fn without_the_password_there_is_ping_and_what_is_unknown() {
+fn ping_and_unknown_command_errors_need_no_authentication() {
     on_each_with(&[("requirepass", "secret")], &AT_ONCE, |server| {
         let mut client = server.raw();
         client.check(&[
@@ -112,7 +112,7 @@ fn without_the_password_there_is_ping_and_what_is_unknown() {
 }
 
 #[test]
-fn wrong_types_are_told_with_err_before_it_and_without() {
+fn only_some_wrongtype_errors_have_an_err_prefix() {
     on_each(|server| {
         let mut client = server.raw();
         let text = "WRONGTYPE Operation against a key holding the wrong kind of value";
@@ -129,7 +129,7 @@ fn wrong_types_are_told_with_err_before_it_and_without() {
 }
 
 #[test]
-fn times_and_numbers_answer_otherwise_than_in_redis() {
+fn times_and_numbers_differ_from_redis() {
     on_each(|server| {
         let mut client = server.raw();
         client.check(&[
@@ -157,7 +157,7 @@ fn times_and_numbers_answer_otherwise_than_in_redis() {
 }
 
 #[test]
-fn a_fault_that_is_turned_off_is_as_in_redis() {
+fn disabling_a_fault_restores_redis_behavior() {
     let faults = "batcher,surface,no-options,lossy-replies,lists,missing-keys,repeated-members,tiny-scores,\
                   member-cursors,error-texts,handshake";
     let server = stand_in(&["--without", faults]);

@@ -1,4 +1,4 @@
-//! The thresholds that no client may notice.
+//! Internal thresholds, which must be invisible to clients.
 
 use super::Case;
 
@@ -90,7 +90,7 @@ pub(super) const LONG: &[Case] = &[
 ];
 
 pub(super) const ON_KIWI: &[Case] = &[
-    // Bytes of a value: kept beside the Kiwi, in one request, and in one reply.
+    // Value sizes: kept in the local index, fitting one request, and fitting one reply.
     (
         &[8, 48 * KIB, 256 * KIB, 512 * KIB, 1536 * KIB],
         "SET s{n} {n}^abc; HSET h{n} f {n}^abc; RPUSH l{n} {n}^abc | APPEND s{n} x; RENAME h{n} r{n}; LMOVE l{n} m{n} LEFT LEFT",

@@ -29,7 +29,7 @@ fn a_write_whose_encoding_is_around_the_size_of_an_entry_or_of_an_upload_is_appl
 }
 
 #[test]
-fn work_that_is_done_in_steps_is_finished_around_the_size_of_a_step() {
+fn incremental_work_completes_around_each_step_size() {
     let cluster = nodes::start();
     let port = cluster.nodes[SMALL].port;
     let mut client = Client::connect(port);

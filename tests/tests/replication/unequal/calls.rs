@@ -97,7 +97,7 @@ pub(super) const LARGE: [Large; 6] = [
     },
 ];
 
-/// A random template by a rule.
+/// Generates a random template from a rule.
 pub(super) fn draw(rule: &str, rng: &mut SmallRng) -> String {
     let text = String::from_utf8(grammar::generate_well_formed(rule, rng.random()).join(&b' ')).unwrap();
     let mut parts = text.split('<');

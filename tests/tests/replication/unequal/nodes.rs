@@ -14,7 +14,7 @@ use tests::engine::Engine;
 pub(crate) const SHIPPED: usize = 0;
 /// The embedded engine with the smallest caches and script limits.
 pub(crate) const SMALL: usize = 1;
-/// A Kiwi, with few values kept beside it.
+/// The Kiwi adapter, with few values kept locally.
 pub(crate) const KIWI: usize = 2;
 /// The storage in memory, which shares no code with the engine.
 pub(crate) const MEMORY: usize = 3;
@@ -123,7 +123,7 @@ impl Fault {
     }
 }
 
-/// Has the running nodes purge an entry that is not written yet. Clients must be writing.
+/// Makes the running nodes purge past the current end of the log. Clients must be writing.
 fn purge_logs(cluster: &Cluster) {
     let running = || (0..cluster.nodes.len()).filter(|node| cluster.runs(*node));
     let status = |node| cluster.status(node).unwrap();

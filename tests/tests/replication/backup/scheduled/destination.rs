@@ -1,4 +1,4 @@
-//! A destination that is away, and one that fills up with old files.
+//! Outages of the backup destination, and retention of old files.
 
 use std::fs::{self, File};
 use std::time::{Duration, SystemTime};
@@ -16,7 +16,8 @@ fn metric(cluster: &Cluster, node: usize, name: &str) -> f64 {
     scrape.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().parse().unwrap()
 }
 
-/// Takes the destination away, writes, and has every node purge its log. Returns the state before and after that.
+/// Makes the destination unavailable, writes, and makes every node purge its log. Returns the index and digest before
+/// and during the outage.
 fn write_during_outage(archive: &Archive, nodes: usize) -> (Cluster, [(u64, String); 2]) {
     let settings = archive.settings(&[("raft.keep_entries", "0")]);
     let mut cluster = Cluster::prepare(&vec![Embedded; nodes], &settings).with_http();
@@ -61,7 +62,7 @@ fn an_outage_shows_on_every_node_and_the_next_leader_fills_the_archive_without_a
 }
 
 #[test]
-fn beyond_its_bound_the_log_is_purged_and_the_gap_is_named() {
+fn beyond_max_log_bytes_the_log_is_purged_and_the_gap_is_reported() {
     let archive = Archive::new().with("max_log_bytes", "0");
     let (cluster, [before, during]) = write_during_outage(&archive, 1);
     fs::rename(archive.dir.path().join("away"), archive.root()).unwrap();

@@ -21,7 +21,7 @@ fn find(archive: &Archive, text: &str) -> (String, String) {
 pub(super) fn undo_flushall(archive: &Archive, engine: Engine) {
     let mut cluster = Cluster::start_with(&[engine; 3], &archive.settings(&ALL_ON_KIWI));
     wait_for_backup(&mut cluster.connect(0));
-    // All of this is only in the log, with a value that travels in chunks.
+    // This data is only in the archived log, and includes a chunked value.
     fill(&mut cluster.connect(0));
     let writers = Writers::start(4, cluster.ports());
     writers.wait_for(100);
@@ -83,7 +83,7 @@ fn an_export_stops_at_a_time_and_never_passes_a_missing_or_corrupt_file() {
     let states = ["first", "second", "third"].map(|value| {
         let () = ask(&mut connection, &format!("SET k {value}")).unwrap();
         let state = wait_until_archived(&cluster, 0);
-        // No two of them have the same millisecond.
+        // Give each write a distinct timestamp.
         std::thread::sleep(std::time::Duration::from_millis(5));
         state
     });

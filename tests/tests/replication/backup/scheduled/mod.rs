@@ -22,7 +22,7 @@ struct Archive {
 }
 
 impl Archive {
-    /// In a directory, with the log archived several times a second.
+    /// An archive in a temporary directory, to which the log is written several times a second.
     fn new() -> Self {
         let archive = Self { settings: Vec::new(), dir: TempDir::new().unwrap() };
         let root = archive.root();
