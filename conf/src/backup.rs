@@ -30,11 +30,11 @@ pub struct Backup {
     pub s3_endpoint: String,
     /// The bucket's region.
     pub s3_region: String,
-    /// The id of the access key; empty for the environment's.
+    /// The access key id; empty to read it from the environment.
     pub s3_access_key_id: String,
-    /// Its secret.
+    /// The secret access key.
     pub s3_secret_access_key: String,
-    /// Whether credentials come from the platform instead.
+    /// Whether to use the platform's instance credentials instead of an access key.
     pub s3_instance_credentials: bool,
 }
 
@@ -66,7 +66,7 @@ pub enum Destination<'a> {
     S3 {
         /// The bucket's name.
         bucket: &'a str,
-        /// What all keys begin with; may be empty.
+        /// The prefix of all object keys; may be empty.
         prefix: &'a str,
     },
 }

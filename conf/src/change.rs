@@ -1,19 +1,18 @@
-//! How one configuration becomes another while the node runs: what can be put in force is, the rest waits for a
-//! restart.
+//! Applies a new configuration at run time. Live options take effect; the others require a restart.
 
 use crate::config::ClusterConfig;
 use crate::options::{ConfigOption, OPTIONS};
 
-/// What two configurations differ in.
+/// The differences between two configurations.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// What was put in force, as `raft.keep_entries: 20000 -> 10`.
+    /// Applied changes, such as `raft.keep_entries: 20000 -> 10`.
     pub made: Vec<String>,
-    /// What was not, as `listen.resp (it is bound when the node starts)`.
+    /// Rejected changes, such as `listen.resp (it is bound when the node starts)`.
     pub refused: Vec<String>,
 }
 
-/// Takes over from `wanted` what can be changed while the node runs.
+/// Copies the options that can change at run time from `wanted` to `config`.
 pub fn take_over(config: &mut ClusterConfig, wanted: &ClusterConfig) -> Changes {
     let mut changes = Changes::default();
     for option in OPTIONS {
@@ -28,7 +27,7 @@ pub fn take_over(config: &mut ClusterConfig, wanted: &ClusterConfig) -> Changes 
         let before = option.shown(config);
         match (option.set)(config, &text) {
             Ok(()) => changes.made.push(describe(option, &before, config)),
-            // What an option writes it reads: a test says so.
+            // Not expected: a test checks that every option parses its own output.
             Err(wanted) => changes.refused.push(format!("{} (it must be {wanted})", option.name())),
         }
     }
@@ -47,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_live_is_taken_over_and_the_rest_is_named_with_the_reason() {
+    fn live_options_are_applied_and_others_are_rejected_with_a_reason() {
         let mut wanted = ClusterConfig::default();
         wanted.raft.keep_entries = 7;
         wanted.listen.password = "hunter2".to_owned();

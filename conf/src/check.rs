@@ -1,5 +1,4 @@
-//! What must hold between options, and what is allowed and dangerous all the same. Single values are checked where they
-//! are read.
+//! Cross-option validation, and warnings about insecure settings. Individual values are validated when they are parsed.
 
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -10,12 +9,11 @@ use crate::error::ConfigError;
 use crate::loaded::Loaded;
 use crate::tls::{CertificateUser, ClientAuth, TlsMode};
 
-/// The most members that a cluster may have.
 const MAX_MEMBERS: usize = 15;
-/// Secrets that stand in the examples: whoever has read them knows them.
+/// Secrets that appear in the examples and are therefore public.
 const PLACEHOLDERS: [&str; 2] = ["replace-me", "the-same-text-on-all-nodes"];
 
-/// Checks a configuration as a whole; the first thing that is wrong is the error.
+/// Validates the whole configuration and returns the first error.
 pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
     timing(loaded)?;
     addresses(loaded)?;
@@ -26,12 +24,12 @@ pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
     if loaded.config.cluster.enabled { membership(loaded) } else { Ok(()) }
 }
 
-/// What is allowed, and lets somebody in whom the operator may not have thought of: a sentence for each.
+/// Returns a warning for each valid setting that exposes a listener without authentication.
 pub fn dangers(config: &ClusterConfig) -> Vec<String> {
     dangers_given(config, false)
 }
 
-/// The same, given whether an ACL disables the default user or gives it a password.
+/// Like `dangers`. `acl_needs_login` is true if an ACL disables the default user or gives it a password.
 pub fn dangers_given(config: &ClusterConfig, acl_needs_login: bool) -> Vec<String> {
     let (listen, cluster) = (&config.listen, &config.cluster);
     let mut found = Vec::new();
@@ -216,7 +214,7 @@ fn membership(loaded: &Loaded) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Nodes that form a cluster from `cluster.join` and `cluster.size`.
+/// Validates a node that forms a cluster from `cluster.join` and `cluster.size`.
 fn sized(loaded: &Loaded) -> Result<(), ConfigError> {
     let cluster = &loaded.config.cluster;
     if !cluster.members.is_empty() {
@@ -242,7 +240,7 @@ fn sized(loaded: &Loaded) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// A node that forms no cluster by itself.
+/// Validates a node without `cluster.members`.
 fn alone(loaded: &Loaded) -> Result<(), ConfigError> {
     let cluster = &loaded.config.cluster;
     if cluster.join.len() > MAX_MEMBERS {
@@ -275,7 +273,7 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
     }
 
     #[test]
-    fn flags_are_stronger_than_the_environment_and_that_than_the_file() {
+    fn flags_override_the_environment_which_overrides_the_file() {
         let text =
             format!("{GOOD}[raft]\ndurability = \"os-cache\"\nkeep_entries = 1\nrequest_timeout = \"1s\"\n");
         let variable = |name: &str| match name {
@@ -332,7 +330,7 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
     }
 
     #[test]
-    fn a_secret_is_required_and_never_repeated() {
+    fn a_secret_is_required_and_never_echoed() {
         let missing = GOOD.replace("secret = \"0123456789abcdef\"", "");
         assert!(error_of(&missing).contains("cluster.secret: must be set"));
         let short = GOOD.replace("0123456789abcdef", "hunter2");
@@ -352,7 +350,7 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
     }
 
     #[test]
-    fn the_placeholders_of_the_examples_are_no_secrets() {
+    fn example_placeholders_are_rejected_as_secrets() {
         let secret = GOOD.replace("0123456789abcdef", "replace-me-with-32-random-letters");
         let error = error_of(&secret);
         assert!(
@@ -365,7 +363,7 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
     }
 
     #[test]
-    fn listening_for_everybody_without_a_password_is_called_a_danger() {
+    fn a_public_listener_without_a_password_causes_a_warning() {
         let dangers = |text: &str| {
             let loaded = load(Some((Path::new("c"), text)), |_| None, &[]).unwrap();
             super::dangers(&loaded.config)
@@ -384,13 +382,13 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
     }
 
     #[test]
-    fn the_two_logs_have_files_of_their_own() {
+    fn the_log_and_the_audit_log_need_separate_files() {
         let same = format!("{GOOD}[log]\nfile = \"a\"\n[audit]\nfile = \"a\"\n");
         assert!(error_of(&same).contains("audit.file: is also log.file"), "{}", error_of(&same));
     }
 
     #[test]
-    fn another_secret_needs_one_that_it_stands_beside() {
+    fn other_secret_requires_secret() {
         let text = "[cluster]\nother_secret = \"0123456789abcdef\"\nmembers = [\"1=a:1\"]\n";
         assert!(
             error_of(text).contains("cluster.other_secret: requires cluster.secret"),

@@ -1,4 +1,4 @@
-//! The finished configuration: plain values, checked, in the units that the code computes with.
+//! The parsed and validated configuration, in the units that the code uses.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,25 +18,25 @@ use crate::tls::Tls;
 /// Everything a node needs to know to start.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterConfig {
-    /// Who this node is and where its files are.
+    /// The node's identity, data directory and resources.
     pub node: Node,
-    /// Where it listens.
+    /// Listen addresses and client-facing behaviour.
     pub listen: Listen,
-    /// What it tells others to connect to.
+    /// Addresses advertised to clients and peers.
     pub advertise: Advertise,
     /// TLS for clients.
     pub tls: Tls,
-    /// TLS over HTTP.
+    /// TLS for the HTTP listener.
     pub tls_http: Tls,
     /// TLS between nodes.
     pub tls_raft: Tls,
-    /// Which cluster it belongs to.
+    /// Cluster identity and membership.
     pub cluster: Cluster,
     /// Consensus.
     pub raft: Raft,
-    /// Its storage.
+    /// The storage backend.
     pub storage: Storage,
-    /// The bounds of everything that could grow.
+    /// Resource limits.
     pub limits: Limits,
     /// `[redis]`
     pub redis: Redis,
@@ -55,15 +55,15 @@ pub struct ClusterConfig {
 /// `[node]`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
-    /// The node's id in the cluster, from 1 on, never used for another node; 0 for the one that it is given.
+    /// The node id, which starts at 1 and is never reused; 0 to have one assigned.
     pub id: u64,
     /// The directory of the Raft log, the snapshots, the identity and the embedded storage.
     pub data_dir: PathBuf,
-    /// Whether the file is watched for changes.
+    /// Whether the configuration file is watched for changes.
     pub watch_config: bool,
     /// Threads that serve clients and consensus; 0 for as many as there are processors.
     pub threads: usize,
-    /// The memory budget for all caches and buffers, with their overhead; unbounded where each is as large as its own option says.
+    /// The memory budget for all caches and buffers, including overhead. If unbounded, each is sized by its own option.
     pub cache_memory: MemoryBound,
     /// The disk space that is set aside for deletions on a full disk; zero for none.
     pub disk_reserve: u64,
@@ -92,21 +92,21 @@ pub struct Listen {
     pub acl_file: Option<PathBuf>,
     /// Whether only this machine is served while no password is set (`protected-mode`).
     pub protected_mode: bool,
-    /// Whether a client's connection is closed where a command fails because the cluster has no answer.
+    /// Whether to close a client's connection when a command fails because the cluster is unavailable.
     pub close_on_failure: bool,
     /// How clients learn that the cluster could not serve a command.
     pub failure_replies: FailureReplies,
-    /// The kind of server that clients are told this is.
+    /// The server mode reported to clients.
     pub redis_mode: RedisMode,
     /// A listener that presents itself as a Redis Sentinel.
     pub sentinel: Option<SocketAddr>,
     /// The service name that Sentinel clients ask for.
     pub sentinel_service: String,
-    /// The level of reads of clients that name none; none for that of `[raft]`.
+    /// The default read consistency of clients; `None` to use that of `[raft]`.
     pub consistency: Option<Consistency>,
-    /// Which changes of keys are published (`notify-keyspace-events`).
+    /// Which keyspace notifications are published (`notify-keyspace-events`).
     pub keyspace_events: KeyspaceEvents,
-    /// Who may call `DEBUG` (`enable-debug-command`).
+    /// Which clients may call `DEBUG` (`enable-debug-command`).
     pub debug_commands: DebugCommands,
 }
 
@@ -120,7 +120,7 @@ pub enum FailureReplies {
     Retryable,
 }
 
-/// The kind of server that clients are told this is.
+/// The server mode reported to clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RedisMode {
     /// `cluster` for a member of a cluster, otherwise `standalone`.
@@ -130,15 +130,15 @@ pub enum RedisMode {
     Standalone,
 }
 
-/// Who may call `DEBUG`.
+/// Which clients may call `DEBUG`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DebugCommands {
-    /// Nobody.
+    /// No client.
     No,
-    /// Clients of this machine.
+    /// Local clients.
     #[default]
     Local,
-    /// Whoever may administer the node.
+    /// Any client with admin permissions.
     Yes,
 }
 
@@ -174,30 +174,30 @@ pub struct Cluster {
     pub enabled: bool,
     /// The cluster's id; empty: made from the members at first start.
     pub id: String,
-    /// The secret that nodes prove to each other that they know; required in a cluster of more than one.
+    /// The shared secret that authenticates peers; required with more than one member.
     pub secret: String,
-    /// Another one that other nodes may prove themselves with, while the secret is changed; empty for none.
+    /// A second secret that is accepted from peers during rotation; empty for none.
     pub other_secret: String,
     /// The members that form the cluster.
     pub members: Vec<Member>,
-    /// Nodes of a cluster that this one is to join, `host:port` of their Raft listeners.
+    /// Seed nodes of the cluster to join: `host:port` of their Raft listeners.
     pub join: Vec<String>,
-    /// How many nodes `join` stands for, if they are to form the cluster themselves; otherwise zero.
+    /// The number of nodes that `join` resolves to, if they form the cluster themselves; otherwise zero.
     pub size: usize,
     /// Whether a member whose data is lost or corrupt rejoins under a new id by itself.
     pub rejoin: bool,
-    /// What a client is told whose command is another node's.
+    /// How a follower handles commands that need the leader.
     pub routing: Routing,
 }
 
-/// What becomes of a client's command that is for the leader, on a node that does not lead.
+/// How a follower handles a client command that needs the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Routing {
-    /// It is passed on to the leader.
+    /// Forwards the command to the leader.
     Forward,
-    /// The client is told where the leader is (`MOVED`).
+    /// Redirects the client to the leader with `MOVED`.
     Redirect,
-    /// Clients that have shown that they know clusters are told, the others' commands are passed on.
+    /// Redirects cluster-aware clients and forwards the commands of all others.
     #[default]
     Auto,
 }
@@ -225,39 +225,39 @@ pub enum Durability {
 /// `[raft]`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Raft {
-    /// How often a leader shows itself to followers.
+    /// The interval between the leader's heartbeats.
     pub heartbeat_interval: Duration,
-    /// The shortest wait of a follower before it stands for election.
+    /// The minimum election timeout.
     pub election_timeout_min: Duration,
-    /// The longest.
+    /// The maximum election timeout.
     pub election_timeout_max: Duration,
     /// When a write is durable.
     pub durability: Durability,
-    /// How long a client waits for a write or a read index before it is told `TIMEOUT`.
+    /// How long a write or a read index may take before the client gets `TIMEOUT`.
     pub request_timeout: Duration,
     /// How many entries may be proposed and not yet committed.
     pub max_inflight_entries: usize,
     /// The size at which a batch is closed, bytes.
     pub max_batch_bytes: usize,
-    /// The most commands in one batch.
+    /// The maximum number of commands in a batch.
     pub max_batch_commands: usize,
-    /// The most bytes of entries in one replication request (one larger entry travels alone).
+    /// The maximum bytes of entries in one replication request. A larger entry is sent alone.
     pub max_append_bytes: usize,
     /// Bytes of recent entries kept in memory for replication and apply.
     pub entry_cache_bytes: usize,
-    /// A snapshot is made, and the log before it given up, when the log has grown by this many bytes.
+    /// Log growth in bytes that triggers a snapshot and a purge of the log before it.
     pub snapshot_log_bytes: u64,
     /// Entries kept before the newest snapshot, for followers that are a little behind.
     pub keep_entries: u64,
-    /// The most bytes of the log that a leader keeps for a follower that is taking what it lacks.
+    /// The maximum bytes of log that a leader retains for a follower that is catching up.
     pub follower_log_bytes: u64,
-    /// The level of reads that name none.
+    /// The default read consistency.
     pub consistency: Consistency,
-    /// Whether reads at the level `lease` rest on the leader's lease; if not, they are linearizable ones.
+    /// Whether `lease` reads use the leader's lease; if not, they are served as linearizable reads.
     pub lease_reads: bool,
     /// By how many percent one node's clock may be slower than another's.
     pub max_clock_drift: u32,
-    /// How often each node asks each other one whether it is there.
+    /// The interval between health probes to each peer.
     pub health_interval: Duration,
     /// How often a member reads all its files to find corruption; zero for never.
     pub scrub_interval: Duration,
@@ -265,15 +265,15 @@ pub struct Raft {
     pub compare_interval: Duration,
     /// Whether a member hashes the effects of each log entry, and compares them with those on the voters.
     pub compare_effects: bool,
-    /// A voter that is silent for so long is removed; zero for never.
+    /// A voter that is unreachable for this long is removed; zero for never.
     pub remove_dead_after: Duration,
-    /// With so many voters, or fewer, none is removed by itself.
+    /// Dead voters are not removed automatically at or below this number of voters.
     pub remove_dead_min_voters: usize,
 }
 
 impl Raft {
-    /// The write buffer of the log's database, bytes: a quarter of the cache of its entries, and 16 MiB at most. It is put
-    /// into a file all at once, and the larger that is, the longer other writes wait for the disk.
+    /// The write buffer of the log's database in bytes: a quarter of the entry cache, at most 16 MiB. It is flushed all
+    /// at once, so a larger buffer stalls other disk writes for longer.
     pub fn log_buffer_bytes(&self) -> usize {
         (self.entry_cache_bytes / 4).min(16 * MIB)
     }
@@ -284,7 +284,7 @@ impl Raft {
 pub enum StorageKind {
     /// RocksDB inside the proxy.
     Embedded,
-    /// An unchanged Kiwi beside the proxy.
+    /// An unmodified Kiwi server, in a separate process.
     Kiwi,
     /// Memory only; for tests.
     Memory,
@@ -304,54 +304,54 @@ impl StorageKind {
 /// `[storage]`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Storage {
-    /// Which storage.
+    /// The storage backend.
     pub kind: StorageKind,
     /// The block cache of the embedded engine, bytes.
     pub block_cache_bytes: usize,
-    /// The records in the memory of the embedded engine, bytes.
+    /// The record cache of the embedded engine, bytes.
     pub record_cache_bytes: usize,
     /// The write buffer of the embedded engine, bytes.
     pub write_buffer_bytes: usize,
-    /// Where the storage process is, `host:port`.
+    /// `host:port` of the storage server.
     pub address: String,
-    /// The user that is named to it; empty for the default one.
+    /// The user name for the storage server; empty for the default user.
     pub username: String,
-    /// The password that is given to it; empty for none.
+    /// The password for the storage server; empty for none.
     pub password: String,
-    /// Connections to it.
+    /// The number of connections to the storage server.
     pub connections: usize,
-    /// How long one answer of it may take.
+    /// The timeout for one reply from the storage server.
     pub timeout: Duration,
-    /// How long after a lost answer it may still carry the request out.
+    /// How long the storage server may still execute a request after its reply was lost.
     pub settle_time: Duration,
-    /// Whether enough requests are sent at once for it to begin at once.
+    /// Whether to send enough concurrent requests that Kiwi executes them without its batching delay.
     pub hurry: bool,
-    /// Values up to this length stay in the index beside it too, bytes.
+    /// Values up to this many bytes are also stored in the local index.
     pub keep_values: usize,
-    /// Memory for values that were read from it or given to it lately, bytes; zero for none.
+    /// The cache of values recently read from or written to the storage server, bytes; zero for none.
     pub cache_size: usize,
-    /// Files that the engine, or the index beside a Kiwi, keeps open.
+    /// The open file limit of the embedded engine, or of the local index for Kiwi.
     pub max_open_files: usize,
 }
 
 /// `[limits]`
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limits {
-    /// What the data may take on a node's disk, bytes; zero for no bound.
+    /// The maximum size of the data on a node's disk, bytes; zero for no limit.
     pub max_data_bytes: u64,
-    /// Which keys are removed above that size.
+    /// Which keys are evicted above `max_data_bytes`.
     pub eviction_policy: EvictionPolicy,
     /// Databases that clients can select.
     pub databases: u8,
-    /// What a script may do: instructions, and the work of library functions in the same unit.
+    /// A script's instruction budget. Library functions are charged in the same unit.
     pub script_instructions: u64,
-    /// What a script may use, bytes.
+    /// A script's memory limit, bytes.
     pub script_memory: usize,
     /// Client connections.
     pub max_clients: usize,
     /// The longest single argument, bytes (Redis's `proto-max-bulk-len`).
     pub max_bulk_bytes: usize,
-    /// The most arguments of one command.
+    /// The maximum number of arguments of a command.
     pub max_args: usize,
     /// Unparsed input of one connection, bytes.
     pub query_buffer_bytes: usize,
@@ -359,33 +359,33 @@ pub struct Limits {
     pub reply_buffer_bytes: usize,
     /// Commands taken from one connection's buffer at once.
     pub max_pipeline: usize,
-    /// Bytes of writes that are proposed and not yet answered, over all connections.
+    /// Bytes of in-flight writes across all connections.
     pub max_inflight_bytes: usize,
     /// A connection that is idle this long is closed; zero for never.
     pub idle_timeout: Duration,
-    /// Client connections from one address that is not this machine's; zero for no bound.
+    /// Client connections per remote address; zero for no limit.
     pub max_clients_per_address: usize,
-    /// How long a new connection has for its first command and for its password; zero for ever.
+    /// The time for a new connection to send its first command and authenticate; zero for no limit.
     pub handshake_timeout: Duration,
     /// Memory of all client connections together.
     pub max_client_memory: MemoryBound,
     /// Keys that are remembered for `CLIENT TRACKING`; zero for no bound.
     pub tracking_table_max_keys: usize,
-    /// What a client may leave unread before it is closed (`client-output-buffer-limit`).
+    /// The unread output at which a client is disconnected (`client-output-buffer-limit`).
     pub client_output: OutputLimits,
 }
 
 /// `[redis]`
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Redis {
-    /// Values of parameters of Redis that make no difference here.
+    /// Stored values of Redis parameters that have no effect here.
     pub parameters: Remembered,
 }
 
-/// The form of log lines.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON object a line.
     Json,
@@ -396,27 +396,27 @@ pub enum LogFormat {
 pub struct Log {
     /// A level, or levels by target as in `info,raft=debug`.
     pub level: String,
-    /// The form.
+    /// The format of log lines.
     pub format: LogFormat,
     /// A file; none for standard error.
     pub file: Option<PathBuf>,
-    /// How often a line says how fast the node is; zero for never.
+    /// The interval between performance summaries in the log; zero for never.
     pub performance_interval: Duration,
-    /// A follower that lacks this many entries is told of.
+    /// A follower that lags by this many entries is reported.
     pub lagging_entries: u64,
-    /// The size at which that file is put aside, bytes; zero for never.
+    /// The size at which the log file is rotated, bytes; zero for never.
     pub max_file_bytes: u64,
-    /// The most files, the one that is written among them.
+    /// The maximum number of files, including the active one.
     pub max_files: u32,
     /// Commands that take longer are in the slow log, microseconds; -1 for none (`slowlog-log-slower-than`).
     pub slow_command_us: i64,
-    /// The most commands in it (`slowlog-max-len`).
+    /// The maximum length of the slow log (`slowlog-max-len`).
     pub slow_commands: usize,
-    /// Events that take as long are kept for `LATENCY`, milliseconds; 0 for none (`latency-monitor-threshold`).
+    /// The minimum duration of events recorded for `LATENCY`, milliseconds; 0 for none (`latency-monitor-threshold`).
     pub latency_threshold_ms: u64,
     /// Whether latencies are shown by command (`latency-tracking`).
     pub latency_tracking: bool,
-    /// Which percentiles of them (`latency-tracking-info-percentiles`).
+    /// The reported latency percentiles (`latency-tracking-info-percentiles`).
     pub latency_percentiles: Vec<f64>,
 }
 
@@ -425,11 +425,11 @@ pub struct Log {
 pub struct Audit {
     /// The file; none for no audit log.
     pub file: Option<PathBuf>,
-    /// Whether a change is answered only when its lines are on disk.
+    /// Whether a change is acknowledged only after its audit records are synced.
     pub fsync: bool,
-    /// The size at which the file is put aside, bytes; zero for never.
+    /// The size at which the file is rotated, bytes; zero for never.
     pub max_file_bytes: u64,
-    /// The most files, the one that is written among them.
+    /// The maximum number of files, including the active one.
     pub max_files: u32,
 }
 
@@ -440,7 +440,7 @@ pub struct Metrics {
     pub history_retention: Duration,
     /// The time between two samples.
     pub history_interval: Duration,
-    /// The most disk space of the history, bytes.
+    /// The maximum disk space of the history, bytes.
     pub history_max_bytes: u64,
 }
 
@@ -453,8 +453,8 @@ impl ClusterConfig {
         }
     }
 
-    /// `host:port` that other nodes are told to connect to: what is set, or how the members call this node, or where
-    /// it listens.
+    /// The `host:port` advertised to peers. In order of precedence: `advertise.raft`, this node's entry in
+    /// `cluster.members`, the discovered address, the listen address.
     pub fn advertised_raft(&self) -> String {
         let own = || self.cluster.members.iter().find(|member| member.id == self.own_id());
         let set = self.advertise.raft.clone().or_else(|| own().map(|member| member.address.clone()));
@@ -462,13 +462,12 @@ impl ClusterConfig {
             .unwrap_or_else(|| self.listen.raft.to_string())
     }
 
-    /// The level of reads of clients that name none.
+    /// The read consistency of clients that do not choose one.
     pub fn default_consistency(&self) -> Consistency {
         self.listen.consistency.unwrap_or(self.raft.consistency)
     }
 
-    /// `host:port` that clients are told to connect to. A node that listens on every address is reached by clients
-    /// under the host that other nodes reach it under.
+    /// The `host:port` advertised to clients. A node that listens on a wildcard address uses its advertised Raft host.
     pub fn advertised_resp(&self) -> String {
         let listen = self.listen.resp;
         if let Some(set) = &self.advertise.resp {
@@ -486,7 +485,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_listens_everywhere_is_announced_as_the_members_call_it() {
+    fn a_wildcard_listener_advertises_its_member_address() {
         let mut config = ClusterConfig::default();
         config.listen.resp = SocketAddr::from(([0, 0, 0, 0], 6400));
         config.listen.raft = SocketAddr::from(([0, 0, 0, 0], 16400));

@@ -1,34 +1,34 @@
-//! How recent a read must be: the five levels, as they are written and read.
+//! The five read consistency levels, with parsing and formatting.
 
 use std::fmt;
 use std::time::Duration;
 
 use crate::expected::Expected;
 
-/// The longest bound that a read may name.
+/// The maximum staleness bound of a `bounded` read.
 pub const MAX_STALENESS: Duration = Duration::from_secs(24 * 3600);
 
-/// What a read is promised.
+/// The consistency guarantee of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// It sees every write that was answered before it began.
+    /// The read sees every write acknowledged before it started.
     #[default]
     Linearizable,
-    /// The same, while clocks drift apart by no more than `raft.max_clock_drift`.
+    /// Linearizable as long as clock drift stays within `raft.max_clock_drift`.
     Lease,
-    /// It sees its own connection's writes, and nothing older than what the connection has read before.
+    /// Read-your-writes and monotonic reads within a connection.
     Session,
-    /// It sees every write that was answered this long before it began.
+    /// The read sees every write acknowledged at least this long before it started.
     Bounded(Duration),
-    /// It sees what this node has, whatever its age.
+    /// The read sees the node's local state, however stale.
     Eventual,
 }
 
 impl Consistency {
-    /// The names of the levels, for people.
+    /// The level names, for error messages.
     pub const NAMES: &str = "linearizable, lease, session, bounded or eventual";
 
-    /// The level of this name, in any case; `bound` goes with `bounded` and with nothing else.
+    /// Looks up a level by case-insensitive name. `bound` is required for `bounded` and rejected for the others.
     pub fn named(name: &str, bound: Option<Duration>) -> Result<Self, ConsistencyError> {
         let level = match (name.to_ascii_lowercase().as_str(), bound) {
             ("bounded", Some(bound)) if bound <= MAX_STALENESS => Self::Bounded(bound),
@@ -58,13 +58,13 @@ impl Consistency {
         Self::named(name, bound.transpose()?)
     }
 
-    /// Whether a read sees every write that was answered before it began, which takes the leader to know.
+    /// Whether a read sees every write acknowledged before it started, which requires the leader.
     pub fn is_linearizable(self) -> bool {
         matches!(self, Self::Linearizable | Self::Lease)
     }
 
-    /// Whether a read at this level has the log remove what is due before it is answered, so that every later read
-    /// at such a level agrees. Reads at other levels hide it and change nothing.
+    /// Whether a read at this level first deletes expired keys through the log, so that all later such reads agree.
+    /// Reads at other levels only hide expired keys.
     pub fn removes_what_is_due(self) -> bool {
         self.is_linearizable()
     }
@@ -82,7 +82,7 @@ impl fmt::Display for Consistency {
     }
 }
 
-/// Why a text names no level.
+/// An error from parsing a consistency level.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConsistencyError {
     /// There is no such level.
@@ -97,7 +97,7 @@ pub enum ConsistencyError {
     /// A bound with a level that has none.
     #[error("the level {0} takes no bound; only bounded does")]
     BoundOfAnother(Consistency),
-    /// The bound is no duration.
+    /// The bound is not a valid duration.
     #[error("the bound must be {0}")]
     Bound(#[from] Expected),
     /// There is more than a level and a bound.
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_read_what_they_write() {
+    fn levels_round_trip() {
         let bounded = Consistency::Bounded(Duration::from_millis(250));
         for level in [
             Consistency::Linearizable,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_level_is_an_error_and_never_another_level() {
+    fn an_invalid_level_is_an_error() {
         for (text, error) in [
             (
                 "strong",

@@ -1,4 +1,4 @@
-//! What the configuration is where nobody says otherwise.
+//! Default values of the configuration.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,7 +14,6 @@ use crate::keyspace_events::KeyspaceEvents;
 use crate::memory_bound::MemoryBound;
 use crate::output_limits::OutputLimits;
 
-/// Bytes.
 pub(crate) const MIB: usize = 1024 * 1024;
 
 impl Default for Node {

@@ -1,20 +1,20 @@
-//! Why a configuration must not be started with.
+//! The error for an invalid configuration.
 
 use std::path::Path;
 
 use crate::origin::Origin;
 
-/// A configuration that must not be started with: a sentence that names the place and the key.
+/// An invalid configuration. The message names the location and the key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}{reason}")]
 pub struct ConfigError {
-    /// Where it is wrong, with `: ` behind it; empty if there is no such place.
+    /// The location followed by `: `, or empty.
     place: String,
     reason: String,
 }
 
 impl ConfigError {
-    /// Something is wrong that was set there.
+    /// An error in a value that was set at `origin`.
     pub(crate) fn at(origin: &Origin, reason: impl Into<String>) -> Self {
         Self { place: format!("{origin}: "), reason: reason.into() }
     }
@@ -24,7 +24,7 @@ impl ConfigError {
         Self { place: format!("{}: ", path.display()), reason: reason.into() }
     }
 
-    /// Something is missing, and there is no file that it could be missing from.
+    /// An error without a location: a value is missing and there is no configuration file.
     pub(crate) fn nowhere(reason: impl Into<String>) -> Self {
         Self { place: String::new(), reason: reason.into() }
     }

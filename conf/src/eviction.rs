@@ -12,14 +12,14 @@ pub enum EvictionPolicy {
     AllKeys(EvictionOrder),
 }
 
-/// Which keys go first.
+/// Which keys are evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EvictionOrder {
     /// The least recently used.
     Lru,
     /// The least frequently used.
     Lfu,
-    /// Any.
+    /// Random keys.
     Random,
     /// Those that expire first.
     Ttl,
@@ -38,12 +38,12 @@ impl EvictionPolicy {
         ("noeviction", Self::NoEviction),
     ];
 
-    /// Its name.
+    /// The policy's name in Redis.
     pub fn name(self) -> &'static str {
         Self::ALL.iter().find(|(_, policy)| *policy == self).map_or("", |(name, _)| name)
     }
 
-    /// Its order; none if it evicts nothing.
+    /// The eviction order; `None` for `noeviction`.
     pub fn order(self) -> Option<EvictionOrder> {
         match self {
             Self::NoEviction => None,

@@ -1,4 +1,4 @@
-//! What the text of a value should have been.
+//! The error for a value that cannot be parsed.
 
 use std::borrow::Cow;
 

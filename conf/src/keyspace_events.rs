@@ -1,4 +1,4 @@
-//! Which changes of keys are published: Redis's `notify-keyspace-events`, in its letters.
+//! The flags of Redis's `notify-keyspace-events`.
 
 use std::fmt;
 
@@ -7,12 +7,12 @@ const LETTERS: &[u8; 14] = b"g$lshzxetdnKEm";
 const ALL: u16 = (1 << 10) - 1;
 const NEW: u16 = 1 << 10;
 
-/// A set of letters.
+/// A set of `notify-keyspace-events` flags.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyspaceEvents(u16);
 
 impl KeyspaceEvents {
-    /// Reads letters in any order; none if one of them means nothing.
+    /// Parses flags in any order. Returns `None` if one is unknown.
     pub fn parse(text: &str) -> Option<Self> {
         let bit_of = |letter| match letter {
             b'A' => Some(ALL),
@@ -21,12 +21,12 @@ impl KeyspaceEvents {
         text.bytes().try_fold(0, |bits, letter| Some(bits | bit_of(letter)?)).map(Self)
     }
 
-    /// Whether a letter is among them, `A` aside.
+    /// Whether a flag is set. The alias `A` is not recognized.
     pub fn has(self, letter: u8) -> bool {
         LETTERS.iter().position(|known| *known == letter).is_some_and(|bit| self.0 & 1 << bit != 0)
     }
 
-    /// Whether anything is published: there is a class of events, and a kind of channel for them.
+    /// Whether any notification is published, which requires an event class and `K` or `E`.
     pub fn publishes(self) -> bool {
         self.0 & (ALL | NEW) != 0 && (self.has(b'K') || self.has(b'E'))
     }
@@ -34,7 +34,7 @@ impl KeyspaceEvents {
 
 impl fmt::Display for KeyspaceEvents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Redis leaves out `n` beside `A`.
+        // Redis omits `n` when it prints `A`.
         let (begin, bits) = if self.0 & ALL == ALL { ("A", self.0 & !(ALL | NEW)) } else { ("", self.0) };
         f.write_str(begin)?;
         let letters = LETTERS.iter().enumerate().filter(|(bit, _)| bits & 1 << bit != 0);

@@ -1,26 +1,26 @@
-//! What an operator can set: `cluster.conf`, environment, flags; their defaults, ranges and checks.
+//! Configuration from `cluster.conf`, the environment and flags, with defaults, ranges and validation.
 //!
-//! | module | what it says |
+//! | module | contents |
 //! |---|---|
-//! | [`output_limits`], [`keyspace_events`] | options that Redis has, in its words |
-//! | [`redis_parameters`] | parameters of Redis that no option stands for |
-//! | [`member`], [`memory_bound`], [`consistency`], [`tls`] | values that are more than a number or a text |
+//! | [`output_limits`], [`keyspace_events`] | options in Redis's syntax |
+//! | [`redis_parameters`] | Redis parameters without a matching option |
+//! | [`member`], [`memory_bound`], [`consistency`], [`tls`] | structured values |
 //! | [`backup`] | the options of scheduled backups |
 //! | [`source`] | the options of `REPLICAOF` |
-//! | [`config`], [`defaults`] | the finished configuration that the rest of the system is given |
+//! | [`config`], [`defaults`] | the validated configuration and its defaults |
 //! | [`options`] | every option, declared once: unit, default, range, one sentence |
-//! | [`value`], [`expected`] | how the text of a value is read and written, and why one is refused |
-//! | [`mod@load`] | the three sources in their order of strength |
-//! | [`loaded`], [`origin`] | what they have given, and where each value came from |
-//! | [`error`], [`suggestion`] | what is wrong with it, and where; what a misspelt name may have meant |
-//! | [`check`] | what must hold between options, and what is dangerous |
+//! | [`value`], [`expected`] | parsing and formatting of values |
+//! | [`mod@load`] | the three sources in order of precedence |
+//! | [`loaded`], [`origin`] | the loaded values and their origins |
+//! | [`error`], [`suggestion`] | errors, and suggestions for misspelt names |
+//! | [`check`] | cross-option validation and security warnings |
 //! | [`slips`] | values that are valid but probably not what was meant |
 //! | [`text_file`], [`syntax`] | how a file is read |
 //! | [`mod@reference`] | the reference page, made from the table |
-//! | [`variables`] | environment variables that look like options and are none |
-//! | [`live`] | the configuration in force, which can change while the node runs |
-//! | [`change`] | how one configuration becomes another meanwhile |
-//! | [`mod@rewrite`] | values written into a `cluster.conf` that keeps its comments |
+//! | [`variables`] | environment variables that look like options but match none |
+//! | [`live`] | the active configuration, which can change while the node runs |
+//! | [`change`] | applying a new configuration at run time |
+//! | [`mod@rewrite`] | rewriting `cluster.conf` while preserving its comments |
 //!
 //! Nothing here opens a socket or writes a file.
 

@@ -1,4 +1,4 @@
-//! The configuration in force, shared by all running parts, which read it anew each time that they need it.
+//! The active configuration. All components share it and read it on each use.
 
 use std::sync::Arc;
 
@@ -6,27 +6,27 @@ use arc_swap::{ArcSwap, Guard};
 
 use crate::config::ClusterConfig;
 
-/// Cheap to clone; all clones are the same.
+/// A shared handle to the active configuration. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Live(Arc<ArcSwap<ClusterConfig>>);
 
 impl Live {
-    /// Begins with a checked configuration.
+    /// Wraps a validated configuration.
     pub fn new(config: ClusterConfig) -> Self {
         Self(Arc::new(ArcSwap::from_pointee(config)))
     }
 
-    /// What is in force now. A few nanoseconds; not to be kept.
+    /// Returns the active configuration in a few nanoseconds. Hold the guard only briefly.
     pub fn load(&self) -> Guard<Arc<ClusterConfig>> {
         self.0.load()
     }
 
-    /// The same, to be kept for a while.
+    /// Returns the active configuration as an `Arc` that may be held for longer.
     pub fn load_full(&self) -> Arc<ClusterConfig> {
         self.0.load_full()
     }
 
-    /// Puts another one in force. Only options that are [live](crate::options::ConfigOption::live) may differ.
+    /// Replaces the configuration. Only options that are [live](crate::options::ConfigOption::live) may differ.
     pub fn store(&self, config: ClusterConfig) {
         self.0.store(Arc::new(config));
     }

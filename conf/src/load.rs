@@ -1,4 +1,4 @@
-//! Reads the three sources in their order of strength: flags, then environment, then `cluster.conf`.
+//! Reads the three sources in order of precedence: flags, then environment, then `cluster.conf`.
 
 use std::path::Path;
 
@@ -86,7 +86,7 @@ fn read_file(loaded: &mut Loaded, path: &Path, text: &str) -> Result<(), ConfigE
     Ok(())
 }
 
-/// The text of a TOML value of the form that the option has.
+/// Converts a TOML value to text, checking that it is a list or a scalar as the option requires.
 fn scalar(option: &ConfigOption, value: &DeValue<'_>) -> Result<String, Expected> {
     match (option.form, value) {
         (Form::List, DeValue::Array(items)) => {

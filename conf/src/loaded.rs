@@ -26,7 +26,7 @@ pub struct Loaded {
 }
 
 impl Loaded {
-    /// All defaults, with the file that the first source is.
+    /// The default configuration, with the path of the file that will be read.
     pub(crate) fn defaults(file: Option<PathBuf>) -> Self {
         Self { file, ..ClusterConfig::default().into() }
     }
@@ -78,19 +78,19 @@ impl Loaded {
         Ok(())
     }
 
-    /// The options that were changed while the node runs and would be forgotten at its end.
+    /// The options changed at run time that a restart would lose.
     pub fn changed(&self) -> Vec<&'static ConfigOption> {
         OPTIONS.iter().filter(|option| *self.origin(&option.name()) == Origin::Command).collect()
     }
 
-    /// What was changed while the node runs is in this file now.
+    /// Records that the run-time changes have been saved to `file`.
     pub fn written(&mut self, file: &Path) {
         for origin in self.origins.values_mut().filter(|origin| **origin == Origin::Command) {
             *origin = Origin::Written(file.to_path_buf());
         }
     }
 
-    /// Takes over what another one, loaded since, says and can be put in force; see [`take_over`].
+    /// Applies the live options of a newly loaded configuration with [`take_over`].
     pub fn reload(&mut self, newer: Self) -> Changes {
         let changes = take_over(&mut self.config, &newer.config);
         (self.file, self.origins) = (newer.file, newer.origins);
@@ -98,7 +98,7 @@ impl Loaded {
         changes
     }
 
-    /// Sets a value that a source gives.
+    /// Sets an option and records its origin.
     pub(crate) fn set(
         &mut self,
         option: &ConfigOption,
@@ -127,7 +127,7 @@ impl Loaded {
 }
 
 impl From<ClusterConfig> for Loaded {
-    /// A configuration that came from nowhere.
+    /// Wraps a configuration without a file or origins.
     fn from(config: ClusterConfig) -> Self {
         Self {
             config,

@@ -1,4 +1,4 @@
-//! A bound on memory: none, bytes, or a part of what the process may have.
+//! A memory limit: none, bytes, or a percentage of the memory available to the process.
 
 /// The percentage that [`MemoryBound::Auto`] stands for. Clients and the page cache need the rest.
 const AUTO_PERCENT: u32 = 60;
@@ -6,18 +6,18 @@ const AUTO_PERCENT: u32 = 60;
 /// A bound on memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryBound {
-    /// None.
+    /// No limit.
     Unbounded,
     /// Bytes.
     Bytes(u64),
-    /// Percent of the memory that the process may have: the machine's, or its control group's if that is less.
+    /// A percentage of the machine's memory, or of the cgroup limit if that is lower.
     Percent(u32),
     /// The default memory budget, a share of the same memory.
     Auto,
 }
 
 impl MemoryBound {
-    /// It in bytes, where the process may have `available`, 0 if nobody knows. None where there is no bound.
+    /// The limit in bytes, or `None` if unlimited. `available` is the memory available to the process, 0 if unknown.
     pub fn bytes(self, available: u64) -> Option<u64> {
         match self {
             Self::Bytes(bytes) => Some(bytes),

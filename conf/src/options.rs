@@ -34,23 +34,23 @@ pub enum Form {
 pub struct ConfigOption {
     /// The section of `cluster.conf`.
     pub section: &'static str,
-    /// The key in it.
+    /// The key within the section.
     pub key: &'static str,
-    /// The unit or the kind of value, for people.
+    /// The unit or kind of value, as shown in the reference.
     pub unit: &'static str,
-    /// What is allowed, for people.
+    /// The allowed values, as shown in the reference.
     pub range: &'static str,
-    /// What it does, in one sentence.
+    /// A one-sentence description.
     pub summary: &'static str,
-    /// How it is written.
+    /// The TOML type of the value.
     pub form: Form,
     /// Never shown in logs or errors.
     pub secret: bool,
     /// Whether it can be changed while the node runs.
     pub live: bool,
-    /// Writes the value out of a configuration.
+    /// Formats the option's value in a configuration.
     pub get: fn(&ClusterConfig) -> String,
-    /// Reads a text into a configuration.
+    /// Parses a value and stores it in a configuration.
     pub set: fn(&mut ClusterConfig, &str) -> Result<(), Expected>,
 }
 
@@ -70,7 +70,7 @@ impl ConfigOption {
         format!("RAFT_PROXY_{}", self.name().replace('.', "_").to_ascii_uppercase())
     }
 
-    /// The value in a configuration, as it may be shown.
+    /// The option's value for display, with secrets redacted.
     pub fn shown(&self, config: &ClusterConfig) -> String {
         let value = (self.get)(config);
         if self.secret && !value.is_empty() { SHOWN_SECRET.to_owned() } else { value }
@@ -95,7 +95,7 @@ impl ConfigOption {
     }
 }
 
-/// The sections, in the order of the reference, each with what it is about.
+/// The sections and their descriptions, in the order of the reference.
 pub const SECTIONS: &[(&str, &str)] = &[
     ("node", "This node's identity, files and resources."),
     ("listen", "Listeners and client-facing behavior."),
@@ -130,10 +130,10 @@ const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-/// What is shown in the place of a secret.
+/// The placeholder for a redacted secret.
 const SHOWN_SECRET: &str = "(secret)";
 
-/// Declares one option; keeps the table readable, hides nothing.
+/// Declares an option that is read only at startup.
 macro_rules! option {
     ($section:literal $key:literal, $unit:literal, $range:literal, $form:ident, $summary:literal,
      $get:expr, $set:expr) => {
@@ -835,7 +835,7 @@ fn cluster_id(text: &str) -> Result<String, Expected> {
     if well_formed { Ok(text.to_owned()) } else { Err("up to 64 letters, digits, - and _".into()) }
 }
 
-/// Who saves what `CONFIG GET` shows and sets it again must not make that the password.
+/// Rejects the redaction placeholder, so that a client that replays `CONFIG GET` output cannot make it the password.
 fn password(text: &str) -> Result<String, Expected> {
     if text == SHOWN_SECRET {
         return Err(format!("the password itself: {SHOWN_SECRET} only stands in its place").into());

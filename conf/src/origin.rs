@@ -6,7 +6,7 @@ use std::path::PathBuf;
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// Nobody set it.
+    /// The built-in default.
     Default,
     /// A line of a file, counted from 1.
     File(PathBuf, usize),
@@ -14,9 +14,9 @@ pub enum Origin {
     Variable(String),
     /// A command-line flag, without the dashes.
     Flag(String),
-    /// It was changed while the node runs.
+    /// Changed at run time.
     Command,
-    /// It was changed while the node runs, and then written into a file.
+    /// Changed at run time and then saved to this file.
     Written(PathBuf),
 }
 

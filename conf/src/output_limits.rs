@@ -1,4 +1,4 @@
-//! What a client may leave unread before it is closed: Redis's `client-output-buffer-limit`, in Redis's words.
+//! Redis's `client-output-buffer-limit`: how much unread output a client may have before it is disconnected.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,25 +7,25 @@ use crate::value::redis_size;
 
 const MIB: u64 = 1 << 20;
 
-/// What clients of one class may leave unread.
+/// The output buffer limits of one client class.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OutputLimit {
-    /// At so many bytes the client is closed at once; 0 for no limit.
+    /// The client is disconnected as soon as it reaches this many bytes; 0 for no limit.
     pub hard: u64,
-    /// At so many it is closed when it has had them for `patience`; 0 for no limit.
+    /// The client is disconnected after staying at this many bytes for `patience`; 0 for no limit.
     pub soft: u64,
-    /// See there.
+    /// How long a client may exceed the soft limit.
     pub patience: Duration,
 }
 
 /// The limits of all classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutputLimits {
-    /// Of clients that are in neither of the others.
+    /// For clients that are neither replicas nor subscribers.
     pub normal: OutputLimit,
-    /// Of stock Redis and Valkey servers that replicate a node.
+    /// For stock Redis and Valkey servers that replicate from a node.
     pub replica: OutputLimit,
-    /// Of clients that are subscribed to something.
+    /// For clients with a subscription.
     pub pubsub: OutputLimit,
 }
 
@@ -41,8 +41,7 @@ impl Default for OutputLimits {
 }
 
 impl OutputLimits {
-    /// These limits with those that `text` names: `class hard soft seconds`, any number of times. An error is what
-    /// Redis says.
+    /// Overrides the limits of the classes in `text`, a sequence of `class hard soft seconds`. Errors match Redis's.
     pub fn with(mut self, text: &str) -> Result<Self, &'static str> {
         let words: Vec<&str> = text.split_whitespace().collect();
         if !words.len().is_multiple_of(4) {

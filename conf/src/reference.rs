@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use crate::options::{ConfigOption, Form, OPTIONS, SECTIONS};
 
-/// The columns that a comment may take.
+/// The maximum width of a comment line.
 const WIDTH: usize = 100;
 
 /// The whole reference, as a commented `cluster.conf`.
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn every_option_reads_its_own_default_and_stands_in_a_known_section() {
+    fn every_option_parses_its_default_and_has_a_known_section() {
         for option in OPTIONS {
             let mut config = ClusterConfig::default();
             (option.set)(&mut config, &option.default()).unwrap();

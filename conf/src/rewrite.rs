@@ -1,5 +1,4 @@
-//! Writes values into the text of a `cluster.conf` and leaves everything else in it, comments, order and blanks, as
-//! it is.
+//! Updates values in the text of a `cluster.conf`, preserving comments, order and whitespace.
 
 use toml_edit::{Array, DocumentMut, Item, Table, TomlError, Value};
 
@@ -7,19 +6,18 @@ use crate::config::ClusterConfig;
 use crate::options::{ConfigOption, Form};
 use crate::{slips, syntax};
 
-/// Why a text cannot be written in.
+/// Why a configuration file cannot be rewritten.
 #[derive(Debug, thiserror::Error)]
 pub enum RewriteError {
-    /// It is no TOML.
+    /// The file is not valid TOML.
     #[error(transparent)]
     Syntax(#[from] TomlError),
-    /// Something else has the name of a section.
+    /// A section's name is used for a value that is not a table.
     #[error("{0} is not a section")]
     NotASection(&'static str),
 }
 
-/// The text with the values that `options` have in `config`. An option that the text does not have comes at the end of
-/// its section.
+/// Returns `text` with `options` set to their values in `config`. A missing option is appended to its section.
 pub fn rewrite(
     text: &str,
     config: &ClusterConfig,
@@ -32,7 +30,7 @@ pub fn rewrite(
         let mut value = toml(option, &(option.get)(config));
         match section.get_mut(option.key) {
             Some(Item::Value(old)) => {
-                // The comment behind the value, and the blanks before it, are parts of the value.
+                // `toml_edit` stores the leading whitespace and the trailing comment with the value.
                 *value.decor_mut() = old.decor().clone();
                 *old = value;
             }
@@ -52,7 +50,7 @@ fn toml(option: &ConfigOption, text: &str) -> Value {
         Form::Bare => match (text.parse::<i64>(), text.parse::<bool>()) {
             (Ok(number), _) => number.into(),
             (_, Ok(boolean)) => boolean.into(),
-            // A string is read as well, if it is a number beyond TOML's.
+            // A number outside TOML's range is written as a string, which the loader also accepts.
             _ => text.into(),
         },
     }
@@ -86,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again_for_every_option() {
+    fn every_option_round_trips() {
         let mut config = ClusterConfig::default();
         config.cluster.enabled = false;
         config.cluster.secret = "with \"quotes\" and \\".replace(' ', "_");
@@ -97,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_section_that_is_written_in_one_line_is_written_in() {
+    fn an_inline_table_is_rewritten() {
         let mut config = ClusterConfig::default();
         config.raft.keep_entries = 5;
         let after =

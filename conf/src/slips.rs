@@ -37,7 +37,7 @@ pub fn objections(loaded: &Loaded) -> Vec<ConfigError> {
     loaded.objections.iter().cloned().chain(secrets).collect()
 }
 
-/// How ambiguous values were read.
+/// Warnings about how ambiguous values were interpreted.
 pub fn warnings(loaded: &Loaded) -> Vec<String> {
     loaded.warnings.values().cloned().collect()
 }
@@ -72,7 +72,7 @@ pub(crate) fn is_ambiguous_removal(option: &ConfigOption, text: &str) -> bool {
         && unitless(option, text).is_some_and(|after| after < UNAMBIGUOUS_REMOVAL)
 }
 
-/// The warning for setting an option to `text`, if there is one. `before` is its value from a weaker source.
+/// The warning for setting an option to `text`, if there is one. `before` is its value from a lower-priority source.
 pub(crate) fn warning(option: &ConfigOption, text: &str, origin: &Origin, before: &str) -> Option<String> {
     let name = option.name();
     if text.is_empty() && !before.is_empty() && GUARDS.contains(&&*name) {

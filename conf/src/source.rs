@@ -11,13 +11,13 @@ pub struct Source {
     pub password: String,
     /// Whether the connection uses TLS (`tls-replication`).
     pub tls: bool,
-    /// The authorities of the source's certificate; empty for those of `[tls]`.
+    /// The CAs that verify the source's certificate; empty for those of `[tls]`.
     pub ca_file: PathBuf,
     /// The client certificate; empty for that of `[tls]`.
     pub cert_file: PathBuf,
     /// Its private key.
     pub key_file: PathBuf,
-    /// The most received data that waits on the leader's disk, bytes.
+    /// The maximum bytes of received data buffered on the leader's disk.
     pub buffer_bytes: u64,
 }
 

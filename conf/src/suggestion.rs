@@ -1,6 +1,6 @@
-//! What a misspelt name may have been meant to be.
+//! Suggestions for misspelt names.
 
-/// Says that a name is unknown and which known one it resembles.
+/// Builds the error for an unknown name, suggesting a similar known name if there is one.
 pub(crate) fn unknown<'a>(what: &str, name: &str, known: impl Iterator<Item = &'a str>) -> String {
     let near = known.map(|candidate| (distance(name, candidate), candidate)).min();
     match near {

@@ -9,7 +9,7 @@ use toml::de::{DeTable, Error};
 use crate::options::OPTIONS;
 use crate::value;
 
-/// The text with quotes around such values. Valid TOML is unchanged, and so are line numbers.
+/// Adds quotes around bare booleans, sizes and durations. Valid TOML and line numbers are unchanged.
 pub(crate) fn quote_values(text: &str) -> Cow<'_, str> {
     let mut text = Cow::Borrowed(text);
     for _ in OPTIONS {

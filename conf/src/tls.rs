@@ -1,47 +1,47 @@
-//! What is spoken on a port: TLS or not, with which files.
+//! The TLS settings of a listener.
 
 use std::path::PathBuf;
 
-/// Whether a port speaks TLS. The four steps are those in which a cluster moves from one to the other without a break,
-/// as MongoDB's (`disabled`, `allowTLS`, `preferTLS`, `requireTLS`).
+/// Whether a listener uses TLS. The four modes let a cluster migrate without downtime, like MongoDB's `disabled`,
+/// `allowTLS`, `preferTLS` and `requireTLS`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TlsMode {
-    /// No.
+    /// Plaintext only.
     #[default]
     Off,
-    /// Whoever connects may speak it; this node connects to others without.
+    /// Accepts TLS and plaintext; connects to peers in plaintext.
     Allow,
-    /// Whoever connects may speak it; this node connects to others with it.
+    /// Accepts TLS and plaintext; connects to peers with TLS.
     Prefer,
-    /// Always.
+    /// TLS only.
     Require,
 }
 
-/// Whether who connects must have a certificate.
+/// Whether clients must present a certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// It is asked for none.
+    /// No certificate is requested.
     Off,
-    /// It may have one, which must be good then.
+    /// A certificate is optional, but must be valid if presented.
     Optional,
-    /// It must.
+    /// A valid certificate is required.
     #[default]
     Required,
 }
 
-/// What in a client's certificate is the name of the user that it is logged in as.
+/// The field of a client certificate that names the user to log in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CertificateUser {
-    /// Nothing: who wants to be a user gives a password.
+    /// None: clients authenticate with a password.
     #[default]
     Off,
-    /// The common name of its subject.
+    /// The subject's common name.
     CommonName,
-    /// A URI of its alternative names.
+    /// A URI among the subject alternative names.
     Uri,
 }
 
-/// The least version of TLS.
+/// The minimum TLS version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TlsVersion {
     /// 1.2
@@ -54,24 +54,24 @@ pub enum TlsVersion {
 /// `[tls]`, `[tls_http]` and `[tls_raft]`: one port each.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tls {
-    /// Whether it is spoken.
+    /// Whether TLS is used.
     pub mode: TlsMode,
-    /// The certificate, and those that lead from it to its authority; PEM.
+    /// The certificate chain; PEM.
     pub cert_file: PathBuf,
     /// Its private key; PEM.
     pub key_file: PathBuf,
-    /// The authorities that others' certificates are checked by; PEM.
+    /// The CAs that verify peer certificates; PEM.
     pub ca_file: PathBuf,
-    /// Whether who connects must have a certificate.
+    /// Whether clients must present a certificate.
     pub client_auth: ClientAuth,
-    /// Whether that certificate says as which user it is logged in. Not looked at between nodes.
+    /// Whether a client certificate logs in a user. Ignored between nodes.
     pub auth_clients_user: CertificateUser,
-    /// The least version.
+    /// The minimum TLS version.
     pub min_version: TlsVersion,
 }
 
 impl Tls {
-    /// The same, with the files of another port where it names none.
+    /// Returns these settings with unset files taken from `other`.
     pub fn or(&self, other: &Self) -> Self {
         let mut own = self.clone();
         if own.cert_file.as_os_str().is_empty() {
@@ -94,7 +94,7 @@ pub(crate) const MODES: &[(&str, TlsMode)] = &[
 pub(crate) const CLIENT_AUTHS: &[(&str, ClientAuth)] =
     &[("off", ClientAuth::Off), ("optional", ClientAuth::Optional), ("required", ClientAuth::Required)];
 
-/// Valkey's words.
+/// The values of Valkey's `tls-auth-clients-user`.
 pub(crate) const CERTIFICATE_USERS: &[(&str, CertificateUser)] =
     &[("off", CertificateUser::Off), ("CN", CertificateUser::CommonName), ("URI", CertificateUser::Uri)];
 

@@ -1,4 +1,4 @@
-//! How the text of a value is read and written.
+//! Parsing and formatting of option values.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -33,13 +33,12 @@ pub fn number(text: &str, range: RangeInclusive<u64>) -> Result<u64, Expected> {
     if range.contains(&value) { Ok(value) } else { Err(wanted()) }
 }
 
-/// Reads a whole number inside a range that may begin below zero.
+/// Reads a signed integer inside a range.
 pub fn integer(text: &str, range: RangeInclusive<i64>) -> Result<i64, Expected> {
     let value = text.trim().parse::<i64>().ok().filter(|value| range.contains(value));
     value.ok_or_else(|| format!("a whole number from {} to {}", range.start(), range.end()).into())
 }
 
-/// The most percentiles that are asked for at once.
 const MOST_PERCENTILES: usize = 10;
 
 /// Reads percentiles such as `50 99 99.9`.
@@ -51,7 +50,7 @@ pub fn percentiles(text: &str) -> Result<Vec<f64>, Expected> {
         .ok_or_else(|| "up to 10 numbers from 0 to 100, as in \"50 99 99.9\"".into())
 }
 
-/// Writes numbers with blanks between them.
+/// Writes numbers separated by spaces.
 pub fn write_numbers(values: &[f64]) -> String {
     values.iter().map(f64::to_string).collect::<Vec<_>>().join(" ")
 }
@@ -106,7 +105,7 @@ fn scaled(text: &str, units: &[(&[&str], u64)]) -> Option<u64> {
     (value > 0 || digits == 0).then_some(value)
 }
 
-/// Reads a number of bytes as Redis writes them, for whom `k` is 1000 and `kb` 1024: `100`, `2mb`, `1g`.
+/// Reads a size in Redis's syntax, where `k` is 1000 and `kb` is 1024: `100`, `2mb`, `1g`.
 pub fn redis_size(text: &str) -> Option<u64> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
@@ -120,7 +119,7 @@ pub fn redis_size(text: &str) -> Option<u64> {
         "gb" => 1 << 30,
         _ => return None,
     };
-    // Redis reads a unit without a number, and nothing at all, as 0; and what is too large as the largest number.
+    // Redis reads a missing number as 0, and saturates on overflow.
     let number = if number.is_empty() { 0 } else { number.parse::<u64>().unwrap_or(u64::MAX) };
     Some(number.saturating_mul(unit))
 }
@@ -136,7 +135,8 @@ pub fn write_duration(value: Duration) -> String {
     }
 }
 
-/// The same, in days if they are whole. Not for options of earlier releases, which cannot read days after a rollback.
+/// Like `write_duration`, but uses days where possible. Not for options of earlier releases, which cannot read days
+/// after a rollback.
 pub(crate) fn write_days(value: Duration) -> String {
     match value.as_millis() as u64 {
         ms if ms > 0 && ms.is_multiple_of(86_400_000) => format!("{}d", ms / 86_400_000),
@@ -154,7 +154,7 @@ pub fn write_size(value: u64) -> String {
     format!("{value}B")
 }
 
-/// Reads a bound on memory: a size up to `most`, or a part of what there is such as `25%`.
+/// Reads a memory limit: a size up to `most`, or a percentage such as `25%`.
 pub fn memory(text: &str, most: u64) -> Result<MemoryBound, Expected> {
     let wanted = || {
         let most = write_size(most);
@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_durations_read_what_they_write() {
+    fn sizes_and_durations_round_trip() {
         for value in [0, 1, 1023, 1024, 1536, 1 << 20, 512 << 20, 3 << 30] {
             assert_eq!(size(&write_size(value), 0..=u64::MAX).unwrap(), value);
         }
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_the_wrong_form_are_refused() {
+    fn malformed_values_are_rejected() {
         assert!(size("64 parsecs", 0..=u64::MAX).is_err());
         assert!(size("99999999999999999999", 0..=u64::MAX).is_err());
         assert!(size("18446744073709551615g", 0..=u64::MAX).is_err());

@@ -1,17 +1,15 @@
-//! Environment variables that begin as those of options do and are none: a misspelt one would silently be no setting at
-//! all, as a misspelt key of the file would be.
+//! Rejects unknown `RAFT_PROXY_` environment variables, so that a misspelt one is not silently ignored.
 
 use crate::error::ConfigError;
 use crate::options::OPTIONS;
 use crate::origin::Origin;
 use crate::suggestion::unknown;
 
-/// How the names of all variables begin.
 const PREFIX: &str = "RAFT_PROXY_";
-/// Variables that are no options: the file, and the binary that the tests run.
+/// Known variables that are not options: the configuration file, and the binary that the tests run.
 const OTHERS: [&str; 2] = ["RAFT_PROXY_CONFIG", "RAFT_PROXY_BIN"];
 
-/// Refuses a variable that begins as ours do and is unknown. `names` are those of the environment.
+/// Rejects any unknown `RAFT_PROXY_` variable among `names`.
 pub fn check(names: impl IntoIterator<Item = String>) -> Result<(), ConfigError> {
     let options: Vec<String> = OPTIONS.iter().map(|option| option.variable()).collect();
     let mut strange: Vec<String> = names
@@ -19,7 +17,7 @@ pub fn check(names: impl IntoIterator<Item = String>) -> Result<(), ConfigError>
         .filter(|name| name.starts_with(PREFIX) && !is_of_a_service(name))
         .filter(|name| !options.contains(name) && !OTHERS.contains(&name.as_str()))
         .collect();
-    // The environment has no order: the same one is named each time.
+    // The environment is unordered; sorting makes the error deterministic.
     strange.sort();
     let Some(name) = strange.into_iter().next() else { return Ok(()) };
     let known = options.iter().map(String::as_str).chain(OTHERS);
@@ -27,8 +25,8 @@ pub fn check(names: impl IntoIterator<Item = String>) -> Result<(), ConfigError>
     Err(ConfigError::at(&Origin::Variable(name), reason))
 }
 
-/// Kubernetes tells every container of every service, in the form of Docker's links: of one that is named `raft-proxy`,
-/// or `raft-proxy-metrics`, the variables begin as ours do. None of our options ends as these do.
+/// Kubernetes injects Docker-link variables for every service. Those of a service named `raft-proxy` or
+/// `raft-proxy-metrics` share our prefix, but no option has their suffixes.
 fn is_of_a_service(name: &str) -> bool {
     let is_port = |rest: &str| {
         let (number, protocol) = rest.split_once('_').unwrap_or((rest, ""));
@@ -52,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_variable_is_named_with_what_it_resembles() {
+    fn a_misspelt_variable_gets_a_suggestion() {
         assert_eq!(
             error_of(&["PATH", "RAFT_PROXY_NODE_ID", "RAFT_PROXY_CLUSTER_SECRETS"]),
             "environment variable RAFT_PROXY_CLUSTER_SECRETS: unknown option \"RAFT_PROXY_CLUSTER_SECRETS\"; did you mean \
@@ -62,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variables_of_options_and_of_services_are_taken() {
+    fn option_and_service_variables_are_accepted() {
         let all = OPTIONS.iter().map(|option| option.variable());
         assert_eq!(check(all), Ok(()));
         assert!(OPTIONS.iter().all(|option| !is_of_a_service(&option.variable())));

@@ -1,9 +1,9 @@
-//! A log entry as bytes: the form it has on disk and between nodes.
+//! The encoding of a log entry, on disk and on the wire.
 //!
 //! ```text
 //! frame := length u32 | version u8 = 1 | kind u8 | term u64 | leader u64 | index u64 | body | crc u32
 //! ```
-//! `length` counts what follows it, so frames can be put one behind the other. `crc` is the CRC-32C of everything
+//! `length` counts what follows it, so frames can be concatenated. `crc` is the CRC-32C of everything
 //! before it in the frame, the length included. All numbers are little-endian. The body of a blank entry is empty,
 //! that of a normal entry is the batch as it is, that of a membership is postcard.
 
@@ -25,45 +25,45 @@ const CRC: usize = 4;
 /// Bytes that a frame has besides its body.
 pub const OVERHEAD: usize = LENGTH + HEADER + CRC;
 
-/// Why bytes are no entry.
+/// An error from decoding an entry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// The frame is longer than the bytes at hand.
+    /// The input ends before the frame does.
     #[error("the entry is truncated: expected {needed} bytes, found {have}")]
     Cut {
         /// Bytes that the frame needs.
         needed: usize,
-        /// Bytes that are there.
+        /// Bytes available.
         have: usize,
     },
-    /// The frame is too short to be one.
+    /// The length is too small for a header and a checksum.
     #[error("the entry has an invalid length: {0} bytes")]
     Length(usize),
-    /// The bytes are not those that were written.
+    /// The checksum does not match.
     #[error("the entry is damaged: its checksum does not match")]
     Checksum,
-    /// Written by a program that is newer than this one.
+    /// An unknown format version, written by a newer release.
     #[error("the entry has the unknown version {0}")]
     Version(u8),
-    /// Written by a program that is newer than this one.
+    /// An unknown entry kind, written by a newer release.
     #[error("the entry has the unknown kind {0}")]
     Kind(u8),
-    /// The checksum is right and the body is not: the writer was wrong.
+    /// The checksum matches but the body is malformed, which indicates a bug in the writer.
     #[error("the entry's body is malformed: {0}")]
     Body(String),
 }
 
 /// Appends the frame of `entry` to `out`.
 ///
-/// The batch must be shorter than 4 GiB; the proposer's limits see to it. A longer one gets a length that no
+/// The batch must be shorter than 4 GiB; the proposer's limits ensure that. A longer one gets a length that no
 /// decoder accepts.
 pub fn encode_entry(entry: &Entry, out: &mut BytesMut) {
     match &entry.payload {
         EntryPayload::Blank => frame(entry.log_id, BLANK, &[], out),
         EntryPayload::Normal(batch) => frame(entry.log_id, NORMAL, batch.raw(), out),
         EntryPayload::Membership(membership) => {
-            // Maps of integers and strings into memory: there is no error to have. Were there one, every decoder
-            // would refuse the empty body.
+            // Serializing maps of integers and strings to memory cannot fail. If it did, every decoder would reject the
+            // empty body.
             frame(entry.log_id, MEMBERSHIP, &postcard::to_stdvec(membership).unwrap_or_default(), out);
         }
     }
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_back_to_back_come_out_as_they_went_in() {
+    fn concatenated_entries_round_trip() {
         let mut input = encoded();
         for expected in entries() {
             assert_eq!(decode_entry(&mut input).unwrap(), expected);

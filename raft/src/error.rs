@@ -1,31 +1,31 @@
-//! Why a write has no reply, and why a read could not be ordered.
+//! Errors of writes and of read barriers.
 
 use serde::{Deserialize, Serialize};
 
 /// Why a write has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ProposeError {
-    /// Not done: there is no leader that could be reached.
+    /// Rejected: no leader is reachable.
     #[error("no Raft leader")]
     NoLeader,
-    /// Not done: this node belongs to no cluster yet.
+    /// Rejected: this node belongs to no cluster yet.
     #[error("no Raft cluster")]
     NoCluster,
-    /// Not done: the bound on bytes in flight is reached.
+    /// Rejected: the bound on bytes in flight is reached.
     #[error("too many writes are waiting to be committed")]
     Busy,
-    /// Not done: the node is going down.
+    /// Rejected: the node is shutting down.
     #[error("this node is shutting down")]
     ShuttingDown,
-    /// Unknown: it may or may not be done, now or later.
+    /// Outcome unknown: the write may have been applied, or may be applied later.
     #[error("not committed yet")]
     Unknown,
-    /// Not done: this node is about to belong to a cluster.
+    /// Rejected: this node is joining a cluster.
     #[error("no Raft cluster (joining now)")]
     Joining,
 }
 
-/// Why a read could not be ordered.
+/// Why a read barrier failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ReadError {
     /// No leader could be reached.
@@ -37,16 +37,16 @@ pub enum ReadError {
     /// The leader could not confirm in time that it leads.
     #[error("no quorum for read")]
     NoQuorum,
-    /// This node has not applied in time what the read must see.
+    /// This node did not apply the read's index in time.
     #[error("this node has not applied index {0} yet")]
     NotApplied(u64),
-    /// What this node has may be older than the bound of the read, and nobody could tell it better in time.
+    /// The local state may exceed the read's staleness bound, and could not be refreshed in time.
     #[error("this node may be behind the leader by more than {0} ms")]
     Stale(u64),
-    /// This node is about to belong to a cluster.
+    /// This node is joining a cluster.
     #[error("no Raft cluster (joining now)")]
     Joining,
-    /// This node has not applied in time what the read must see, because a command takes long.
+    /// This node did not apply the read's index in time because of a long-running command.
     #[error("this node is busy applying a long command")]
     Busy,
 }

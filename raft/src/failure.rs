@@ -1,7 +1,7 @@
-//! The end of a node that cannot go on: its storage or its log has failed, and what it would answer from here on may be
-//! wrong. The process ends then, with the exit code for what went wrong, and its supervisor starts it again.
+//! Fatal errors. After its storage or log has failed, a node could return wrong results, so the process exits with a
+//! failure code and its supervisor restarts it.
 //!
-//! There is one node in a process, so there is one failure.
+//! A process runs one node, so the failure state is global.
 
 use std::sync::OnceLock;
 use std::thread;
@@ -11,14 +11,14 @@ use tokio::sync::Notify;
 
 use crate::host;
 
-/// How long an orderly end may take: a disk that hangs may hold up whoever waits for it.
+/// The time allowed for a graceful exit, which a hung disk could block forever.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 static REASON: OnceLock<String> = OnceLock::new();
 static BELL: Notify = Notify::const_new();
 
-/// Says that the node cannot go on. Whoever waits in [`failed`] ends the process; if that has not happened after ten
-/// seconds, it is aborted. Only the first reason counts.
+/// Reports a fatal error. The task waiting in [`failed`] exits the process; if it has not done so after ten seconds,
+/// the process is aborted. Only the first reason is kept.
 pub fn fail(reason: impl Into<String>) {
     if let Some(host) = host::simulated() {
         return host.fail(reason.into());
@@ -33,12 +33,12 @@ pub fn fail(reason: impl Into<String>) {
     });
 }
 
-/// Whether the node has failed: it gives no answers any more.
+/// Whether the node has failed and must no longer reply.
 pub fn has_failed() -> bool {
     REASON.get().is_some()
 }
 
-/// Ends when the node has failed; the reason.
+/// Waits for a fatal error and returns its reason.
 pub async fn failed() -> &'static str {
     loop {
         let rung = BELL.notified();

@@ -1,4 +1,4 @@
-//! What the proxy sees: propose writes, order reads, ask how things are.
+//! The interface that the proxy uses: writes, read barriers, status and administration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,13 +26,13 @@ use crate::types::NodeId;
 pub enum Lead {
     /// This node leads.
     Here,
-    /// Another node leads, and is reached by clients there (`host:port`).
+    /// Another node is the leader and serves clients at this `host:port`.
     At(String),
-    /// Nobody leads, or it is in doubt who does: the command waits here for a leader.
+    /// The leader is unknown or in doubt, so the command waits here for one.
     Unsure,
 }
 
-/// The way to the storage, through a cluster or without one. Cheap to clone.
+/// Access to the storage of a cluster member or a standalone node. Cheap to clone.
 pub struct Handle(Arc<dyn Service>);
 
 impl Clone for Handle {
@@ -41,10 +41,10 @@ impl Clone for Handle {
     }
 }
 
-/// What a cluster node and a stand-alone node both offer. The provided methods suit a node without a cluster; an
-/// implementation that passes calls on must override them.
+/// The common interface of cluster members and standalone nodes. The default methods suit a node without a cluster; a
+/// delegating implementation must override them.
 pub trait Service: Send + Sync + 'static {
-    /// Has the commands applied, in their order and next to each other, and answers one reply for each.
+    /// Applies the commands in order, with no others in between, and returns one reply for each.
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>>;
     /// As [`Self::propose`]. If the outcome is unknown and this node applies the commands later, `late` receives their
     /// replies.
@@ -63,7 +63,7 @@ pub trait Service: Send + Sync + 'static {
     fn step_down(&self) -> Boxed<'_, ()> {
         Box::pin(std::future::ready(()))
     }
-    /// Which writes of clients there is disk space for.
+    /// Which client writes the free disk space allows.
     fn room(&self) -> Room {
         Room::Enough
     }
@@ -73,78 +73,76 @@ pub trait Service: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
     }
 
-    /// When this answers, a read of the local storage keeps what the level promises. `seen` is the position that the
-    /// session has seen.
+    /// Waits until a local read satisfies `consistency`. `seen` is the highest log index that the session has observed.
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>>;
-    /// No read of the local storage that has ended has seen more of the log than up to this index.
+    /// An upper bound on the log index that any completed local read has observed.
     fn seen_upto(&self) -> u64;
-    /// Waits until the local storage has applied a position, for at most this long; whether it has.
+    /// Waits up to `timeout` for the local storage to apply `index`. Returns whether it has.
     fn wait_applied(&self, index: u64, timeout: Duration) -> Boxed<'_, bool>;
-    /// Waits until `wanted` members besides the leader have the log entry at this index, for at most this long; how
-    /// many are known to have it then.
+    /// Waits up to `timeout` for `wanted` members besides the leader to have the entry at `index`. Returns how many are
+    /// known to have it.
     fn wait_replicated(&self, index: u64, wanted: usize, timeout: Duration) -> Boxed<'_, usize>;
-    /// Waits until the log entry at this index, or its effects, are synced to this node's disk, for at most this
-    /// long; whether they are.
+    /// Waits up to `timeout` for the entry at `index`, or its effects, to be synced to the local disk. Returns whether
+    /// they are.
     fn wait_synced(&self, index: u64, timeout: Duration) -> Boxed<'_, bool>;
-    /// The time by which this node's reads see what has expired: that which a log entry would get now.
+    /// The current log time, against which local reads check expiry.
     fn now_ms(&self) -> u64;
     /// The local storage.
     fn adapter(&self) -> &dyn Adapter;
     /// The cluster's version, as far as this node knows.
     fn cluster_version(&self) -> u16;
-    /// What other members' proxies ask this node's, and who leads.
+    /// Incoming requests from other members' proxies, and the current leader.
     fn proxies(&self) -> &Proxies;
-    /// The members but this node.
+    /// All members except this node.
     fn others(&self) -> Vec<NodeId>;
-    /// Asks the proxy of another member something, and waits so long for the answer.
+    /// Sends a request to another member's proxy and waits up to `patience` for the reply.
     fn ask(
         &self,
         member: NodeId,
         question: Bytes,
         patience: Duration,
     ) -> Boxed<'_, Result<Bytes, Unanswered>>;
-    /// How this node is.
+    /// This node's status.
     fn status(&self) -> NodeStatus;
-    /// How all members are, each asked with a deadline of about a second.
+    /// The status of all members, each queried with a timeout of about a second.
     fn members(&self) -> Boxed<'_, Vec<MemberStatus>>;
-    /// All links between the members, and what follows from them, as this node last knew.
+    /// This node's latest view of the health of all links and members.
     fn health_view(&self) -> HealthView;
-    /// Sets the metrics that are looked up rather than counted.
+    /// Updates the metrics that are sampled rather than counted.
     fn publish_metrics(&self);
-    /// How all members are, as far as they say so within a moment: what clients are told of the cluster. A look that is
-    /// younger than a tenth of a second is not repeated.
+    /// The status of all members, queried with a short timeout, for the topology reported to clients. Cached for 100
+    /// ms.
     fn glance(&self) -> Boxed<'_, Vec<MemberStatus>>;
-    /// Who leads, if that is beyond doubt. Asks nobody.
+    /// The leader, if it is certain. Uses only local state.
     fn lead(&self) -> Lead;
-    /// Has this node make a snapshot, beside everything else, where there is a log that it stands for.
+    /// Starts a background snapshot, if this node has a log.
     fn make_snapshot(&self) -> Boxed<'_, ()>;
-    /// Has this node make a snapshot that holds all that it has applied, and waits for it; whether there is one then.
-    /// Without a log, all data is synced to disk instead.
+    /// Takes a snapshot of everything applied so far, waits for it and returns whether it succeeded. Without a log, all
+    /// data is synced to disk instead.
     fn save(&self) -> Boxed<'_, bool>;
-    /// The digest of the content at exactly this index, which is waited for as long as a request may take.
+    /// The digest of the content at exactly `index`. Waits for that index up to the request timeout.
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>>;
-    /// Begins a snapshot that holds every write that was answered before the call.
+    /// Starts a snapshot that includes every write acknowledged before the call.
     fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>>;
-    /// The snapshots that have begun and are being read.
+    /// The backup snapshots that are being read.
     fn backups(&self) -> &Backups;
-    /// Changes the members, and waits for the end of that (of an addition, until the node is a learner). Answers the id
-    /// of the node that it is about. On any node.
+    /// Changes the membership and waits for completion; an addition completes when the node is a learner. Returns the
+    /// affected node's id. Works on any node.
     fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>>;
-    /// Has another voter lead: this one, or the one that has most of the log. Answers which. On any node.
+    /// Transfers leadership to `target`, or to the best successor. Returns the new leader. Works on any node.
     fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>>;
-    /// Makes a node without a cluster the first of a new one; answers the cluster's id.
+    /// Creates a cluster with this unclustered node as its first member. Returns the cluster id.
     fn init_cluster(&self, id: Option<String>) -> Boxed<'_, Result<String, ChangeError>>;
-    /// Brings a node without a cluster into the one of the first of these nodes (`host:port` of their Raft listeners)
-    /// that lets it in.
+    /// Joins this unclustered node to the cluster of the first seed that admits it. Seeds are `host:port` of Raft
+    /// listeners.
     fn join_cluster(&self, seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>>;
-    /// Raises the cluster version to the newest that this program knows, if every member's program knows it; answers
-    /// the cluster's version. On any node.
+    /// Raises the cluster version to the newest that this binary supports, if all members support it. Returns the
+    /// cluster version. Works on any node.
     fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
-    /// Raises the version of a cluster that this node has founded, if that has not been done yet. A new cluster does so
-    /// by itself a moment after its first election; who cannot wait for that has it done at once.
+    /// Immediately raises the version of a cluster that this node has just founded. Otherwise a new cluster does so
+    /// shortly after its first election.
     fn finalize_new(&self) -> Boxed<'_, ()>;
-    /// Hands leadership over where there is somebody to take it, flushes, stops. Writes are refused from the
-    /// first moment on.
+    /// Rejects new writes, transfers leadership if there is a successor, flushes and stops.
     fn shutdown(&self) -> Boxed<'_, ()>;
 }
 

@@ -1,5 +1,4 @@
-//! A leader of three whose peers vote for it and answer nothing else, for tests: openraft, the log and the state
-//! machine are the real ones.
+//! A test leader whose peers grant votes and respond to nothing else. openraft, the log and the state machine are real.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -88,7 +87,7 @@ pub(crate) struct SilentPeersLeader {
 }
 
 impl SilentPeersLeader {
-    /// Elected by the voters, itself among them.
+    /// Starts node 1 and elects it. `voters` must include it.
     pub(crate) async fn of(voters: BTreeMap<NodeId, Peer>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let config = conf::ClusterConfig::default();
@@ -122,7 +121,6 @@ impl SilentPeersLeader {
         }
     }
 
-    /// Its consensus.
     pub(crate) fn consensus(&self) -> RaftConsensus {
         let means = Means {
             raft: self.raft.clone(),

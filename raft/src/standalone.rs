@@ -1,7 +1,7 @@
-//! The same storage without a cluster: no log, no peers, the same interface.
+//! A standalone node: the same storage and interface as a cluster member, without a log or peers.
 //!
-//! Batches are made by the same proposer, one under way at a time, and applied at once. Whether an applied batch
-//! survives a crash is the storage's business here.
+//! The proposer builds batches as in a cluster, with one in flight at a time, and they are applied directly. The
+//! storage is responsible for durability.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -37,11 +37,11 @@ use crate::time::log_clock::LogClock;
 use crate::types::NodeId;
 use crate::version;
 
-/// How often it is looked whether an index is applied.
+/// The interval for polling the applied index.
 const APPLY_PAUSE: Duration = Duration::from_millis(2);
-/// How often the wall clock is looked at.
+/// How often the wall clock is checked for jumps.
 const CLOCK_PAUSE: Duration = Duration::from_secs(1);
-/// How long what is under way may take to be answered at the end.
+/// How long a shutdown waits for in-flight writes.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node without a cluster.
@@ -96,7 +96,7 @@ impl Standalone {
     }
 }
 
-/// Has it told when the wall clock has jumped. For ever.
+/// Logs a warning when the wall clock jumps. Never returns.
 async fn watch_clock(id: NodeId, clock: Arc<LogClock>) {
     loop {
         clock.heard(id, None, Duration::ZERO, &BTreeMap::new());
@@ -113,7 +113,7 @@ async fn watch_disk(config: Live, space: Arc<DiskSpace>, alarms: Arc<Alarms>, ad
     }
 }
 
-/// Applies what is proposed.
+/// Applies proposed batches directly to the storage.
 struct Direct {
     space: Arc<DiskSpace>,
     adapter: Arc<dyn Adapter>,
@@ -149,7 +149,7 @@ impl Consensus for Direct {
                 replies.pop().map_or(Outcome::Unknown, committed)
             }
             Err(error) => {
-                // The storage is at an unknown place: what it would answer from here on may be wrong.
+                // The storage's state is unknown, so further replies could be wrong.
                 tracing::error!(%error, "the storage has failed; the process exits");
                 failure::fail(format!("the storage has failed: {error}"));
                 std::future::pending().await
@@ -164,7 +164,7 @@ impl Consensus for Direct {
         _: &[Option<Ticket>],
         _: &[tokio::time::Instant],
     ) -> Vec<Outcome> {
-        // Never routed anywhere.
+        // Not reached: the route is always `Route::Here`.
         vec![Outcome::NotDone; groups.len()]
     }
 }
@@ -191,7 +191,8 @@ impl Service for Alone {
     }
 
     fn read_barrier(&self, _: Consistency, _: u64) -> Boxed<'_, Result<(), ReadError>> {
-        // A write is answered after its apply, so the storage holds it. One that has failed may hold part of a run.
+        // Writes are acknowledged after they are applied, so no wait is needed. A failed storage may hold a partial
+        // batch.
         Box::pin(async {
             if failure::has_failed() {
                 std::future::pending::<()>().await;
@@ -221,7 +222,7 @@ impl Service for Alone {
     fn wait_replicated(&self, _: u64, wanted: usize, timeout: Duration) -> Boxed<'_, usize> {
         Box::pin(async move {
             if wanted > 0 {
-                // Nobody else will ever have it; who asks for somebody waits as long as it has said.
+                // There are no replicas, so the wait always times out.
                 tokio::time::sleep(timeout).await;
             }
             0
@@ -229,7 +230,7 @@ impl Service for Alone {
     }
 
     fn wait_synced(&self, index: u64, timeout: Duration) -> Boxed<'_, bool> {
-        // Alone, every run is synced to the storage's own log before it is answered, if it has one.
+        // In standalone mode, a persistent storage syncs each batch to its own log before the reply.
         let kept = self.config.load().storage.kind != StorageKind::Memory;
         Box::pin(async move { kept && self.wait_applied(index, timeout).await })
     }
@@ -319,7 +320,7 @@ impl Service for Alone {
     }
 
     fn make_snapshot(&self) -> Boxed<'_, ()> {
-        // There is no log that one would stand for.
+        // There is no log to compact.
         Box::pin(std::future::ready(()))
     }
 
@@ -342,7 +343,7 @@ impl Service for Alone {
     }
 
     fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>> {
-        // A write is answered after its apply, so the storage holds it.
+        // Writes are acknowledged after they are applied, so the snapshot includes all of them.
         Box::pin(async { self.backups.begin(self.checkpointer.snapshot().await?, Origin::anywhere()) })
     }
 

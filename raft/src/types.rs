@@ -28,35 +28,34 @@ pub type LogId = openraft::LogId<NodeId>;
 pub type Vote = openraft::Vote<NodeId>;
 /// A log entry.
 pub type Entry = openraft::Entry<TypeConfig>;
-/// The membership with the log id that brought it.
+/// A membership with the log id of its entry.
 pub type StoredMembership = openraft::StoredMembership<NodeId, Peer>;
 /// openraft's handle.
 pub type Raft = openraft::Raft<TypeConfig>;
-/// What openraft tells of a node's standing: its vote, its role, the leader and the membership.
+/// openraft's metrics of a node's vote, role, leader and membership.
 pub(crate) type ServerMetrics = openraft::metrics::RaftServerMetrics<NodeId, Peer>;
 /// An error of the log store or the state machine. Fatal to the node.
 pub type StorageError = openraft::StorageError<NodeId>;
 
-/// What the membership says of a node: where it is reached, and what it is to be.
+/// A node's entry in the membership: its addresses, target role and data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "StoredPeer", into = "StoredPeer")]
 pub struct Peer {
     /// `host:port` of its Raft listener.
     pub raft: String,
-    /// `host:port` for Redis clients; empty until the node has told it.
+    /// `host:port` for Redis clients; empty until the node announces it.
     pub resp: String,
-    /// What it is to be in the end. Until it is that, a change of membership is under way, which the leader, whoever
-    /// that is, goes on with.
+    /// The target role. While the actual role differs, a membership change is in progress, which any leader continues.
     pub target: TargetRole,
-    /// Which data directory it has; none until it has told. It stays the same as long as it is a member: who comes with
-    /// another one has lost its own.
+    /// The id of the node's data directory, once announced. It never changes for a member: a node that presents another
+    /// id has lost its data.
     pub data: Option<DataId>,
 }
 
-/// Members, and where each is reached.
+/// Membership entries by node id.
 pub(crate) type Members = BTreeMap<NodeId, Peer>;
 
-/// What a member is to be.
+/// The role that a member will have when the current membership change completes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TargetRole {
     /// A voter.
@@ -64,15 +63,14 @@ pub enum TargetRole {
     Voter,
     /// A learner.
     Learner,
-    /// No member any more.
+    /// Removed from the cluster.
     Gone,
-    /// No member any more, once this node votes in its place.
+    /// Removed once the given node has become a voter in its place.
     ReplacedBy(NodeId),
 }
 
-/// The form in which a [`Peer`] is stored and sent: two strings, as it was when there was no more to say. What else
-/// there is to say stands in words behind the clients' address: a target other than the usual one, the data
-/// directory.
+/// The stored and wire format of a [`Peer`]: two strings, for compatibility. A non-default target role and the data
+/// directory id follow the client address as space-separated attributes.
 #[derive(Serialize, Deserialize)]
 struct StoredPeer {
     raft: String,
@@ -94,7 +92,7 @@ impl From<Peer> for StoredPeer {
     }
 }
 
-/// A word about a member that this program does not know: a newer one has written it.
+/// An unknown member attribute, written by a newer release.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a member has the attribute {0:?}, which this binary does not support")]
 pub struct UnknownWord(String);
@@ -135,9 +133,9 @@ pub struct Replies(pub Vec<Reply>);
 /// A snapshot: a stream in a file, or a checkpoint in a directory. A received one is removed when this is dropped unless it was installed.
 #[derive(Debug)]
 pub struct SnapshotFile {
-    /// Where it is.
+    /// The path of the file or directory.
     pub path: PathBuf,
-    /// Whether the file goes when this goes.
+    /// Whether the snapshot is deleted on drop.
     pub temporary: bool,
 }
 
@@ -157,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_with_the_usual_target_is_stored_as_it_was_before_there_were_targets() {
+    fn a_peer_with_the_default_target_is_stored_as_two_plain_addresses() {
         let peer = Peer { raft: "a:1".to_owned(), resp: "b:2".to_owned(), ..Peer::default() };
         let before = postcard::to_stdvec(&("a:1", "b:2")).unwrap();
         assert_eq!(postcard::to_stdvec(&peer).unwrap(), before);
@@ -165,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_target_comes_back_and_an_unknown_one_is_an_error() {
+    fn every_target_round_trips_and_an_unknown_one_is_an_error() {
         for target in [TargetRole::Voter, TargetRole::Learner, TargetRole::Gone, TargetRole::ReplacedBy(7)] {
             for (resp, data) in [("", None), ("b:2", None), ("", Some(DataId(7))), ("b:2", Some(DataId(7)))] {
                 let peer = Peer { raft: "a:1".to_owned(), resp: resp.to_owned(), target, data };

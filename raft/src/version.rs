@@ -1,34 +1,33 @@
-//! The cluster version: which forms the members of a cluster store and send.
+//! The cluster version, which selects the formats that members store and send.
 //!
-//! Every form that outlives a process or leaves it (log entries, the position kept with the data, snapshots, requests
-//! between nodes) belongs to a version. A program reads the forms of all versions from [`FIRST`] to [`newest`]; which
-//! of them it *writes* is decided by the cluster version. That number is in the log and in every snapshot, so all
-//! members agree on it at every index. It rises only when an operator says so (`RAFT.CLUSTER VERSION FINALIZE`), and
-//! only when every member runs a program that knows the new forms. Until then each node can be taken back to the
-//! program before; after it, the program before refuses to start. etcd calls it the cluster version, CockroachDB
-//! calls the step finalization.
+//! Every persistent or wire format (log entries, the position stored with the data, snapshots, peer requests) belongs
+//! to a version. A binary reads all versions from [`FIRST`] to [`newest`], and the cluster version decides which it
+//! *writes*. That number is in the log and in every snapshot, so all members agree on it at every index. It is raised
+//! only by an operator (`RAFT.CLUSTER VERSION FINALIZE`), and only when every member supports the new version. Until
+//! then any node can be rolled back to the previous binary; afterwards that binary refuses to start. etcd calls this
+//! the cluster version, and CockroachDB calls the step finalization.
 //!
-//! | version | what it brought |
+//! | Version | Adds |
 //! |---|---|
-//! | 1 | the forms without a cluster version |
-//! | 2 | the cluster version in the position, and the log entry that raises it; large commands in pieces |
-//! | 3 | revisions of keys, in records and in snapshots; databases: commands that say theirs, keys of others than 0 |
-//! | 4 | streams, HyperLogLog, geo, deadlines of hash fields, a limit of the memory for data; which process has proposed a script |
+//! | 1 | the formats without a cluster version |
+//! | 2 | the cluster version in the position, and the log entry that raises it; large commands in chunks |
+//! | 3 | key revisions, in records and in snapshots; databases other than 0, in commands and keys |
+//! | 4 | streams, HyperLogLog, geo, hash field expiry, a memory limit for data; the process that proposed a script |
 //! | 5 | tickets and the deduplication table; replicated subscriptions and settings; `TIME` in microseconds and eviction for scripts; checkpoints as snapshots; the log in segment files; the order of small collections; the running hash of the log; the clock offset; replacement at the same address; the commands and options of Redis 8 and Valkey 9 |
 //! | 6 | `RAFT.NODE REBUILD`, which the rules of a stored user may name |
 //!
-//! A cluster that is formed anew, with no data to go back to, begins at the newest version of its members.
+//! A new cluster has no data to roll back to, so it starts at the newest version that its members support.
 
-/// The first version. Positions and logs that say none are of this one.
+/// The first version, which is assumed for positions and logs that record none.
 pub const FIRST: u16 = 1;
 
-/// From this version on, commands that are too large for one log entry travel in pieces.
+/// From this version on, commands that are too large for one log entry are proposed in chunks.
 pub(crate) const WITH_PIECES: u16 = 2;
 
 /// From this version on, keys have revisions.
 pub const WITH_REVISIONS: u16 = 3;
 
-/// From this version on, commands may be in other databases than 0, and name others.
+/// From this version on, commands may use databases other than 0.
 pub const WITH_DATABASES: u16 = 3;
 
 /// From this version on, writes carry tickets and are deduplicated.
@@ -52,14 +51,14 @@ pub(crate) const WITH_SEGMENTS: u16 = 5;
 /// From this version on, small hashes and sets keep their order, and the engine writes its extended format.
 pub(crate) const WITH_ORDER: u16 = adapter::keyspace::ORDERED_FROM_VERSION;
 
-/// The newest version whose forms this program knows.
+/// The newest version that this binary supports.
 #[cfg(not(debug_assertions))]
 pub const fn newest() -> u16 {
     CURRENT
 }
 
-/// The newest version whose forms this program knows. With debug assertions, the variable `SPEAK_CLUSTER_VERSION`
-/// makes it an earlier one, so that tests have a program of the version before.
+/// The newest version that this binary supports. With debug assertions, `SPEAK_CLUSTER_VERSION` lowers it, so that
+/// tests can emulate an older binary.
 #[cfg(debug_assertions)]
 pub fn newest() -> u16 {
     use std::sync::OnceLock;
@@ -71,10 +70,10 @@ pub fn newest() -> u16 {
     })
 }
 
-/// What this source code knows.
+/// The newest implemented version.
 const CURRENT: u16 = 6;
 
-/// Data, or a log, of a cluster whose version this program does not know.
+/// The data or log belongs to a cluster version that this binary does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the cluster has been finalized at version {found}, but this binary supports versions up to {newest}: \
@@ -83,11 +82,11 @@ const CURRENT: u16 = 6;
 pub struct TooNew {
     /// The cluster's version.
     pub found: u16,
-    /// The newest that this program knows.
+    /// The newest version that this binary supports.
     pub newest: u16,
 }
 
-/// Checks that this program knows the forms of a cluster version.
+/// Checks that this binary supports a cluster version.
 pub fn check(found: u16) -> Result<(), TooNew> {
     let newest = newest();
     if found <= newest { Ok(()) } else { Err(TooNew { found, newest }) }

@@ -7,7 +7,7 @@
 //! | [`nemesis`] | the faults |
 //! | [`workload`] | the clients and their histories |
 //! | [`node`] | a node's configuration and `main` |
-//! | [`machine`] | what outlives a process: clocks, disk and storage |
+//! | [`machine`] | state that survives a crash: clocks, disk and storage |
 //! | [`network`] | TCP between the machines, by turmoil |
 //! | [`scheduler`] | a tokio runtime that runs only when it is told to |
 //! | [`trace`] | simulated time, the journal, and the hash of everything that happens |

@@ -21,7 +21,7 @@ use crate::network::address;
 use crate::scheduler;
 use crate::world::{MACHINES, VOTERS};
 
-/// What a client has a node do.
+/// A client request, run inside a node's process.
 pub(crate) type Request = Box<dyn FnOnce(Handle) -> Boxed<'static, ()> + Send>;
 
 /// Draws the options that all nodes share. Timeouts are the defaults. Sizes are also drawn far below their allowed
@@ -68,9 +68,9 @@ fn placed(common: &ClusterConfig, machine: &Machine) -> ClusterConfig {
 /// How a process is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pause {
-    /// By `SIGSTOP`: all clocks go on.
+    /// By `SIGSTOP`: all clocks keep running.
     Stop,
-    /// With its machine: the monotonic clock stops, and the boot and wall clocks go on.
+    /// By suspending the machine: the monotonic clock stops, while the boot and wall clocks keep running.
     Suspend,
 }
 
@@ -130,13 +130,13 @@ impl Process {
         self.host.exit.get()
     }
 
-    /// Looks at the node without running it.
+    /// Inspects the node without running its tasks.
     pub(crate) fn inspect<T>(&self, look: impl FnOnce(&Handle) -> T) -> Option<T> {
         let _runtime = self.runtime.enter();
         self.enter(|| self.handle.get().map(look))
     }
 
-    /// Drops all tasks where they stand.
+    /// Drops all tasks without a shutdown.
     pub(crate) fn kill(self) {
         let Self { runtime, host, handle, .. } = self;
         host::enter(host, || drop((handle, runtime)));

@@ -18,10 +18,10 @@ const ROUNDS: usize = 2;
 /// How long clients work between two rounds.
 const CALM: Duration = Duration::from_millis(300);
 
-/// What determines a run.
+/// The inputs that determine a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Everything is drawn from it.
+    /// The seed of all randomness.
     pub seed: u64,
     /// The faults of the planned rounds; not empty.
     pub kinds: Vec<Kind>,
@@ -31,10 +31,10 @@ pub struct Options {
     pub log: bool,
 }
 
-/// What a run has shown.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Report {
-    /// The number of calls that were answered, or why the run is no pass.
+    /// The number of calls that got a reply, or why the run failed.
     pub verdict: Result<usize>,
     /// A hash of every connection, applied position and client reply, each with its time.
     pub trace: u64,

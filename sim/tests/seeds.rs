@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-/// Whether it passed, and what it printed.
+/// Runs the simulator and returns whether it passed, with its output.
 fn simulate(arguments: &str) -> (bool, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(arguments.split(' ')).output().unwrap();
     (output.status.success(), String::from_utf8(output.stdout).unwrap())

@@ -1,4 +1,4 @@
-//! The forms of Redis's values: how they are read, and the errors for what is none.
+//! The value types of Redis parameters, with their parsers and errors.
 
 use super::Reason;
 use crate::value::redis_size;
@@ -6,19 +6,19 @@ use crate::value::redis_size;
 use Form::{Memory, Number, OneOf, Save, Scores, Text};
 
 const I32: i64 = i32::MAX as i64;
-/// What Redis says of a value that is no number.
+/// Redis's error for an invalid integer.
 pub const NO_INTEGER: &str = "argument couldn't be parsed into an integer";
-/// What it says of one that is no number of bytes.
+/// Redis's error for an invalid memory size.
 pub const NO_MEMORY: &str = "argument must be a memory value";
 
-/// What the values of a parameter are.
+/// The value type of a parameter.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Form {
     /// One of several words.
     OneOf(&'static [&'static str]),
     /// An integer in a range.
     Number(i64, i64),
-    /// Bytes, at least so many.
+    /// A size in bytes, with this minimum.
     Memory(i64),
     /// Any text.
     Text,
@@ -29,7 +29,7 @@ pub(super) enum Form {
 }
 
 impl Form {
-    /// A value as Redis writes it.
+    /// Validates a value and returns it in Redis's canonical format.
     pub(super) fn read(self, given: &str) -> Result<String, Reason> {
         match self {
             OneOf(words) => one_of(given, words).map(str::to_owned),
@@ -42,7 +42,7 @@ impl Form {
     }
 }
 
-/// One of several words, in any case, as Redis's tables of them say it.
+/// Matches one of `words`, ignoring case, and returns its canonical spelling.
 pub fn one_of(given: &str, words: &[&'static str]) -> Result<&'static str, Reason> {
     words.iter().find(|word| word.eq_ignore_ascii_case(given)).copied().ok_or_else(|| match words {
         ["yes", "no"] => "argument must be 'yes' or 'no'".into(),
@@ -50,7 +50,7 @@ pub fn one_of(given: &str, words: &[&'static str]) -> Result<&'static str, Reaso
     })
 }
 
-/// An integer in a range, in the one form in which Redis reads them.
+/// Parses an integer in a range. As in Redis, only the canonical decimal format is accepted.
 pub fn number(given: &str, least: i64, most: i64) -> Result<i64, Reason> {
     let read = given.parse::<i64>().ok().filter(|number| number.to_string() == given);
     between(Some(read.ok_or(NO_INTEGER)?), least, most)
@@ -62,7 +62,7 @@ pub fn memory(given: &str, least: i64, most: i64) -> Result<i64, Reason> {
     between(i64::try_from(bytes).ok(), least, most)
 }
 
-/// The value, if it is in the range; none is one that is too large for any.
+/// Checks the range. `None` stands for a value that overflowed.
 fn between(value: Option<i64>, least: i64, most: i64) -> Result<i64, Reason> {
     let value = value.filter(|value| (least..=most).contains(value));
     value.ok_or_else(|| format!("argument must be between {least} and {most} inclusive").into())

@@ -1,8 +1,8 @@
-//! Parameters of Redis that no option here stands for.
+//! Redis parameters that have no matching option.
 //!
-//! Tools and applications look at them and set them, and go on if they hear `OK`. Where a parameter makes no difference
-//! here, its value is checked as Redis checks it, and remembered ([`Remembered`], the option `redis.parameters`). Where
-//! another value would promise what is not done, only the one that is true can be set.
+//! Tools and applications read and set them, and expect `OK`. A parameter that has no effect here is validated as in
+//! Redis and stored ([`Remembered`], the option `redis.parameters`). If another value would promise behaviour that the
+//! server lacks, only the value that describes the actual behaviour is accepted.
 
 mod form;
 mod remembered;
@@ -13,30 +13,30 @@ use form::Form::{self, Memory, Number, OneOf, Save, Scores, Text};
 pub use form::{NO_INTEGER, NO_MEMORY, memory, number, one_of, percentiles};
 pub use remembered::Remembered;
 
-/// Why a value is not one, in Redis's words where it has some.
+/// Why a value is rejected, in Redis's wording where there is one.
 pub type Reason = Cow<'static, str>;
 
 /// A parameter of Redis.
 #[derive(Debug)]
 pub struct Parameter {
-    /// Its name.
+    /// The parameter's name.
     pub name: &'static str,
-    /// The name that it had before; Redis knows both.
+    /// A legacy alias that Redis also accepts.
     pub old_name: Option<&'static str>,
-    /// What it is if nobody has set it.
+    /// The default value.
     pub value: &'static str,
     form: Form,
     change: Change,
 }
 
-/// Whether it can be set.
+/// Which values `CONFIG SET` accepts.
 #[derive(Clone, Copy, Debug)]
 enum Change {
-    /// To anything: it makes no difference.
+    /// Any valid value; it has no effect.
     Free,
-    /// Never, as in Redis, for this reason.
+    /// None, as in Redis. Holds the error.
     Never(&'static str),
-    /// To what it is; anything else would be untrue, for this reason.
+    /// Only the default. Holds the reason why other values cannot be honoured.
     Only(&'static str),
 }
 
@@ -63,27 +63,27 @@ const fn parameter(name: &'static str, value: &'static str, form: Form, change: 
     Parameter { name, old_name: None, value, form, change }
 }
 
-/// One that makes no difference.
+/// A parameter that is stored but has no effect.
 const fn kept(name: &'static str, value: &'static str, form: Form) -> Parameter {
     parameter(name, value, form, Change::Free)
 }
 
-/// One that has one value here, and why.
+/// A parameter that accepts only its default value.
 const fn only(name: &'static str, value: &'static str, form: Form, because: &'static str) -> Parameter {
     parameter(name, value, form, Change::Only(because))
 }
 
-/// One that Redis reads when it starts.
+/// A parameter that is immutable in Redis.
 const fn never(name: &'static str, value: &'static str) -> Parameter {
     parameter(name, value, Text, Change::Never(IMMUTABLE))
 }
 
-/// What Redis says of those.
+/// Redis's error for an immutable parameter.
 pub const IMMUTABLE: &str = "can't set immutable config";
-/// What it says of those that could be used to attack it.
+/// Redis's error for a security-sensitive parameter.
 pub const PROTECTED: &str = "can't set protected config";
 
-/// All of them, by name.
+/// All parameters, sorted by name.
 pub static PARAMETERS: &[Parameter] = &[
     kept("acl-pubsub-default", "resetchannels", OneOf(&["allchannels", "resetchannels"])),
     kept("acllog-max-len", "128", LONG),
@@ -242,13 +242,13 @@ impl Parameter {
         Self { old_name: Some(old_name), ..self }
     }
 
-    /// Whether this is a name of it, in any case.
+    /// Whether `name` matches the name or the alias, ignoring case.
     fn is_named(&self, name: &str) -> bool {
         self.name.eq_ignore_ascii_case(name)
             || self.old_name.is_some_and(|old| old.eq_ignore_ascii_case(name))
     }
 
-    /// Why it can never be set, if it cannot.
+    /// The error for setting the parameter, if it is immutable or protected.
     pub fn never(&self) -> Option<&'static str> {
         match self.change {
             Change::Never(reason) => Some(reason),
@@ -256,7 +256,7 @@ impl Parameter {
         }
     }
 
-    /// A value as Redis writes it, if it may be set to that.
+    /// Checks that the parameter may be set to `given`, and returns the value in Redis's canonical format.
     pub fn read(&self, given: &str) -> Result<String, Reason> {
         let value = self.form.read(given)?;
         match self.change {
@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_in_order_and_what_stands_there_is_a_value() {
+    fn names_are_sorted_and_defaults_are_valid() {
         assert!(PARAMETERS.windows(2).all(|pair| pair[0].name < pair[1].name));
         for parameter in PARAMETERS {
             assert_eq!(parameter.form.read(parameter.value).unwrap(), parameter.value, "{}", parameter.name);
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_would_be_untrue_is_refused_with_the_reason() {
+    fn an_unsupported_value_is_rejected_with_the_reason() {
         let score = by_name("oom-score-adj").unwrap();
         assert_eq!(score.read("No").unwrap(), "no");
         assert_eq!(score.read("relative").unwrap_err(), OOM_SCORE);

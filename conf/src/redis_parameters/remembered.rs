@@ -1,4 +1,4 @@
-//! What was set and makes no difference.
+//! Stored values of Redis parameters that have no effect.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,8 +6,7 @@ use std::fmt;
 use super::{Parameter, by_name};
 use crate::expected::Expected;
 
-/// Values that were set and make no difference, by the name of the parameter. Those that are as if nobody had set them
-/// are not in here.
+/// The non-default values of Redis parameters that have no effect, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Remembered(BTreeMap<&'static str, String>);
 
@@ -17,7 +16,7 @@ impl Remembered {
         self.0.get(parameter.name).map_or(parameter.value, String::as_str)
     }
 
-    /// Remembers a value that [`Parameter::read`] has answered.
+    /// Remembers a value that [`Parameter::read`] has returned.
     pub fn set(&mut self, parameter: &'static Parameter, value: String) {
         if value == parameter.value {
             self.0.remove(parameter.name);
@@ -26,7 +25,7 @@ impl Remembered {
         }
     }
 
-    /// Reads what was written: `name=value`, with commas between them.
+    /// Parses comma-separated `name=value` pairs.
     pub fn parse(text: &str) -> Result<Self, Expected> {
         let mut all = Self::default();
         for item in text.split(',').filter(|item| !item.trim().is_empty()) {
@@ -34,7 +33,7 @@ impl Remembered {
                 return Err(format!("Redis parameters in the format name=value; {item:?} is not one").into());
             };
             let name = name.trim();
-            // It is `limits.eviction_policy`. Files from before that may have the only value that it could have.
+            // This maps to `limits.eviction_policy`, but files written by older releases may list it as `noeviction`.
             if name.eq_ignore_ascii_case("maxmemory-policy") && value.eq_ignore_ascii_case("noeviction") {
                 continue;
             }
@@ -66,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_remembered_is_read_as_it_was_written() {
+    fn stored_parameters_round_trip() {
         let mut remembered = Remembered::default();
         for (name, value) in
             [("HZ", "20"), ("proc-title-template", "50%, or 100%2C"), ("save", "3600 1 300 100")]

@@ -1,9 +1,9 @@
-//! What the proposer proposes to: openraft here, or the leader over there.
+//! The proposer's backend: submits batches to the local openraft instance, or forwards them to the leader.
 //!
-//! | module | what it says |
+//! | module | contents |
 //! |---|---|
-//! | this one | a batch that is one entry, and commands that are forwarded |
-//! | [`upload`] | what is too large for one entry, proposed in pieces |
+//! | this one | single-entry batches and forwarding |
+//! | [`upload`] | oversized batches, proposed in chunks |
 
 mod upload;
 
@@ -39,19 +39,19 @@ use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft, Vote};
 
-/// See the module.
+/// Implements `Consensus` with openraft on the leader and with forwarding on other nodes.
 pub(crate) struct RaftConsensus {
     pub(crate) leadership: Leadership,
     pub(crate) means: Means,
-    /// In which term the last batch was made.
+    /// The vote under which the last batch was created.
     vote: Mutex<Vote>,
-    /// There is one upload at a time.
+    /// Serializes uploads.
     uploading: tokio::sync::Mutex<()>,
-    /// Held for reading by every piece that is proposed and not yet answered.
+    /// Read-locked by every in-flight chunk.
     pieces: Arc<RwLock<()>>,
 }
 
-/// What the consensus is made of, besides who leads.
+/// The dependencies of `RaftConsensus`.
 pub(crate) struct Means {
     pub(crate) raft: Raft,
     pub(crate) adapter: Arc<dyn Adapter>,
@@ -60,7 +60,8 @@ pub(crate) struct Means {
     pub(crate) log: LogStore,
     pub(crate) lease: Arc<Lease>,
     pub(crate) clock: Arc<LogClock>,
-    /// How many snapshots of other leaders have arrived. One can hold an entry that this node's log loses to it.
+    /// The number of snapshots received from other leaders. A snapshot may include an entry that its installation
+    /// truncates from the local log.
     pub(crate) snapshots: Arc<AtomicU64>,
     pub(crate) quarantine: Arc<Quarantine>,
     pub(crate) config: Live,
@@ -88,13 +89,13 @@ impl RaftConsensus {
         self.means.clock.next_ms()
     }
 
-    /// Proposes a batch behind all that were proposed before; what is answered ends with its outcome. `patience` is
-    /// what it may take longer than others.
+    /// Proposes a batch after all earlier ones and returns a future for its outcome. `patience` is added to the request
+    /// timeout.
     async fn begin(&self, batch: Batch, patience: Duration) -> Boxed<'_, Outcome> {
         let (snapshots, truncations) =
             (self.means.snapshots.load(Ordering::Acquire), self.means.log.truncations());
         let awaiting = self.means.awaited.begin(&batch);
-        // An error here means that openraft's core has ended before it took the batch.
+        // An error means that openraft's core stopped before it accepted the batch.
         let Ok(answer) = self.means.raft.client_write_ff(batch).await else {
             return Box::pin(std::future::ready(Outcome::NotDone));
         };
@@ -108,8 +109,8 @@ impl RaftConsensus {
                 Ok(Ok(Ok(response))) => {
                     Outcome::Done(Committed { index: response.log_id.index, replies: response.data.0 })
                 }
-                // Truncated for a snapshot, which may hold it: openraft removes everything that it does not know to be
-                // committed from a log that ends otherwise.
+                // Truncated for a snapshot that may include the entry: openraft removes all entries not known to be
+                // committed from a log that conflicts with the snapshot.
                 Ok(Ok(Err(ClientWriteError::ForwardToLeader(_))))
                     if self.means.snapshots.load(Ordering::Acquire) != snapshots =>
                 {
@@ -117,13 +118,13 @@ impl RaftConsensus {
                 }
                 Ok(Ok(Err(ClientWriteError::ForwardToLeader(_)))) => self.refused(truncations),
                 Ok(Ok(Err(ClientWriteError::ChangeMembershipError(_)))) => Outcome::NotDone,
-                // Never answered: stranded by a snapshot, by the end of the core, or by a lost quorum.
+                // No response, because of a snapshot installation, a stopped core or a lost quorum.
                 Ok(Err(_)) | Err(_) => Outcome::Unknown,
             }
         })
     }
 
-    /// Waits for so long, and on while the storage is busy with what takes long.
+    /// Waits for `answer` with a timeout that is extended while the storage applies a long-running command.
     async fn patiently<T>(&self, patience: Duration, answer: impl Future<Output = T>) -> Result<T, Elapsed> {
         let (mut answer, mut patience) = (pin!(answer), patience);
         loop {
@@ -134,7 +135,7 @@ impl RaftConsensus {
         }
     }
 
-    /// Returns at `deadline`, or later if the storages are busy then with what takes long.
+    /// Sleeps until `deadline`, and then for as long as a long-running command is being applied.
     async fn patience_ends(&self, deadline: Instant) {
         sleep_until(deadline).await;
         while self.means.busy.is_long() {
@@ -142,8 +143,8 @@ impl RaftConsensus {
         }
     }
 
-    /// What became of a batch that openraft refuses: it was not appended, or it was cut off. `truncations` were counted
-    /// before it was handed over.
+    /// The outcome of a batch that openraft rejected: it was either never appended or truncated. `truncations` is the
+    /// log's truncation count from before the batch was submitted.
     fn refused(&self, truncations: u64) -> Outcome {
         // Another node may still hold a truncated entry, and commit it as a later leader.
         if self.means.log.truncations() == truncations { Outcome::NotDone } else { Outcome::Unknown }
@@ -226,7 +227,7 @@ impl Consensus for RaftConsensus {
                 return not_done;
             }
         };
-        // What has no answer is unknown.
+        // The caller treats groups without a reply as outcome unknown.
         answers.unwrap_or_default().into_iter().map(outcome).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! What becomes of a batch, and of the wait for it.
+//! Tests of batch outcomes and of waiting for the leader.
 
 mod removed;
 mod waiting;

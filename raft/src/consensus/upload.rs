@@ -1,4 +1,4 @@
-//! What is too large for one entry, proposed in pieces.
+//! Proposes a batch that is too large for one entry in chunks.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,18 +14,18 @@ use crate::state_machine::Mark;
 use crate::task::boxed::Boxed;
 use crate::version;
 
-/// Bytes of a piece of what is too large for one entry: so many are on every disk in a moment.
+/// The chunk size in bytes, small enough for every node to persist quickly.
 const PIECE: usize = 1 << 20;
-/// Pieces that are proposed and not yet applied.
+/// The maximum number of chunks that are proposed but not yet applied.
 const PIECES_UNDER_WAY: usize = 4;
 
-/// How often it is looked whether a transfer of leadership has ended.
+/// The polling interval while a leadership transfer is in progress.
 const TRANSFER_PAUSE: Duration = Duration::from_millis(10);
 
 impl RaftConsensus {
-    /// Proposes what is too large for one entry: its pieces, a few at a time, and when all of them are applied and
-    /// the storage has done what it can ahead, the entry that has it take effect. Until that one is proposed it is not
-    /// done, whatever becomes of the pieces.
+    /// Proposes the chunks of a batch, a few at a time. Once all are applied and the storage has finished its
+    /// speculative work, proposes the final entry that executes the batch. Any failure before that entry is proposed is
+    /// a definite rejection.
     pub(super) async fn upload(
         &self,
         groups: &[CommandBuffer],
@@ -69,30 +69,30 @@ impl RaftConsensus {
         let outcome = self.begin(last, patience).await.await;
         drop(held);
         match outcome {
-            // Another has led meanwhile, and so the pieces were given up.
+            // Another node was leader in between, so the chunks were discarded.
             Outcome::Done(done) if done.replies.is_empty() => Outcome::NotDone,
             outcome => outcome,
         }
     }
 
-    /// Whether every member knows what pieces are.
+    /// Whether the cluster version supports chunked uploads.
     pub(super) fn may_upload(&self) -> bool {
         Mark::of(&self.means.adapter.applied().position)
             .is_ok_and(|mark| mark.version >= version::WITH_PIECES)
     }
 
-    /// Has the nodes forget the pieces of an upload, unless they do so because another leads.
+    /// Tells the nodes to discard the chunks of an upload. After a leader change they do so on their own.
     async fn give_up(&self, upload: u64) -> Outcome {
         if self.leadership.route() == Route::Here {
-            // Whatever it comes to, the next upload has the same effect.
+            // A failure is harmless: the next upload also discards the chunks.
             let _ = self.begin(Batch::last(0, 0, 0, upload, 0), Duration::ZERO).await.await;
         }
         Outcome::NotDone
     }
 
-    /// What a piece is proposed under, once a transfer of leadership that may be under way has ended: nothing is
-    /// proposed during one, and it begins when all that was proposed is answered. None if this node leads no more, or
-    /// if a piece has failed.
+    /// Waits for any leadership transfer to finish and returns the guard to hold while proposing a chunk. A transfer
+    /// starts only after all proposals complete, and blocks new ones. Returns `None` if this node is no longer the
+    /// leader or a chunk has failed.
     async fn may_propose(
         &self,
         under_way: &mut VecDeque<Boxed<'_, Outcome>>,

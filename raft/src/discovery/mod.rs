@@ -1,11 +1,10 @@
-//! How a member is found: a host name stays a name and is looked up each time a connection is opened, so that an
-//! address that has changed is followed; and where there are several addresses, all of them are tried.
+//! Resolves and connects to members. Host names are resolved for every connection, so address changes are picked up,
+//! and several addresses are tried.
 //!
-//! A member is looked for where the membership says it is, and, where this node's configuration says otherwise, there
-//! as well: nodes whose addresses have all changed at once find each other by their configurations. Whoever answers
-//! must prove that it is the node that was looked for, so a wrong address costs a try and nothing else.
+//! Both the address in the membership and the one in this node's configuration are tried, so nodes still find each
+//! other when all addresses change at once. The peer must prove its identity, so a wrong address only costs an attempt.
 //!
-//! Seeds, which only have to be members, may also be found by the SRV records of a service.
+//! Seeds, which may be any members, can also come from SRV records.
 
 pub(crate) mod roll;
 
@@ -25,21 +24,21 @@ use tokio::time::{sleep, timeout};
 
 use crate::host::socket::Socket;
 
-/// How long one address is tried alone before the next is tried beside it.
+/// The delay between concurrent connection attempts to successive addresses.
 const STAGGER: Duration = Duration::from_millis(40);
-/// The most addresses that are tried for one connection.
+/// The maximum number of addresses tried for one connection.
 const MAX_ADDRESSES: usize = 8;
-/// How long one name server has to answer a question for SRV records, and how often it is asked.
+/// The timeout of one SRV query to one name server.
 const SRV_TIMEOUT: Duration = Duration::from_secs(1);
 const SRV_ATTEMPTS: usize = 2;
 
 /// Finds one member.
 pub(crate) struct NodeDiscovery {
-    /// Where the membership says it is, `host:port`.
+    /// The member's `host:port` in the membership.
     address: String,
-    /// Where this node's configuration says it is, if that is elsewhere.
+    /// The member's address in this node's configuration, if it differs.
     configured: Option<String>,
-    /// Counts the answers of nodes that were not the one looked for.
+    /// How many connections reached the wrong node. Rotates the address order.
     strangers: AtomicUsize,
 }
 
@@ -49,12 +48,12 @@ impl NodeDiscovery {
         Self { address, configured, strangers: AtomicUsize::new(0) }
     }
 
-    /// Where the membership says it is.
+    /// The member's address in the membership.
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
-    /// Opens a connection to the first of its addresses that takes one.
+    /// Connects to the first of the member's addresses that accepts.
     pub(crate) async fn connect(&self, within: Duration) -> io::Result<Socket> {
         let connected = timeout(within, async {
             let mut addresses = self.look_up().await?;
@@ -67,12 +66,12 @@ impl NodeDiscovery {
             .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out"))?
     }
 
-    /// Whoever answered was not the node that was looked for: the next connection goes to the next address.
+    /// Records that a connection reached the wrong node, so that the next one starts with the next address.
     pub(crate) fn met_a_stranger(&self) {
         self.strangers.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// All addresses that there are now. Only if no name has any is that an error.
+    /// Resolves both names. Fails only if neither has an address.
     async fn look_up(&self) -> io::Result<Vec<SocketAddr>> {
         let configured = async {
             match &self.configured {
@@ -102,8 +101,8 @@ impl NodeDiscovery {
     }
 }
 
-/// Seeds as addresses. What begins with an underscore, as in `_raft._tcp.example`, stands for what its SRV records say
-/// now, the preferred ones first; none where they cannot be had.
+/// Expands seeds to addresses. A name with a leading underscore, such as `_raft._tcp.example`, expands to its SRV
+/// targets in order of preference, or to nothing if the lookup fails.
 pub(crate) async fn find_seeds(given: &[String]) -> Vec<String> {
     let mut found = Vec::new();
     for seed in given {
@@ -120,7 +119,7 @@ pub(crate) async fn find_seeds(given: &[String]) -> Vec<String> {
 }
 
 async fn look_up_service(name: &str) -> Result<Vec<String>, NetError> {
-    // Made anew each time: the system's name servers may be others by now.
+    // Rebuilt for each lookup, because the system's name servers may have changed.
     let mut builder = TokioResolver::builder_tokio()?;
     (builder.options_mut().timeout, builder.options_mut().attempts) = (SRV_TIMEOUT, SRV_ATTEMPTS);
     let answer = builder.build()?.srv_lookup(name).await?;
@@ -138,14 +137,14 @@ async fn look_up_service(name: &str) -> Result<Vec<String>, NetError> {
 }
 
 async fn look_up_one(address: &str) -> io::Result<Vec<SocketAddr>> {
-    // An address needs nobody to look it up, and no thread.
+    // An IP address needs neither a lookup nor a blocking thread.
     if let Ok(address) = address.parse() {
         return Ok(vec![address]);
     }
     Ok(lookup_host(address).await?.collect())
 }
 
-/// Tries the addresses in their order, each beside those before it after a moment; the first that answers wins.
+/// Starts staggered connection attempts in order and returns the first that succeeds.
 async fn race(addresses: &[SocketAddr]) -> io::Result<Socket> {
     let (first, rest) = match addresses {
         [] => return Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address")),
@@ -180,11 +179,11 @@ mod tests {
 
     const WITHIN: Duration = Duration::from_secs(1);
 
-    /// Nobody answers there and nobody refuses: reserved for documentation.
+    /// An address reserved for documentation, which neither accepts nor refuses connections.
     const NOWHERE: &str = "192.0.2.1:9";
 
     #[tokio::test]
-    async fn a_member_is_found_where_the_configuration_says_if_it_is_not_where_the_membership_says() {
+    async fn the_configured_address_is_used_when_the_membership_address_fails() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let here = listener.local_addr().unwrap();
         let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
@@ -195,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_where_somebody_else_answers_is_tried_last_from_then_on() {
+    async fn an_address_of_the_wrong_node_is_tried_last() {
         let (stranger, member) = (
             TcpListener::bind("127.0.0.1:0").await.unwrap(),
             TcpListener::bind("127.0.0.1:0").await.unwrap(),
@@ -217,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_anywhere_is_an_error_in_time() {
+    async fn an_unreachable_member_fails_within_the_timeout() {
         let nowhere = NodeDiscovery::new(NOWHERE.to_owned(), None);
         let began = std::time::Instant::now();
         assert!(nowhere.connect(Duration::from_millis(100)).await.is_err());

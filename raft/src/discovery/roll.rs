@@ -1,4 +1,4 @@
-//! The nodes that `cluster.join` stands for where `cluster.size` is set, and which of them is this one.
+//! The nodes that `cluster.join` resolves to when `cluster.size` is set, and which of them is this one.
 //!
 //! A list names one node per entry. An SRV name stands for its targets, and a single host name for its addresses.
 
@@ -14,7 +14,7 @@ use super::{find_seeds, look_up_one};
 /// How long one name may take to resolve.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why this node does not know its place.
+/// Why this node cannot identify itself among the addresses of `cluster.join`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unplaced {
     #[error("its address {0} is not among those of cluster.join")]
@@ -57,7 +57,7 @@ impl Roll {
     }
 }
 
-/// The nodes behind one host name.
+/// Resolves a host name to one address per node.
 async fn expand(name: &str, config: &ClusterConfig) -> Vec<String> {
     let mut found = look_up(name).await;
     // A dual-stack name has two addresses for each node.

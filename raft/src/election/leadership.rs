@@ -1,7 +1,7 @@
-//! Who leads, as this node last heard, and the way to ask the leader.
+//! This node's view of the current leader, and requests to it.
 //!
-//! openraft names the last leader until there is another one. [`Leadership`] names it only as long as it is heard
-//! ([`crate::election::state`]), and names none while this node is giving up leading.
+//! openraft reports the last leader until another is elected. [`Leadership`] reports it only while its messages arrive
+//! ([`crate::election::state`]), and routes to no leader while this node is stepping down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,46 +26,46 @@ use crate::time::remote_clock::{Reading, RemoteClocks};
 use crate::types::{LogId, NodeId, Peer, Raft, ServerMetrics};
 use crate::version;
 
-/// How long a peer has to say how it is.
+/// The timeout of a status request to a peer.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// For how long the answer of a leader that this node does not look to any more is still waited for.
+/// How long to keep waiting for a reply from a node that is no longer considered the leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
-    /// Another leads by now, perhaps this node itself.
+    /// When another node, possibly this one, has become leader.
     pub(crate) elsewhere: Duration,
-    /// No leader is heard.
+    /// When there is no known leader.
     pub(crate) nowhere: Duration,
 }
 
 impl Patience {
-    /// Of what can be asked anywhere, any number of times.
+    /// For idempotent requests, which can be retried on any node.
     pub(crate) const NONE: Self = Self { elsewhere: Duration::ZERO, nowhere: Duration::ZERO };
-    /// Of changes of the members: the leader may hand leadership over before it answers.
+    /// For membership changes: the leader may transfer leadership before it replies.
     pub(crate) const LONG: Self = Self { elsewhere: Duration::from_secs(2), nowhere: Duration::from_secs(2) };
-    /// Of writes: a leader that has handed leadership over has answered all, and the answers may be on their way. (One
-    /// that hangs has not been heard for longer than this when the next one is elected.)
+    /// For writes: a leader replies to all of them before it transfers leadership, but the replies may still be in
+    /// flight. A hung leader has been silent for longer than this by the time its successor is elected.
     pub(crate) const AFTER_TRANSFER: Duration = Duration::from_millis(300);
 }
 
-/// Who leads, as openraft last told.
+/// The current leader, according to openraft's latest metrics.
 #[derive(Clone)]
 pub(crate) struct Leadership {
     id: NodeId,
     metrics: watch::Receiver<ServerMetrics>,
     peers: Peers,
-    /// Whether a leader has been heard lately. openraft names the last one until there is another.
+    /// Whether the leader has been heard from recently. openraft reports the last leader until another is elected.
     present: watch::Receiver<bool>,
-    /// After this time a leader that is not heard is none any more.
+    /// A leader that is silent for this long is considered lost.
     silence: Duration,
-    /// This node is giving up leading: it takes nothing new on.
+    /// This node is stepping down and accepts no new requests as leader.
     paused: Arc<AtomicBool>,
-    /// It also sends no appends, so that the others elect a successor.
+    /// This node has also stopped sending appends, so that the others elect a successor.
     withdrawn: Arc<AtomicBool>,
-    /// See [`crate::election::majority`].
+    /// Set while requests fail early for lack of a majority ([`crate::election::majority`]).
     fails_fast: Arc<AtomicBool>,
     clocks: Arc<RemoteClocks>,
-    /// The voters, and the log entry that says so.
+    /// The cached voter sets, with the log id of their membership entry.
     voters: Arc<Mutex<(Option<LogId>, Voters)>>,
 }
 
@@ -85,7 +85,7 @@ impl Leadership {
         }
     }
 
-    /// For node 1, to which a test tells what openraft would.
+    /// An instance for node 1 whose metrics the test supplies.
     #[cfg(test)]
     pub(crate) fn of_test(metrics: watch::Receiver<ServerMetrics>, peers: Peers) -> Self {
         Self {
@@ -102,18 +102,18 @@ impl Leadership {
         }
     }
 
-    /// What openraft last told. Nothing else here may be called while it is held, nor may it be held across an await: it
-    /// keeps openraft from telling more, and who wants to look a second time then waits for openraft, which waits for him.
+    /// Borrows openraft's latest metrics. Do not call other methods or await while holding the guard: it blocks
+    /// openraft's next update, which in turn blocks a second borrow, causing a deadlock.
     pub(crate) fn metrics(&self) -> watch::Ref<'_, ServerMetrics> {
         self.metrics.borrow()
     }
 
-    /// After this time a leader that is not heard is none any more.
+    /// A leader that is silent for this long is considered lost.
     pub(crate) fn silence(&self) -> Duration {
         self.silence
     }
 
-    /// Has this node take nothing on as a leader, until [`Self::resume`].
+    /// Stops accepting requests as leader until [`Self::resume`].
     pub(crate) fn pause(&self) {
         self.paused.store(true, Ordering::Release);
     }
@@ -132,7 +132,7 @@ impl Leadership {
         self.paused.store(false, Ordering::Release);
     }
 
-    /// Whether requests end before their deadline, because this node has no majority.
+    /// Whether requests fail before their deadline, because this node has no majority.
     pub(crate) fn fails_fast(&self) -> bool {
         self.fails_fast.load(Ordering::Acquire)
     }
@@ -141,7 +141,7 @@ impl Leadership {
         self.fails_fast.store(fails_fast, Ordering::Release);
     }
 
-    /// Where what is for the leader goes.
+    /// Where to send requests that need the leader.
     pub(crate) fn route(&self) -> Route {
         match self.leader_place() {
             LeaderPlace::Here if self.paused.load(Ordering::Acquire) => Route::Nowhere,
@@ -151,7 +151,7 @@ impl Leadership {
         }
     }
 
-    /// Who leads, and in which term. A leader that is giving up leading is one until another is elected.
+    /// The leader and its term. A leader that is stepping down still counts until another is elected.
     pub(crate) fn leader_of_term(&self) -> Leader {
         let term = self.metrics.borrow().vote.leader_id.term;
         Leader { term, place: self.leader_place() }
@@ -165,18 +165,18 @@ impl Leadership {
         if leads {
             return LeaderPlace::Here;
         }
-        // A leader that is deposed may still be named for a moment.
+        // openraft may briefly still report a deposed leader.
         self.present(named)
             .filter(|leader| *leader != self.id)
             .map_or(LeaderPlace::Nowhere, LeaderPlace::Member)
     }
 
-    /// Who leads, as far as this node has heard lately.
+    /// The leader, if it is this node or has been heard from recently.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         self.look(|_, leader| leader)
     }
 
-    /// Looks once at what openraft last told, and at who leads as far as this node has heard lately.
+    /// Calls `at` with the metrics and the current leader, under a single borrow.
     pub(crate) fn look<T>(&self, at: impl FnOnce(&ServerMetrics, Option<NodeId>) -> T) -> T {
         let metrics = self.metrics.borrow();
         at(&metrics, self.present(metrics.current_leader))
@@ -186,7 +186,7 @@ impl Leadership {
         named.filter(|leader| *leader == self.id || *self.present.borrow())
     }
 
-    /// Asks the leader. Gives up at the deadline, and when this node does not look to that leader any more.
+    /// Sends a request to the leader. Fails at the deadline, or once that node is no longer considered the leader.
     pub(crate) async fn ask(
         &self,
         leader: NodeId,
@@ -202,7 +202,7 @@ impl Leadership {
         pool.call_unless(path, body, deadline, self.lost(leader, patience)).await
     }
 
-    /// The deadline by the leader's clock. If that clock is not known, it is asked for, by forwarding nothing.
+    /// Converts a deadline to the leader's clock. If that clock is unknown, an empty proposal fetches a reading.
     pub(crate) async fn deadline(&self, leader: NodeId, deadline: Instant) -> Option<Reading> {
         let after = || deadline.saturating_duration_since(Instant::now());
         if let Some(known) = self.clocks.deadline(leader, after()) {
@@ -215,17 +215,17 @@ impl Leadership {
         self.clocks.deadline(leader, after())
     }
 
-    /// What a node's clock showed when it answered.
+    /// Records the clock reading in a node's reply.
     pub(crate) fn heard_clock(&self, node: NodeId, reading: Reading) {
         self.clocks.heard(node, reading);
     }
 
-    /// It may be another process by now.
+    /// Discards a node's clock reading, since the node may have restarted.
     pub(crate) fn forget_clock(&self, node: NodeId) {
         self.clocks.forget(node);
     }
 
-    /// Returns when this node has not looked to `leader` for as long as the patience says.
+    /// Completes once `leader` has not been the known leader for the applicable timeout in `patience`.
     pub(crate) async fn lost(&self, leader: NodeId, patience: Patience) {
         let (mut this, mut led) = (self.clone(), Instant::now());
         loop {
@@ -255,7 +255,7 @@ impl Leadership {
         Some(self.peers.at(node, &peer.raft))
     }
 
-    /// Where a member is, as the membership says.
+    /// A member's addresses in the membership.
     pub(crate) fn place(&self, node: NodeId) -> Option<Peer> {
         self.metrics.borrow().membership_config.membership().get_node(&node).cloned()
     }
@@ -277,12 +277,12 @@ impl Leadership {
         Arc::clone(&known.1)
     }
 
-    /// The members that answer now, this node among them.
+    /// The members that respond to a status request, including this node.
     pub(crate) async fn alive(&self) -> BTreeSet<NodeId> {
         self.newest_versions().await.into_keys().collect()
     }
 
-    /// The members that answer now, this node among them, and the newest version that each knows.
+    /// The newest supported version of each member that responds, including this node.
     pub(crate) async fn newest_versions(&self) -> BTreeMap<NodeId, u16> {
         let answers = self.ask_others(path::STATUS, Bytes::new(), STATUS_TIMEOUT).await.into_iter();
         let newest =
@@ -296,7 +296,7 @@ impl Leadership {
         answers.filter_map(|(id, answer)| Some((id, wire::decode_status(&answer).ok()?))).collect()
     }
 
-    /// The members that answer a trivial question in time, this node among them.
+    /// The members that respond to a lightweight request in time, including this node.
     pub(crate) async fn responsive(&self, patience: Duration) -> Vec<NodeId> {
         let vote = wire::encode_vote(&self.metrics.borrow().vote);
         let answers = self.ask_others(path::CONFIRM, vote, patience).await;

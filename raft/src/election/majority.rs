@@ -1,7 +1,7 @@
 //! Whether this node is in contact with a majority of the voters.
 //!
 //! A member checks this continuously and publishes the result in [`Proxies`](crate::network::proxies::Proxies). With
-//! `listen.failure_replies = "retryable"`, requests at a node without a majority end before their deadline, so that
+//! `listen.failure_replies = "retryable"`, requests at a node without a majority fail before their deadline, so that
 //! clients move on.
 
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use crate::election::leadership::Leadership;
 use crate::read::lease::Lease;
 use crate::types::{NodeId, Vote};
 
-/// How often a member checks for a majority, and how often a waiting request looks at the result.
+/// How often a member checks for a majority, and how often a waiting request polls the result.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// A leader that no quorum has answered for this many times `raft.election_timeout_max` accepts no writes: the others
 /// have had time to elect another leader.

@@ -1,11 +1,11 @@
-//! What a node has heard of leaders and candidates, and what it has promised them.
+//! This node's contact with leaders and candidates, and the vote promises that it has made.
 //!
-//! **Promises.** A node that takes a leader's append promises to vote for nobody else for a time, itself included: a
-//! leader's lease ([`crate::read::lease`]) rests on that. openraft keeps it towards candidates and in its own timer. Whatever
-//! else has the node stand must go through [`Elections::stand_for_election`], which keeps it here; only a leader that
-//! gives up leading, and so has no lease any more, may release its followers from it.
+//! **Promises.** A node that accepts a leader's append promises not to vote for any other node, itself included, for a
+//! while. The leader lease ([`crate::read::lease`]) depends on that. openraft honours the promise in vote requests and
+//! in its own timer. Every other election trigger must go through [`Elections::stand_for_election`], which enforces it.
+//! Only a leader that has revoked its lease to step down may release its followers from the promise.
 //!
-//! When a node stands is decided in [`crate::node::campaign`].
+//! [`crate::node::campaign`] decides when to start an election.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,20 +23,19 @@ use crate::types::{LogId, NodeId, Raft, Vote};
 /// An index that no log ever reaches.
 const NOWHERE: u64 = u64::MAX / 2;
 
-/// The append that carries a vote and nothing else: it claims to come behind an entry that no log has, so that openraft
-/// takes the vote and refuses the rest. (An append that could succeed would have to be a leader's.)
+/// Builds an append that only delivers a vote. Its `prev_log_id` matches no log, so openraft stores the vote and
+/// rejects the rest. Only a leader may send an append that can succeed.
 fn giving_way(vote: Vote) -> AppendEntriesRequest<crate::TypeConfig> {
     let nowhere = LogId::new(CommittedLeaderId::new(vote.leader_id.term, vote.leader_id.node_id), NOWHERE);
     AppendEntriesRequest { vote, prev_log_id: Some(nowhere), entries: Vec::new(), leader_commit: None }
 }
 
-/// What a member's network has seen of leaders and candidates.
+/// Election state derived from the messages of leaders and candidates.
 pub(crate) struct Elections {
-    /// The shortest and the longest wait before standing. The longest is openraft's lease of a leader over its
-    /// followers.
+    /// The minimum and maximum election timeout. The maximum is also openraft's leader lease on followers.
     timeout: (Duration, Duration),
     heard: Mutex<LeaderContact>,
-    /// Whether there is a leader, for those that wait for one, or for its end.
+    /// Publishes whether a leader has been heard from recently.
     present: watch::Sender<bool>,
     /// The last candidate whose log was shorter than this node's.
     lesser: watch::Sender<Option<Vote>>,
@@ -45,11 +44,11 @@ pub(crate) struct Elections {
 
 #[derive(Default)]
 struct LeaderContact {
-    /// When the last append of a leader was taken.
+    /// When the last append from a leader was accepted.
     at: Option<Instant>,
-    /// How often the node has begun to stand.
+    /// The number of candidacies started.
     stood: u64,
-    /// How many have openraft stand right now; it may not have heard of it.
+    /// The number of candidacies in progress that openraft may not have seen yet.
     standing: u32,
     /// How many vote requests are being decided.
     ballots: u32,
@@ -74,7 +73,7 @@ impl Drop for Ballot<'_> {
     }
 }
 
-/// Counts as standing until openraft has been told.
+/// Marks a candidacy as in progress until openraft has been notified.
 struct Standing<'a>(&'a Elections);
 
 impl Drop for Standing<'_> {
@@ -83,26 +82,27 @@ impl Drop for Standing<'_> {
     }
 }
 
-/// What goes before an append is taken: see [`Elections::leader_heard`].
+/// The candidacy count from before an append was passed to openraft, for [`Elections::leader_heard`]. `None` if a
+/// candidacy was in progress.
 pub(crate) struct Taking(Option<u64>);
 
 impl Elections {
-    /// `timeout` is the shortest and the longest time without a leader before a node stands.
+    /// `timeout` is the minimum and the maximum election timeout.
     pub(crate) fn new(timeout: (Duration, Duration)) -> Arc<Self> {
-        // What it promised to a leader before it was started again still holds.
+        // A promise made to a leader before a restart still holds.
         let heard = Mutex::new(LeaderContact { at: Some(Instant::now()), ..LeaderContact::default() });
         let (present, lesser) = (watch::Sender::new(true), watch::Sender::default());
         Arc::new(Self { timeout, heard, present, lesser, removed: AtomicBool::new(false) })
     }
 
-    /// An append is about to be handed to openraft.
+    /// Call before passing an append to openraft.
     pub(crate) fn taking(&self) -> Taking {
         let heard = self.heard();
         Taking((heard.standing == 0).then_some(heard.stood))
     }
 
-    /// A leader's append was taken. Answers for how long this node votes for nobody else: not at all if it has begun to
-    /// stand meanwhile, because openraft may have heard of that after the append.
+    /// Records an accepted append and returns how long this node promises not to vote for another. That is zero if a
+    /// candidacy overlapped the append, because openraft may process the candidacy afterwards.
     pub(crate) fn leader_heard(&self, taking: &Taking) -> Duration {
         self.removed.store(false, Ordering::Release);
         let mut heard = self.heard();
@@ -112,8 +112,8 @@ impl Elections {
         if is_undisturbed { self.timeout.1 } else { Duration::ZERO }
     }
 
-    /// The leader that this node followed at this moment gives up leading, and its lease with it: what was promised
-    /// until then is void. What was promised later may be another leader's.
+    /// Cancels the promises made up to `followed_at`, because that leader has revoked its lease. A later promise is
+    /// kept, since it may be to another leader.
     fn release(&self, followed_at: Instant) {
         let mut heard = self.heard();
         if heard.at.is_some_and(|at| at <= followed_at) {
@@ -122,22 +122,22 @@ impl Elections {
         }
     }
 
-    /// For how long at least a node hears no leader before it stands.
+    /// The minimum election timeout.
     pub(crate) fn shortest_timeout(&self) -> Duration {
         self.timeout.0
     }
 
-    /// For how long at most a node hears no leader before it stands, and for how long it names the last one.
+    /// The maximum election timeout, which is also how long a silent leader is still reported.
     pub(crate) fn longest_timeout(&self) -> Duration {
         self.timeout.1
     }
 
-    /// Whether a leader has been heard lately: within the time for which it was promised not to vote for another.
+    /// Watches whether a leader has been heard from within the vote promise period.
     pub(crate) fn presence(&self) -> watch::Receiver<bool> {
         self.present.subscribe()
     }
 
-    /// Takes notice of a leader that has fallen silent.
+    /// Marks the leader as absent if the vote promise has expired.
     pub(crate) fn notice_silence(&self) {
         let heard = self.heard();
         if self.lease_left(&heard).is_zero() {
@@ -145,11 +145,11 @@ impl Elections {
         }
     }
 
-    /// Has this node vote for the candidate of `vote` before it asks, as asked by the leader that led with the vote
-    /// `gives_up` and has no lease any more. Answers whether it did: not if it follows another leader by now.
+    /// Votes in advance for the candidate of `vote`, at the request of the outgoing leader, whose vote is `gives_up`
+    /// and whose lease is revoked. Returns false if this node already follows another leader.
     ///
-    /// `current` is this node's vote as it is on disk. It counts as standing meanwhile, so that nothing is promised
-    /// to a leader whose append openraft may take before.
+    /// `current` returns this node's persisted vote. The call counts as a candidacy, so that no promise is made to a
+    /// leader whose append openraft processes first.
     pub(crate) async fn give_way(
         &self,
         raft: &Raft,
@@ -170,8 +170,8 @@ impl Elections {
         Ok(given)
     }
 
-    /// Stands, as the leader that gives up with this vote asks it to: what was promised to that one is void.
-    /// It counts as standing before it reads its `current` vote, so a late append of that leader cannot hold it back.
+    /// Starts an election at the request of the outgoing leader with vote `gives_up`, cancelling the promise to it. The
+    /// candidacy starts before `current` is read, so a late append from that leader cannot block it.
     pub(crate) async fn take_over(
         &self,
         raft: &Raft,
@@ -192,33 +192,33 @@ impl Elections {
         Standing(self)
     }
 
-    /// A vote request is about to be handed to openraft. The node does not stand meanwhile, nor for an election timeout
-    /// after a grant: its higher term would depose the candidate just as that has won.
+    /// Call before passing a vote request to openraft. The node starts no election meanwhile, nor for an election
+    /// timeout after a grant: its higher term would depose the candidate just as it wins.
     pub(crate) fn ballot(&self) -> Ballot<'_> {
         self.heard().ballots += 1;
         Ballot(self)
     }
 
-    /// Begins to stand, unless the node has promised a leader not to, or backs another candidate.
+    /// Starts a candidacy, unless the node has promised a leader not to or is backing another candidate.
     fn try_begin(&self) -> Option<Standing<'_>> {
         let mut heard = self.heard();
         let backs_another = heard.ballots > 0 || heard.voted.is_some_and(|at| at.elapsed() < self.timeout.0);
         (self.lease_left(&heard).is_zero() && !backs_another).then(|| self.begin(&mut heard))
     }
 
-    /// Has this node stand if it may, and returns whether it does. An error means that openraft has ended.
+    /// Starts an election if allowed, and returns whether it did. An error means that openraft has stopped.
     pub(crate) async fn stand_for_election(
         &self,
         raft: &Raft,
     ) -> Result<bool, openraft::error::Fatal<NodeId>> {
         let Some(standing) = self.try_begin() else { return Ok(false) };
-        // openraft sees to it that a leader and a learner do not stand.
+        // openraft ignores the trigger on a leader or a learner.
         let told = raft.trigger().elect().await;
         drop(standing);
         told.map(|()| true)
     }
 
-    /// When the last append of a leader was taken.
+    /// When the last append from a leader was accepted.
     pub(crate) fn last_heard(&self) -> Option<Instant> {
         self.heard().at
     }
@@ -228,12 +228,12 @@ impl Elections {
         self.lesser.send_replace(Some(vote));
     }
 
-    /// Tells of candidates whose logs are shorter than this node's.
+    /// Watches for candidates whose logs are shorter than this node's.
     pub(crate) fn lesser_candidates(&self) -> watch::Receiver<Option<Vote>> {
         self.lesser.subscribe()
     }
 
-    /// This node is known to have been removed from the cluster. Answers whether that was known before.
+    /// Records that this node was removed from the cluster. Returns whether that was already known.
     pub(crate) fn set_removed(&self) -> bool {
         self.removed.swap(true, Ordering::AcqRel)
     }
@@ -243,7 +243,7 @@ impl Elections {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// For how long a leader that falls silent now would still be taken to be there.
+    /// How much longer the leader counts as present without a further message.
     pub(crate) fn presence_left(&self) -> Duration {
         self.lease_left(&self.heard())
     }
@@ -260,7 +260,7 @@ impl Elections {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A time between the shortest and the longest timeout.
+    /// A random election timeout.
     pub(crate) fn draw(&self) -> Duration {
         let (least, most) = self.timeout;
         least + most.saturating_sub(least).mul_f64(host::random())
@@ -272,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_promised_to_a_leader_whose_append_met_an_election() {
+    fn an_append_that_overlaps_a_candidacy_gets_no_promise() {
         let elections = Elections::new((Duration::from_millis(500), Duration::from_secs(1)));
         assert_eq!(elections.leader_heard(&elections.taking()), Duration::from_secs(1));
         let before = elections.taking();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_started_again_has_a_leader_for_as_long_as_it_may_have_promised() {
+    fn a_restarted_node_honours_a_possible_earlier_promise() {
         let elections = Elections::new((Duration::from_millis(20), Duration::from_millis(40)));
         assert!(elections.has_leader());
         std::thread::sleep(Duration::from_millis(60));
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_votes_for_another_does_not_stand() {
+    fn a_node_that_votes_for_another_starts_no_election() {
         let elections = Elections::new((Duration::from_secs(60), Duration::from_secs(60)));
         elections.release(Instant::now());
         let ballot = elections.ballot();
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_promised_after_a_leader_gave_way_is_kept() {
+    fn a_promise_made_after_the_leader_stepped_down_is_kept() {
         let elections = Elections::new((Duration::from_millis(500), Duration::from_secs(1)));
         let before = Instant::now();
         elections.leader_heard(&elections.taking());

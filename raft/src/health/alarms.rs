@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-/// A longer detail is cut, so that all alarms of a node fit into a health message.
+/// A longer detail is truncated, so that all alarms of a node fit into a health message.
 const MAX_DETAIL_CHARS: usize = 500;
 
 /// An active alarm.

@@ -1,16 +1,15 @@
-//! Reports in datagrams, on the UDP port with the number of the Raft port.
+//! Health reports over UDP, on the same port number as the Raft listener.
 //!
-//! A question over TCP needs both directions: when packets are lost in one, neither end is answered. A datagram needs
-//! only its own, so which datagrams still arrive tells which direction works. They are evidence only: where UDP does
-//! not pass, nothing else changes.
+//! A TCP probe needs both directions, so one-way packet loss fails the probes of both ends. The datagrams that still
+//! arrive show which direction works. They are only diagnostic: if UDP is blocked, nothing else changes.
 //!
 //! ```text
 //! datagram := magic "krh2" | Beat (postcard) | tag (16 bytes)
 //! ```
-//! The tag is the first half of an HMAC-SHA256 over all before it, with a key derived from the cluster's secret and
-//! id. A datagram is for one incarnation of one node, and only newer reports count: one that is sent once more by
-//! somebody else says nothing, also not to a node that has been started again. So datagrams go to nobody but members
-//! whose incarnation is known, because they have told it on a connection, or others have who know them.
+//! The tag is the first half of an HMAC-SHA256 over the preceding bytes, keyed from the cluster secret and id. A
+//! datagram is addressed to one incarnation of one node, and only newer reports count, so a replay has no effect, even
+//! after a restart. Datagrams are therefore sent only to members whose incarnation is known from a direct or relayed
+//! report.
 
 use std::net::SocketAddr;
 
@@ -26,26 +25,26 @@ use crate::types::NodeId;
 const MAGIC: &[u8; 4] = b"krh2";
 const LABEL: &str = "datagram";
 const TAG_BYTES: usize = 16;
-/// Longer ones are not sent, so that none has to be cut into pieces. That of fifteen members has about half.
+/// Larger datagrams are not sent, to avoid IP fragmentation. A cluster of fifteen members needs about half of this.
 const MAX_BYTES: usize = 1200;
 
-/// What a datagram says.
+/// The payload of a datagram.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Beat {
     pub(super) to: NodeId,
-    /// Which start of that node it is for.
+    /// The recipient's incarnation.
     pub(super) incarnation: u64,
     pub(super) report: Report,
 }
 
 impl Beat {
-    /// Whether this is for a node as it runs now, and not for an earlier start of it.
+    /// Whether this datagram comes from another node and is addressed to this incarnation of `node`.
     pub(super) fn is_for(&self, node: NodeId, incarnation: u64) -> bool {
         (self.to, self.incarnation) == (node, incarnation) && self.report.node != node
     }
 }
 
-/// Proves that a datagram is the cluster's.
+/// Signs and authenticates datagrams.
 pub(super) struct Key {
     secrets: Secrets,
     cluster_id: String,
@@ -78,19 +77,19 @@ impl Key {
     }
 }
 
-/// The socket.
+/// A UDP socket for authenticated health reports.
 pub(super) struct Datagrams {
     socket: UdpSocket,
     key: Key,
 }
 
 impl Datagrams {
-    /// Binds the UDP port beside a TCP listener.
+    /// Binds a UDP socket to the address of a TCP listener.
     pub(super) async fn bind(beside: SocketAddr, key: Key) -> std::io::Result<Self> {
         Ok(Self { socket: UdpSocket::bind(beside).await?, key })
     }
 
-    /// Sends one, if there is room for it now. One that is lost is like one that could not be sent.
+    /// Sends a datagram without blocking. A failed send is treated like packet loss.
     pub(super) fn send(&self, beat: &Beat, to: SocketAddr) {
         let bytes = self.key.seal(beat);
         if bytes.len() <= MAX_BYTES {
@@ -98,11 +97,11 @@ impl Datagrams {
         }
     }
 
-    /// The next one that is the cluster's.
+    /// Receives the next authentic datagram.
     pub(super) async fn receive(&self) -> Beat {
         let mut buffer = [0; MAX_BYTES + 1];
         loop {
-            // An error here is one of an earlier `send`, as when nobody listens there.
+            // An error here comes from an earlier `send`, for example to a closed port.
             let Ok((size, _)) = self.socket.recv_from(&mut buffer).await else { continue };
             if let Some(beat) = self.key.open(&buffer[..size]) {
                 return beat;
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_arrives_as_it_left_and_no_byte_of_it_can_be_changed() {
+    fn a_datagram_round_trips_and_tampering_is_detected() {
         let key = key_of("c", "secret");
         let bytes = key.seal(&beat(2));
         assert_eq!(key.open(&bytes), Some(beat(2)));
@@ -159,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_of_before_a_restart_says_nothing_after_it() {
+    fn a_datagram_for_an_earlier_incarnation_is_ignored() {
         let beat = beat(2);
         assert!(beat.is_for(2, 1 << 42));
         assert!(!beat.is_for(2, (1 << 42) + 1), "the node has been started again");
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn that_of_the_largest_cluster_fits_into_one_packet() {
+    fn the_report_of_the_largest_cluster_fits_in_one_packet() {
         assert!(key_of("c", "secret").seal(&beat(14)).len() <= MAX_BYTES);
     }
 }

@@ -1,13 +1,12 @@
-//! What the reports of all nodes say together: which links are broken one way, who is dead and who is cut off.
+//! Combines the reports of all nodes to find one-way links and dead or partitioned members.
 //!
-//! A link is *one-way* if one of its ends is answered and the other is not (a firewall that lets connections through in
-//! one direction), or if neither is answered but the datagrams of one arrive at the other (packets are lost in one
-//! direction, and so every answer is lost on one way or the other).
+//! A link is *one-way* if probes succeed from only one end (a firewall allows connections in one direction), or if
+//! probes fail from both ends but one end's datagrams arrive (packets are lost in one direction, which breaks every
+//! round trip).
 //!
-//! A member lives if somebody who can be heard is answered by it, or hears it. One that lives, but not for everybody,
-//! is *partitioned*. Of one that nobody hears, only its own machine can tell that it is *dead*, by refusing
-//! connections; else it is *unreachable*, for a machine that is down and one that is cut off from all others look the
-//! same.
+//! A member is alive if any reporting node gets probe replies or datagrams from it. A live member with a broken link to
+//! another live member is *partitioned*. A silent member is *dead* only if its machine refuses connections. Otherwise
+//! it is *unreachable*, because a machine that is down cannot be told from one that is isolated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
@@ -17,7 +16,7 @@ use super::report::{LinkReport, Report};
 use super::view::{Fault, LinkState, MemberState};
 use crate::types::NodeId;
 
-/// The reports that count at one moment.
+/// The fresh reports at one point in time.
 pub(super) struct Evidence<'a> {
     pub(super) me: NodeId,
     pub(super) members: &'a BTreeSet<NodeId>,
@@ -37,7 +36,7 @@ impl Evidence<'_> {
         self.reported(at, of).is_some_and(|link| link.hears)
     }
 
-    /// How the way from one member to another is at this moment.
+    /// The current state of the link from one member to another.
     pub(super) fn link(&self, from: NodeId, to: NodeId) -> LinkState {
         let back = self.measured(to, from);
         match self.measured(from, to) {
@@ -55,7 +54,7 @@ impl Evidence<'_> {
         self.members.iter().copied().filter(move |other| *other != than)
     }
 
-    /// Who refuses connections does not live, however lately it was heard.
+    /// Whether a member is alive. A refused connection outweighs recent datagrams.
     fn lives(&self, member: NodeId) -> bool {
         let works = |other| self.measured(other, member).works();
         let hears = |other| self.hears(other, member);
@@ -66,7 +65,7 @@ impl Evidence<'_> {
             || (self.others(member).any(hears) && !self.others(member).any(refused))
     }
 
-    /// How a member is at this moment.
+    /// The current state of a member.
     pub(super) fn member(&self, member: NodeId) -> MemberState {
         if self.lives(member) {
             let is_broken = |state| matches!(state, LinkState::Down | LinkState::OneWay);
@@ -96,12 +95,12 @@ impl Evidence<'_> {
     }
 }
 
-/// What is shown of many things, changed only when something else has been seen of one several times in a row.
+/// Debounces states by key: the reported state changes only after a new one is observed several times in a row.
 pub(super) struct Steady<K, S>(BTreeMap<K, Shown<S>>);
 
 struct Shown<S> {
     state: S,
-    /// What was seen last, and how often in a row.
+    /// The last observed state; `times` counts its consecutive observations.
     seen: S,
     times: u32,
 }
@@ -113,7 +112,7 @@ impl<K, S> Default for Steady<K, S> {
 }
 
 impl<K: Copy + Ord + Hash, S: Copy + Default + PartialEq> Steady<K, S> {
-    /// Something was seen. Answers what was shown before, if something else is shown from now on.
+    /// Records an observation. Returns the previous reported state if it changes.
     pub(super) fn see(&mut self, key: K, seen: S, needed: u32) -> Option<S> {
         let shown = self.0.entry(key).or_insert(Shown { state: S::default(), seen, times: 0 });
         shown.times = if shown.seen == seen { shown.times.saturating_add(1) } else { 1 };
@@ -139,7 +138,8 @@ mod tests {
 
     const ALL: [NodeId; 3] = [1, 2, 3];
 
-    /// A cluster of three: what each way shows, and who hears whom; the rest is up and heard.
+    /// Builds the evidence for three nodes. `silent` nodes send no report, `down` links fail probes, and in each `deaf`
+    /// pair the first node gets no datagrams from the second.
     fn judge<T>(
         silent: &[NodeId],
         down: &[(NodeId, NodeId, Fault)],
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn where_everybody_answers_everybody_is_up() {
+    fn all_members_are_up_when_all_probes_succeed() {
         judge(&[], &[], &[], |seen| {
             assert!(ALL.iter().all(|id| seen.member(*id) == MemberState::Up));
             assert!(seen.quorum(seen.members));
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn a_process_that_is_gone_is_dead_and_not_partitioned() {
         let down = [(1, 3, Fault::Refused), (2, 3, Fault::Silent)];
-        // 2 has heard it a moment ago.
+        // Node 2 has received a datagram from node 3 recently.
         judge(&[3], &down, &[(1, 3)], |seen| {
             assert_eq!(seen.member(3), MemberState::Dead);
             assert_eq!((seen.member(1), seen.member(2)), (MemberState::Up, MemberState::Up));
@@ -191,13 +191,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_nobody_hears_is_unreachable_and_not_called_dead() {
+    fn a_silent_node_is_unreachable_not_dead() {
         let down = [(1, 3, Fault::Silent), (2, 3, Fault::Silent)];
         judge(&[3], &down, &[(1, 3), (2, 3)], |seen| assert_eq!(seen.member(3), MemberState::Unreachable));
     }
 
     #[test]
-    fn two_that_do_not_reach_each_other_are_partitioned_and_the_third_is_not() {
+    fn only_the_two_ends_of_a_broken_link_are_partitioned() {
         let down = [(1, 3, Fault::Silent), (3, 1, Fault::Silent)];
         judge(&[], &down, &[(1, 3), (3, 1)], |seen| {
             assert_eq!((seen.link(1, 3), seen.link(3, 1)), (LinkState::Down, LinkState::Down));
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_that_are_lost_one_way_are_told_by_who_is_still_heard() {
+    fn datagrams_reveal_one_way_packet_loss() {
         let down = [(2, 3, Fault::Silent), (3, 2, Fault::Silent)];
         // 3 hears 2; 2 does not hear 3.
         judge(&[], &down, &[(2, 3)], |seen| {
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_alone_says_that_it_sees_no_quorum() {
+    fn an_isolated_node_reports_no_quorum() {
         let down = [(1, 2, Fault::Silent), (1, 3, Fault::Silent)];
         judge(&[2, 3], &down, &[(1, 2), (1, 3)], |seen| {
             assert!(!seen.quorum(seen.members));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_changes_only_after_enough_equal_sights() {
+    fn the_reported_state_changes_after_enough_equal_observations() {
         let mut steady = Steady::default();
         assert_eq!(steady.see(1, LinkState::Up, 1), Some(LinkState::Unknown));
         assert_eq!(steady.see(1, LinkState::OneWay, 3), None);

@@ -1,4 +1,4 @@
-//! One link as this node measures it, with hysteresis: a single lost answer changes nothing.
+//! One link as this node measures it, with hysteresis: a single failed probe changes nothing.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use super::view::Fault;
 
-/// So many failures in a row, and the link is down.
+/// Consecutive failed probes after which a link is down.
 const FAILURES: u32 = 2;
-/// So many answers in a row, and it is up again.
+/// Consecutive successful probes after which a link is up again.
 const ANSWERS: u32 = 2;
-/// The weight of a new round trip in the smoothed one is one over this.
+/// A new sample contributes `1 / WEIGHT` to the smoothed round-trip time.
 const WEIGHT: u32 = 4;
 
-/// What asking over the link has shown.
+/// The state of a link according to this node's probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Measured {
     #[default]
@@ -29,22 +29,22 @@ impl Measured {
     }
 }
 
-/// One link.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Link {
     pub(super) measured: Measured,
     pub(super) fault: Option<Fault>,
-    /// How long an answer takes lately.
+    /// The smoothed round-trip time.
     pub(super) round_trip: Option<Duration>,
-    /// How long the last answer took; none if the last question had none.
+    /// The round-trip time of the last probe; `None` if it failed.
     pub(super) last_round_trip: Option<Duration>,
-    /// Equal outcomes in a row, the present one included.
+    /// Consecutive successful probes, including the latest.
     answers: u32,
     failures: u32,
 }
 
 impl Link {
-    /// A question was answered after `took`. From `slow_from` on the link is slow, and up again below half of it.
+    /// Records a successful probe. The link becomes slow at a smoothed time of `slow_from`, and recovers below half of
+    /// that.
     pub(super) fn answered(&mut self, took: Duration, slow_from: Duration) {
         (self.answers, self.failures) = (self.answers.saturating_add(1), 0);
         self.last_round_trip = Some(took);
@@ -62,7 +62,7 @@ impl Link {
         self.fault = None;
     }
 
-    /// A question was not answered.
+    /// Records a failed probe.
     pub(super) fn failed(&mut self, fault: Fault) {
         (self.answers, self.failures) = (0, self.failures.saturating_add(1));
         self.last_round_trip = None;
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn one_lost_answer_and_one_lucky_answer_change_nothing() {
+    fn a_single_probe_does_not_change_the_state() {
         let mut link = up();
         link.failed(Fault::NoAnswer);
         assert_eq!(link.measured, Measured::Up);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_is_slow_from_the_bound_on_and_quick_again_only_well_below_it() {
+    fn a_slow_link_recovers_only_below_half_the_threshold() {
         let mut link = up();
         link.answered(SLOW * 2, SLOW);
         assert_eq!(link.measured, Measured::Up, "one late answer");

@@ -1,17 +1,17 @@
-//! `HealthMonitor`: every link between the members, measured from both ends, in one view that all nodes share.
+//! `HealthMonitor` probes every link between members from both ends and shares the results with all nodes.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
 //! | `alarms` | faults that a node has found in itself |
 //! | [`link`] | one link as this node measures it, with hysteresis |
-//! | [`report`] | what one node tells the others of its links |
-//! | [`datagram`] | reports in datagrams, which tell a direction that works from one that does not |
-//! | [`judge`] | what all reports say together: one-way links, dead and partitioned members |
-//! | [`view`] | what operators are shown |
+//! | [`report`] | the link reports that nodes exchange |
+//! | [`datagram`] | reports over UDP, which reveal one-way packet loss |
+//! | [`judge`] | combines reports to find one-way links and dead or partitioned members |
+//! | [`view`] | the view shown to operators |
 //!
-//! Once in each interval every node asks every other member over the Raft port, with a connection of its own and all
-//! reports that it has; the answer brings all that the other has. So a report reaches everybody over any way that is
-//! left. Nothing here waits for Raft, or makes it wait.
+//! Once per interval, each node probes every other member over a dedicated connection to the Raft port. The probe and
+//! its reply carry all fresh reports that the sender has, so reports spread over any remaining path. The monitor never
+//! waits for Raft or blocks it.
 
 pub(crate) mod alarms;
 mod datagram;
@@ -48,19 +48,19 @@ use crate::time::boot_clock::{self, Moment};
 use crate::time::log_clock::{ClockReport, LogClock, Skews};
 use crate::types::NodeId;
 
-/// The longest that an answer is waited for, if the interval is longer.
+/// The maximum probe timeout; a shorter interval lowers it.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
-/// A report counts for so many intervals. One at second hand is up to two of them old when it arrives.
+/// A report is fresh for this many intervals. A relayed report is up to two intervals old on arrival.
 const FRESH: u32 = 4;
-/// A member is heard while a datagram of it is at most so many intervals old.
+/// A member counts as heard for this many intervals after its last datagram.
 const HEARD: u32 = 2;
-/// How often in a row a state must be seen before it is shown, where it rests on several nodes' reports: they do not
-/// change at the same moment, and up to three intervals later what is left of an earlier state may look like another.
+/// Consecutive observations required before reporting a state that depends on several nodes' reports. Reports change at
+/// different times, and for up to three intervals a mix of old and new ones can suggest a wrong state.
 const SIGHTS: u32 = 4;
-/// How long the address of a member may take to be looked up.
+/// The timeout for resolving a member's address.
 const LOOK_UP: Duration = Duration::from_millis(200);
 
-/// A member, for the monitor.
+/// A monitored member.
 #[derive(Clone, Debug)]
 pub(crate) struct Watched {
     pub(crate) voter: bool,
@@ -68,17 +68,17 @@ pub(crate) struct Watched {
     pub(crate) raft: String,
 }
 
-/// The members at a moment.
+/// The monitored members by id.
 pub(crate) type Roster = BTreeMap<NodeId, Watched>;
 
-/// Who the members are now.
+/// Returns the current members.
 pub(crate) type RosterSource = Box<dyn Fn() -> Roster + Send + Sync>;
 
-/// See the module.
+/// Probes the other members and combines all nodes' reports into a health view.
 pub struct HealthMonitor {
     me: NodeId,
     interval: Duration,
-    /// A link on which an answer takes this long is slow.
+    /// The round-trip time at which a link counts as slow.
     slow_from: Duration,
     peers: Peers,
     datagrams: Option<Arc<Datagrams>>,
@@ -95,7 +95,7 @@ struct State {
     links: BTreeMap<NodeId, Link>,
     heard: BTreeMap<NodeId, LastDatagram>,
     reports: Reports,
-    /// What each other member said last. It outlives a member that has stopped because of an alarm.
+    /// The last alarms of each other member. They remain visible after a member has stopped because of one.
     alarms: BTreeMap<NodeId, Vec<Alarm>>,
     shown_links: Steady<(NodeId, NodeId), LinkState>,
     shown_members: Steady<NodeId, MemberState>,
@@ -110,7 +110,7 @@ struct LastDatagram {
 }
 
 impl HealthMonitor {
-    /// A monitor that does not measure yet. `listener` is where this node's Raft listener is.
+    /// Creates a monitor without starting it. `listener` is the address of this node's Raft listener.
     pub(crate) async fn new(
         config: &conf::ClusterConfig,
         me: NodeId,
@@ -158,9 +158,9 @@ impl HealthMonitor {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Measures, and listens. For ever.
+    /// Sends probes and receives datagrams. Never returns.
     pub(crate) async fn run(self: Arc<Self>, roster: RosterSource) {
-        // Only the first one counts.
+        // Only the first call sets the source.
         let _ = self.roster.set(roster);
         tokio::join!(self.measure(), self.listen());
     }
@@ -189,7 +189,7 @@ impl HealthMonitor {
         }
     }
 
-    /// One question to each other member, all at once.
+    /// Probes all other members concurrently.
     async fn round(&self, roster: Roster) {
         let (report, body, incarnations) = {
             let mut state = self.state();
@@ -218,8 +218,8 @@ impl HealthMonitor {
         state.judge(self.me, self.interval);
     }
 
-    /// Asks for the others' clocks without waiting for the next round. Returns true once the leader has told the log
-    /// time, or false once `wanted` members and the leader have answered or cannot.
+    /// Fetches the other members' clocks without waiting for the next round. Returns true once the leader has reported
+    /// the log time, or false once `wanted` members and the leader have replied or failed.
     pub(crate) async fn fetch_clocks(&self, wanted: usize, leader: Option<NodeId>) -> bool {
         let roster = self.roster();
         let body = {
@@ -228,7 +228,7 @@ impl HealthMonitor {
             state.renew(self.me, self.interval, self.clock.report());
             self.message(&state)
         };
-        // The remaining calls run to their end: an aborted call closes its connection, perhaps amid the handshake.
+        // The remaining calls run to completion: an aborted call closes its connection, perhaps amid the handshake.
         let mut asking = FuturesUnordered::new();
         for (id, pool) in self.pools() {
             let body = body.clone();
@@ -275,32 +275,32 @@ impl HealthMonitor {
         }
     }
 
-    /// Answers a member that asks, and takes what it tells.
+    /// Stores the reports in a member's probe and returns the reply.
     pub(crate) fn answer(&self, sender: NodeId, body: &[u8]) -> Result<Vec<u8>, Malformed> {
         let message = Message::decode(body)?;
         let mut state = self.state();
         state.take(message, sender, self.me);
-        // What is told of this node's clocks is of now.
+        // The reply must carry current clock readings.
         state.renew(self.me, self.interval, self.clock.report());
         Ok(self.message(&state))
     }
 
-    /// Whether a member has not answered lately.
+    /// Whether recent probes to a member have failed.
     pub(crate) fn is_down(&self, id: NodeId) -> bool {
         self.state().links.get(&id).is_some_and(|link| link.measured == link::Measured::Down)
     }
 
-    /// How long a member's reports may be in transit: the last round trip to it, or the longest that is waited for.
+    /// How long a member's reports may be in transit: the last round-trip time, or else the maximum probe timeout.
     pub(crate) fn transit(&self, id: NodeId) -> Duration {
         self.state().links.get(&id).and_then(|link| link.last_round_trip).unwrap_or(LONGEST_WAIT)
     }
 
-    /// What the others' clocks say now, of those that have been heard lately.
+    /// The estimated current clocks of the members with fresh reports.
     pub(crate) fn clocks(&self) -> BTreeMap<NodeId, ClockReport> {
         self.state().reports.clocks(self.interval * FRESH, boot_clock::best_effort())
     }
 
-    /// All links and members, as they are shown.
+    /// The reported state of all links and members.
     pub fn view(&self) -> HealthView {
         let roster = self.roster();
         let skews = self.clock.skews(self.me);
@@ -356,7 +356,7 @@ impl HealthMonitor {
 }
 
 impl State {
-    /// Takes the members as they are now; who is none is forgotten.
+    /// Updates the members and drops the state of former ones.
     fn adopt(&mut self, roster: Roster, me: NodeId) {
         let members: BTreeSet<NodeId> = roster.keys().copied().collect();
         self.links.retain(|id, _| members.contains(id) && *id != me);
@@ -368,7 +368,7 @@ impl State {
         self.roster = roster;
     }
 
-    /// Makes this node's report anew.
+    /// Creates this node's next report.
     fn renew(&mut self, me: NodeId, interval: Duration, clock: ClockReport) -> Report {
         self.round += 1;
         let now = boot_clock::best_effort();
@@ -391,12 +391,12 @@ impl State {
         report
     }
 
-    /// What is told to others.
+    /// The reports to send to other members.
     fn told(&self, interval: Duration) -> Vec<Report> {
         self.reports.told(interval * FRESH, boot_clock::best_effort())
     }
 
-    /// Takes what `sender` tells: its own report at first hand, the others' at second hand.
+    /// Stores the alarms and report of `sender`, and the reports that it relays.
     fn take(&mut self, Message { reports, alarms }: Message, sender: NodeId, me: NodeId) {
         let now = boot_clock::best_effort();
         // A node that is starting sends neither.
@@ -415,7 +415,7 @@ impl State {
         }
     }
 
-    /// A datagram has arrived. One that was sent once more by somebody else counts for nothing.
+    /// Records a received datagram. Replays are ignored.
     fn hear(&mut self, report: Report, interval: Duration) {
         let (node, incarnation, round, now) =
             (report.node, report.incarnation, report.round, boot_clock::best_effort());
@@ -433,7 +433,7 @@ impl State {
         };
         if is_new {
             self.heard.insert(node, LastDatagram { at: now, incarnation, round });
-            // Mostly the same report has come over TCP already.
+            // Usually the same report has already arrived over TCP.
             self.reports.take(report, now);
         }
     }
@@ -450,7 +450,7 @@ impl State {
         Evidence { me, members, reports }
     }
 
-    /// Looks at all reports, and tells what has changed.
+    /// Evaluates all reports and logs state changes.
     fn judge(&mut self, me: NodeId, interval: Duration) {
         let members: BTreeSet<NodeId> = self.roster.keys().copied().collect();
         let evidence = self.evidence(me, &members, interval, boot_clock::best_effort());
@@ -484,7 +484,7 @@ fn pairs(members: &BTreeSet<NodeId>) -> impl Iterator<Item = (NodeId, NodeId)> {
         .flat_map(move |from| members.iter().filter(move |to| *to != from).map(move |to| (*from, *to)))
 }
 
-/// Each node tells of its own links; of the others' it would be the second or third to do so.
+/// Logs a link state change. Each node logs only its own links, to avoid duplicates.
 fn tell_link(node: NodeId, peer: NodeId, was: LinkState, state: LinkState, link: Option<&LinkReport>) {
     let fault = link.and_then(|link| link.fault).map_or("", Fault::name);
     let round_trip_us = link.and_then(|link| link.round_trip_us).unwrap_or(0);
@@ -506,7 +506,7 @@ fn tell_member(node: NodeId, member: NodeId, was: MemberState, state: MemberStat
     }
 }
 
-/// Tells members of the alarm with which this node stops. They show it until the node reports again.
+/// Sends the members the alarm that is stopping this node. They show it until the node reports again.
 pub(crate) async fn leave_alarm(members: Vec<Arc<Pool>>, alarm: Alarm) {
     let body = wire::encode(&Message { reports: Vec::new(), alarms: vec![alarm] });
     let mut telling = JoinSet::new();
@@ -517,14 +517,14 @@ pub(crate) async fn leave_alarm(members: Vec<Arc<Pool>>, alarm: Alarm) {
     telling.join_all().await;
 }
 
-/// Asks one member. Whatever it answers, but that it does not know this node, shows that the link works.
+/// Probes one member. Any reply other than a rejection of this node shows that the link works.
 async fn ask(pool: &Pool, body: Vec<u8>, wait: Duration) -> Result<(Duration, Message), Fault> {
     let began = Instant::now();
     let answer = pool.call(path::HEALTH, body, began + wait).await;
     let took = began.elapsed();
     match answer {
         Ok(answer) => Ok((took, Message::decode(&answer).unwrap_or_default())),
-        // It is starting, and has nothing to tell yet.
+        // The member is starting and has no reports yet.
         Err(CallError::Refused { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => {
             Ok((took, Message::default()))
         }

@@ -1,4 +1,4 @@
-//! What one node tells the others of its links, and what it keeps of what they tell.
+//! The link reports that nodes exchange, and the store of the newest ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::time::boot_clock::Moment;
 use crate::time::log_clock::ClockReport;
 use crate::types::NodeId;
 
-/// More links in a report than a cluster can have members: the report is not taken.
+/// A report with more links is ignored; no cluster has that many members.
 const MAX_LINKS: usize = 64;
 
 /// A health probe, or its answer.
@@ -34,30 +34,29 @@ impl Message {
 /// A node's own links.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
-    /// Whose links these are.
+    /// The reporting node.
     pub(super) node: NodeId,
-    /// Another one after each start; later ones are mostly higher.
+    /// Changes with each start of the node, and usually increases.
     pub(super) incarnation: u64,
     /// Counts the reports of this incarnation.
     pub(super) round: u64,
     /// One link for each other member.
     pub(super) links: Vec<LinkReport>,
-    /// What its clocks said when it was made.
+    /// The node's clock readings when the report was created.
     pub(super) clock: ClockReport,
 }
 
 /// One link of a report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LinkReport {
-    /// Who is asked.
+    /// The probed member.
     pub(super) to: NodeId,
-    /// What asking has shown.
     pub(super) measured: Measured,
-    /// Why it is down.
+    /// Why the link is down.
     pub(super) fault: Option<Fault>,
-    /// How long an answer takes lately; none while it is down.
+    /// The smoothed round-trip time; `None` while the link is down.
     pub(super) round_trip_us: Option<u64>,
-    /// Whether datagrams of the other member arrive: it may be heard although it cannot be asked.
+    /// Whether the member's datagrams arrive, which is possible even when probes fail.
     pub(super) hears: bool,
 }
 
@@ -69,12 +68,13 @@ pub(super) struct Reports {
 
 struct Known {
     report: Report,
-    /// When it was new here, by the boot clock: its clocks go on while this machine is suspended.
+    /// When the report arrived. Uses the boot clock, because the sender's clocks advance while this machine is
+    /// suspended.
     since: Moment,
 }
 
 impl Reports {
-    /// Takes a report that came by way of somebody, or in a datagram: only a newer one counts.
+    /// Stores a relayed report or one from a datagram, if it is newer than the known one.
     pub(super) fn take(&mut self, report: Report, now: Moment) -> bool {
         let newer = self.known.get(&report.node).is_none_or(|known| {
             (report.incarnation, report.round) > (known.report.incarnation, known.report.round)
@@ -82,7 +82,8 @@ impl Reports {
         newer && self.put(report, now)
     }
 
-    /// Takes a report that its node has handed over itself, of any incarnation, unless a later one has overtaken it.
+    /// Stores a report received directly from its node. Any incarnation is accepted, but not an earlier round of the
+    /// known one.
     pub(super) fn put(&mut self, report: Report, now: Moment) -> bool {
         let is_overtaken = self.known.get(&report.node).is_some_and(|known| {
             known.report.incarnation == report.incarnation && known.report.round > report.round
@@ -94,7 +95,7 @@ impl Reports {
         true
     }
 
-    /// Forgets who is no member.
+    /// Drops the reports of non-members.
     pub(super) fn keep(&mut self, members: &BTreeSet<NodeId>) {
         self.known.retain(|node, _| members.contains(node));
     }
@@ -104,13 +105,13 @@ impl Reports {
         self.known.iter().map(|(node, known)| (*node, known.report.incarnation)).collect()
     }
 
-    /// The reports that were new at most `age` ago.
+    /// The reports received at most `age` ago.
     pub(super) fn fresh(&self, age: Duration, now: Moment) -> BTreeMap<NodeId, &Report> {
         let fresh = self.known.iter().filter(|(_, known)| now.saturating_sub(known.since) <= age);
         fresh.map(|(node, known)| (*node, &known.report)).collect()
     }
 
-    /// The reports that were new at most `age` ago, with what their clocks say by now.
+    /// The reports received at most `age` ago, with their clocks advanced to `now`.
     pub(super) fn told(&self, age: Duration, now: Moment) -> Vec<Report> {
         let mut clocks = self.clocks(age, now);
         let fresh = self.fresh(age, now).into_values().cloned();
@@ -119,14 +120,14 @@ impl Reports {
         aged.collect()
     }
 
-    /// What the clocks of members say now whose reports were new at most `age` ago.
+    /// The clocks of the reports received at most `age` ago, advanced to `now`.
     pub(super) fn clocks(&self, age: Duration, now: Moment) -> BTreeMap<NodeId, ClockReport> {
         let aged = self.known.iter().map(|(node, known)| (*node, known, now.saturating_sub(known.since)));
         let fresh = aged.filter(|(_, _, since)| *since <= age);
         fresh.map(|(node, known, since)| (node, known.report.clock.aged(since))).collect()
     }
 
-    /// How long ago the newest report of a member was new.
+    /// The time since a member's newest report arrived.
     pub(super) fn age(&self, node: NodeId, now: Moment) -> Option<Duration> {
         self.known.get(&node).map(|known| now.saturating_sub(known.since))
     }
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_report_at_second_hand_replaces_no_newer_one() {
+    fn an_old_relayed_report_does_not_replace_a_newer_one() {
         let (mut reports, now) = (Reports::default(), Moment::ZERO);
         assert!(reports.take(report(5, 9), now));
         assert!(!reports.take(report(5, 9), now));
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_whose_clock_went_back_is_believed_at_first_hand() {
+    fn a_direct_report_is_accepted_after_the_clock_went_back() {
         let (mut reports, now) = (Reports::default(), Moment::ZERO);
         assert!(reports.take(report(5, 9), now));
         assert!(reports.put(report(3, 1), now));

@@ -1,4 +1,4 @@
-//! What operators are shown of the links between the members, and of what follows from them.
+//! The health of links and members, as shown to operators.
 
 use std::fmt;
 
@@ -8,37 +8,37 @@ use super::alarms::Alarm;
 use crate::network::traffic::Connections;
 use crate::types::NodeId;
 
-/// How the way from one member to another is.
+/// The state of the link from one member to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkState {
-    /// Nobody has told, or it is too long ago.
+    /// There is no recent report.
     #[default]
     Unknown,
-    /// Questions are answered.
+    /// Probes succeed.
     Up,
-    /// Questions are answered, so late that heartbeats may be too late.
+    /// Probes succeed, but so slowly that heartbeats may be late.
     Slow,
-    /// This way works, and the way back does not.
+    /// This direction works and the reverse does not.
     OneWay,
-    /// Questions are not answered.
+    /// Probes fail.
     Down,
 }
 
-/// How a member is, as far as all nodes that can be heard know together.
+/// The state of a member, derived from all available reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberState {
     /// Nothing is known yet.
     #[default]
     Unknown,
-    /// It runs, and everybody who runs reaches it.
+    /// Running, and reachable by all running members.
     Up,
-    /// It runs, and a link between it and another member that runs is broken, in one direction at least.
+    /// Running, but a link to another running member is broken in at least one direction.
     Partitioned,
-    /// Its machine answers that nobody listens there.
+    /// The member's machine refuses connections.
     Dead,
-    /// Nobody reaches it or hears of it: it is down with its machine, stands still, or is cut off from all others.
+    /// No member is in contact with it: its machine is down, or it is paused or isolated.
     Unreachable,
 }
 
@@ -53,43 +53,43 @@ impl MemberState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fault {
-    /// Its machine answers that nobody listens there.
+    /// The connection was refused.
     Refused,
-    /// It cannot be connected to: no answer at all, no route, no such name.
+    /// Connecting failed: a timeout, no route or an unknown host.
     Silent,
-    /// A connection is made, and a question brings no answer.
+    /// The connection was established, but the probe got no reply.
     NoAnswer,
-    /// It answers that it wants nothing of this node: another secret, another cluster, another node.
+    /// The peer rejected this node because of a mismatched secret, cluster id or node id.
     Rejected,
 }
 
 /// One link of the view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkHealth {
-    /// Who asks.
+    /// The probing member.
     pub from: NodeId,
-    /// Who is asked.
+    /// The probed member.
     pub to: NodeId,
-    /// How the link is.
+    /// The state of the link.
     pub state: LinkState,
-    /// How long an answer takes lately, in microseconds.
+    /// The smoothed round-trip time in microseconds.
     pub round_trip_us: Option<u64>,
-    /// Why it is down.
+    /// Why the link is down.
     pub fault: Option<Fault>,
 }
 
 /// One member of the view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberHealth {
-    /// Its id.
+    /// The node id.
     pub id: NodeId,
-    /// Whether it votes.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// How it is.
+    /// The state of the member.
     pub state: MemberState,
-    /// Milliseconds since a report of it, at first or second hand, was new; none if there is none.
+    /// Milliseconds since the member's newest direct or relayed report arrived, if there is one.
     pub heard_ms: Option<u64>,
-    /// How far its wall clock is ahead of what all members' say together, in milliseconds; none if it is not known.
+    /// Milliseconds by which the member's wall clock is ahead of the members' combined clock, if known.
     pub clock_skew_ms: Option<i64>,
     /// Connections from this node to it; none for this node itself.
     pub connections: Option<Connections>,
@@ -101,16 +101,15 @@ pub struct MemberHealth {
 /// All links between all members, as one node knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthView {
-    /// Whose view it is.
+    /// The node that produced this view.
     pub node: NodeId,
     /// Whether this node reaches a majority of the voters.
     pub quorum: bool,
     /// The members, by id.
     pub members: Vec<MemberHealth>,
-    /// The links, by who asks and who is asked.
+    /// The links, sorted by source and then by target.
     pub links: Vec<LinkHealth>,
-    /// How far the log's time is ahead of what the members' wall clocks say together, in milliseconds; none if it is
-    /// not known.
+    /// Milliseconds by which the log time is ahead of the members' combined wall clock, if known.
     pub log_time_skew_ms: Option<i64>,
 }
 
@@ -121,12 +120,12 @@ impl HealthView {
         link.map_or(LinkState::Unknown, |link| link.state)
     }
 
-    /// A member.
+    /// Looks up a member by id.
     pub fn member(&self, id: NodeId) -> Option<&MemberHealth> {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// Whether there is nothing to complain about.
+    /// Whether there is a quorum and every member is up and free of alarms.
     pub fn is_healthy(&self) -> bool {
         self.quorum
             && self.members.iter().all(|member| member.state == MemberState::Up && member.alarms.is_empty())
@@ -134,7 +133,7 @@ impl HealthView {
 }
 
 impl LinkState {
-    /// The word for it.
+    /// The name shown to operators.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
@@ -147,10 +146,10 @@ impl LinkState {
 }
 
 impl MemberState {
-    /// All of them.
+    /// All member states.
     pub const ALL: [Self; 5] = [Self::Unknown, Self::Up, Self::Partitioned, Self::Dead, Self::Unreachable];
 
-    /// The word for it.
+    /// The name shown to operators.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
@@ -163,7 +162,7 @@ impl MemberState {
 }
 
 impl Fault {
-    /// The word for it.
+    /// The name shown to operators.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Refused => "refused",

@@ -62,7 +62,7 @@ pub trait Host: Send + Sync {
     /// The identity of this process.
     fn process(&self) -> Process;
 
-    /// Ends this process.
+    /// Terminates this process with a fatal error.
     fn fail(&self, reason: String);
 
     /// The next random number.
@@ -106,7 +106,7 @@ pub(crate) fn unix_time() -> Duration {
     simulated().map_or_else(adapter::clock::unix_time, |host| host.unix_time())
 }
 
-/// The same in milliseconds.
+/// Unix time by the wall clock, in milliseconds.
 pub(crate) fn unix_ms() -> u64 {
     u64::try_from(unix_time().as_millis()).unwrap_or(u64::MAX)
 }
@@ -134,7 +134,7 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     })
 }
 
-/// The same for work that returns an I/O error.
+/// Like `spawn_blocking`, for work that returns an I/O result.
 pub(crate) async fn blocking_io<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -1,65 +1,65 @@
-//! What can be asked for, and what is answered.
+//! Membership change requests, replies and errors.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::{NodeId, Peer};
 
-/// A change of the members.
+/// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// A node comes in: as a learner, and once it has caught up as a voter.
+    /// Adds a node as a learner and promotes it once it has caught up.
     Add {
-        /// Its id; 0 for one that was never used.
+        /// The node id; 0 to assign an unused one.
         id: NodeId,
         /// `host:port` of its Raft listener.
         raft: String,
-        /// The node itself asks, and has no data.
+        /// The request comes from the node itself, which has no data.
         fresh: bool,
-        /// Also if no node of this cluster, or of none, answers there.
+        /// Skips the check that a node of this cluster, or an unclustered one, responds at the address.
         force: bool,
     },
-    /// A member goes.
+    /// Removes a member.
     Remove {
-        /// Its id.
+        /// The member's id.
         id: NodeId,
-        /// Also if no majority is left that answers.
+        /// Proceeds even if no majority of the remaining voters is reachable.
         force: bool,
     },
-    /// A node comes in, and takes a member's place in the moment in which it becomes a voter.
+    /// Adds a node that replaces a member at the moment it becomes a voter.
     Replace {
-        /// Who goes.
+        /// The member to remove.
         old: NodeId,
-        /// Who comes; 0 for an id that was never used.
+        /// The new node's id; 0 to assign an unused one.
         new: NodeId,
-        /// `host:port` of the Raft listener of who comes.
+        /// `host:port` of the new node's Raft listener.
         raft: String,
-        /// Also if no node of this cluster, or of none, answers there.
+        /// Skips the check that a node of this cluster, or an unclustered one, responds at the address.
         force: bool,
     },
     /// A learner becomes a voter, once it has caught up.
     Promote {
-        /// Its id.
+        /// The member's id.
         id: NodeId,
     },
     /// A voter becomes a learner, and stays one.
     Demote {
-        /// Its id.
+        /// The member's id.
         id: NodeId,
-        /// Also if no majority is left that answers.
+        /// Proceeds even if no majority of the remaining voters is reachable.
         force: bool,
     },
 }
 
-/// Why there is no change.
+/// Why a membership change failed or has not completed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
-    /// Nobody leads who could be reached.
+    /// No leader is reachable.
     #[error("no Raft leader")]
     NoLeader,
     /// The node asked belongs to no cluster.
     #[error("no Raft cluster")]
     NoCluster,
-    /// It belongs to one already.
+    /// The node already belongs to a cluster.
     #[error("this node is already a member of a cluster")]
     AlreadyMember,
     /// Ids are never used twice.
@@ -68,28 +68,28 @@ pub enum ChangeError {
     /// There is no such member.
     #[error("node id does not exist")]
     NoSuchNode,
-    /// There is one change at a time.
+    /// Another change is in progress.
     #[error("a membership change is in progress: {0}")]
     Busy(String),
-    /// It must not be, or cannot.
+    /// The change is not allowed or not possible.
     #[error("{0}")]
     Refused(String),
-    /// It may be done, now or later.
+    /// Outcome unknown: the change may have been committed, or may be committed later.
     #[error("not committed yet")]
     Unknown,
-    /// It has begun for certain, and has not ended in the time that is waited for.
+    /// The change was accepted but did not complete before the timeout.
     #[error("the change is still in progress: {0}")]
     GoesOn(String),
     /// `RAFT.TRANSFER_LEADER`: no leader in time.
     #[error("transfer timed out")]
     TransferTimedOut,
-    /// `RAFT.TRANSFER_LEADER`: another one than was asked for.
+    /// `RAFT.TRANSFER_LEADER`: a node other than the target was elected.
     #[error("different node elected leader")]
     DifferentLeader,
-    /// The node is configured to belong to none.
+    /// The node is configured as standalone.
     #[error("this node runs without a cluster (cluster.enabled = false)")]
     StandAlone,
-    /// Whoever should be at the addresses named is not there: which address, and why.
+    /// The expected node was not found at an address. Holds the address and the reason.
     #[error("{0}")]
     Unreachable(String),
 }
@@ -127,31 +127,31 @@ impl From<TransferError> for ChangeError {
     }
 }
 
-/// What a node that wants to join says of itself.
+/// A node's request to join the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Join {
-    /// Its id; 0 to be given one.
+    /// The node id; 0 to have one assigned.
     pub(crate) id: NodeId,
     /// `host:port` of its Raft listener.
     pub(crate) raft: String,
-    /// The newest version whose forms its program knows.
+    /// The newest cluster version that the node supports.
     pub(crate) newest_version: u16,
 }
 
-/// What it is told.
+/// The reply to a successful join request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Joined {
     pub(crate) id: NodeId,
     pub(crate) cluster_id: String,
-    /// The members, itself among them.
+    /// All members, including the new one.
     pub(crate) members: Vec<(NodeId, Peer)>,
 }
 
-/// How a leader sees a member, for those that wait for a change to end.
+/// The leader's view of the membership, polled while waiting for a change to complete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct View {
     pub(crate) members: Vec<NodeId>,
     pub(crate) voters: Vec<NodeId>,
-    /// What is under way, as a phrase.
+    /// A description of the change in progress.
     pub(crate) pending: Option<String>,
 }

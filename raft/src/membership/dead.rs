@@ -1,5 +1,5 @@
-//! Voters that have been silent for long, where they are to be removed by themselves. Off by default: a node that is
-//! away for maintenance comes back, and one that was removed does not.
+//! Automatic removal of voters that have been unreachable for a long time. Off by default, because a node that is down
+//! for maintenance can return, but a removed one cannot.
 //!
 //! With `cluster.size`, this is how a cluster shrinks: it keeps that many voters, and those that `cluster.join` lists.
 
@@ -13,16 +13,16 @@ use tokio::time::Instant;
 use super::plan;
 use crate::types::NodeId;
 
-/// How often voters are asked whether they live.
+/// The interval between liveness checks.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Who has been silent, and for how long.
+/// Tracks how long each voter has been unreachable.
 pub(crate) struct Dead {
     config: Live,
     silent: Mutex<Silent>,
 }
 
-/// What `cluster.size` adds to a look. Empty without it.
+/// The extra inputs of a liveness check when `cluster.size` is set. Empty otherwise.
 #[derive(Default)]
 pub(super) struct Declared {
     /// Members that are never removed.
@@ -38,13 +38,13 @@ struct Silent {
 }
 
 impl Dead {
-    /// A voter is dead after `raft.remove_dead_after` without an answer; none where there are no more than
-    /// `raft.remove_dead_min_voters`.
+    /// A voter is dead after `raft.remove_dead_after` without a reply. None is removed at or below
+    /// `raft.remove_dead_min_voters` voters.
     pub(crate) fn new(config: Live) -> Self {
         Self { config, silent: Mutex::default() }
     }
 
-    /// Whether it is time to ask the voters whether they live.
+    /// Whether a liveness check is due.
     pub(super) fn is_due(&self) -> bool {
         if self.config.load().raft.remove_dead_after.is_zero() {
             return false;
@@ -54,7 +54,7 @@ impl Dead {
         if silent.looked.is_some_and(|looked| now - looked < LOOK) {
             return false;
         }
-        // Who has not led for a while knows nothing of the time between.
+        // This node was not the leader for a while, so it has no observations of that period.
         if silent.looked.is_some_and(|looked| now - looked > LOOK * 10) {
             silent.since.clear();
         }
@@ -62,8 +62,8 @@ impl Dead {
         true
     }
 
-    /// Takes down who answers now; a voter that is to be removed, if there is one, and that leaves enough voters and a
-    /// majority that answers.
+    /// Records which members are alive. Returns a dead member to remove, provided that enough voters and a reachable
+    /// majority remain.
     pub(super) fn look(
         &self,
         voters: &BTreeSet<NodeId>,
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn one_answer_begins_the_time_anew() {
+    fn one_reply_resets_the_timer() {
         let dead = Dead::new(after_ten_seconds(3));
         let (start, voters) = (Instant::now(), ids(&[1, 2, 3, 4]));
         let at = |seconds, alive: &[NodeId]| {

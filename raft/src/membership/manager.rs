@@ -1,4 +1,4 @@
-//! The leader takes changes on and makes them so. See [`crate::membership`].
+//! The leader's side of [`crate::membership`]: accepts changes and drives them to completion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,18 +24,18 @@ use crate::state_machine::{Mark, Progress};
 use crate::types::{NodeId, Peer, Raft, TargetRole};
 use crate::version;
 
-/// A learner that lacks no more entries than this, twice in a row, has caught up.
+/// A learner has caught up when it lags by at most this many entries in two consecutive checks.
 const CAUGHT_UP: u64 = 128;
-/// How often the members are compared with what they are to be, while they are not.
+/// The reconciliation interval while a change is in progress.
 const LOOK: Duration = Duration::from_millis(50);
-/// How often otherwise.
+/// The reconciliation interval when no change is in progress.
 const IDLE: Duration = Duration::from_millis(500);
 /// The pause after a step that failed.
 const RETRY: Duration = Duration::from_millis(300);
 
 type Error = RaftError<NodeId, ClientWriteError<NodeId, Peer>>;
 
-/// Takes changes of the members on, one at a time, and finishes them, whoever began them.
+/// Accepts membership changes one at a time and completes them, including those accepted by earlier leaders.
 pub(crate) struct ConfigChangeManager {
     pub(crate) id: NodeId,
     pub(crate) raft: Raft,
@@ -49,14 +49,14 @@ pub(crate) struct ConfigChangeManager {
     /// Held while a change is checked and committed, and during each step.
     pub(crate) turn: Mutex<()>,
     pub(crate) nudged: Notify,
-    /// The cluster is being formed: it has no data that an earlier program would have to read, and begins at the newest
-    /// version of its members.
+    /// The cluster is being formed. It has no data that an older release must read, so it starts at the newest version
+    /// that its members support.
     pub(crate) is_new: AtomicBool,
 }
 
 impl ConfigChangeManager {
-    /// Takes a change on: when this answers, it is committed what is to be, and whoever leads makes it so. Answers the
-    /// id of the node that it is about. To be called on the leader.
+    /// Validates a change and commits the target roles, after which any leader completes it. Returns the affected
+    /// node's id. Leader only.
     pub(crate) async fn accept(&self, change: &Change) -> Result<NodeId, ChangeError> {
         let deadline = Instant::now() + self.timeout();
         let _turn = tokio::time::timeout_at(deadline, self.turn.lock()).await.map_err(|_| busy())?;
@@ -83,8 +83,8 @@ impl ConfigChangeManager {
         Ok(accepted.id)
     }
 
-    /// The node that a change would bring in, and where it is said to be, if that is to be looked at first. To be
-    /// called on the leader, before [`Self::accept`].
+    /// The id and address of the node that a change would add, if the address must be probed first. Call on the leader,
+    /// before [`Self::accept`].
     pub(crate) async fn newcomer(&self, change: &Change) -> Result<Option<(NodeId, String)>, ChangeError> {
         let (Change::Add { raft, fresh: false, force: false, .. }
         | Change::Replace { raft, force: false, .. }) = change
@@ -109,7 +109,7 @@ impl ConfigChangeManager {
         })
     }
 
-    /// Makes the members what they are to be, whenever this node leads. For ever.
+    /// Reconciles members with their target roles whenever this node is the leader. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut caught_up = BTreeSet::new();
         let mut pause = LOOK;
@@ -162,7 +162,7 @@ impl ConfigChangeManager {
             Action::Voters(voters) => {
                 let present = plan::voters(members);
                 let more = voters.difference(&present).next().is_some();
-                // Who goes was checked when that was asked for, and may have been forced.
+                // Removals were checked when they were requested, and may have been forced.
                 if more && members.get_joint_config().len() == 1 {
                     let alive = self.leadership.alive().await;
                     plan::quorum(voters, &alive).map_err(|why| ChangeError::Refused(why.to_string()))?;
@@ -174,7 +174,7 @@ impl ConfigChangeManager {
         }
     }
 
-    /// Has a voter lead that is to stay one.
+    /// Transfers leadership to a member that will remain a voter.
     async fn hand_over(&self, members: &Membership<NodeId, Peer>) -> Result<(), ChangeError> {
         let stays = |id: &NodeId| members.get_node(id).is_some_and(|peer| peer.target == TargetRole::Voter);
         let heir = self.transfer.heirs().await.into_iter().find(stays);
@@ -185,7 +185,7 @@ impl ConfigChangeManager {
         Ok(())
     }
 
-    /// Has the membership say where a member is. What the member is to be stays as it is. To be called on the leader.
+    /// Records a member's addresses in the membership, keeping its target role. Leader only.
     pub(crate) async fn set_place(&self, id: NodeId, place: Peer) -> Result<(), ChangeError> {
         let _turn = self.turn.lock().await;
         let members = self.newest_members().await?;
@@ -207,7 +207,7 @@ impl ConfigChangeManager {
     }
 
     async fn commit(&self, change: ChangeMembers<NodeId, Peer>) -> Result<(), ChangeError> {
-        // Who is no voter any more stays as a learner until it is dropped.
+        // A former voter remains a learner until it is dropped.
         match timeout(self.timeout(), self.raft.change_membership(change, true)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(failed(error)),
@@ -223,9 +223,9 @@ impl ConfigChangeManager {
         self.raft.server_metrics().borrow().membership_config.membership().clone()
     }
 
-    /// The members as openraft's core knows them behind everything that it was asked for before: what is written back
-    /// of an older view would undo what was changed since. A change that is not answered in time may still be waiting
-    /// there. Fails until that change is committed: a repeated request would find it done, though it may yet be lost.
+    /// The membership after openraft's core has processed all earlier requests, which may include a change that timed
+    /// out. Writing back an older view would undo such a change. Fails while the membership is uncommitted: a retry
+    /// would see its change as complete although it could still be lost.
     async fn newest_members(&self) -> Result<Membership<NodeId, Peer>, ChangeError> {
         let ask = self.raft.with_raft_state(|state| {
             let (newest, committed) =
@@ -234,22 +234,22 @@ impl ConfigChangeManager {
         });
         match timeout(self.timeout(), ask).await {
             Ok(Ok(members)) => members.ok_or_else(busy),
-            // Nothing has been asked for yet.
+            // No change has been submitted yet, so the outcome is not in doubt.
             Ok(Err(_)) | Err(_) => Err(ChangeError::NoLeader),
         }
     }
 
-    /// Only then does a leader know of every change that was committed before it.
+    /// A leader knows all earlier committed changes only once it has applied an entry of its own term.
     fn has_applied_its_term(&self) -> bool {
         let term = self.raft.server_metrics().borrow().vote.leader_id.term;
         self.progress.borrow().applied.is_some_and(|applied| applied.leader_id.term == term)
     }
 
-    /// Raises the cluster version to this program's newest, if every member knows it. Answers the cluster's version. To
-    /// be called on the leader.
+    /// Raises the cluster version to this binary's newest, if every member supports it. Returns the cluster version.
+    /// Leader only.
     pub(crate) async fn finalize(&self) -> Result<u16, ChangeError> {
         let deadline = Instant::now() + self.timeout();
-        // Nobody comes in meanwhile who has not been asked.
+        // The lock keeps a node from joining without having its version checked.
         let _turn = tokio::time::timeout_at(deadline, self.turn.lock()).await.map_err(|_| busy())?;
         let (version, newest) = (self.mark(deadline).await?.version, version::newest());
         if version >= newest {
@@ -290,7 +290,7 @@ impl ConfigChangeManager {
         Ok(self.mark(deadline).await?.used)
     }
 
-    /// What has been applied of everything that was committed before this node led.
+    /// The applied metadata, once it covers everything committed before this leader's term.
     async fn mark(&self, deadline: Instant) -> Result<Mark, ChangeError> {
         loop {
             if self.leadership.route() != Route::Here {
@@ -299,7 +299,7 @@ impl ConfigChangeManager {
             let applied = self.progress.borrow().applied;
             let mark = Mark::of(&self.adapter.applied().position)
                 .map_err(|error| ChangeError::Refused(error.to_string()))?;
-            // A storage that is being rebuilt is behind what has been applied.
+            // A storage that is being rebuilt lags the applied index.
             if self.has_applied_its_term() && mark.applied >= applied {
                 return Ok(mark);
             }

@@ -1,22 +1,21 @@
-//! Who belongs to the cluster, and who leads it, as operators change it.
+//! Membership changes and leadership transfer.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`change`] | what can be asked for, and what is answered |
-//! | [`plan`] | which changes are refused, and the next step of one that is under way |
-//! | [`manager`] | the leader takes changes on and makes them so |
-//! | [`request`] | a change from any node to the leader, and the wait for its end |
-//! | [`transfer`] | leadership moves to a chosen member in milliseconds |
-//! | [`dead`] | voters that have been silent for long are removed, where that is asked for |
+//! | [`change`] | requests, replies and errors |
+//! | [`plan`] | validates a change and computes its next step |
+//! | [`manager`] | accepts and completes changes on the leader |
+//! | [`request`] | forwards a change to the leader and waits for its completion |
+//! | [`transfer`] | moves leadership to a chosen member in milliseconds |
+//! | [`dead`] | optional removal of long-unreachable voters |
 //!
-//! **What a member is to be is in the membership.** To take a change on is to commit what the node is to be
-//! ([`crate::types::TargetRole`]): from then on it is in the log and in every snapshot. Whoever leads compares what
-//! the members are with what they are to be, and goes one step towards it: ends a joint configuration, makes a
-//! learner that has caught up a voter, makes a voter that is to go a learner, drops it, hands leadership over if it
-//! is itself to go. So a change whose author dies, or whose leader does, in whatever step, is finished by the next
-//! leader; nothing else has to be remembered.
+//! **Target roles are stored in the membership.** Accepting a change commits the node's [`crate::types::TargetRole`],
+//! which puts it in the log and in every snapshot. The leader compares actual roles with target roles and takes one
+//! step at a time: it leaves a joint configuration, promotes a learner that has caught up, demotes and then drops a
+//! departing voter, or transfers leadership if it is departing itself. If the requester or the leader dies at any step,
+//! the next leader completes the change without further state.
 //!
-//! One change at a time: while a member is not what it is to be, another change is refused.
+//! Only one change runs at a time: others are rejected while any member differs from its target role.
 
 pub(crate) mod change;
 pub(crate) mod dead;

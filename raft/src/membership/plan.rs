@@ -1,4 +1,4 @@
-//! Which changes are refused, and the next step of one that is under way. Plain functions of the membership.
+//! Pure functions that validate a membership change and compute its next step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,20 +7,20 @@ use openraft::{ChangeMembers, Membership};
 use super::change::{Change, ChangeError};
 use crate::types::{NodeId, Peer, TargetRole};
 
-/// The most members of a cluster.
+/// The maximum number of members, including learners.
 pub(super) const MAX_MEMBERS: usize = 15;
 
 type Members = Membership<NodeId, Peer>;
 type Voters = BTreeSet<NodeId>;
 
-/// A change that may be taken on.
+/// A validated change.
 #[derive(Debug, PartialEq)]
 pub(super) struct Accepted {
-    /// The node that it is about.
+    /// The affected node.
     pub(super) id: NodeId,
-    /// What is to be committed; none if that is so already.
+    /// The change to commit; `None` if the membership already reflects it.
     pub(super) commit: Option<ChangeMembers<NodeId, Peer>>,
-    /// The voters that would be left of those there are, if some go.
+    /// The remaining voters, if the change removes or demotes one.
     pub(super) leaves: Option<Voters>,
 }
 
@@ -33,19 +33,19 @@ impl Accepted {
 /// What the leader does next.
 #[derive(Debug, PartialEq)]
 pub(super) enum Action {
-    /// These are to be the voters. Also ends a joint configuration.
+    /// Sets the voters. Also leaves a joint configuration.
     Voters(Voters),
     /// This learner is dropped.
     Drop(NodeId),
     /// These peers' entries are replaced.
     Set(BTreeMap<NodeId, Peer>),
-    /// The leader itself is to go, so another one leads first.
+    /// Transfers leadership, because the leader itself will stop being a voter.
     HandOver,
     /// A learner has to catch up.
     Wait,
 }
 
-/// The voters that there are, or in a joint configuration will be.
+/// The voters; in a joint configuration, the new set.
 pub(super) fn voters(members: &Members) -> Voters {
     members.get_joint_config().last().cloned().unwrap_or_default()
 }
@@ -62,7 +62,7 @@ pub(super) fn accept(
         Change::Remove { id, .. } => {
             let peer = members.get_node(id).ok_or(ChangeError::NoSuchNode)?;
             let accepted = go(*id, peer, TargetRole::Gone, members, "removed")?;
-            // Who comes in its place is to stay.
+            // A node that is replacing the removed one stays.
             return busy_with_others(*id, members).map(|()| accepted);
         }
         Change::Demote { id, .. } => {
@@ -119,7 +119,7 @@ fn add(
     has_data: impl Fn(NodeId) -> bool,
 ) -> Result<Accepted, ChangeError> {
     if let Some((there, peer)) = members.nodes().find(|(_, peer)| peer.raft == raft) {
-        // Asked for twice, as when the first answer was lost.
+        // A repeated request, for example after a lost reply.
         let is_joining = peer.target == TargetRole::Voter && !voters(members).contains(there);
         if is_joining && (id == 0 || id == *there) && !(fresh && has_data(*there)) {
             return Ok(Accepted::already(*there));
@@ -131,7 +131,7 @@ fn add(
     enter(id, raft, members, used)
 }
 
-/// A learner comes in under an unused id.
+/// Adds a learner under an unused id.
 fn enter(
     id: NodeId,
     raft: &str,
@@ -151,7 +151,7 @@ fn enter(
     Ok(Accepted { commit, ..Accepted::already(id) })
 }
 
-/// A voter goes, or becomes a learner; or a learner goes.
+/// Plans the removal of a member or the demotion of a voter.
 fn go(
     id: NodeId,
     peer: &Peer,
@@ -176,7 +176,7 @@ fn refused<T>(why: String) -> Result<T, ChangeError> {
     Err(ChangeError::Refused(why))
 }
 
-/// Fails while a change of another node is under way.
+/// Fails while a change to another node is in progress.
 fn busy_with_others(id: NodeId, members: &Members) -> Result<(), ChangeError> {
     let Some((node, what)) = pending(members) else { return Ok(()) };
     let comes_instead = members.get_node(&node).is_some_and(|peer| peer.target == TargetRole::ReplacedBy(id));
@@ -184,7 +184,7 @@ fn busy_with_others(id: NodeId, members: &Members) -> Result<(), ChangeError> {
     if is_same && members.get_joint_config().len() == 1 { Ok(()) } else { Err(ChangeError::Busy(what)) }
 }
 
-/// The node that a change is under way for, and what it is.
+/// The affected node and a description of the change in progress, if any.
 pub(super) fn pending(members: &Members) -> Option<(NodeId, String)> {
     let voters = voters(members);
     let is_joint = members.get_joint_config().len() > 1;
@@ -204,12 +204,12 @@ pub(super) fn pending(members: &Members) -> Option<(NodeId, String)> {
     of_target.or_else(|| is_joint.then(|| (0, "the voters are being changed".to_owned())))
 }
 
-/// Whose place a node is to take.
+/// The member that `new` is replacing.
 fn replaces(new: NodeId, members: &Members) -> Option<NodeId> {
     members.nodes().find(|(_, peer)| peer.target == TargetRole::ReplacedBy(new)).map(|(id, _)| *id)
 }
 
-/// The next step, for the leader `me`; none if all is as it is to be.
+/// The next step for the leader `me`; `None` if all members have their target roles.
 pub(super) fn next(me: NodeId, members: &Members, caught_up: impl Fn(NodeId) -> bool) -> Option<Action> {
     let voters = voters(members);
     if members.get_joint_config().len() > 1 {
@@ -222,7 +222,7 @@ pub(super) fn next(me: NodeId, members: &Members, caught_up: impl Fn(NodeId) -> 
             (TargetRole::Voter, false) if caught_up(*id) => Some(come(me, *id, &voters, members)),
             (TargetRole::Voter, false) => Some(Action::Wait),
             (TargetRole::ReplacedBy(new), _) if members.get_node(&new).is_none() => {
-                // Who was to come was removed: nobody's place is taken.
+                // The replacement was removed, so this member stays.
                 Some(Action::Set(BTreeMap::from([(*id, Peer { target: TargetRole::Voter, ..peer.clone() })])))
             }
             (TargetRole::ReplacedBy(new), true) if !voters.contains(&new) => Some(Action::Wait),
@@ -258,7 +258,7 @@ fn leave(me: NodeId, id: NodeId, voters: &Voters) -> Action {
     Action::Voters(voters.iter().copied().filter(|voter| *voter != id).collect())
 }
 
-/// Too few of the voters that there would be answer.
+/// Too few of the resulting voters are reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{answer} of the {of} remaining voters are reachable, and {needed} are needed to commit")]
 pub(super) struct NoQuorum {
@@ -267,7 +267,7 @@ pub(super) struct NoQuorum {
     needed: usize,
 }
 
-/// Refuses to have these voters if no majority of them answers.
+/// Fails unless a majority of `after` is alive.
 pub(super) fn quorum(after: &Voters, alive: &BTreeSet<NodeId>) -> Result<(), NoQuorum> {
     let (of, answer) = (after.len(), after.intersection(alive).count());
     let needed = of / 2 + 1;
@@ -283,7 +283,7 @@ mod tests {
         Peer { raft: format!("node{id}:1"), target, ..Peer::default() }
     }
 
-    /// Voters, and nodes with what they are to be; the voters are to stay that if not said otherwise.
+    /// Builds a membership from voter sets and target roles. A voter's target role defaults to voter.
     fn members(configs: &[&[NodeId]], nodes: &[(NodeId, TargetRole)]) -> Members {
         let configs: Vec<Voters> = configs.iter().map(|ids| ids.iter().copied().collect()).collect();
         let mut peers: BTreeMap<NodeId, Peer> =
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_asked_twice_is_done_once() {
+    fn a_repeated_request_is_idempotent() {
         let joining = members(&[&[1, 2, 3]], &[(4, TargetRole::Voter)]);
         for id in [0, 4] {
             assert_eq!(ask(add(id, 4), &joining, &[1, 2, 3, 4]), Ok(Accepted::already(4)));
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_one_change_at_a_time_and_a_node_that_does_not_come_can_be_removed() {
+    fn changes_are_exclusive_but_a_joining_node_can_be_removed() {
         let joining = members(&[&[1, 2, 3]], &[(4, TargetRole::Voter)]);
         for change in
             [add(5, 5), Change::Remove { id: 3, force: false }, Change::Demote { id: 3, force: false }]
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_that_leaves_no_majority_that_answers_is_refused_with_the_numbers() {
+    fn a_removal_that_loses_the_quorum_is_rejected_with_the_counts() {
         let alive = BTreeSet::from([1, 2]);
         assert!(quorum(&BTreeSet::from([1, 2]), &alive).is_ok());
         let refused = quorum(&BTreeSet::from([1, 3]), &alive).unwrap_err();
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_leads_finishes_what_was_begun() {
+    fn any_leader_completes_a_pending_change() {
         let all = |_| true;
         let joint = members(&[&[1, 2, 3], &[1, 2, 4]], &[(3, TargetRole::Gone)]);
         assert_eq!(next(1, &joint, all), Some(Action::Voters(BTreeSet::from([1, 2, 4]))));

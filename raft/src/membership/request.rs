@@ -1,4 +1,4 @@
-//! A change from any node to the leader, and the wait for its end.
+//! Forwards a membership change to the leader and waits for its completion.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use crate::network::{path, wire};
 use crate::proposer::Route;
 use crate::types::NodeId;
 
-/// How long the end of a change is waited for; it goes on after that.
+/// How long to wait for a change to complete. The change continues after a timeout.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The wait before something is asked again.
+/// The delay between retries and polls.
 const PAUSE: Duration = Duration::from_millis(25);
-/// How long the leader has to say how a change stands.
+/// The timeout of one progress request to the leader.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Asks whoever leads, for as long as `timeout`. `here` asks this node itself.
+/// Sends a request to the current leader, retrying until `timeout`. Calls `here` if this node is the leader.
 pub(crate) async fn at_leader<Q, T, F>(
     leadership: &Leadership,
     timeout: Duration,
@@ -40,7 +40,7 @@ where
             Route::To(leader) => match leadership.deadline(leader, deadline).await {
                 Some(until) => {
                     let question = (path, wire::encode(&(until, question)));
-                    // It has to begin before the deadline, and has as long as the whole of it may take.
+                    // The leader must start before the deadline, and then has a full timeout to finish.
                     let answer = leadership.ask(leader, question, deadline + timeout, Patience::LONG).await;
                     uncertain |= matches!(answer, Err(CallError::Lost { .. }));
                     match answer {
@@ -58,14 +58,14 @@ where
         match answer {
             Err(ChangeError::NoLeader) if Instant::now() < deadline => sleep(PAUSE).await,
             Err(ChangeError::NoLeader) if uncertain => return Err(ChangeError::Unknown),
-            // It was there when it was asked for first.
+            // An earlier attempt whose reply was lost may have removed the node.
             Err(ChangeError::NoSuchNode) if uncertain => return Err(ChangeError::Unknown),
             other => return other,
         }
     }
 }
 
-/// Waits until a change that was taken on has ended.
+/// Waits for an accepted change to complete.
 pub(crate) async fn ended(
     leadership: &Leadership,
     change: &Change,

@@ -1,4 +1,4 @@
-//! What becomes of changes that meet each other. openraft, the log and the state machine are the real ones.
+//! Tests of concurrent membership changes, with the real openraft, log and state machine.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -46,10 +46,10 @@ fn at(raft: &str, target: TargetRole) -> Peer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn an_address_is_recorded_beside_what_was_asked_for_before_and_undoes_nothing_of_it() {
+async fn recording_an_address_does_not_undo_a_queued_change() {
     let leader = SilentPeersLeader::of(BTreeMap::from([(1, at("old:1", TargetRole::Voter))])).await;
     let manager = manager(&leader);
-    // openraft's core stands still, with a change before it whose author waits no longer.
+    // Block openraft's core and queue a change, as if its requester had timed out.
     let (go_on, held) = mpsc::channel::<()>();
     let stands = leader.raft.with_raft_state(move |_| held.recv().is_ok());
     let change = ChangeMembers::SetNodes(BTreeMap::from([(1, at("old:1", TargetRole::Learner))]));
@@ -58,7 +58,7 @@ async fn an_address_is_recorded_beside_what_was_asked_for_before_and_undoes_noth
     let mut nobody = Context::from_waker(Waker::noop());
     assert!(stands.as_mut().poll(&mut nobody).is_pending());
     assert!(asked.as_mut().poll(&mut nobody).is_pending());
-    // What openraft has told of the members so far is that nothing has changed.
+    // openraft's metrics still show the old membership.
     let announced = at("old:1", TargetRole::Voter);
     let mut placing = pin!(manager.set_place(1, announced.clone()));
     assert!(placing.as_mut().poll(&mut nobody).is_pending(), "it was answered by an older view");

@@ -1,24 +1,24 @@
-//! Leadership moves to a chosen member, in milliseconds.
+//! Transfers leadership to a chosen member in milliseconds.
 //!
-//! openraft 0.9 has no leader transfer, and its voters refuse candidates for as long as the lease of a leader that they
-//! have heard runs. What ends a lease at once is a vote: so the leader, whose term is `T`,
+//! openraft 0.9 has no leadership transfer, and its voters reject candidates while the leader's lease runs. Storing a
+//! new vote ends that lease immediately. So the leader of term `T`:
 //!
-//! 1. takes nothing new on, answers what it has, and waits until the target has its whole log;
-//! 2. gives way, and has the voters give way, to the vote `T + 1` for the target, which is not committed: a vote
-//!    without a leader has no lease. From here on nobody leads; a voter that has given way refuses every append of
-//!    term `T`;
-//! 3. asks the target to stand. It stands with that very vote, so that the voters have it on disk already.
+//! 1. stops accepting requests, completes those in flight, and waits until the target has its whole log;
+//! 2. stores an uncommitted vote for the target in term `T + 1`, and asks the other voters to do the same (*giving
+//!    way*). An uncommitted vote has no lease. Now there is no leader, and these voters reject appends of term `T`;
+//! 3. asks the target to start an election. The target campaigns with that same vote, which the voters have already
+//!    persisted.
 //!
-//! **Why it is safe.** To give way is to grant a vote to a candidate whose log is complete, before it asks. No rule
-//! of Raft is bent: the target still needs the grants of a quorum in `T + 1`, and who has given way grants nobody
-//! else in that term but a higher one, as ever. If the target is gone by then, the next timeout elects somebody.
-//! Reads that ask a quorum whether `T` still stands get a no from whoever has given way. The lease that reads may
-//! rest on is revoked before step 2, because the followers are released from their promises in it.
+//! **Why it is safe.** Giving way grants a vote, in advance, to a candidate whose log is complete. Raft's rules still
+//! hold: the target needs grants from a quorum in `T + 1`, and a voter that has given way grants only a higher vote, as
+//! usual. If the target fails, the next election timeout elects another node. Voters that have given way refuse to
+//! confirm term `T` for a read index. The read lease is revoked before step 2, which releases the followers from their
+//! promises.
 //!
-//! Requests of clients wait meanwhile: proposals stay in the queue, forwarded ones are sent again by their sender.
+//! Client requests wait meanwhile: proposals stay queued, and senders retry forwarded ones.
 //!
-//! Each of those steps crosses the leader's links. If the links are the problem, the leader *withdraws* instead: it
-//! stops its appends, and the others hold an ordinary election over their own links.
+//! Each step uses the leader's links. If those are faulty, the leader *withdraws* instead: it stops its appends, and
+//! the others hold an ordinary election over their own links.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -42,15 +42,16 @@ use crate::read::lease::Lease;
 use crate::report::status::NodeStatus;
 use crate::types::{NodeId, Raft, Vote};
 
-/// A target that lacks more entries than this is waited for before anything stops.
+/// Requests are not paused until the target lags by at most this many entries.
 const NEAR: u64 = 2000;
-/// How long what is under way may take to be answered, and the target to have the rest of the log: clients wait.
+/// The time for in-flight writes to complete and for the target to catch up. Clients wait meanwhile.
 const QUIET_TIMEOUT: Duration = Duration::from_millis(1000);
-/// How long the voters have to give way; those that do not are not needed, or refuse for as long as their lease runs.
+/// The time for voters to store the vote for the target. A late voter is either not needed, or rejects the target until
+/// its lease expires.
 const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the target has to win.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
-/// How often progress is looked at.
+/// The interval for polling replication progress.
 const LOOK: Duration = Duration::from_millis(2);
 
 /// The two parts of [`QUIET_TIMEOUT`] in a forced transfer: a stalled storage answers nothing, and a slow disk delays
@@ -58,7 +59,7 @@ const LOOK: Duration = Duration::from_millis(2);
 const FORCED_TIMEOUTS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(3));
 /// A withdrawal lasts at most this many times `raft.election_timeout_max`. The first election takes up to two.
 const WITHDRAWAL_TIMEOUTS: u32 = 5;
-/// How long the voters have to say how far they have applied.
+/// The timeout for voters to report their applied index.
 const RANKING_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// What happens to writes in flight that the leader's storage does not apply in time.
@@ -75,7 +76,7 @@ pub(crate) fn is_fit(node: &NodeStatus) -> bool {
     node.storage.ok && !impair_leading(&node.alarms)
 }
 
-/// See the module.
+/// Transfers leadership away from this node, one transfer at a time.
 pub(crate) struct Transfer<C> {
     id: NodeId,
     raft: Raft,
@@ -121,7 +122,7 @@ impl<C: Consensus> Transfer<C> {
         Ok(target)
     }
 
-    /// Stops all appends, and returns the successor that the others elect. Leads on if they elect none.
+    /// Stops all appends, and returns the successor that the others elect. This node remains leader if they elect none.
     pub(crate) async fn withdraw(&self) -> Result<NodeId, TransferError> {
         let _turn = self.take_turn()?;
         let _paused = self.begin();
@@ -153,7 +154,7 @@ impl<C: Consensus> Transfer<C> {
         let metrics = metrics.borrow();
         let Some(replication) = &metrics.replication else { return Vec::new() };
         let configs = metrics.membership_config.membership().get_joint_config();
-        // In a joint configuration: those that stay.
+        // In a joint configuration, use the new voter set.
         let voters = configs.last().cloned().unwrap_or_default();
         let mut heirs: Vec<_> = replication
             .iter()
@@ -222,7 +223,7 @@ impl<C: Consensus> Transfer<C> {
         if !vote.committed || vote.leader_id.node_id != self.id {
             return Err(TransferError::NotLeader);
         }
-        // Nobody may be released from what was promised while a read could still rest on it.
+        // Revoke the read lease before any follower is released from the promise that it depends on.
         self.lease.revoke(vote);
         self.give_way(target, vote).await;
         let pool = self.leadership.peer(target).ok_or(TransferError::NoSuchNode)?;
@@ -236,13 +237,14 @@ impl<C: Consensus> Transfer<C> {
         if leader == target { Ok(()) } else { Err(TransferError::Different) }
     }
 
-    /// From here until the answer is dropped, this node takes on no proposals and orders no reads.
+    /// Pauses proposals and read index requests until the returned guard is dropped.
     fn begin(&self) -> Paused<'_> {
         self.leadership.pause();
         Paused(&self.leadership)
     }
 
-    /// Gives way to the target, and returns when a quorum has that can elect it.
+    /// Asks the voters, including this node, to vote for the target in advance. Returns once a quorum has, or all
+    /// requests have finished.
     async fn give_way(&self, target: NodeId, gives_up: Vote) {
         let vote = Vote::new(gives_up.leader_id.term + 1, target);
         let configs = self.leadership.voters();
@@ -276,11 +278,11 @@ impl<C: Consensus> Transfer<C> {
                 quorum.grant(voter);
             }
         }
-        // Whoever has not answered yet may still.
+        // Let the remaining requests complete.
         giving.detach_all();
     }
 
-    /// The next leader that is known of.
+    /// Waits until another node is known to be the leader.
     async fn next_leader(&self) -> NodeId {
         let mut leadership = self.leadership.clone();
         loop {

@@ -11,17 +11,17 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::types::LogId;
 
-/// About the most bytes of entries that are queued.
+/// The approximate limit on the bytes of queued entries.
 const MOST_BYTES: u64 = 32 << 20;
-/// The least distance between two marks.
+/// The minimum log growth between two recorded entries.
 const MARK_BYTES: u64 = 1 << 20;
 
-/// Committed entries that are not applied yet, in order, each with the bytes that the log had taken by then.
+/// A sample of the committed but unapplied entries, in order, each with the total bytes appended to the log by then.
 #[derive(Debug, Default)]
 pub(super) struct Backlog(Mutex<VecDeque<(LogId, u64)>>);
 
 impl Backlog {
-    /// The log holds this committed entry, and has taken `log_bytes`.
+    /// Records a committed entry that the log holds, with the total bytes appended so far.
     pub(super) fn note(&self, entry: LogId, log_bytes: u64) {
         let mut marks = self.lock();
         if marks.back().is_none_or(|(last, bytes)| entry > *last && log_bytes >= bytes + MARK_BYTES) {
@@ -29,7 +29,7 @@ impl Backlog {
         }
     }
 
-    /// The last entry that may be queued; none if all may.
+    /// The last entry that may be queued for the state machine; `None` for no limit.
     pub(super) fn limit(&self, applied: Option<LogId>, log_bytes: u64) -> Option<LogId> {
         let mut marks = self.lock();
         while marks.pop_front_if(|(entry, _)| Some(*entry) <= applied).is_some() {}

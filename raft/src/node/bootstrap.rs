@@ -1,23 +1,22 @@
-//! How a node whose log is empty comes into its cluster.
+//! Admission of a node with an empty log to its cluster.
 //!
-//! A node whose log is empty may be new, or its data may be lost. A node that has lost its data has lost votes and
-//! entries that it has acknowledged: back under its old id it could help to elect a leader that lacks a committed
-//! write. So it asks all members before it takes part, and goes by what they say ([`Introduction`]):
-//! - a member that was removed is told so, and never comes back under its id;
-//! - who is known with another data directory has lost its own, and is refused. The membership says for every member
-//!   which data directory it has;
-//! - a leader that has applied an entry of its term has everything that was committed, if its quorum was made without
-//!   this node. That it was is certain when a majority of the voters, this node not counted, has spoken and none has
-//!   seen a later vote. If it has seen anything of this node's log, that is lost; else the node joins;
-//! - a new cluster is formed only when *every* member says that it has nothing and never had, and begins with the same.
-//!   Who is still opening its data has not said so: it is waited for;
-//! - else the node waits.
+//! Such a node is either new or has lost its data, including votes and acknowledged entries. Under its old id it could
+//! then help elect a leader that lacks a committed write. So before it participates, it requests an [`Introduction`]
+//! from every member:
+//! - a removed node is refused, since ids are never reused;
+//! - a node for which the membership records another data directory has lost its own, and is refused;
+//! - a leader that has applied an entry of its term has all committed entries, provided that its quorum did not depend
+//!   on this node. That is certain once a majority of the voters, excluding this node, reports no later vote. If that
+//!   leader has replicated anything to this node, the node has lost data; otherwise it joins;
+//! - a new cluster forms only when *every* member reports that it has never had data, and has the same initial state. A
+//!   member that is still opening its data is waited for;
+//! - otherwise the node waits.
 //!
-//! The member with the lowest id writes the first membership, with the data directories that it was told. The others
-//! take part when they have heard the same, and wait for it.
+//! The member with the lowest id writes the first membership, with the reported data directory ids. The others start
+//! Raft once they have received the same reports, and wait for that membership.
 //!
-//! The same holds for a node that was restored from a backup and has not been in a cluster since: its log begins at the
-//! backup's index instead of 0, and who restores a lost node once more is told so.
+//! The same applies to a node that was restored from a backup and has not been in a cluster since. Its log starts at
+//! the backup's index instead of 0, and restoring a lost node a second time is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,10 +37,10 @@ use crate::network::wire;
 use crate::types::{Members, NodeId, Peer, Raft};
 
 const ASK_PAUSE: Duration = Duration::from_millis(100);
-/// How long who forms the cluster waits for the others to take part, so that the first election finds them.
+/// How long the first founder waits for the others to start Raft, so that they can vote in the first election.
 const FOUNDERS_RUN: Duration = Duration::from_secs(1);
 const NOTICE_EVERY: u32 = 50;
-/// Every how many rounds somebody who waits for the first membership looks whether it is still to.
+/// A node that waits for the first membership rechecks its admission once in this many rounds.
 const LOOK_EVERY: u32 = 5;
 
 /// A node whose log is empty.
@@ -49,31 +48,31 @@ pub(super) struct Newcomer {
     pub(super) id: NodeId,
     pub(super) data: DataId,
     pub(super) beginning: Beginning,
-    /// Whether it may form a cluster, or waits for one that it knows to be there.
+    /// Whether the node may form a cluster. False if it knows that the cluster exists.
     pub(super) may_form: bool,
 }
 
-/// The same, and whom it asks.
+/// A node with an empty log, and the members that it asks for admission.
 pub(super) struct Candidacy<'a> {
     pub(super) me: Newcomer,
     pub(super) peers: &'a Peers,
     pub(super) members: &'a Members,
 }
 
-/// How an empty node goes on.
+/// How an empty node proceeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
-    /// There is no cluster yet; these form it.
+    /// There is no cluster yet; these founders form it.
     Form(BTreeMap<NodeId, DataId>),
     /// A leader will bring this node up to date.
     Join,
 }
 
-/// What came back from a member.
+/// A member's response to an introduction request.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Answer {
     Nothing,
-    /// It is opening its data.
+    /// The member is still opening its data.
     Starting,
     Given(Introduction),
     Refusal(String),
@@ -88,11 +87,11 @@ impl Answer {
     }
 }
 
-/// What came back from all.
+/// The responses by member.
 pub(super) type Answers = BTreeMap<NodeId, Answer>;
 
 impl Candidacy<'_> {
-    /// Asks the members until it is clear how this node goes on.
+    /// Polls the members until this node is admitted or refused.
     pub(super) async fn admit(&self) -> Result<Admission, StartError> {
         let mut attempt: u32 = 0;
         loop {
@@ -115,7 +114,7 @@ impl Candidacy<'_> {
         }
     }
 
-    /// Writes the first membership, if that is this node's to do, or waits for it.
+    /// Writes the first membership if this node has the lowest id; otherwise waits for it.
     pub(super) async fn form(
         &self,
         raft: &Raft,
@@ -129,7 +128,7 @@ impl Candidacy<'_> {
             let members: Members = self.members.iter().map(member).collect();
             return match raft.initialize(members).await {
                 Ok(()) => Ok(()),
-                // It has a membership, or a vote, already.
+                // The node already has a membership or a vote.
                 Err(error) if error.api_error().is_some() => Ok(()),
                 Err(error) => Err(StartError::Raft(error.to_string())),
             };
@@ -168,7 +167,7 @@ impl Candidacy<'_> {
     }
 }
 
-/// What forbids this node to take part, whatever else is said.
+/// A reason to refuse this node that no other response can override.
 fn contradiction(me: &Newcomer, heard: &Answers) -> Option<StartError> {
     let given = || heard.iter().filter_map(|(id, heard)| Some((id, heard.given()?)));
     if given().any(|(_, said)| said.asker.removed) {
@@ -213,7 +212,7 @@ fn decide(me: &Newcomer, heard: &Answers) -> Option<Result<Admission, StartError
         Stage::Member { leads: true, voters } => Some((id, said, voters)),
         _ => None,
     });
-    // Of several the latest: the others have not heard of it yet.
+    // Use the latest leader: any others do not know yet that they are deposed.
     if let Some((_, leader, voters)) = leaders.max_by_key(|(_, said, _)| said.vote.leader_id) {
         if let Some(index) = leader.asker.matched {
             let how = format!("the cluster has seen its log up to index {index}");
@@ -238,7 +237,7 @@ fn decide(me: &Newcomer, heard: &Answers) -> Option<Result<Admission, StartError
     (me.may_form && all_empty).then_some(Ok(Admission::Form(founders)))
 }
 
-/// Whether a leader's quorum was certainly made without this node.
+/// Admits this node once the leader certainly has a quorum without it. Returns `None` while that is unknown.
 fn by_quorum(
     me: &Newcomer,
     leader: &Introduction,
@@ -262,7 +261,7 @@ fn by_quorum(
     Some(Ok(Admission::Join))
 }
 
-/// Asks all members at once; each has this long to answer.
+/// Requests an introduction from all other members concurrently, with a timeout of `patience`.
 pub(super) async fn ask_all(peers: &Peers, me: NodeId, members: &Members, patience: Duration) -> Answers {
     let mut asking = JoinSet::new();
     for (id, peer) in members.iter().filter(|(id, _)| **id != me) {

@@ -1,20 +1,18 @@
-//! When a node stands for election.
+//! The election timer and pre-vote.
 //!
-//! openraft's own timer is off: it raises the term as soon as a follower has heard no leader for a while, and a node
-//! that comes back from a partition would depose a leader that is well. Here a node asks first, in a *pre-vote*:
-//! would you vote for me, if I stood with this log? The answer is no while the one that is asked leads or has a
-//! leader, or has more of the log. Only with a quorum of yeses the node stands, by openraft's own election. Asking
-//! changes nothing anywhere, so nothing rests on it but the peace: it is the election that decides.
+//! openraft's own timer is disabled: it raises the term whenever a follower times out, so a node that returns from a
+//! partition would depose a healthy leader. Here a node first runs a *pre-vote*. A voter denies it if the voter is the
+//! leader, has a leader, or has a more up-to-date log. Only after grants from a quorum does the node trigger openraft's
+//! election. A pre-vote changes no Raft state, so it affects only stability, not safety.
 //!
-//! The follower whose timer ends first may be one that lacks the newest entries. So a voter that is asked by a
-//! candidate whose log is shorter than its own, and has no leader, stands at once. The same if it meets such a
-//! candidate in an election.
+//! The first follower to time out may lack the newest entries. So a leaderless voter campaigns immediately when it gets
+//! a pre-vote or vote request from a candidate whose log is behind its own.
 //!
-//! A node that was removed, while it was away or before it had heard of the last step, cannot hear of it from the log
-//! any more. It hears of it here: from anybody who has applied its removal, because no id is ever used again.
-//! Learners ask for that alone.
+//! A node that missed its own removal no longer receives the log. It learns of the removal from the pre-vote reply of
+//! any member that has applied it, which is conclusive because ids are never reused. Learners send pre-votes only for
+//! that purpose.
 //!
-//! What the node has promised to leaders is kept in [`crate::election::state`].
+//! Vote promises to leaders are tracked in [`crate::election::state`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,51 +36,52 @@ use crate::read::index::Quorum;
 use crate::read::lease::Lease;
 use crate::types::{NodeId, Raft, Vote};
 
-/// How often the timer is looked at while no leader is heard.
+/// How often the election timer is checked while there is no leader.
 const TICK: Duration = Duration::from_millis(20);
-/// How often a node stands against one candidate. The first try can meet the candidate's own vote, which may be the
-/// higher one of the same term; the second is of the next term.
+/// How many times a node campaigns against one lagging candidate. The first attempt can lose to the candidate's higher
+/// vote in the same term; the second uses the next term.
 const TRIES: u32 = 3;
-/// Longer than an exchange between two nodes and the two fsyncs in it mostly take.
+/// Longer than a typical round trip between two nodes, including its two fsyncs.
 const BETWEEN_TRIES: Duration = Duration::from_millis(60);
-/// Several that meet one candidate stand at different moments.
+/// Staggers the nodes that react to the same candidate.
 const JITTER: Duration = Duration::from_millis(20);
-/// The wait before a node that was told no asks again: whoever said so may only have heard the leader a little later.
+/// The retry delay after a denied pre-vote. It is short, because the denying node may just have heard from the leader
+/// slightly later.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// How long the others have to answer, once somebody has said no.
+/// How long to wait for the remaining replies after a denial.
 const AFTER_DENIAL: Duration = Duration::from_millis(50);
 
-/// What a pre-vote brought.
+/// The result of a pre-vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Poll {
     Granted,
-    /// Somebody says no, and there are too few others.
+    /// At least one voter denied it, and the grants are no quorum.
     Denied,
-    /// Too few answer.
+    /// Too few voters replied.
     Unheard,
     /// This node was removed.
     Removed,
 }
 
-/// What became of a try to stand.
+/// The result of an attempt to start an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Tried {
-    /// It stands, or there was no reason to.
+    /// An election has started, or there is no reason to retry early.
     Settled,
-    /// It was told that it would not be elected now.
+    /// The attempt was denied for now, and is retried soon.
     Denied,
-    /// openraft has ended.
+    /// openraft has stopped.
     Ended,
 }
 
-/// A node that may stand.
+/// Runs the election timer, and sends and handles pre-votes.
 pub(crate) struct Campaign {
     pub(crate) id: NodeId,
     pub(crate) elections: Arc<Elections>,
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
     pub(crate) leadership: Leadership,
-    /// The node gives up leading, for now or for good.
+    /// Set while this node must not campaign, temporarily or permanently.
     pub(crate) yielding: Arc<AtomicBool>,
     pub(crate) lease: Arc<Lease>,
     pub(crate) alarms: Arc<Alarms>,
@@ -91,7 +90,7 @@ pub(crate) struct Campaign {
 }
 
 impl Campaign {
-    /// Answers another node's question.
+    /// Handles a pre-vote request.
     pub(crate) fn answer(&self, asker: NodeId, question: &PreVote) -> PreVoteAnswer {
         let removed = (self.has_lost)(asker);
         let leads = self.raft.server_metrics().borrow().state.is_leader();
@@ -104,11 +103,11 @@ impl Campaign {
         PreVoteAnswer { granted: !has_leader && !removed && question.last >= last, removed }
     }
 
-    /// Stands when it is time to. For ever.
+    /// Runs the election timer until openraft stops.
     pub(super) async fn run(self: Arc<Self>) {
         let elections = &self.elections;
         let (mut lesser, mut leadership) = (elections.lesser_candidates(), self.leadership.clone());
-        // A leader from before this node started may live: its lease runs.
+        // A leader from before this node started may still hold its lease.
         let (mut vote, mut since) = (self.log.current_vote(), Instant::now());
         let (mut wait, mut not_before) = (elections.draw(), since);
         loop {
@@ -129,7 +128,7 @@ impl Campaign {
             if !self.may_stand() && !self.is_learner() {
                 continue;
             }
-            // Its own log may say so, and then nobody need be asked.
+            // The local log may already show the removal.
             if self.is_learner() && !elections.is_removed() && (self.has_lost)(self.id) {
                 self.note_removal();
             }
@@ -155,7 +154,7 @@ impl Campaign {
         }
     }
 
-    /// For how long there is no reason to stand, unless the leader or the vote changes, or a candidate is met.
+    /// How long the timer can sleep, unless the leader or vote changes or a lagging candidate appears.
     fn rest(&self) -> Duration {
         if self.raft.server_metrics().borrow().state.is_leader() {
             self.elections.longest_timeout()
@@ -170,7 +169,7 @@ impl Campaign {
         sleep(JITTER.mul_f64(host::random())).await;
         for _ in 0..TRIES {
             let vote = self.log.current_vote().unwrap_or_default();
-            // This node has stood above the candidate already, or voted for a better one.
+            // This node already holds a higher vote, for itself or for another candidate.
             let decided = vote.partial_cmp(&candidate).is_none_or(|order| order.is_gt());
             if decided || self.elections.has_leader() || !self.may_stand() {
                 return;
@@ -183,10 +182,10 @@ impl Campaign {
         }
     }
 
-    /// Asks, and stands if a quorum would vote for this node.
+    /// Runs a pre-vote, and starts an election if a quorum grants it.
     async fn stand(&self) -> Tried {
-        // While openraft waits for this node's disk, a leader's appends may be queued there. So would elections be,
-        // each with a higher term.
+        // While openraft is blocked on the local disk, a leader's appends may be waiting in its queue. Elections would
+        // pile up there too, each with a higher term.
         let (reached, barrier) = oneshot::channel::<()>();
         self.raft.external_request(|_| reached.send(()).unwrap_or_default());
         match timeout(ASK_AGAIN, barrier).await {
@@ -226,7 +225,7 @@ impl Campaign {
         }
     }
 
-    /// Asks all voters, and waits for no more of them than it needs: one that hangs must not delay the next try.
+    /// Sends a pre-vote to all voters. Waits only for the replies that it needs, so a hung voter cannot delay a retry.
     async fn ask(&self) -> Poll {
         let term = self.log.current_vote().map_or(0, |vote| vote.leader_id.term);
         let question = PreVote { vote: Vote::new(term + 1, self.id), last: self.log.last_log_id() };
@@ -256,7 +255,7 @@ impl Campaign {
             match answer {
                 Some(answer) if answer.granted => granted.grant(node),
                 Some(answer) if answer.removed => return Poll::Removed,
-                // The missing one may be the leader, which hangs.
+                // The missing reply may be from a hung leader.
                 Some(_) => (without, until) = (Poll::Denied, until.min(now() + AFTER_DENIAL)),
                 None => {}
             }
@@ -271,7 +270,7 @@ impl Campaign {
         voter && stands && !self.yielding.load(Ordering::Acquire)
     }
 
-    /// A learner does not stand, and asks all the same: whether it is still one.
+    /// A learner never campaigns, but sends pre-votes to find out whether it was removed.
     fn is_learner(&self) -> bool {
         let state = self.raft.server_metrics().borrow().state;
         state == ServerState::Learner && !self.yielding.load(Ordering::Acquire)

@@ -1,4 +1,4 @@
-//! Whether this node has committed other entries than its cluster.
+//! Detects committed entries that conflict with the cluster's.
 //!
 //! Raft rules that out, unless a member that has lost entries helps to elect a leader: an older copy of a data
 //! directory, say. openraft trusts that committed entries match and would append the new history to the old one. So
@@ -32,13 +32,13 @@ pub(super) fn excludes(one: LogId, other: LogId) -> bool {
     }
 }
 
-/// What a member tells a node that has committed up to `asked`.
+/// The commit point and log fingerprint to report to a node that has committed up to `asked`.
 pub(super) async fn witness(log: &LogStore, asked: u64) -> Option<Witness> {
     let committed = log.committed()?;
     Some(Witness { committed, fingerprint: log.reader().fingerprint(asked.min(committed.index)).await })
 }
 
-/// Fails if a majority of the members has committed other entries than this starting node.
+/// Fails if this starting node's committed entries conflict with those of a majority of the members.
 pub(super) async fn check(
     id: NodeId,
     log: &LogStore,

@@ -1,6 +1,6 @@
 //! A node whose log is corrupt is rebuilt from its peers.
 //!
-//! It notes the corruption and exits. Its next start asks for a new id ([`super::replacement`]), before it opens
+//! It records the corruption and exits. Its next start asks for a new id ([`super::replacement`]), before it opens
 //! anything. Only when the other members have committed that does it set its files aside. If they cannot, it may hold
 //! the last copy, and it starts on its files as they are.
 
@@ -26,8 +26,8 @@ pub(super) fn is_repairable(config: &ClusterConfig) -> bool {
     config.cluster.enabled && config.cluster.rejoin && config.storage.kind != StorageKind::Kiwi
 }
 
-/// Has the next start try a repair, if the text of an error reports corruption. A node does this by itself, by the kind
-/// of the error; this is for a program that has only the text.
+/// Schedules a repair for the next start if the error text indicates corruption. A node does this itself from the error
+/// kind; this function is for callers that have only the text.
 pub fn note_if_corrupt(config: &ClusterConfig, error: &str) {
     let signs = ["Corruption:", " is damaged", "holds damaged data"];
     if signs.iter().any(|sign| error.contains(sign)) && !error.contains("IO error") {
@@ -35,7 +35,7 @@ pub fn note_if_corrupt(config: &ClusterConfig, error: &str) {
     }
 }
 
-/// Has the next start try a repair, if this one has failed on a corrupt file.
+/// Schedules a repair for the next start if this start failed on a corrupt file.
 pub(super) fn note_failed_start(config: &ClusterConfig, error: &StartError) {
     if matches!(error, StartError::Corrupt(_)) || matches!(error, StartError::Log(log) if log.is_corruption())
     {
@@ -43,7 +43,7 @@ pub(super) fn note_failed_start(config: &ClusterConfig, error: &StartError) {
     }
 }
 
-/// The same after a failure, if a read of the log has met corruption.
+/// Schedules a repair for the next start if a log read has found corruption.
 pub(super) fn note_if_log_corrupt(config: &ClusterConfig, log: &LogStore) {
     if log.is_corrupt() {
         note_corrupt(config);
@@ -58,7 +58,7 @@ fn note_corrupt(config: &ClusterConfig) {
     }
 }
 
-/// Has the next start try a repair with the help of the members at these addresses.
+/// Schedules a repair for the next start, through the members at these addresses.
 pub(super) fn note(config: &ClusterConfig, members: &[String]) {
     match durable_file::write(&config.node.data_dir.join(CONDEMNED), members.join("\n").as_bytes()) {
         Ok(()) => tracing::warn!("the next start rebuilds this node from its peers, if they have a majority"),
@@ -66,7 +66,7 @@ pub(super) fn note(config: &ClusterConfig, members: &[String]) {
     }
 }
 
-/// Replaces a node that has noted corruption, if its peers agree. To be called before its data is opened.
+/// Replaces a node that has recorded corruption, if its peers agree. To be called before its data is opened.
 pub async fn repair(live: &Live, listener: &TcpListener) -> Result<(), StartError> {
     repair_on(live, || listener.try_clone().and_then(tokio::net::TcpListener::from_std).map(Into::into)).await
 }

@@ -1,7 +1,7 @@
-//! Whether this node's storage holds other data than the others', by the running digests of what scripts have written.
+//! Detects a diverged storage by comparing the running digests of script writes.
 //!
-//! Where nodes have applied the same entry, they must have the same digest. Who has another one than a majority of the
-//! voters has computed something else, and is wrong. Without a majority nobody can tell who is.
+//! Nodes must have the same digest after the same entry. A node whose digest differs from that of a majority of the
+//! voters has diverged. Without such a majority, the faulty node cannot be identified.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,23 +17,22 @@ use crate::types::NodeId;
 /// members have the right content. Release 80ee39d writes only the first line, and refuses to start with the file.
 pub(super) const NOTE: &str = "diverged";
 
-/// What other voters say that their digests were behind the entries that were asked about, in their order; none where
-/// they do not know it.
+/// Each other voter's digests after the requested entries, in request order; `None` where unknown.
 pub(super) type Answers = BTreeMap<NodeId, Vec<Option<u64>>>;
 
-/// What the answers say together.
+/// The result of comparing digests.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Nobody is known to have other data than this node.
+    /// No node is known to differ from this one.
     Equal,
-    /// These have, behind this entry, and are no majority with the same data.
+    /// These nodes differ after entry `index`, but no majority agrees on another digest.
     Disputed { index: u64, with: Vec<NodeId> },
-    /// These have, behind this entry: a majority of the voters with the same data.
+    /// These nodes, a majority of the voters, agree on another digest after entry `index`.
     Outvoted { index: u64, by: Vec<NodeId> },
 }
 
-/// Compares this node's digests behind some entries, ascending, with the answers of others. `voters` is how many there
-/// are, this node included if it is one.
+/// Compares this node's digests, in ascending index order, with those of other voters. `voters` is the total number of
+/// voters, including this node if it is one.
 pub(super) fn judge(own: &[(u64, Option<u64>)], answers: &Answers, voters: usize) -> Verdict {
     let mut verdict = Verdict::Equal;
     for (place, (index, mine)) in own.iter().enumerate() {
@@ -95,33 +94,33 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_with_the_same_other_data_outvotes_a_node() {
+    fn a_majority_that_agrees_on_another_digest_outvotes_a_node() {
         let other = [Some(30), Some(71), Some(90)];
         let outvoted = Verdict::Outvoted { index: 7, by: vec![2, 3] };
         assert_eq!(judged(3, &[(2, other), (3, other)]), outvoted);
         // One of them may be behind, or this node a learner.
         assert_eq!(judged(3, &[(1, [Some(30), None, None]), (2, other), (3, other)]), outvoted);
-        // It shows where the data became another, if that is known.
+        // The earliest known divergence is reported.
         let early = [Some(31), Some(71), None];
         assert_eq!(judged(3, &[(2, early), (3, early)]), Verdict::Outvoted { index: 3, by: vec![2, 3] });
     }
 
     #[test]
-    fn without_such_a_majority_it_is_not_known_who_is_wrong() {
+    fn a_difference_without_a_majority_is_disputed() {
         let other = [Some(30), Some(71), None];
         assert_eq!(judged(3, &[(2, other)]), Verdict::Disputed { index: 7, with: vec![2] });
         assert_eq!(judged(2, &[(2, other)]), Verdict::Disputed { index: 7, with: vec![2] });
         assert_eq!(judged(4, &[(2, other), (3, other)]), Verdict::Disputed { index: 7, with: vec![2, 3] });
-        // Each has other data than each.
+        // All three digests differ.
         let third = [None, Some(72), None];
         assert_eq!(judged(3, &[(2, third), (3, other)]), Verdict::Disputed { index: 7, with: vec![2, 3] });
-        // Two differ, but behind entries of which not both know.
+        // Two nodes differ from this one, but at different entries.
         let early = [Some(31), None, None];
         assert_eq!(judged(3, &[(2, early), (3, other)]), Verdict::Disputed { index: 3, with: vec![2] });
     }
 
     #[test]
-    fn what_is_not_known_on_both_sides_is_not_compared() {
+    fn unknown_digests_are_not_compared() {
         assert_eq!(judged(3, &[]), Verdict::Equal);
         assert_eq!(judged(3, &[(2, [None, None, Some(1)]), (3, [Some(30), None, Some(1)])]), Verdict::Equal);
         let short = BTreeMap::from([(2, vec![Some(30)]), (3, Vec::new())]);

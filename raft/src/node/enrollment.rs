@@ -1,15 +1,15 @@
-//! How a node came, or comes, into its cluster; and the file in the data directory that says so.
+//! How a node entered its cluster, and the file in the data directory that records it.
 //!
 //! | `cluster.members` | data directory | the node |
 //! |---|---|---|
-//! | not empty | any | is one of the founders, or has been one |
+//! | not empty | any | is or was a founder |
 //! | empty | has an identity | is a member of that cluster |
-//! | empty | has none | is alone: it waits for `RAFT.CLUSTER INIT` or `JOIN`, or goes by `cluster.join` |
+//! | empty | has none | is unclustered: it waits for `RAFT.CLUSTER INIT` or `JOIN`, or uses `cluster.join` |
 //!
-//! A replacement ([`super::replacement`]) goes by its identity, whatever id and members the configuration has.
+//! A replacement ([`super::replacement`]) uses its stored identity, regardless of the configured id and members.
 //!
-//! The file `entry` is written before the identity, and is what a node goes by whose log is still empty when it is
-//! started again: a founder forms its cluster, and one that joined asks those that it joined before it takes part.
+//! The file `entry` is written before the identity. It tells a node that restarts with an empty log how to continue: a
+//! founder forms its cluster, and a joined node asks the recorded members for admission.
 
 use std::collections::HashMap;
 use std::io;
@@ -29,7 +29,7 @@ const FOUNDER: &str = "founder";
 const JOINED: &str = "joined";
 const DISCOVERED: &str = "discovered";
 
-/// What a node is enrolled as: its id, its cluster, and how it came there.
+/// A node's id, its cluster, and how it entered that cluster.
 #[derive(Debug)]
 pub(crate) struct Enrollment {
     pub(crate) id: NodeId,
@@ -37,25 +37,25 @@ pub(crate) struct Enrollment {
     pub(crate) how: How,
 }
 
-/// How it came there.
+/// How a node entered its cluster.
 #[derive(Debug)]
 pub(crate) enum How {
-    /// With the others of `cluster.members`.
+    /// As a founder listed in `cluster.members`.
     Configured(Members),
-    /// With the others that `cluster.join` stood for; see [`super::assembly`].
+    /// As a founder discovered through `cluster.join` by [`super::assembly`].
     Discovered(Members),
     /// By `RAFT.CLUSTER INIT`.
     Founder(Members),
-    /// It is being let in right now.
+    /// The node is joining now.
     Joining,
-    /// It joined these earlier.
+    /// The node joined these members before a restart.
     Joined(Members),
-    /// The log says.
+    /// Nothing is recorded; the membership is in the log.
     Known,
 }
 
 impl How {
-    /// The members that form the cluster, or have formed it, as the configuration says.
+    /// The founding members, if this node is one of them.
     pub(super) fn members(&self) -> Option<&Members> {
         match self {
             Self::Configured(members) | Self::Discovered(members) | Self::Founder(members) => Some(members),
@@ -63,7 +63,7 @@ impl How {
         }
     }
 
-    /// Where the members are, as far as that is known without the log.
+    /// The member addresses that are known without the log.
     pub(super) fn places(&self) -> HashMap<NodeId, String> {
         match self {
             Self::Configured(members)
@@ -75,7 +75,7 @@ impl How {
     }
 }
 
-/// The enrollment of the node whose data directory this is; none for a node that is alone.
+/// Reads the node's enrollment from its configuration and data directory; `None` for an unclustered node.
 pub(crate) fn find(config: &ClusterConfig) -> Result<Option<Enrollment>, StartError> {
     let is_replacement = replacement::is_in(config)?;
     if !config.cluster.members.is_empty() && !is_replacement {
@@ -126,9 +126,9 @@ pub(crate) fn members(config: &ClusterConfig) -> Result<Members, StartError> {
     Ok(members)
 }
 
-/// Makes sure that the data directory belongs to this node as it is configured, before anything in it is opened; an
-/// empty one is made this node's, unless the node is to be let into a cluster first. A stand-alone node's data and a
-/// cluster's are never taken for each other's.
+/// Checks that the data directory belongs to the configured node, before anything in it is opened. An empty directory
+/// is claimed, unless the node must first be admitted to a cluster. Standalone data and cluster data are never
+/// interchangeable.
 pub fn claim_data_dir(config: &ClusterConfig) -> Result<(), StartError> {
     if config.cluster.enabled {
         find(config).inspect_err(|error| corruption::note_failed_start(config, error))?;
@@ -139,7 +139,7 @@ pub fn claim_data_dir(config: &ClusterConfig) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Who a stand-alone node is: what the configuration says, or else its directory.
+/// A standalone node's id, from the configuration or else from the data directory.
 pub(crate) fn standalone_id(config: &ClusterConfig) -> NodeId {
     let found = || Identity::load(&config.node.data_dir).ok().flatten();
     match config.own_id() {
@@ -149,7 +149,7 @@ pub(crate) fn standalone_id(config: &ClusterConfig) -> NodeId {
 }
 
 /// The identity of the data directory. A cluster without a configured id keeps the one that it was given at its
-/// first start, whatever becomes of its members.
+/// first start, even if its members change.
 fn identity(config: &ClusterConfig, members: &Members) -> Result<Identity, StartError> {
     let (data_dir, id) = (&config.node.data_dir, config.own_id());
     if !config.cluster.id.is_empty() {
@@ -163,7 +163,7 @@ fn identity(config: &ClusterConfig, members: &Members) -> Result<Identity, Start
     }
 }
 
-/// Writes down how a node comes in, durably.
+/// Durably records how the node enters its cluster.
 pub(crate) fn write(directory: &Path, how: &How) -> Result<(), StartError> {
     let lines = |members: &Members| -> String {
         members.iter().map(|(id, peer)| format!("{id}={}\n", peer.raft)).collect()
@@ -179,7 +179,7 @@ pub(crate) fn write(directory: &Path, how: &How) -> Result<(), StartError> {
     durable_file::write(&path, text.as_bytes()).map_err(|error| failed(&path, &error))
 }
 
-/// Makes a vacant data directory that of a node that a cluster has admitted.
+/// Writes the enrollment and identity of a newly admitted node to its vacant data directory.
 pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
     let (Joined { id, cluster_id, members }, own) = (joined, config.advertised_raft());
     let others = members.into_iter().filter(|(other, peer)| *other != id && peer.raft != own).collect();
@@ -193,7 +193,7 @@ pub fn has_founded(directory: &Path) -> Result<bool, StartError> {
     Ok(matches!(read(directory, 0, "")?, How::Discovered(_)))
 }
 
-/// A founder has formed its cluster: its log says so from now on.
+/// Deletes the record once a founder has formed its cluster and the membership is in the log.
 pub(crate) fn forget(directory: &Path) -> Result<(), StartError> {
     let path = directory.join(FILE);
     match std::fs::remove_file(&path) {
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_a_node_came_in_is_read_as_it_was_written() {
+    fn the_enrollment_record_round_trips() {
         let directory = tempfile::tempdir().unwrap();
         assert!(matches!(read(directory.path(), 4, "d:4").unwrap(), How::Known));
         let members = Members::from([(1, Peer { raft: "a:1".to_owned(), ..Peer::default() })]);

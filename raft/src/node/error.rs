@@ -4,7 +4,7 @@ use crate::data_dir::identity::IdentityError;
 use crate::network::credentials::CredentialsError;
 use crate::types::NodeId;
 
-/// Why a node cannot start. Nothing that was there has been written over.
+/// Why a node cannot start. No existing data has been overwritten.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The configuration cannot be used.
@@ -13,7 +13,7 @@ pub enum StartError {
     /// The data directory is not this node's.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The cluster id cannot be said to other nodes.
+    /// The cluster id is not valid in the peer handshake.
     #[error(transparent)]
     Credentials(#[from] CredentialsError),
     /// The Raft log cannot be opened.
@@ -25,15 +25,15 @@ pub enum StartError {
     /// openraft cannot start.
     #[error("Raft cannot start: {0}")]
     Raft(String),
-    /// The other members do not know this node.
+    /// The other members reject this node.
     #[error(
         "the other members refuse this node: {reason}; check cluster.id, cluster.secret and cluster.members"
     )]
     Stranger {
-        /// What one of them said.
+        /// The reason that one member gave.
         reason: String,
     },
-    /// Its data is lost.
+    /// The node has lost its data.
     #[error(
         "node {node} has an empty log, or one that begins with a backup, but {how}: its data is lost. Under \
          this id it could lose acknowledged writes. Restore its data directory, or remove the node \
@@ -42,10 +42,10 @@ pub enum StartError {
     Wiped {
         /// This node.
         node: NodeId,
-        /// How that is known.
+        /// The evidence.
         how: String,
     },
-    /// Its data is of an earlier time.
+    /// The data directory is an outdated copy.
     #[error(
         "the data directory of node {node} is an older copy, or not its own: {how}. Using it could lose \
          acknowledged writes. Restore its newest data directory, or remove the node (RAFT.NODE REMOVE \
@@ -54,10 +54,10 @@ pub enum StartError {
     OlderCopy {
         /// This node.
         node: NodeId,
-        /// How that is known.
+        /// The evidence.
         how: String,
     },
-    /// Its storage holds other data than those of the other members.
+    /// The node's storage has diverged from the other members'.
     #[error(
         "node {node} has diverged from the other members: {how}. No other member is left to rebuild it from. \
          To accept its data as it is, delete the file `diverged` in its data directory"
@@ -65,10 +65,10 @@ pub enum StartError {
     OtherData {
         /// This node.
         node: NodeId,
-        /// How that was found.
+        /// The evidence.
         how: String,
     },
-    /// It has committed other entries than its cluster.
+    /// The node's committed entries conflict with the cluster's.
     #[error(
         "node {node} has a history that conflicts with its cluster's: {how}. A member was probably started \
          from an older copy of its data. This node's data is kept, and may hold acknowledged writes that \
@@ -78,29 +78,29 @@ pub enum StartError {
     Conflict {
         /// This node.
         node: NodeId,
-        /// How that was found.
+        /// The evidence.
         how: String,
     },
-    /// It was refused at an earlier start.
+    /// The node was refused at an earlier start.
     #[error("{} records an earlier refusal: {reason}", note.display())]
     Refused {
-        /// The file that says so.
+        /// The file that records the refusal.
         note: std::path::PathBuf,
-        /// The error of that time.
+        /// The original error.
         reason: String,
     },
-    /// Another founder has another cluster in mind.
+    /// Another founder has a different initial state.
     #[error(
         "node {node} has a different initial state than this node: {how}. To form a cluster, give all \
          members the same cluster.members, and restore all from the same backup, or none"
     )]
     OtherBeginning {
-        /// The other one.
+        /// The other founder.
         node: NodeId,
         /// What differs.
         how: String,
     },
-    /// Between storage and log something is missing.
+    /// Entries are missing between the storage's applied index and the start of the log.
     #[error(
         "the storage has applied up to index {applied}, the Raft log starts after index {begins_behind}, \
          and no snapshot covers the gap: this node's data is incomplete. Restore its data directory, or \
@@ -108,22 +108,22 @@ pub enum StartError {
          and a new id"
     )]
     Gap {
-        /// How far the storage is.
+        /// The storage's applied index.
         applied: u64,
-        /// What the log no longer has.
+        /// The last purged index.
         begins_behind: u64,
     },
-    /// Storage and log are not of one node.
+    /// The storage and the log have different histories.
     #[error(
         "the storage and the Raft log have different entries at index {applied}: they do not belong \
          together. Restore the data directory, or remove the node from the cluster (RAFT.NODE REMOVE) and \
          add it back with an empty data directory and a new id"
     )]
     OtherHistory {
-        /// How far the storage is.
+        /// The storage's applied index.
         applied: u64,
     },
-    /// It was a member once.
+    /// The node was removed from its cluster.
     #[error(
         "node {node} was removed from its cluster, and ids are never reused. Join again with an empty data \
          directory and a new node.id"
@@ -132,14 +132,14 @@ pub enum StartError {
         /// This node.
         node: NodeId,
     },
-    /// Its log is gone.
+    /// The node's Raft log is lost.
     #[error(
         "the data directory holds a member's files, but its Raft log is empty: the log is lost. Under its \
          id this node could lose acknowledged writes. Restore its data directory, or remove the node from \
          the cluster (RAFT.NODE REMOVE) and add it back with an empty data directory and a new id"
     )]
     Lost,
-    /// A file holds something other than what was written.
+    /// A file is corrupt.
     #[error("{} is damaged", .0.display())]
     Corrupt(std::path::PathBuf),
 }

@@ -68,7 +68,7 @@ pub(super) fn quorum_round_trip(
     (0..nodes.len()).find(|last| is_quorum(configs, &nodes[..=*last])).map(|last| round_trips[last].1)
 }
 
-/// The other voters without alarms that reach a quorum without this node, within `limit` and in a small part of `own`.
+/// The other voters without alarms that reach a quorum without this node, within `limit` and much faster than `own`.
 pub(super) fn better_connected(
     configs: &[BTreeSet<NodeId>],
     own: Duration,
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn links_are_slow_only_beside_much_faster_ones() {
+    fn links_are_slow_only_compared_with_much_faster_ones() {
         let better = |own_ms: u64, between_peers_ms: Option<u64>| {
             let link = |(from, to)| {
                 // The followers' reports on the leader may predate the fault.
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_slow_only_beside_a_much_faster_one() {
+    fn a_disk_is_slow_only_compared_with_a_much_faster_one() {
         let faster = |millis: Option<u64>| {
             let pace = Pace { log_write: millis.map(Duration::from_millis), long_run: None };
             writes_faster(Duration::from_millis(450), pace)

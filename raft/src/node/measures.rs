@@ -1,4 +1,4 @@
-//! What a member counts where it happens. What is looked up when somebody asks is in `member/metrics.rs`.
+//! Metrics that are updated as events happen. Those sampled on each scrape are in `member/metrics.rs`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::read::index::Index;
 use crate::types::NodeId;
 
-/// What the rounds of read indices bring.
+/// Metrics of read index rounds.
 pub(super) struct RoundMeasures {
     rounds: Counter,
     failed: Counter,
@@ -37,7 +37,7 @@ impl RoundMeasures {
     }
 }
 
-/// How often this node has seen another leader.
+/// Counts the leader changes that this node has seen.
 #[derive(Default)]
 pub(super) struct LeaderChanges {
     seen: AtomicU64,
@@ -49,7 +49,7 @@ impl LeaderChanges {
         self.seen.load(Ordering::Acquire)
     }
 
-    /// This is the leader now; nodes' ids begin with 1.
+    /// Records the current leader. Node ids start at 1, so the initial 0 matches none.
     pub(super) fn see(&self, leader: Option<NodeId>) {
         if let Some(leader) = leader
             && self.last.swap(leader, Ordering::AcqRel) != leader

@@ -1,34 +1,34 @@
-//! A member of a cluster, put together.
+//! A cluster member: its startup, admission and operation.
 //!
-//! | module | what it says |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`unclustered`] | a node without a cluster, or on its way into it, until it is a member |
-//! | [`enrollment`] | what a node has to do with a cluster when it starts |
-//! | [`assembly`] | how nodes with one identical configuration become one cluster |
-//! | [`opening`] | its data, opened and found to belong together |
-//! | [`bootstrap`] | how a node whose log is empty comes into its cluster |
-//! | [`founding`] | whether its new cluster has yet to reach the newest version |
-//! | [`rejoin`] | what the others know of a node that comes back with its log |
-//! | [`divergence`] | whether its storage holds other data than the others' |
-//! | [`conflict`] | whether it has committed other entries than its cluster |
-//! | [`refusal`] | how a refusal outlives the process |
-//! | [`replacement`] | how a node without usable data rejoins under a new id |
-//! | [`corruption`] | how a node with a corrupt log rejoins under a new id |
-//! | [`refetch`] | how a node starts whose log is sound, but whose storage and snapshot are not |
-//! | [`member`] | what a running member consists of, and what it does when it is asked |
-//! | [`campaign`] | when it stands for election |
-//! | [`fitness`] | whether its disk or storage is much slower than the others' |
-//! | [`backlog`] | how many entries wait in memory for its storage |
+//! | [`unclustered`] | a node's lifecycle until it is a running member |
+//! | [`enrollment`] | the node's id and cluster at startup |
+//! | [`assembly`] | forms a cluster from nodes with identical configurations |
+//! | [`opening`] | opens the log and the storage, and checks that they match |
+//! | [`bootstrap`] | admits a node with an empty log |
+//! | [`founding`] | tracks whether a new cluster has reached the newest version |
+//! | [`rejoin`] | checks a restarting node's log against what its peers know |
+//! | [`divergence`] | detects a diverged storage |
+//! | [`conflict`] | detects committed entries that conflict with the cluster's |
+//! | [`refusal`] | persists a refusal across restarts |
+//! | [`replacement`] | rejoins a node without usable data under a new id |
+//! | [`corruption`] | rejoins a node with a corrupt log under a new id |
+//! | [`refetch`] | starts a node whose log is intact but whose storage and snapshot are not |
+//! | [`member`] | the parts of a running member, and request dispatch |
+//! | [`campaign`] | the election timer and pre-vote |
+//! | [`fitness`] | detects a disk, storage or links much slower than the peers' |
+//! | [`backlog`] | bounds the entries queued in memory for the storage |
 //! | [`reads`] | read barriers |
-//! | [`events`] | what happens to it, as lines of the log |
-//! | [`retention`] | how much of the log is kept |
-//! | [`upkeep`] | what a member does by itself |
-//! | [`measures`] | numbers that are counted where they happen |
-//! | [`error`] | why a node cannot start |
+//! | [`events`] | logs Raft state changes |
+//! | [`retention`] | snapshot and log purge policy |
+//! | [`upkeep`] | background tasks |
+//! | [`measures`] | event counters |
+//! | [`error`] | startup errors |
 //!
-//! A start goes down this table: [`Node::begin`] finds the node's [`enrollment`], an [`unclustered`] node opens
-//! its data and asks the others, and then is a [`member`] for as long as it runs. The parts of a member know nothing of
-//! each other but what [`member`] hands them.
+//! [`Node::begin`] reads the node's [`enrollment`]. An [`unclustered`] node then opens its data, checks it with its
+//! peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles that
+//! [`member`] gives them.
 
 mod assembly;
 mod backlog;
@@ -77,10 +77,9 @@ use crate::task::boxed::Boxed;
 pub struct Node;
 
 impl Node {
-    /// Starts a member on `adapter`, serving its peers on `raft_listener`. A node that has no data yet returns from
-    /// here once all members are up, or a leader has answered it. Without members in the configuration and without an
-    /// identity in the data directory the node belongs to no cluster, and waits to be the first of one or to join
-    /// one.
+    /// Starts a member on `adapter`, serving its peers on `raft_listener`. For a node without data, this returns once
+    /// all members are up or a leader has admitted it. A node with neither configured members nor a stored identity
+    /// starts unclustered, and waits to create or join a cluster.
     pub async fn start(
         config: impl Into<Live>,
         adapter: Arc<dyn Adapter>,
@@ -91,8 +90,8 @@ impl Node {
         Ok(handle)
     }
 
-    /// As [`Self::start`], and returns at once: clients can be told how the node is while it is on its way into its
-    /// cluster. Must be called inside a tokio runtime.
+    /// Like [`Self::start`], but returns immediately, so that clients can query the node's status while it starts. Must
+    /// be called inside a tokio runtime.
     pub fn begin(
         config: impl Into<Live>,
         adapter: Arc<dyn Adapter>,
@@ -121,7 +120,7 @@ impl Node {
     }
 }
 
-/// The way of a node into its cluster: ends when it is there, or cannot get there. Dropped, it is given up.
+/// Completes when the node has become a running member or has failed to. Dropping it aborts the startup.
 pub struct Arrival(Option<AbortOnDropHandle<Result<(), StartError>>>);
 
 impl IntoFuture for Arrival {

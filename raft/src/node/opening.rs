@@ -1,4 +1,4 @@
-//! A node's data, opened and found to belong together, before anything is done with it.
+//! Opens a node's log and storage, and checks that they belong together before they are used.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use crate::network::peers::Peers;
 use crate::state_machine::KiwiStateMachine;
 use crate::types::{LogId, Members, NodeId, StoredMembership, Vote};
 
-/// What a member finds in its data directory.
+/// A member's opened log and state machine.
 pub(super) struct Opened {
     pub(super) log: LogStore,
     pub(super) state_machine: KiwiStateMachine,
-    /// The end of the log.
+    /// The last entry of the log.
     last: Option<LogId>,
-    /// What the storage has applied.
+    /// The last entry that the storage has applied.
     pub(super) applied: Option<LogId>,
-    /// What the data was restored from.
+    /// Identifies the backup that the data was restored from, if any.
     origin: String,
     data_dir: PathBuf,
 }
@@ -65,7 +65,7 @@ impl Opened {
         Ok(Self { log, state_machine, last, applied, origin: identity.origin, data_dir: data_dir.clone() })
     }
 
-    /// Whether the node has never been in a cluster. Nobody is ever elected in term 0: what was applied in it was
+    /// Whether the node has never been in a cluster. No leader is elected in term 0, so any state of that term was
     /// restored from a backup.
     fn is_empty(&self) -> bool {
         self.last.is_none()
@@ -73,19 +73,19 @@ impl Opened {
             && self.restored_at().is_some()
     }
 
-    /// The index behind which the log of a node begins that has never been in a cluster; none if something of a
-    /// cluster was applied.
+    /// The index after which a new or restored node's log starts. `None` if the node has applied entries of a running
+    /// cluster.
     fn restored_at(&self) -> Option<u64> {
         self.applied.map_or(Some(0), |applied| (applied.leader_id.term == 0).then_some(applied.index))
     }
 
-    /// What the cluster of this node begins with, if the node is one of those that form it.
+    /// The cluster's initial state, if this node is a founder.
     pub(super) fn beginning(&self, how: &How) -> Option<Beginning> {
         let members = how.members()?.keys().copied().collect();
         Some(Beginning { members, origin: self.origin.clone(), base: self.restored_at().unwrap_or(0) })
     }
 
-    /// How a node that is empty comes into its cluster; none if it is not, or if that is settled.
+    /// The admission check for an empty node. `None` if the node is not empty or needs no check.
     pub(super) fn candidacy<'a>(
         &self,
         id: NodeId,
@@ -108,13 +108,13 @@ impl Opened {
         }
     }
 
-    /// What a node says to others that start, while it waits to come into its cluster itself.
+    /// The introduction that this node gives other starting nodes while it waits for admission.
     pub(super) fn introduction(&self, beginning: Beginning) -> Introduction {
         let stage = Stage::Empty { beginning, runs: false };
         Introduction { data: self.log.data(), vote: Vote::default(), stage, asker: Asker::default() }
     }
 
-    /// Waits until the node may take part.
+    /// Waits until the node may participate in Raft.
     pub(super) async fn come_in(
         &self,
         candidacy: Option<&Candidacy<'_>>,
@@ -126,7 +126,7 @@ impl Opened {
             return candidacy.admit().await.map(Some);
         }
         if !self.is_empty() {
-            // The storage is ahead where a snapshot was installed and the log not yet given up.
+            // The storage is ahead of the log if a snapshot was installed and the log is not purged yet.
             let last = [self.last, self.applied].into_iter().flatten().max_by_key(|id| id.index);
             let vote = self.log.current_vote().unwrap_or_default();
             let members =
@@ -184,8 +184,8 @@ pub(super) fn index_after(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index + 1)
 }
 
-/// Opens the log that the identity names. A new one, or one from before logs had ids, is noted there. Answers the
-/// identity as it was, and whether the log is new, or can't be told from a new one.
+/// Opens the log that the identity names, or records the log's id in an identity that has none. Also returns the
+/// original identity, and whether the log is new or indistinguishable from new.
 async fn open_log(data_dir: &Path, options: Options) -> Result<(LogStore, Identity, bool), StartError> {
     let data_dir = data_dir.to_owned();
     let opened = host::spawn_blocking(move || {
@@ -195,7 +195,7 @@ async fn open_log(data_dir: &Path, options: Options) -> Result<(LogStore, Identi
             return Ok((log, identity, false));
         }
         let is_new = log.is_new();
-        // It is from before logs had ids, or was made in a start that did not get to note it. The latter has nothing.
+        // Either the log predates log ids, or an interrupted start created it, in which case it must be empty.
         if !is_new && identity.version > 1 {
             return Err(StartError::Log(log.unnamed()));
         }
@@ -206,8 +206,7 @@ async fn open_log(data_dir: &Path, options: Options) -> Result<(LogStore, Identi
     opened.map_err(StartError::raft)?
 }
 
-/// Whether the storage, which has applied the log up to `applied`, and the log are of one node and lack nothing between
-/// them.
+/// Checks that the storage, at `applied`, and the log share one history and have no gap between them.
 async fn fits(
     log: &LogStore,
     applied: Option<LogId>,
@@ -242,7 +241,7 @@ mod tests {
     use crate::types::{Entry, Peer};
 
     #[tokio::test]
-    async fn whoever_came_in_lately_is_asked_though_the_storage_has_lost_that() {
+    async fn known_members_include_those_of_unapplied_entries() {
         let directory = tempfile::tempdir().unwrap();
         let mut config = ClusterConfig::default();
         config.node.data_dir = directory.path().to_owned();

@@ -1,9 +1,9 @@
 //! Read barriers of a member, one for each level.
 //!
-//! | level | what is waited for |
+//! | level | waits for |
 //! |---|---|
 //! | linearizable | a round of [`crate::read::index`], and the apply of its index |
-//! | lease | the same, where the leader's [`crate::read::lease`] stands for the round |
+//! | lease | the same, where the leader's [`crate::read::lease`] replaces the round |
 //! | session | the apply of what the session has seen |
 //! | bounded | nothing, if [`Freshness`] is within the bound; else a round |
 //! | eventual | nothing |
@@ -40,25 +40,25 @@ use crate::time::boot_clock;
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Vote};
 
-/// A peer that has not answered by then is not waited for alone any more.
+/// If a peer has not confirmed within this time, further peers are asked.
 const PATIENCE: Duration = Duration::from_millis(10);
-/// A peer that has not answered by then does not answer.
+/// The timeout of one leadership confirmation request.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
-/// A leader that has not answered by then is asked again: the question may have been lost on its way.
+/// A read index request to the leader is retried after this time, since it may have been lost.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The wait before a round is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
-/// A read whose bound has passed waits for a round as long as its bound is, but at least this long.
+/// A bounded read on a stale node waits for a round for the length of its bound, but at least this long.
 const LEAST_PATIENCE: Duration = Duration::from_millis(100);
 
-/// What may answer for the leader that it still leads.
+/// How the leader proves that it is still the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Proof {
     Quorum,
     Lease,
 }
 
-/// See the module.
+/// Implements the read barrier of each consistency level.
 pub(crate) struct Reads {
     id: NodeId,
     leadership: Leadership,
@@ -72,7 +72,7 @@ pub(crate) struct Reads {
     lease: Arc<Lease>,
     clock: Arc<LogClock>,
     freshness: Freshness,
-    /// The content is to be shown to be fresh before somebody needs it.
+    /// Requests a background round before a staleness bound expires.
     refresh: Notify,
     measures: RoundMeasures,
     config: Live,
@@ -107,13 +107,12 @@ impl Reads {
         })
     }
 
-    /// How long a read may take to be ordered.
+    /// The timeout of a read barrier.
     fn timeout(&self) -> Duration {
         self.config.load().raft.request_timeout
     }
 
-    /// Returns once a read of the local storage keeps what the level promises; `seen` is the position that the
-    /// session has seen.
+    /// Waits until a local read satisfies `consistency`. `seen` is the highest log index that the session has observed.
     pub(crate) async fn barrier(
         self: &Arc<Self>,
         consistency: Consistency,
@@ -134,7 +133,7 @@ impl Reads {
         }
     }
 
-    /// Waits until an index is applied; whether it is in time.
+    /// Waits up to `patience` for `index` to be applied. Returns whether it is.
     pub(crate) async fn wait_applied(&self, index: u64, patience: Duration) -> bool {
         self.applied_upto() >= index || timeout(patience, self.applied(index)).await.is_ok()
     }
@@ -165,11 +164,11 @@ impl Reads {
         }
     }
 
-    /// Has a round begin whenever one is due, so that bounded reads need not wait for theirs. For ever.
+    /// Runs read index rounds on request in the background, so that bounded reads need not wait. Never returns.
     pub(crate) async fn refresh(self: Arc<Self>) {
         loop {
             self.refresh.notified().await;
-            // Whoever needs it and does not find it asks again, and is told why there is none.
+            // After a failure, a stale read runs its own round and reports the error.
             let _ = timeout(self.timeout(), self.ordered(Proof::Quorum, &OnceLock::new())).await;
         }
     }
@@ -222,7 +221,7 @@ impl Reads {
         }
     }
 
-    /// The read index, if this node leads; `by_lease`: its lease is enough.
+    /// The read index, if this node is the leader. With `by_lease`, a valid lease replaces the quorum round.
     pub(crate) async fn leader_index(self: &Arc<Self>, by_lease: bool) -> Index {
         match self.leadership.route() {
             Route::Here => self.index_here(if by_lease { Proof::Lease } else { Proof::Quorum }).await,
@@ -257,8 +256,8 @@ impl Reads {
 
     /// The read index, if this node's lease shows that it leads.
     fn leased(&self) -> Option<u64> {
-        // In this order: what anybody can have been shown by the time of the clock is at most the mark of before,
-        // unless another leads by then; and a vote for another is written down before it is given.
+        // Order matters: index, then clock, then vote. Unless another node is leader at the clock reading, the index
+        // covers everything that clients had seen. A vote for another node is persisted before it is granted.
         let (vote, index) = self.standing().ok()?;
         let (index, now) = (index?, Lease::now()?);
         let holds = self.lease.holds(vote, &self.leadership.voters(), now);
@@ -267,7 +266,8 @@ impl Reads {
 
     /// Waits for a read index, notes it in `read_index`, and waits until it is applied.
     async fn ordered(self: &Arc<Self>, proof: Proof, read_index: &OnceLock<u64>) -> Result<(), Refused> {
-        // At the time of its last entry, this node would show keys that have expired since.
+        // Until the log time is known, this node would use that of its last entry and return keys that have since
+        // expired.
         while !self.clock.is_known() {
             sleep(RETRY_PAUSE).await;
         }
@@ -312,15 +312,15 @@ impl Reads {
     async fn applied(&self, index: u64) {
         let reached = |progress: &Progress| applied_index(progress) >= index;
         if !reached(&self.progress.borrow()) {
-            // The sender lives as long as the state machine; without one the deadline of the caller ends this.
+            // The sender lives as long as the state machine. Once it is gone, wait for the caller's timeout.
             if self.progress.clone().wait_for(reached).await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// The vote and the read index, if this node may lead reads now: no index until an entry of its own term is
-    /// applied.
+    /// The vote and the read index, if this node may serve reads as leader. There is no index until an entry of its own
+    /// term is applied.
     fn standing(&self) -> Result<(Vote, Option<u64>), Refused> {
         let vote = self.log.current_vote().filter(|vote| vote.committed).ok_or(Refused::NotLeader)?;
         if vote.leader_id.node_id != self.id || self.leadership.route() != Route::Here {
@@ -368,10 +368,10 @@ impl Reads {
         let Route::To(leader) = self.leadership.route() else { return Err(Refused::NotLeader) };
         let body = if proof == Proof::Lease { vec![message::BY_LEASE] } else { Vec::new() };
         let deadline = Instant::now() + self.timeout().min(ASK_TIMEOUT);
-        // Whoever waits asks the next leader as soon as there is one.
+        // Fails as soon as the leader changes, so that waiting reads retry at the new one.
         match self.leadership.ask(leader, (path::READ_INDEX, body), deadline, Patience::NONE).await {
             Ok(answer) => wire::decode(&answer).unwrap_or(Err(Refused::NotLeader)),
-            // Asking is safe to repeat, whatever became of it.
+            // The request is idempotent, so any failure can be retried.
             Err(_) => Err(Refused::NotLeader),
         }
     }

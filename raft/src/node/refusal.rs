@@ -17,22 +17,22 @@ use crate::health::leave_alarm;
 use crate::network::pool::Pool;
 
 const NOTE: &str = "refused";
-/// How long the members have to take the alarm. The node grants no vote so soon after it has heard a leader.
+/// The time to deliver the alarm to the members. The node grants no vote this soon after hearing from a leader.
 const PATIENCE: Duration = Duration::from_millis(300);
 
-/// Durably notes a refusal.
+/// Durably records a refusal.
 pub(super) fn note(data_dir: &Path, refusal: &StartError) {
     if let Err(error) = durable_file::write(&data_dir.join(NOTE), refusal.to_string().as_bytes()) {
         tracing::error!(%error, "cannot record the refusal: do not start this node again");
     }
 }
 
-/// Has the other members show the refusal as this node's alarm.
+/// Sends the refusal to the other members, which show it as this node's alarm.
 pub(super) async fn announce(members: Vec<Arc<Pool>>, refusal: &StartError) {
     let _ = timeout(PATIENCE, leave_alarm(members, Kind::Refused.alarm(&refusal.to_string()))).await;
 }
 
-/// Fails if a refusal is noted.
+/// Fails if a refusal is recorded.
 pub(super) fn check(data_dir: &Path) -> Result<(), StartError> {
     let note = data_dir.join(NOTE);
     match std::fs::read(&note) {
@@ -44,7 +44,7 @@ pub(super) fn check(data_dir: &Path) -> Result<(), StartError> {
     }
 }
 
-/// Lifts a refusal, for a node that begins a cluster of its own.
+/// Clears a refusal, for a node that founds a new cluster.
 pub(crate) fn lift(data_dir: &Path) -> io::Result<()> {
     match std::fs::remove_file(data_dir.join(NOTE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

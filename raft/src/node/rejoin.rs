@@ -1,11 +1,10 @@
-//! What the other members know of a node that has a log, before it takes part again.
+//! Checks a restarting node's log against what the other members know about it.
 //!
-//! What the node has cannot tell it that all of it is an older copy: log, storage and identity of the same moment
-//! agree with each other. But a leader knows how far this node's log has been, and the membership which data
-//! directory it has. Who runs is asked once, and briefly: a restart waits for nobody who does not answer. A leader
-//! that could not be asked tells it with its first append ([`crate::network::matched`]). Where nobody knows more, as
-//! when all members are started at once, an older copy as a whole goes unnoticed here; [`super::conflict`] finds the
-//! second history that may come of it.
+//! A node cannot detect locally that its whole data directory is an older copy, because log, storage and identity are
+//! consistent. But the leader knows the node's match index, and the membership records its data directory id. Members
+//! are asked once, with a short timeout, so that unreachable ones do not block a restart. A leader that was not reached
+//! sends the match index with its first append ([`crate::network::matched`]). If no member knows more, as when all
+//! restart together, an older copy passes this check; [`super::conflict`] detects any conflicting history that results.
 
 use std::time::Duration;
 
@@ -19,12 +18,12 @@ use crate::types::{LogId, Members, NodeId, Vote};
 /// How long a member has to answer.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How a leader that has seen more of a node's log than there is puts it.
+/// Describes a log that is shorter than the leader's match index for it.
 pub(super) fn longer_log(leader: NodeId, seen: u64, end: u64) -> String {
     format!("the leader, node {leader}, has seen its log up to index {seen}, but it ends at {end}")
 }
 
-/// A node that has a log.
+/// A restarting node with a non-empty log.
 pub(super) struct Returning {
     pub(super) id: NodeId,
     pub(super) data: DataId,
@@ -33,13 +32,13 @@ pub(super) struct Returning {
 }
 
 impl Returning {
-    /// Asks the members; an error if one of them knows of more than is here.
+    /// Queries the members, and fails if one shows that this node has lost data.
     pub(super) async fn check(&self, peers: &Peers, members: &Members) -> Result<(), StartError> {
         let heard = ask_all(peers, self.id, members, PATIENCE).await;
         self.missing(&heard).map_or(Ok(()), |how| Err(StartError::OlderCopy { node: self.id, how }))
     }
 
-    /// What is missing here that another knows of.
+    /// Describes the evidence that this node has lost data, if there is any.
     fn missing(&self, heard: &Answers) -> Option<String> {
         let given = || heard.iter().filter_map(|(id, heard)| Some((id, heard.given()?)));
         if let Some((from, _)) =
@@ -47,7 +46,7 @@ impl Returning {
         {
             return Some(format!("node {from} has recorded a different data directory for this node"));
         }
-        // A leader that this node has seen deposed may know of entries that its successor had removed.
+        // Ignore deposed leaders, whose match index may include entries that a successor has truncated.
         let leads = |stage: &Stage| matches!(stage, Stage::Member { leads: true, .. });
         let present =
             given().filter(|(_, said)| leads(&said.stage) && said.vote.leader_id >= self.vote.leader_id);
@@ -93,13 +92,13 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_deposed_and_one_that_follows_are_no_witnesses() {
+    fn match_indexes_of_deposed_leaders_and_followers_are_ignored() {
         assert_eq!(returning(6, 9).missing(&heard(5, true, matched(10))), None);
         assert_eq!(returning(4, 9).missing(&heard(5, false, matched(10))), None);
     }
 
     #[test]
-    fn a_directory_that_is_not_the_one_of_the_membership_is_no_members() {
+    fn a_data_directory_that_differs_from_the_membership_is_rejected() {
         let other = Asker { data: Some(DataId(9)), ..Asker::default() };
         assert_eq!(
             returning(4, 9).missing(&heard(4, false, other)).as_deref(),

@@ -27,7 +27,7 @@ use crate::network::{gate, path, wire};
 use crate::version;
 
 const FILE: &str = "replaces";
-/// Marks a data directory whose content is to be given up. It holds addresses of members, one per line.
+/// Marks a data directory whose content will be discarded. It holds addresses of members, one per line.
 pub(super) const CONDEMNED: &str = "corrupt";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
 pub(super) const MEMBER_FILES: [&str; 8] = [
@@ -40,13 +40,13 @@ pub(super) const MEMBER_FILES: [&str; 8] = [
     super::divergence::NOTE,
     super::founding::FILE,
 ];
-/// How long a seed has to prove itself, and to answer.
+/// How long a seed has to complete the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY: Duration = Duration::from_millis(500);
-/// How often a node that knows its secret to be right asks again when it reaches nobody.
+/// The retries when no member is reachable, for a node whose secret is known to be right.
 pub(super) const RETRIES: u32 = 2;
-/// Every how many rounds the wait is logged.
+/// The wait is logged once in this many rounds.
 const NOTICE_EVERY: u32 = 20;
 
 /// Whether the data directory is that of a node that has replaced the configured one.
@@ -59,9 +59,9 @@ pub(super) fn is_in(config: &ClusterConfig) -> Result<bool, StartError> {
     Ok(replaced.trim().parse() == Ok(config.own_id()) && Identity::load(data_dir)?.is_some())
 }
 
-/// Whether an error of a start says that the node is empty, and that the members will not take it under its id.
+/// Whether a startup error means that the node is empty and the members reject its id.
 pub(super) fn may_cure(error: &StartError) -> bool {
-    // A stranger may have asked members that have themselves been replaced.
+    // `Stranger` can mean that the configured members have themselves been replaced.
     matches!(error, StartError::Wiped { .. } | StartError::Removed { .. } | StartError::Stranger { .. })
 }
 
@@ -78,8 +78,8 @@ pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
     seeds
 }
 
-/// Asks for the place of the member at this node's address, for as long as the cluster only lacks a leader or is busy.
-/// Meanwhile `listener` proves that no member is there. If nobody is reached, it tries `retries` more times.
+/// Requests to replace the member at this node's address, retrying while the cluster has no leader or is busy.
+/// Meanwhile `listener` proves to probes that no member runs there. If no member is reachable, retries `retries` times.
 pub(super) async fn obtain(live: &Live, listener: PeerListener, retries: u32) -> Result<Joined, ChangeError> {
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
@@ -111,7 +111,7 @@ pub(super) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
     // With a certificate that names the old id, this claim fails, as any under a new id would.
     let credentials =
         Credentials::of(live, 0, "").map_err(|error| ChangeError::Refused(error.to_string()))?;
-    // First, since it may find this node's address.
+    // Resolve the seeds first, since that may discover this node's address.
     let seeds = match config.cluster.size {
         0 => discovery::find_seeds(&seeds(&config)).await,
         _ => Roll::resolve(&config).await.others(),
@@ -144,7 +144,7 @@ pub(super) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
 }
 
 /// Moves the files of the old member, and those named in `more`, into the directory `to`. After a crash in between,
-/// the next start asks for the place again.
+/// the next start requests the replacement again.
 pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), StartError> {
     let (marker, io_error) = (data_dir.join(CONDEMNED), || failed(data_dir));
     if !marker.exists() {
@@ -158,7 +158,7 @@ pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), St
     fs::remove_file(marker).and_then(|()| durable_file::sync_directory(data_dir)).map_err(io_error())
 }
 
-/// Makes a vacant data directory that of the new member.
+/// Enrolls a vacant data directory as the replacement member.
 pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
     let (id, data_dir) = (joined.id, &config.node.data_dir);
     durable_file::create_directory(data_dir).map_err(failed(data_dir))?;

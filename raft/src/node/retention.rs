@@ -1,17 +1,18 @@
-//! How much of the log is kept: what no snapshot has, and before that what followers may need.
+//! Snapshot and purge policy. The log keeps the entries after the newest snapshot, and earlier ones that followers may
+//! need.
 //!
-//! A follower that comes back takes what it lacks from the log if it is still there, else a snapshot and the log behind
-//! it. With much data, that takes minutes. Were the log behind the snapshot given up meanwhile, the follower would need
-//! another snapshot, and so on for as long as clients write. So a leader keeps what a follower is still taking, up to
-//! `raft.follower_log_bytes` and no more than is free on the disk. For those that are away, it keeps `raft.keep_entries`,
-//! and no more of them than `raft.snapshot_log_bytes`.
+//! A returning follower catches up from the log if possible, and otherwise from a snapshot and the log after it, which
+//! can take minutes. If that log were purged meanwhile, the follower would need snapshot after snapshot for as long as
+//! clients write. So a leader retains the log for a follower that is catching up, limited by `raft.follower_log_bytes`
+//! and free disk space. For offline followers it retains `raft.keep_entries` entries, limited by
+//! `raft.snapshot_log_bytes`.
 //!
-//! A checkpoint is cheap, so one is made whenever the log has grown by `raft.snapshot_log_bytes`. A full dump also waits
-//! until the log is as large as the last dump, which keeps the cost of dumps proportional to the writes.
+//! A checkpoint is cheap, so one is made whenever the log has grown by `raft.snapshot_log_bytes`. A full dump also
+//! waits until the log is as large as the last dump, which keeps the cost of dumps proportional to the writes.
 //!
-//! A checkpoint keeps files alive that the engine has since compacted away, and a received dump is a second copy of
-//! the data. When that takes too much space, the snapshot is *renewed*. A renewal does not purge the log, so followers
-//! that are away do not need a snapshot any sooner.
+//! A checkpoint pins files that the engine has since compacted away, and a received dump is a second copy of the data.
+//! When that takes too much space, the snapshot is *renewed*. A renewal does not purge the log, so offline followers do
+//! not need a snapshot any sooner.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,13 +30,12 @@ use crate::state_machine::{Footprint, Keeper, Progress};
 use crate::time::beat::beat;
 use crate::types::{LogId, Raft};
 
-/// How often the size of the log is looked at.
 const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A snapshot that takes longer is asked for again: whoever makes one already goes on with it.
+/// A snapshot that takes longer is requested again, which does not disturb one in progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Less is never worth a renewal. It exceeds a checkpoint's own files: the manifest is copied, and RocksDB starts a
-/// new one long before it has this size.
+/// A snapshot that pins no more than this is never renewed. It exceeds a checkpoint's own files: the manifest is
+/// copied, and RocksDB starts a new one long before it has this size.
 const LEAST_PINNED: u64 = 16 << 20;
 /// A snapshot is renewed when it alone keeps more than this fraction of its size on disk.
 const PINNED_DIVISOR: u64 = 8;
@@ -124,7 +124,7 @@ pub(super) async fn bound_log(
     }
 }
 
-/// Gives up what nobody needs. Answers false at the end.
+/// Purges the entries that are no longer needed. Returns false if Raft has stopped.
 async fn purge(
     raft: &Raft,
     log: &LogStore,
@@ -150,28 +150,28 @@ async fn purge(
     upto <= purged || raft.trigger().purge_log(upto).await.is_ok()
 }
 
-/// The index up to which the log is not needed if no follower is taking it.
+/// The index up to which the log can be purged if no follower is catching up.
 fn unneeded(snapshot: u64, sizes: &Sizes, config: &conf::Raft) -> u64 {
     let kept = sizes.before(snapshot, config.snapshot_log_bytes);
     snapshot.saturating_sub(config.keep_entries).max(kept)
 }
 
-/// The index behind which the log is kept for a follower that is at `taken`, if there is room for so many bytes.
+/// The index after which the log is retained for a follower at index `taken`, within a budget of `room` bytes.
 fn held(taken: u64, room: u64, sizes: &Sizes) -> u64 {
     taken.max(sizes.before(u64::MAX, room))
 }
 
-/// How many bytes the log had taken when it ended at some of its entries, in their order.
+/// Samples of the last log index and the total bytes appended by then, in ascending order.
 #[derive(Default)]
 struct Sizes(VecDeque<(u64, u64)>);
 
 impl Sizes {
-    /// Sizes closer together than this tell nothing.
+    /// The minimum log growth between two samples.
     const APART: u64 = 1 << 20;
 
-    /// Notes that the log ends at `last`, and has taken so many bytes since the node was started.
+    /// Records the last log index and the total bytes appended since startup.
     fn note(&mut self, last: u64, bytes: u64) {
-        // The end of a log may be cut off.
+        // The log may have been truncated.
         while self.0.back().is_some_and(|(index, _)| *index > last) {
             self.0.pop_back();
         }
@@ -180,7 +180,7 @@ impl Sizes {
         }
     }
 
-    /// The last entry that has at least so many bytes between it and `end`, as far as is known; 0 for none.
+    /// The last sampled index that is at least `bytes` before `end`; 0 if there is none.
     fn before(&self, end: u64, bytes: u64) -> u64 {
         let behind = self.0.partition_point(|(index, _)| *index <= end);
         let Some((_, at_end)) = behind.checked_sub(1).map(|at| self.0[at]) else { return 0 };
@@ -188,7 +188,7 @@ impl Sizes {
         found.checked_sub(1).map_or(0, |at| self.0[at].0)
     }
 
-    /// Nobody asks for what is before the first of the log's entries.
+    /// Drops the samples of purged entries, except the newest.
     fn forget(&mut self, purged: u64) {
         while self.0.get(1).is_some_and(|(index, _)| *index <= purged) {
             self.0.pop_front();
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn followers_that_are_away_are_kept_so_many_entries_and_no_more_bytes_than_a_snapshot_is_made_for() {
+    fn retention_for_offline_followers_is_limited_by_entries_and_bytes() {
         assert_eq!(unneeded(900, &sizes(), &config(30)), 870);
         assert_eq!(unneeded(900, &sizes(), &config(20_000)), 800);
         assert_eq!(unneeded(0, &Sizes::default(), &config(30)), 0);
@@ -250,14 +250,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_follower_is_taking_is_kept_up_to_a_bound() {
+    fn retention_for_a_catching_up_follower_is_limited_by_bytes() {
         assert_eq!(held(600, 500 * MB, &sizes()), 600);
         assert_eq!(held(600, 300 * MB, &sizes()), 700);
         assert_eq!(held(600, 0, &sizes()), 1000);
     }
 
     #[test]
-    fn a_log_whose_end_was_cut_off_is_measured_by_what_came_instead() {
+    fn truncation_replaces_the_size_samples() {
         let mut sizes = sizes();
         sizes.note(500, 1000 * MB);
         sizes.note(510, 1100 * MB);

@@ -1,4 +1,4 @@
-//! What a member does by itself: keep the clock offset, remove expired keys, notice that it has failed.
+//! Background tasks: maintaining the clock offset, active expiry, and detecting a failed Raft core.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,16 +18,16 @@ use crate::time::beat::beat;
 use crate::time::log_clock::LogClock;
 use crate::types::Raft;
 
-/// How often expired keys are looked for.
+/// The interval between active expiry cycles.
 const EXPIRE_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the clock offset is checked.
 const OFFSET_INTERVAL: Duration = Duration::from_millis(100);
-/// The most keys that one command removes.
+/// The maximum number of keys that one expiry command deletes.
 const EXPIRE_KEYS: usize = 512;
-/// Lets the last log lines out before the process ends.
+/// The delay that lets the last log lines be written before the process exits.
 const LAST_WORDS: Duration = Duration::from_millis(100);
 
-/// Has keys removed whose deadline has passed, while this node leads. For ever.
+/// Proposes the deletion of expired keys while this node is the leader. Never returns.
 pub(crate) async fn expire_keys<C: Consensus>(
     adapter: Arc<dyn Adapter>,
     proposer: Arc<Proposer<C>>,
@@ -44,7 +44,7 @@ pub(crate) async fn expire_keys<C: Consensus>(
     }
 }
 
-/// Answers whether there may be more to remove at once.
+/// Deletes one batch of expired keys. Returns whether more may be due already.
 async fn expire_some<C: Consensus>(
     adapter: &dyn Adapter,
     proposer: &Arc<Proposer<C>>,
@@ -65,9 +65,9 @@ async fn expire_some<C: Consensus>(
     let proposed = proposer.propose(command::expire_due(&due)).await;
     took.record(began.elapsed());
     match proposed {
-        // Of a hash, a command removes some of the fields that are due.
+        // One command deletes only some of a hash's expired fields, so more may remain.
         Ok(committed) => due.len() == EXPIRE_KEYS || removed(&committed.replies) >= EXPIRE_KEYS as u64,
-        // Found again the next time.
+        // The next cycle finds the keys again.
         Err(ProposeError::ShuttingDown | ProposeError::NoLeader) => false,
         Err(error) => {
             tracing::warn!(%error, "expired keys were not removed");
@@ -82,7 +82,7 @@ fn removed(replies: &[Reply]) -> u64 {
     replies.iter().map(count).sum()
 }
 
-/// Has the clock follow the stored offset, and corrects that while `may_propose`. For ever.
+/// Feeds the stored wall clock offset to the log clock, and proposes corrections while `may_propose`. Never returns.
 pub(crate) async fn keep_offset<C: Consensus>(
     adapter: Arc<dyn Adapter>,
     proposer: Arc<Proposer<C>>,
@@ -116,11 +116,11 @@ pub(super) async fn watch_sources(adapter: Arc<dyn Adapter>, alarms: Arc<Alarms>
     }
 }
 
-/// Ends the process when openraft's core has ended without being asked to: a node that guesses on is worse than one
-/// that its supervisor restarts. A core that has panicked shows only in its closed channel.
+/// Exits the process if openraft's core stops unexpectedly: a restart by the supervisor is safer than continuing. A
+/// panic in the core is visible only as a closed channel.
 pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>, before_exit: impl FnOnce()) {
-    // `metrics` change with every turn of the core, these only when something has happened. The core drops its side of
-    // them at its end, when it has said why.
+    // Watch the server metrics, because `metrics` changes on every iteration of the core. The core drops the sender
+    // when it stops, after publishing the reason.
     let (mut changes, metrics) = (raft.server_metrics(), raft.metrics());
     drop(raft);
     while changes.changed().await.is_ok() {}

@@ -1,4 +1,4 @@
-//! One submitter's commands, from the queue to their answer.
+//! One submitter's commands, from enqueueing to the reply.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
@@ -17,7 +17,7 @@ const QUEUED: u8 = 0;
 const TAKEN: u8 = 1;
 const CANCELLED: u8 = 2;
 
-/// What a group's submitter and the proposer both know of it.
+/// The state that a group's submitter shares with the proposer.
 #[derive(Default)]
 pub(super) struct State {
     phase: AtomicU8,
@@ -26,7 +26,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Cancels the group unless it is in flight, and returns what its submitter is told.
+    /// Cancels the group unless it is in flight, and returns the error for its submitter.
     pub(super) fn give_up(&self) -> ProposeError {
         let is_cancelled = self.move_to(CANCELLED) || self.is_cancelled();
         if is_cancelled && !self.is_uncertain.load(Ordering::Acquire) {
@@ -63,10 +63,10 @@ pub(super) enum Source {
     Forwarded(Option<Ticket>),
 }
 
-/// See the module.
+/// One submitter's commands, which are proposed and applied together.
 pub(super) struct Group {
     pub(super) commands: CommandBuffer,
-    /// The storage takes long for the commands, however few bytes they are.
+    /// The commands are slow to apply, regardless of their size.
     pub(super) is_long: bool,
     pub(super) deadline: Instant,
     pub(super) source: Source,
@@ -76,7 +76,8 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// Bytes of its commands. A long group counts as a large one, so that it travels alone and holds up no other.
+    /// The size of the commands in bytes. A long-running group counts as large, so that it is proposed alone and blocks
+    /// no other.
     pub(super) fn size(&self) -> usize {
         self.commands.bytes().len().max(if self.is_long { LARGE + 1 } else { 0 })
     }
@@ -146,14 +147,14 @@ impl Group {
         self.drop_unwanted();
     }
 
-    /// Answers the group if this node has applied it. Otherwise returns it.
+    /// Sends the replies if this node has applied the group. Otherwise returns the group.
     pub(super) fn unless_applied(self) -> Option<Self> {
         let Some(committed) = self.claim().and_then(Claim::take) else { return Some(self) };
         self.answer(Ok(committed));
         None
     }
 
-    /// Stops retrying the group, and answers with what is known.
+    /// Stops retrying the group, and reports the outcome as far as it is known.
     pub(super) fn drop_unwanted(self) {
         if let Some(group) = self.unless_applied() {
             let error = group.state.give_up();
@@ -180,7 +181,7 @@ impl Group {
     }
 }
 
-/// A share of the limit on bytes in flight, released when the group is answered.
+/// A share of the limit on bytes in flight, released when the group completes.
 pub(super) struct Reserved {
     pub(super) bytes: usize,
     pub(super) total: Arc<AtomicUsize>,

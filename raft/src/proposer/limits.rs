@@ -1,25 +1,24 @@
-//! How much the proposer takes on at once.
+//! The proposer's batch and concurrency limits.
 
 use std::time::Duration;
 
 use conf::Live;
 
-/// The bounds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Entries that are proposed and not yet answered.
+    /// The maximum number of entries in flight.
     pub(crate) max_inflight_entries: usize,
-    /// A batch is closed at this size; one larger group travels alone.
+    /// A batch is closed at this size. A larger group is proposed alone.
     pub(crate) max_batch_bytes: usize,
     /// A batch is closed at this many commands.
     pub(crate) max_batch_commands: usize,
-    /// Bytes of groups that are not yet answered.
+    /// The maximum total bytes of queued and in-flight groups.
     pub(crate) max_inflight_bytes: usize,
     /// How long a group may take.
     pub(crate) request_timeout: Duration,
 }
 
-/// The proposer's bounds, as they are at any time.
+/// Returns a function that reads the current limits from the configuration.
 pub(crate) fn limits(
     config: &Live,
     max_inflight_entries: usize,

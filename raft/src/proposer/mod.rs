@@ -1,22 +1,21 @@
-//! Many commands, one entry.
+//! Batches the commands of many connections into one log entry.
 //!
-//! Groups of commands, one from each connection that has something to write, queue here. While as many entries as
-//! allowed are under way, the next fills; and many writers wait for each other a little ([`under_way`]), as an entry of
-//! one costs every node the same as one of many. A lone group leaves at once. On a follower the queue leaves as requests
-//! to the leader, in the same way.
+//! Each writing connection queues one group of commands. While the maximum number of entries is in flight, the next
+//! batch fills. Under concurrency a batch also lingers briefly ([`under_way`]), because the overhead of an entry does
+//! not depend on its number of commands. A lone group is dispatched immediately. A follower batches its requests to the
+//! leader in the same way.
 //!
-//! **Who hands over.** Whoever queues a group and finds that it can leave has it leave, and all others that wait with
-//! it, in its own task. What cannot leave yet is left to the loop of [`Proposer::run`].
+//! **Dispatch.** If a batch is ready when a task queues a group, that task dispatches the whole batch itself. Otherwise
+//! the loop in [`Proposer::run`] does so later.
 //!
 //! **Outcomes.** An attempt is applied, rejected, or has an unknown outcome. A rejected group is retried until its
 //! deadline. So is one with an unknown outcome, if it has a ticket ([`crate::dedup`]). At the deadline a group is
 //! reported as rejected only if every attempt was, and it is never proposed afterwards.
 //!
-//! **Another leader.** Nothing here waits for a leader that this node does not look to any more. The loop that hands
-//! groups over leaves any wait as soon as the route may have changed ([`Proposer::route_changed`]), and
-//! [`Consensus::forward`] ends when its leader is lost.
+//! **Leader changes.** Nothing here waits for a former leader. The dispatch loop wakes whenever the route may have
+//! changed ([`Proposer::route_changed`]), and [`Consensus::forward`] returns when its leader is lost.
 //!
-//! **Order.** A connection has one group under way at a time, so groups need no order among each other.
+//! **Order.** A connection has one group in flight at a time, so the order among groups does not matter.
 
 mod group;
 pub(crate) mod limits;
@@ -49,22 +48,21 @@ use queue::Queue;
 use under_way::UnderWay;
 pub(crate) use waiting::Waiting;
 
-/// Requests with forwarded groups that are under way at once.
+/// The maximum number of concurrent forwarding requests.
 const MAX_FORWARDS: usize = 4;
-/// The wait before groups that were not done are proposed again; an election takes some of these.
+/// The delay before a group is retried. An election spans several retries.
 const RETRY_PAUSE: Duration = Duration::from_millis(15);
-/// A request without an answer for so long leaves its place among [`MAX_FORWARDS`] to the next one: it may have been
-/// lost on its way to a leader that is well.
+/// A forwarding request releases its slot among [`MAX_FORWARDS`] after this long without a reply, since it may have
+/// been lost on the way to a healthy leader.
 const SLOT_PATIENCE: Duration = Duration::from_secs(1);
 
-/// A group of more bytes than this travels in pieces, beside all others.
+/// A group of more bytes is proposed in chunks, concurrently with other entries.
 pub(crate) const LARGE: usize = 2 << 20;
-/// What a group may take longer for its size: the bytes that are written to every disk in a second at least, and the
-/// time for each argument.
+/// The minimum write throughput assumed when extending a group's timeout for its size.
 const BYTES_PER_SECOND: u64 = 4 << 20;
 const FOR_AN_ARGUMENT: Duration = Duration::from_micros(50);
 
-/// How much longer commands may take than others, for their size.
+/// The extra timeout for commands, based on their bytes and number of arguments.
 pub(crate) fn allowance(commands: &CommandBuffer) -> Duration {
     let arguments = FOR_AN_ARGUMENT.saturating_mul(u32::try_from(commands.args()).unwrap_or(u32::MAX));
     Duration::from_millis(commands.bytes().len() as u64 * 1000 / BYTES_PER_SECOND) + arguments
@@ -81,14 +79,14 @@ pub(crate) enum Route {
     Nowhere,
 }
 
-/// What the proposer proposes to.
+/// The backend that commits or forwards the proposer's batches.
 pub(crate) trait Consensus: Send + Sync + 'static {
     fn route(&self) -> Route;
     /// Issues tickets, where outcomes can be unknown.
     fn outstanding(&self) -> Option<&Arc<Outstanding>> {
         None
     }
-    /// Whether requests end before their deadline, because this node has no majority.
+    /// Whether requests fail before their deadline, because this node has no majority.
     fn fails_fast(&self) -> bool {
         false
     }
@@ -96,19 +94,18 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     fn is_long(&self, _commands: &CommandBuffer) -> bool {
         false
     }
-    /// Whether the storage is busy with what takes long.
+    /// Tracks whether the storage is applying a long-running command.
     fn busy(&self) -> Arc<Applying>;
-    /// Returns when every piece of what is too large for one entry is answered. None is proposed until the answer is
-    /// dropped.
+    /// Waits for all in-flight upload chunks, and blocks new ones until the returned guard is dropped.
     fn hold_uploads(&self) -> impl Future<Output = Option<OwnedRwLockWriteGuard<()>>> + Send;
-    /// Has the groups applied next to each other as one entry. Bounded in time.
+    /// Commits and applies the groups as one entry. Returns within a bounded time.
     fn submit(
         &self,
         groups: &[CommandBuffer],
         tickets: &[Option<Ticket>],
     ) -> impl Future<Output = Outcome> + Send;
-    /// Has the leader propose each group before the deadline at the same place in `deadlines`; one outcome for each.
-    /// Ends early when this node does not look to that leader any more.
+    /// Forwards the groups to `leader`, each with its deadline in `deadlines`, and returns one outcome per group.
+    /// Returns early if the leader changes or is lost.
     fn forward(
         &self,
         leader: NodeId,
@@ -118,7 +115,7 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     ) -> impl Future<Output = Vec<Outcome>> + Send;
 }
 
-/// See the module. Shared by everybody who writes.
+/// Queues, batches and retries writes. Shared by all connections.
 pub(crate) struct Proposer<C> {
     consensus: C,
     limits: Box<dyn Fn() -> Limits + Send + Sync>,
@@ -132,14 +129,14 @@ pub(crate) struct Proposer<C> {
     closed: AtomicBool,
 }
 
-/// While this is kept, nothing is proposed here.
+/// Blocks local proposals while it is held.
 pub(crate) struct Quiet {
     _entries: Option<OwnedSemaphorePermit>,
     _uploads: Option<OwnedRwLockWriteGuard<()>>,
 }
 
 impl<C: Consensus> Proposer<C> {
-    /// The bounds are asked for each time, but for that of entries under way.
+    /// `limits` is called on each use, except that `max_inflight_entries` is fixed at creation.
     pub(crate) fn new(consensus: C, limits: impl Fn() -> Limits + Send + Sync + 'static) -> Arc<Self> {
         let entries = Arc::new(Semaphore::new(limits().max_inflight_entries.max(1)));
         Arc::new(Self {
@@ -163,7 +160,7 @@ impl<C: Consensus> Proposer<C> {
         self.propose_tracked(commands, None).await
     }
 
-    /// The same. If the outcome is unknown and this node applies the commands later, `late` receives their replies.
+    /// Like `propose`. If the outcome is unknown and this node applies the commands later, `late` receives their replies.
     pub(crate) async fn propose_tracked(
         self: &Arc<Self>,
         commands: CommandBuffer,
@@ -183,28 +180,28 @@ impl<C: Consensus> Proposer<C> {
         answer
     }
 
-    /// What is proposed and not yet answered.
+    /// The groups that are queued or in flight.
     pub(crate) fn pending(&self) -> Pending {
         self.queue.pending()
     }
 
-    /// Has what was queued leave, if it can, and waits for its answer, though not for longer than until `deadline`. Else
-    /// whoever runs the queue is told, if there is enough for it.
+    /// Dispatches the next batch in the calling task if it is ready, and drives it until `deadline` at most. Otherwise
+    /// wakes the dispatch loop, provided that enough is queued.
     pub(crate) async fn leave(self: &Arc<Self>, deadline: Instant) {
         if !self.queue.is_enough() {
             return;
         }
         let leaving = self.next_at_once();
-        // There may have been more than leaves at once.
+        // The queue may hold more than one batch.
         self.queue.look_again();
         if let Some(leaving) = leaving {
-            // What is not answered by then goes on by itself.
+            // After the deadline, the batch continues in its own task.
             let _ = timeout_at(deadline, leaving).await;
         }
     }
 
-    /// Queues what another node has forwarded: it is proposed here or not at all. Nothing leaves before
-    /// [`Self::leave`].
+    /// Queues a group that another node has forwarded; it is never forwarded again. Call [`Self::leave`] afterwards to
+    /// dispatch it.
     pub(crate) fn queue_here(
         &self,
         commands: CommandBuffer,
@@ -226,7 +223,7 @@ impl<C: Consensus> Proposer<C> {
         let deadline = Instant::now() + budget + allowance(&commands);
         let (sender, answer) = oneshot::channel();
         if commands.is_empty() {
-            // The receiver is right here.
+            // Cannot fail: the receiver is still in scope.
             let _ = sender.send(Ok(Committed::default()));
             return Ok(Waiting { answer, state: None, deadline, busy: self.consensus.busy() });
         }
@@ -248,7 +245,7 @@ impl<C: Consensus> Proposer<C> {
         Ok(Waiting { answer, state: Some(state), deadline, busy: self.consensus.busy() })
     }
 
-    /// What can leave now, on its way to its answer.
+    /// Takes the next batch if it can be dispatched without waiting, and returns the future that completes it.
     fn next_at_once(self: &Arc<Self>) -> Option<Finishing> {
         let slot = Arc::clone(&self.entries).try_acquire_owned().ok()?;
         if !self.queue.has_now(self.enough()) {
@@ -264,7 +261,7 @@ impl<C: Consensus> Proposer<C> {
         }
     }
 
-    /// What the next that leaves depends on.
+    /// The in-flight tracker of the current route.
     fn under_way(&self) -> &UnderWay {
         match self.consensus.route() {
             Route::To(_) => &self.forwards_under_way,
@@ -272,47 +269,47 @@ impl<C: Consensus> Proposer<C> {
         }
     }
 
-    /// Bytes that the next has at least.
+    /// The minimum size of the next batch in bytes.
     fn enough(&self) -> usize {
         self.under_way().enough(self.queue.pending(), Instant::now()).min((self.limits)().max_batch_bytes)
     }
 
-    /// Returns when there is enough for the next.
+    /// Waits until the queue holds the minimum batch size.
     async fn has_enough(&self) {
         self.queue.has(|| self.enough(), || self.under_way().until(Instant::now())).await;
     }
 
-    /// Refuses everything new from now on.
+    /// Rejects all new proposals.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
     }
 
-    /// Waits until everything proposed is answered, or until `deadline`.
+    /// Waits until all proposals have completed, or until `deadline`.
     pub(crate) async fn drain(&self, deadline: Instant) {
         while self.queue.bytes_in_flight() > 0 && Instant::now() < deadline {
             sleep(Duration::from_millis(5)).await;
         }
     }
 
-    /// Returns when every entry that was proposed here is answered. None is proposed until the answer is dropped.
+    /// Waits for all locally proposed entries, and blocks new ones until the returned guard is dropped.
     pub(crate) async fn quiesce(&self) -> Quiet {
         let all = u32::try_from((self.limits)().max_inflight_entries.max(1)).unwrap_or(u32::MAX);
         let entries = Arc::clone(&self.entries).acquire_many_owned(all).await.ok();
         Quiet { _entries: entries, _uploads: self.consensus.hold_uploads().await }
     }
 
-    /// Whether nothing waits or is under way.
+    /// Whether no group is queued or in flight.
     #[cfg(test)]
     fn is_idle(&self) -> bool {
         self.queue.bytes_in_flight() == 0
     }
 
-    /// Tells that the leader may be another one now.
+    /// Signals that the leader may have changed.
     pub(crate) fn route_changed(&self) {
         self.changed.notify_one();
     }
 
-    /// Moves groups from the queue to where they go. For ever.
+    /// The dispatch loop, which proposes or forwards queued groups. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             self.queue.not_empty().await;
@@ -330,15 +327,15 @@ impl<C: Consensus> Proposer<C> {
         }
     }
 
-    /// Proposes the next entry; nothing if this node turns out not to lead.
+    /// Proposes the next entry, unless this node has lost leadership meanwhile.
     async fn propose_here(self: &Arc<Self>) {
-        // No slot is kept while there is not enough: somebody else may take what waits.
+        // Hold no slot while the batch fills, so that a submitter can dispatch it.
         let ready = async {
             self.has_enough().await;
             free_slot(&self.entries).await
         };
         let Some(slot) = self.unless_changed(ready).await else { return };
-        // It may have taken a transfer of leadership until there was one.
+        // The wait for a slot may have spanned a leadership transfer.
         if !self.queue.has_now(self.enough()) || self.consensus.route() != Route::Here {
             return;
         }
@@ -347,7 +344,7 @@ impl<C: Consensus> Proposer<C> {
         }
     }
 
-    /// The next entry, on its way to its answer; none if nothing waits.
+    /// Takes the next batch and returns the future that proposes it; `None` if the queue is empty.
     fn next_entry(
         self: &Arc<Self>,
         slot: Option<OwnedSemaphorePermit>,
@@ -357,13 +354,13 @@ impl<C: Consensus> Proposer<C> {
             return None;
         }
         let bytes = bytes_of(&groups);
-        // Others neither wait for a large one nor until they are as large.
+        // A large group neither holds a slot nor raises the minimum batch size.
         let slot = slot.filter(|_| bytes <= LARGE);
         self.entries_under_way.begin(bytes, Instant::now());
         Some(Arc::clone(self).submit(groups, slot))
     }
 
-    /// Sends what waits to the leader, unless it is another one by then.
+    /// Forwards the next batch to `leader`, unless the leader changes first.
     async fn pass_on(self: &Arc<Self>, leader: NodeId) {
         let ready = async {
             self.has_enough().await;
@@ -378,7 +375,7 @@ impl<C: Consensus> Proposer<C> {
         }
     }
 
-    /// The next request to the leader, on its way to its answer; none if nothing waits that may be forwarded.
+    /// Takes the next batch and returns the future that forwards it; `None` if no group may be forwarded.
     fn next_forward(
         self: &Arc<Self>,
         leader: NodeId,
@@ -393,7 +390,7 @@ impl<C: Consensus> Proposer<C> {
         Some(Arc::clone(self).forward(leader, groups, slot))
     }
 
-    /// Waits, but no longer than until the leader may be another one.
+    /// Awaits `what`, or returns `None` once the leader may have changed.
     async fn unless_changed<T>(&self, what: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -450,7 +447,7 @@ impl<C: Consensus> Proposer<C> {
         self.settle(groups, commands, outcomes);
     }
 
-    /// Answers the groups, or queues them again after a pause.
+    /// Completes each group, or requeues it after a delay.
     fn settle(self: &Arc<Self>, groups: Vec<Group>, commands: Vec<CommandBuffer>, outcomes: Vec<Outcome>) {
         let outcomes = outcomes.into_iter().chain(std::iter::repeat(Outcome::Unknown));
         let settle =
@@ -466,7 +463,7 @@ impl<C: Consensus> Proposer<C> {
     }
 }
 
-/// A semaphore is never closed here, so there always is a permit in the end.
+/// Acquires a slot. The semaphores are never closed, so this always returns `Some`.
 async fn free_slot(slots: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
     Arc::clone(slots).acquire_owned().await.ok()
 }
@@ -475,7 +472,7 @@ fn bytes_of(groups: &[Group]) -> usize {
     groups.iter().map(Group::size).sum()
 }
 
-/// Forwarded groups on a node that does not lead any more: not done, and one hop is enough.
+/// Rejects groups that were forwarded to this node, which is no longer the leader. They are limited to one hop.
 fn stranded_groups(groups: Vec<Group>) {
     for group in groups {
         group.answer(Err(ProposeError::NoLeader));

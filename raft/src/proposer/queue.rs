@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::group::{Group, Reserved};
 
-/// Groups that are not answered yet.
+/// The number and size of the groups that are queued or in flight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pending {
     pub(crate) groups: usize,
@@ -19,18 +19,18 @@ pub(crate) struct Pending {
 #[derive(Default)]
 pub(super) struct Queue {
     waiting: Mutex<Waiting>,
-    /// There may be enough, or less is enough now.
+    /// Notified when the queue has grown or the minimum batch size may have fallen.
     changed: Notify,
     in_flight: Arc<AtomicUsize>,
 }
 
-/// Groups that wait, the cancelled ones among them.
+/// The queued groups, including cancelled ones.
 #[derive(Default)]
 struct Waiting {
     groups: VecDeque<Group>,
-    /// Of their commands.
+    /// The total size of the groups.
     bytes: usize,
-    /// Somebody waits for so many.
+    /// The size that the dispatch loop is waiting for.
     wanted: usize,
 }
 
@@ -51,19 +51,19 @@ impl Waiting {
         Some(group)
     }
 
-    /// Whether there is something, and so much of it as is wanted.
+    /// Whether the queue is non-empty and has reached the wanted size.
     fn is_enough(&self) -> bool {
         !self.groups.is_empty() && self.bytes >= self.wanted
     }
 }
 
 impl Queue {
-    /// Adds a group. Nobody is told of it: that is for [`Queue::look_again`], once there is enough.
+    /// Adds a group without waking the dispatch loop; [`Queue::look_again`] does that.
     pub(super) fn push(&self, group: Group) {
         self.lock().push_back(group);
     }
 
-    /// Puts groups that are to be retried to the front again.
+    /// Requeues groups at the front for a retry.
     pub(super) fn put_back(&self, groups: Vec<Group>) {
         let mut waiting = self.lock();
         for group in groups.into_iter().rev() {
@@ -73,8 +73,8 @@ impl Queue {
         self.changed.notify_one();
     }
 
-    /// Takes groups from the front until a bound is met; one at least, whatever its size. Those that
-    /// nobody waits for any more are dropped: they must not take effect later.
+    /// Takes groups from the front up to the limits, and at least one regardless of its size. Abandoned groups are
+    /// dropped, because they must not take effect later.
     pub(super) fn take(&self, max_bytes: usize, max_commands: usize) -> Vec<Group> {
         let now = Instant::now();
         let mut waiting = self.lock();
@@ -97,7 +97,7 @@ impl Queue {
         taken
     }
 
-    /// Takes the groups that may not be forwarded, and drops those that nobody waits for any more.
+    /// Takes the groups that may not be forwarded, and drops abandoned ones.
     pub(super) fn take_stranded(&self) -> Vec<Group> {
         let now = Instant::now();
         let mut waiting = self.lock();
@@ -116,13 +116,13 @@ impl Queue {
         stranded
     }
 
-    /// Returns when there is something to take.
+    /// Waits until the queue is non-empty.
     pub(super) async fn not_empty(&self) {
         self.has(|| 0, || None).await;
     }
 
-    /// Returns when there is something to take, of so many bytes at least. How many may become less: see
-    /// [`Queue::look_again`]; and `until` says when they do so by themselves.
+    /// Waits until the queue is non-empty and holds at least `bytes()`. That minimum is re-evaluated after
+    /// [`Queue::look_again`] and at the time that `until` returns.
     pub(super) async fn has(&self, bytes: impl Fn() -> usize, until: impl Fn() -> Option<Instant>) {
         loop {
             let wanted = {
@@ -134,28 +134,27 @@ impl Queue {
                 waiting.wanted
             };
             match until() {
-                // Whether it is time or something has changed: it is looked at again.
+                // Re-evaluate after either the timeout or a notification.
                 Some(until) => drop(timeout_at(until, self.changed.notified()).await),
-                // The time has passed since `bytes` was asked, and no notification follows.
+                // The minimum has expired since `bytes` was called, and no notification will follow.
                 None if bytes() < wanted => {}
                 None => self.changed.notified().await,
             }
         }
     }
 
-    /// Whether there is something, and so much of it as whoever waits in [`Queue::has`] wants.
+    /// Whether the queue is non-empty and has the size that the waiter in [`Queue::has`] wants.
     pub(super) fn is_enough(&self) -> bool {
         self.lock().is_enough()
     }
 
-    /// Whether there is something to take, of so many bytes at least.
+    /// Whether the queue is non-empty and holds at least `bytes`.
     pub(super) fn has_now(&self, bytes: usize) -> bool {
         let waiting = self.lock();
         !waiting.groups.is_empty() && waiting.bytes >= bytes
     }
 
-    /// Has whoever waits in [`Queue::has`] ask again how many bytes are enough. If nothing waits, the next group does
-    /// that.
+    /// Makes the waiter in [`Queue::has`] re-evaluate its minimum. If the queue is empty, the next group triggers that.
     pub(super) fn look_again(&self) {
         let mut waiting = self.lock();
         waiting.wanted = 0;
@@ -165,19 +164,18 @@ impl Queue {
         }
     }
 
-    /// Bytes of groups that are not answered yet.
+    /// Bytes of the groups that are queued or in flight.
     pub(super) fn bytes_in_flight(&self) -> usize {
         self.in_flight.load(Ordering::Acquire)
     }
 
-    /// What is not answered yet.
     pub(super) fn pending(&self) -> Pending {
-        // Each group that is not answered holds one reference to the total.
+        // Each pending group holds one reference to the total.
         let groups = Arc::strong_count(&self.in_flight) - 1;
         Pending { groups, bytes: self.bytes_in_flight() }
     }
 
-    /// A group that is larger than the bound passes when it is alone.
+    /// Reserves `bytes` within the limit `most`. A group above the limit is admitted if no other is pending.
     pub(super) fn reserve(&self, bytes: usize, most: usize) -> Option<Reserved> {
         let fits = |used: usize| (used == 0 || used + bytes <= most).then_some(used + bytes);
         self.in_flight.fetch_update(Ordering::AcqRel, Ordering::Acquire, fits).ok()?;

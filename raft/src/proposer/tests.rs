@@ -9,13 +9,13 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 use tokio::task::JoinHandle;
 
-/// A consensus that answers each command with its number, when it is let.
+/// A mock consensus that replies to each command with its position once the test releases the batch.
 struct Script {
     route: Mutex<Route>,
     outstanding: Arc<Outstanding>,
     tickets: Mutex<Vec<Ticket>>,
     outcomes: Mutex<Vec<Outcome>>,
-    /// So many requests to the leader are never answered.
+    /// The number of forwarding requests that will never get a reply.
     lost: AtomicUsize,
     gate: Arc<Semaphore>,
     forwards: Arc<Semaphore>,
@@ -134,13 +134,13 @@ impl Bench {
     }
 }
 
-/// What a group of the batch that is the `index`th entry is answered.
+/// The expected result for the commands at `range` in entry `index`.
 fn integers(index: u64, range: std::ops::Range<i64>) -> Result<Committed, ProposeError> {
     Ok(Committed { index, replies: range.map(Reply::Integer).collect() })
 }
 
 #[tokio::test]
-async fn what_comes_while_an_entry_is_under_way_leaves_when_it_is_as_large_or_the_entry_is_answered() {
+async fn a_batch_waits_until_it_matches_the_entry_in_flight_or_that_completes() {
     let bench = Bench::new(Route::Here, Vec::new());
     let first = bench.propose(4, 10).await;
     let second = bench.propose(1, 10).await;
@@ -159,8 +159,7 @@ async fn what_comes_while_an_entry_is_under_way_leaves_when_it_is_as_large_or_th
 }
 
 #[tokio::test]
-async fn while_entries_are_under_way_the_next_one_fills_and_each_group_gets_its_own_replies_and_the_entrys_index()
- {
+async fn batched_groups_get_their_own_replies_and_the_entry_index() {
     let bench = Bench::new(Route::Here, Vec::new());
     let (first, second) = (bench.propose(1, 1).await, bench.propose(1, 1).await);
     let (third, fourth) = (bench.propose(2, 1).await, bench.propose(3, 1).await);
@@ -175,7 +174,7 @@ async fn while_entries_are_under_way_the_next_one_fills_and_each_group_gets_its_
 }
 
 #[tokio::test]
-async fn a_batch_is_closed_at_its_bounds_and_a_larger_group_travels_alone() {
+async fn a_batch_is_closed_at_its_limits_and_a_larger_group_is_proposed_alone() {
     let bench = Bench::new(Route::Here, Vec::new());
     let mut handles = Vec::new();
     for (commands, bytes) in [(1, 1), (1, 1), (6, 1), (5, 1), (1, 2000), (1, 1)] {
@@ -189,7 +188,7 @@ async fn a_batch_is_closed_at_its_bounds_and_a_larger_group_travels_alone() {
 }
 
 #[tokio::test]
-async fn at_the_bound_on_bytes_the_answer_is_busy() {
+async fn a_write_above_the_in_flight_byte_limit_gets_busy() {
     let bench = Bench::new(Route::Here, Vec::new());
     let first = bench.propose(1, 4900).await;
     assert_eq!(bench.propose(1, 200).await.await.unwrap(), Err(ProposeError::Busy));
@@ -199,7 +198,7 @@ async fn at_the_bound_on_bytes_the_answer_is_busy() {
 }
 
 #[tokio::test]
-async fn what_is_not_done_is_proposed_again() {
+async fn a_rejected_group_is_retried() {
     let bench = Bench::new(Route::Here, vec![Outcome::NotDone, Outcome::NotDone]);
     bench.let_through(10);
     assert_eq!(bench.propose(2, 1).await.await.unwrap(), integers(3, 0..2));
@@ -207,7 +206,7 @@ async fn what_is_not_done_is_proposed_again() {
 }
 
 #[tokio::test]
-async fn what_is_unknown_is_never_proposed_again() {
+async fn an_unknown_outcome_without_a_ticket_is_not_retried() {
     for route in [Route::Here, Route::To(2)] {
         let bench = Bench::new(route, vec![Outcome::Unknown]);
         bench.let_through(10);
@@ -218,13 +217,13 @@ async fn what_is_unknown_is_never_proposed_again() {
 }
 
 #[tokio::test]
-async fn a_group_that_was_handed_over_and_not_answered_in_time_is_unknown() {
+async fn a_group_that_times_out_in_flight_has_an_unknown_outcome() {
     let bench = Bench::new(Route::Here, Vec::new());
     assert_eq!(bench.propose(1, 1).await.await.unwrap(), Err(ProposeError::Unknown));
 }
 
 #[tokio::test]
-async fn a_group_that_never_left_the_queue_in_time_is_not_done() {
+async fn a_group_that_times_out_in_the_queue_is_rejected() {
     let bench = Bench::new(Route::Nowhere, Vec::new());
     assert_eq!(bench.propose(1, 1).await.await.unwrap(), Err(ProposeError::NoLeader));
     *bench.proposer.consensus.route.lock().unwrap() = Route::Here;
@@ -235,13 +234,13 @@ async fn a_group_that_never_left_the_queue_in_time_is_not_done() {
 }
 
 #[tokio::test]
-async fn requests_that_a_leader_never_answers_hold_nothing_up_when_this_node_leads_itself() {
+async fn hung_forwards_do_not_block_local_proposals() {
     let bench = Bench::with(Route::To(2), Vec::new(), MAX_FORWARDS, Duration::from_millis(300));
     let mut lost = Vec::new();
     for _ in 0..MAX_FORWARDS {
         lost.push(bench.propose(1, 1).await);
     }
-    // The last of them has left too.
+    // Wait until the last group has been forwarded.
     sleep(under_way::PATIENCE).await;
     let (first, second) = (bench.propose(1, 1).await, bench.propose(1, 1).await);
     bench.let_through(1);
@@ -254,7 +253,7 @@ async fn requests_that_a_leader_never_answers_hold_nothing_up_when_this_node_lea
 }
 
 #[tokio::test]
-async fn entries_that_are_never_answered_hold_nothing_up_when_another_node_leads() {
+async fn hung_entries_do_not_block_forwarding() {
     let bench = Bench::new(Route::Here, Vec::new());
     let hung = [bench.propose(1, 1).await, bench.propose(1, 1).await];
     let next = bench.propose(1, 1).await;
@@ -268,13 +267,13 @@ async fn entries_that_are_never_answered_hold_nothing_up_when_another_node_leads
 }
 
 #[tokio::test]
-async fn a_request_that_is_lost_on_its_way_leaves_its_place_to_the_next() {
+async fn a_lost_forward_releases_its_slot() {
     let bench = Bench::with(Route::To(2), Vec::new(), MAX_FORWARDS, SLOT_PATIENCE * 2);
     let mut lost = Vec::new();
     for _ in 0..MAX_FORWARDS {
         lost.push(bench.propose(1, 1).await);
     }
-    // The last of them has left too.
+    // Wait until the last group has been forwarded.
     sleep(under_way::PATIENCE).await;
     bench.let_through(1);
     assert_eq!(bench.propose(1, 1).await.await.unwrap(), integers(0, 0..1));
@@ -284,13 +283,13 @@ async fn a_request_that_is_lost_on_its_way_leaves_its_place_to_the_next() {
 }
 
 #[tokio::test]
-async fn what_nobody_waits_for_any_more_is_not_proposed() {
+async fn an_abandoned_group_is_not_proposed() {
     let bench = Bench::new(Route::Here, Vec::new());
     let under_way = [bench.propose(1, 1).await, bench.propose(1, 1).await];
     let mut group = CommandBuffer::default();
     group.push(&[b"SET", b"k", b"v"]);
     let waiting = bench.proposer.queue_here(group.clone(), None, Duration::from_millis(300)).ok().unwrap();
-    // As when the node that has forwarded it has closed its connection.
+    // Simulates the forwarding node closing its connection.
     drop(waiting);
     let late = bench.proposer.queue_here(group, None, Duration::from_millis(20)).ok().unwrap();
     sleep(Duration::from_millis(40)).await;
@@ -305,7 +304,7 @@ async fn what_nobody_waits_for_any_more_is_not_proposed() {
 }
 
 #[tokio::test]
-async fn what_waits_to_be_proposed_again_when_its_time_is_over_is_not_done_and_not_unknown() {
+async fn a_group_that_times_out_between_rejected_attempts_is_rejected() {
     let bench = Bench::new(Route::Here, vec![Outcome::NotDone; 1000]);
     bench.let_through(1000);
     let mut handles = Vec::new();
@@ -316,7 +315,7 @@ async fn what_waits_to_be_proposed_again_when_its_time_is_over_is_not_done_and_n
     for handle in handles {
         not_done += u32::from(handle.await.unwrap() == Err(ProposeError::NoLeader));
     }
-    // One whose time is over in the very moment in which it is handed over again is unknown.
+    // A group whose deadline passes during a retry has an unknown outcome.
     assert!(not_done >= 6, "{not_done} of 8");
 }
 

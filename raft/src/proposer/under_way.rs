@@ -1,11 +1,11 @@
-//! What has left and is not yet answered, and how much the next has at least.
+//! Tracks in-flight batches and derives the minimum size of the next one.
 //!
-//! An entry costs every node the same, whether it has one command or fifty. Who writes one command after the other comes
-//! again as soon as it is answered. So among many writers nothing leaves beside what is under way, unless it is large, and
-//! once that is answered the next waits a moment for those who were answered. So they all travel together, instead of in
-//! two or three parties that take turns. Where that was in vain they come when they like: it is tried again later, and
-//! until then the next is only to be as large as what is under way. What is [`LARGE`] is not counted: it travels beside all
-//! others.
+//! An entry has the same overhead on every node whether it holds one command or fifty, and a synchronous client sends
+//! its next write as soon as it has a reply. So with many writers, only a sizeable batch is dispatched while another is
+//! in flight, and after a batch completes, the next lingers briefly for its clients to return. All writers then share
+//! one entry instead of alternating in two or three cohorts. If they do not return in time, lingering backs off, and
+//! meanwhile the next batch only has to match the average size in flight. Groups above [`LARGE`] are not counted, since
+//! they run concurrently with all others.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,18 +15,18 @@ use tokio::time::Instant;
 use super::LARGE;
 use super::queue::Pending;
 
-/// So many who are not answered are many.
+/// The number of pending groups from which batches linger.
 const MANY: usize = 4;
-/// What is as large as this does not wait for more, bytes: its commands cost much more than that it travels.
+/// A batch of this many bytes does not linger: its commands cost far more than the entry's overhead.
 const LARGE_ENOUGH: usize = 16 << 10;
-/// The longest wait for those who were just answered. Where processors are free they are back within a fraction of it.
+/// The maximum linger time. With idle CPUs, clients return within a fraction of it.
 const MOMENT: Duration = Duration::from_millis(1);
-/// What is not answered for so long holds nothing up: it may be lost.
+/// A batch that is in flight for this long may be lost, and no longer delays the next.
 pub(super) const PATIENCE: Duration = Duration::from_millis(100);
-/// After each wait in vain twice as many others leave before there is another, up to two to this power.
+/// After `n` unsuccessful lingers in a row, `2^n` batches skip lingering. This caps `n`.
 const MOST_MISSES: u32 = 6;
 
-/// See the module.
+/// The in-flight batches of one route, and its linger state.
 #[derive(Debug, Default)]
 pub(super) struct UnderWay(Mutex<State>);
 
@@ -34,17 +34,17 @@ pub(super) struct UnderWay(Mutex<State>);
 struct State {
     count: usize,
     bytes: usize,
-    /// From then on what is under way holds nothing up.
+    /// When the in-flight batches stop delaying the next.
     given_up: Option<Instant>,
-    /// The next waits for those who were just answered.
+    /// Set while the next batch lingers for the clients of the last one.
     gathering: Option<Gathering>,
-    /// So many leave before any waits again.
+    /// The number of batches to dispatch before lingering again.
     skips: u32,
-    /// How often in a row one has waited in vain.
+    /// The number of consecutive unsuccessful lingers.
     misses: u32,
 }
 
-/// The next waits until there are so many bytes, but no longer than until then.
+/// The next batch lingers until it has `bytes`, or at most until `until`.
 #[derive(Clone, Copy, Debug)]
 struct Gathering {
     bytes: usize,
@@ -52,7 +52,7 @@ struct Gathering {
 }
 
 impl State {
-    /// From when on nothing holds up the next, though nothing has happened; none if nothing does now.
+    /// When the minimum batch size expires; `None` if there is no minimum.
     fn until(&self, now: Instant) -> Option<Instant> {
         let until = match self.count {
             0 => self.gathering.map(|gathering| gathering.until),
@@ -63,7 +63,7 @@ impl State {
 }
 
 impl UnderWay {
-    /// Something of so many bytes leaves.
+    /// Records the dispatch of a batch.
     pub(super) fn begin(&self, bytes: usize, now: Instant) {
         if bytes > LARGE {
             return;
@@ -82,7 +82,7 @@ impl UnderWay {
         }
     }
 
-    /// It is about to be answered; `pending` still has it.
+    /// Records the completion of a batch. `pending` must still include it.
     pub(super) fn end(&self, bytes: usize, pending: Pending, now: Instant) {
         if bytes > LARGE {
             return;
@@ -91,13 +91,13 @@ impl UnderWay {
         state.count -= 1;
         state.bytes -= bytes;
         if state.count == 0 && state.skips == 0 && pending.groups >= MANY {
-            // The last of them would hold up all others.
+            // Wait for only three quarters, so that stragglers do not delay the rest.
             let bytes = (pending.bytes / 4 * 3).min(LARGE_ENOUGH);
             state.gathering = Some(Gathering { bytes, until: now + MOMENT });
         }
     }
 
-    /// How many bytes the next has at least, if it leaves now.
+    /// The minimum bytes of a batch dispatched at `now`.
     pub(super) fn enough(&self, pending: Pending, now: Instant) -> usize {
         let state = self.lock();
         if state.until(now).is_none() {
@@ -110,7 +110,7 @@ impl UnderWay {
         }
     }
 
-    /// When nothing is too little for the next any more, though nothing has happened; none if that is so now.
+    /// When the minimum batch size expires; `None` if there is no minimum.
     pub(super) fn until(&self, now: Instant) -> Option<Instant> {
         self.lock().until(now)
     }
@@ -124,13 +124,13 @@ impl UnderWay {
 mod tests {
     use super::*;
 
-    /// So many writers of 100 bytes each.
+    /// Pending groups of 100 bytes each.
     fn writers(groups: usize) -> Pending {
         Pending { groups, bytes: groups * 100 }
     }
 
     #[test]
-    fn a_few_writers_wait_for_nobody() {
+    fn few_writers_do_not_linger() {
         let (under_way, now) = (UnderWay::default(), Instant::now());
         assert_eq!(under_way.enough(writers(1), now), 0);
         under_way.begin(100, now);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn many_writers_travel_together_and_wait_a_moment_for_those_who_were_answered() {
+    fn many_writers_linger_to_share_an_entry() {
         let (under_way, now) = (UnderWay::default(), Instant::now());
         under_way.begin(2000, now);
         assert_eq!(under_way.enough(writers(40), now), LARGE_ENOUGH);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn where_they_do_not_come_again_they_are_waited_for_ever_more_seldom() {
+    fn unsuccessful_lingering_backs_off_exponentially() {
         let (under_way, now) = (UnderWay::default(), Instant::now());
         let mut waits = Vec::new();
         for n in 0..200 {
@@ -163,7 +163,7 @@ mod tests {
             }
         }
         assert_eq!(waits, [0, 3, 8, 17, 34, 67, 132, 197]);
-        // And once they do, each time.
+        // Once the writers return in time, every batch lingers again.
         for _ in 0..2 * (1 << MOST_MISSES) {
             under_way.begin(800, now);
             under_way.end(800, writers(8), now);
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_large_holds_nothing_up() {
+    fn a_large_group_does_not_delay_others() {
         let (under_way, now) = (UnderWay::default(), Instant::now());
         under_way.begin(LARGE + 1, now);
         assert_eq!(under_way.enough(writers(8), now), 0);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_holds_nothing_up_for_long() {
+    fn a_lost_batch_delays_others_only_briefly() {
         let (under_way, now) = (UnderWay::default(), Instant::now());
         under_way.begin(800, now);
         assert!(under_way.enough(writers(8), now) > 0);

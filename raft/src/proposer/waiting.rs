@@ -1,4 +1,4 @@
-//! How whoever proposes waits.
+//! The submitter's wait for the result of a proposal.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::apply::committed::Committed;
 use crate::election::majority::next_check;
 use crate::error::ProposeError;
 
-/// A group that is proposed and not yet answered.
+/// A handle to the result of a pending group.
 pub(crate) struct Waiting {
     pub(super) answer: oneshot::Receiver<Result<Committed, ProposeError>>,
     pub(super) state: Option<Arc<State>>,
@@ -20,25 +20,23 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    /// Until when it is waited for.
     pub(crate) fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Waits for the replies, until the deadline; what was handed over longer, while the storage is busy with what
-    /// takes long.
+    /// Waits for the replies until the deadline, which is extended while the storage applies a long-running command.
     pub(crate) async fn answer(self) -> Result<Committed, ProposeError> {
         self.answer_unless(|| false).await
     }
 
-    /// The same, but gives up early once `fails_fast` returns true.
+    /// Like `answer`, but fails early once `fails_fast` returns true.
     pub(super) async fn answer_unless(
         mut self,
         fails_fast: impl Fn() -> bool,
     ) -> Result<Committed, ProposeError> {
         loop {
             match timeout_at(next_check(self.deadline), &mut self.answer).await {
-                // Without an answer, the task that held the group has ended.
+                // A closed channel means that the task holding the group has exited.
                 Ok(answer) => return answer.unwrap_or(Err(ProposeError::Unknown)),
                 Err(_) if fails_fast() => break,
                 Err(_) if Instant::now() < self.deadline => {}
@@ -46,7 +44,7 @@ impl Waiting {
                 Err(_) => break,
             }
         }
-        // After this, the sender knows that its answer was not received.
+        // After this, the sender can tell that its reply was not delivered.
         self.answer.close();
         let error = self.state.map_or(ProposeError::Unknown, |state| state.give_up());
         self.answer.try_recv().unwrap_or(Err(error))

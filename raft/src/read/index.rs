@@ -1,27 +1,26 @@
-//! One quorum round for all reads that wait.
+//! The read index protocol, with one quorum round shared by all waiting reads.
 //!
-//! A read is linearizable if it sees every write that was answered before it began, and every write that another read
-//! was answered with before it began. The leader guarantees that without an entry in the log, in a *round*:
+//! A read is linearizable if it sees every write that was acknowledged, or returned by another read, before it started.
+//! The leader guarantees that without a log entry, in a *round*:
 //!
-//! 1. It notes its vote V, which must be committed and its own, and R, its [`watermark`](crate::read::watermark): what any
-//!    storage may show of the log by now. It must have applied an entry of its own term: only then does it know of
-//!    everything that earlier leaders have committed.
-//! 2. It asks voters whether V is still the highest vote that they have seen. With a quorum of yeses (its own
-//!    included, in each half of a joint configuration) R is the read index.
+//! 1. It records its vote V, which must be committed and its own, and its [`watermark`](crate::read::watermark) R, the
+//!    highest index that any node may have exposed. It must have applied an entry of its own term, so that it knows
+//!    everything that earlier leaders committed.
+//! 2. It asks voters whether V is still the highest vote that they have seen. If a quorum confirms (including the
+//!    leader, and in each half of a joint configuration), R is the read index.
 //! 3. The read waits until the local storage has applied R.
 //!
-//! **Why R suffices.** A write is answered, and shown to a read of any node, only behind an apply; and a node applies
-//! only what its leader has told it to be committed, behind the leader's mark. Suppose a write was answered or shown
-//! before the round began. If that was under this leader, its index is at most R. If under an earlier one, it is
-//! before this term's first entry, and so at most R. A later one, with a vote above V, would have needed grants of
-//! a quorum before the round began; that quorum and the round's have a node in common, and that node, asked after
-//! its grant, would have said no: a grant is answered only after the vote is saved, and the cell that
-//! `/raft/confirm` reads is set by the saving. This is why the vote is compared: being leader by one's own
-//! metrics proves nothing while a partition hides the successor.
+//! **Why R suffices.** A write is acknowledged or read only after it is applied, and a node applies only entries that
+//! its leader announced as committed after raising the watermark. Consider a write acknowledged or read before the
+//! round started. Under this leader, its index is at most R. Under an earlier leader, it precedes this term's first
+//! entry, so it is also at most R. A later leader, with a vote above V, would have needed grants from a quorum before
+//! the round started. That quorum shares a node with the round's, and that node would not have confirmed V: a vote is
+//! saved before it is granted, and saving sets the value that `/raft/confirm` reads. Votes are compared because local
+//! metrics prove nothing while a partition hides a successor.
 //!
-//! **Sharing.** One round is under way at a time. A read that arrives meanwhile may not use it, because its R may be
-//! too old for it; all such reads share the next. A follower shares its questions to the leader the same way. A round
-//! runs in the task of the read that it begins with, if none is under way then; the next ones run behind it.
+//! **Sharing.** One round is in flight at a time. Reads that arrive meanwhile cannot use it, because its R may be too
+//! old, so they share the next. A follower batches its requests to the leader in the same way. When no round is in
+//! flight, a read runs one in its own task; subsequent rounds run in a spawned task.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -40,13 +39,13 @@ use crate::types::NodeId;
 /// Why there is no read index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refused {
-    /// The node asked does not lead, or not yet. Another may.
+    /// The node is not the leader, or not yet. Another node may be.
     NotLeader,
     /// The leader could not confirm in time that it leads.
     NoQuorum,
 }
 
-/// What a round brings.
+/// The result of a read index round.
 pub(crate) type Index = Result<u64, Refused>;
 
 /// Reads that wait for the next round.
@@ -56,12 +55,12 @@ pub(crate) struct Rounds(Mutex<Waiting>);
 #[derive(Default)]
 struct Waiting {
     reads: Vec<oneshot::Sender<Index>>,
-    /// A round is under way, and whoever runs it looks for reads again at its end.
+    /// A round is in flight, and its task checks for waiting reads afterwards.
     is_under_way: bool,
 }
 
 impl Rounds {
-    /// The result of the first round that begins after this call: one that is begun here, if none is under way.
+    /// Returns the result of the first round that starts after this call. Starts one if none is in flight.
     pub(crate) async fn next<F>(self: &Arc<Self>, round: impl Fn() -> F + Send + Sync + 'static) -> Index
     where
         F: Future<Output = Index> + Send + 'static,
@@ -84,7 +83,7 @@ impl Rounds {
         receiver.await.unwrap_or(Err(Refused::NotLeader))
     }
 
-    /// Runs a round for the reads that wait; whether others wait for the next one by then.
+    /// Runs a round for the waiting reads. Returns whether more reads have arrived meanwhile.
     async fn run<F: Future<Output = Index>>(&self, round: impl Fn() -> F) -> bool {
         let mut reads = std::mem::take(&mut self.lock().reads);
         let index = round().await;
@@ -92,7 +91,7 @@ impl Rounds {
             reads.append(&mut self.lock().reads);
         }
         for read in reads {
-            // Who no longer waits needs no answer.
+            // The read may have been cancelled.
             let _ = read.send(index);
         }
         let mut waiting = self.lock();
@@ -108,7 +107,7 @@ impl Rounds {
 /// The voters, as one set or, in a joint configuration, as two.
 pub(crate) type Voters = Arc<Vec<BTreeSet<NodeId>>>;
 
-/// Who must say yes.
+/// Counts grants until each voter set has a majority.
 pub(crate) struct Quorum {
     configs: Voters,
     granted: BTreeSet<NodeId>,
@@ -142,8 +141,8 @@ fn has_majority(config: &BTreeSet<NodeId>, granted: &BTreeSet<NodeId>) -> bool {
     config.intersection(granted).count() * 2 > config.len()
 }
 
-/// Asks as few peers as can make the quorum, the one that was quickest before first, and all others when those take
-/// longer than `patience`. So a round costs what it must, and a dead peer delays one round and not all.
+/// Collects a quorum with few requests. Asks only as many peers as needed, the previously fastest first, and the rest
+/// after a denial or after `patience`. A dead peer therefore delays only one round.
 pub(crate) struct Survey {
     order: Vec<NodeId>,
     patience: Duration,
@@ -155,7 +154,7 @@ impl Survey {
         Self { order: Vec::new(), patience, alarm: Alarm::default() }
     }
 
-    /// Whether a quorum says yes. Ends as soon as that is decided; has no deadline of its own.
+    /// Returns whether a quorum confirms, as soon as one has or all peers have replied. Has no timeout of its own.
     pub(crate) async fn run<F>(
         &mut self,
         mut quorum: Quorum,
@@ -196,7 +195,7 @@ impl Survey {
             }
             let reached = quorum.reached();
             if reached || asked.is_empty() {
-                // The quick first, then who was not needed, then the slow, then who said no.
+                // Next order: peers that confirmed, were not asked, were slow, denied.
                 self.order.extend(yes);
                 self.order.extend(rest);
                 self.order.extend(silent);
@@ -207,12 +206,12 @@ impl Survey {
     }
 }
 
-/// The rounds of a leader, and those of a follower that asks it.
+/// The read index rounds of this node as leader and as follower.
 #[derive(Clone, Default)]
 pub(crate) struct ReadIndex {
     pub(crate) leader: Arc<Rounds>,
     pub(crate) follower: Arc<Rounds>,
-    /// Those of a follower for whose reads the leader's lease is enough.
+    /// Follower rounds for which the leader's lease suffices.
     pub(crate) follower_by_lease: Arc<Rounds>,
 }
 
@@ -263,12 +262,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_a_majority_of_yeses_there_is_no_quorum() {
+    async fn a_survey_fails_without_a_majority_of_confirmations() {
         let mut survey = Survey::new(Duration::from_millis(5));
         assert!(!survey.run(quorum(&[&[1, 2, 3]]), &[2, 3], |_| std::future::ready(false)).await);
     }
 
-    /// Rounds that end when they are let, and answer their number.
+    /// Rounds that complete when the test releases them, and return their sequence number.
     #[derive(Clone, Default)]
     struct Numbered {
         rounds: Arc<Rounds>,
@@ -316,7 +315,7 @@ mod tests {
         for read in late {
             assert_eq!(read.await.unwrap(), Ok(2));
         }
-        // Nobody was left to run one that nobody needs, and the next read begins its own.
+        // No round runs without a waiting read, so the next read starts round 3.
         let next = rounds.read();
         rounds.until_begun(3).await;
         rounds.go.notify_one();
@@ -324,7 +323,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_read_that_is_given_up_takes_nobody_elses_round_with_it() {
+    async fn cancelling_a_read_does_not_cancel_the_shared_round() {
         let rounds = Numbered::default();
         let first = rounds.read();
         rounds.until_begun(1).await;

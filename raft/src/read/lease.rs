@@ -1,24 +1,23 @@
-//! The leader's lease: for how long nobody else can have been elected.
+//! The leader lease: the period in which no other leader can have been elected.
 //!
-//! A follower that takes an AppendEntries promises to vote for nobody, itself included, for
-//! `raft.election_timeout_max` from then on; its answer says for how long. openraft keeps that promise towards
-//! candidates, also after a restart, and [`crate::election::state`] keeps it for the node's own standing. So with the
-//! promises of a quorum no other leader can be elected before the earliest of them has run out: every election
-//! needs one of those voters, or this leader itself, who gives its vote away only by writing down another vote,
-//! which whoever asks for the lease looks at last.
+//! A follower that accepts an AppendEntries promises not to vote for any node, itself included, for
+//! `raft.election_timeout_max`, and its reply states that duration. openraft honours the promise in vote requests, even
+//! after a restart, and [`crate::election::state`] does so for the node's own candidacy. With promises from a quorum,
+//! no other leader can be elected until the earliest expires: an election needs one of those voters or this leader. The
+//! leader persists a vote before granting it, so a lease read checks the persisted vote last.
 //!
-//! **Clocks.** A promise begins when the request arrives, which the leader does not know; it counts from the moment
-//! before it *sent* the request. Of the promised time it counts on only `1 − raft.max_clock_drift`, because the
-//! follower's clock may be the faster one. Its own is [`crate::time::boot_clock`], which counts a suspended machine's time.
+//! **Clocks.** The leader does not know when a request arrives, so it measures a promise from just before it *sent* the
+//! request. It relies on only `1 − raft.max_clock_drift` of the duration, because the follower's clock may run faster.
+//! The leader uses [`crate::time::boot_clock`], which includes time spent suspended.
 //!
-//! **Transfer.** A leader that has somebody else elected voids the promises. So its lease ends for good
-//! ([`Lease::revoke`]) before anybody is asked to stand, also if nobody is elected then.
+//! **Transfer.** A leadership transfer cancels the promises. So the lease is revoked for the rest of the term
+//! ([`Lease::revoke`]) before the target is asked to campaign, even if the transfer then fails.
 //!
-//! openraft's `millis_since_quorum_ack` is no lease: it counts from when answers arrive.
+//! openraft's `millis_since_quorum_ack` is not a lease, because it is measured from the arrival of replies.
 //!
-//! The same answers tell a leader that it may be cut off ([`Lease::hears_quorum`]). It cannot know whether another
-//! leads by now; but what it takes on then nobody confirms, and it may take effect when the links are mended, long
-//! after its client has been told that it is unknown.
+//! The same replies tell a leader that it may be partitioned ([`Lease::hears_quorum`]). Writes accepted in that state
+//! cannot commit, but might take effect when the partition heals, long after their clients were told that the outcome
+//! is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -28,10 +27,10 @@ use crate::host::{self, Bug, has_bug};
 use crate::time::boot_clock::{self, Moment};
 use crate::types::{NodeId, Vote};
 
-/// See the module.
+/// Tracks the followers' vote promises and their latest replies.
 pub(crate) struct Lease {
     own: NodeId,
-    /// The part of a promise that is counted on, in percent; 0 if lease reads are off.
+    /// The percentage of a promise that the leader relies on; 0 if lease reads are off.
     counted_percent: u32,
     state: Mutex<State>,
 }
@@ -40,21 +39,21 @@ pub(crate) struct Lease {
 struct State {
     /// The leader's vote that the promises were given to.
     vote: Vote,
-    /// When that was seen first.
+    /// When `vote` was first seen.
     since: Moment,
     /// The followers that have answered under that vote.
     followers: BTreeMap<NodeId, Follower>,
-    /// There is no lease under this vote or an earlier one any more.
+    /// The lease is revoked for this vote and all earlier ones.
     revoked: Option<Vote>,
 }
 
 #[derive(Default)]
 struct Follower {
-    /// When its promise runs out, by this node's clock.
+    /// When the follower's promise expires, by this node's clock.
     until: Moment,
-    /// When the last append was sent that it has answered.
+    /// The send time of the latest append that the follower acknowledged.
     sent: Moment,
-    /// How long its last answer took.
+    /// The round-trip time of the last acknowledged append.
     took: Duration,
 }
 
@@ -73,8 +72,8 @@ impl Lease {
         }
     }
 
-    /// A follower has taken an AppendEntries of the leader with this vote, which had not left before `sent`, and
-    /// promises for this long.
+    /// Records a follower's promise in its reply to an AppendEntries, which was sent under `vote` no earlier than
+    /// `sent`.
     pub(crate) fn promised(&self, vote: Vote, follower: NodeId, sent: Moment, promise: Duration) {
         if !vote.committed {
             return;
@@ -90,7 +89,7 @@ impl Lease {
         }
     }
 
-    /// How long the last append took, for each follower that has answered one that was sent within this time.
+    /// The last append round-trip time of each follower that acknowledged an append sent at most `within` ago.
     pub(crate) fn round_trips(&self, vote: Vote, now: Moment, within: Duration) -> Vec<(NodeId, Duration)> {
         let state = self.state();
         let recent = state
@@ -100,8 +99,8 @@ impl Lease {
         recent.map(|(follower, known)| (*follower, known.took)).collect()
     }
 
-    /// Whether a quorum has answered this leader lately: within this time, or since it was elected, if that is not as
-    /// long ago.
+    /// Whether a quorum has acknowledged appends sent at most `within` ago. Always true for that long after the
+    /// election.
     pub(crate) fn hears_quorum(
         &self,
         vote: Vote,
@@ -122,11 +121,11 @@ impl Lease {
             || configs.iter().all(|config| config.iter().filter(hears).count() * 2 > config.len())
     }
 
-    /// Whether nobody else can have been elected by now. `configs` are the voters, as one set or, in a joint
-    /// configuration, as two. Only if the node's vote still is this one afterwards is the answer worth anything.
+    /// Whether the lease is valid at `now`. `configs` holds one voter set, or two in a joint configuration. The caller
+    /// must check afterwards that the node's vote is unchanged.
     pub(crate) fn holds(&self, vote: Vote, configs: &[BTreeSet<NodeId>], now: Moment) -> bool {
         let state = self.state();
-        // Without a single promise the votes differ; a lone voter needs none.
+        // `state.vote` may differ until the first promise arrives, but a sole voter needs none.
         let is_lone = || configs.iter().all(|config| config.iter().all(|voter| *voter == self.own));
         if self.counted_percent == 0
             || configs.is_empty()
@@ -141,7 +140,7 @@ impl Lease {
         configs.iter().all(|config| config.iter().filter(keeps).count() * 2 > config.len())
     }
 
-    /// Ends the lease under this vote for good. Must be called before anybody is asked to take over.
+    /// Permanently revokes the lease of `vote`. Must be called before another node is asked to take over.
     pub(crate) fn revoke(&self, vote: Vote) {
         let mut state = self.state();
         if state.revoked.is_none_or(|revoked| vote > revoked) {
@@ -155,7 +154,7 @@ impl Lease {
 }
 
 impl State {
-    /// A leader's vote is seen; what belongs to an earlier one is forgotten.
+    /// Advances to a newer vote and discards the promises made to earlier ones.
     fn see(&mut self, vote: Vote, now: Moment) {
         if vote > self.vote {
             (self.vote, self.since) = (vote, now);
@@ -206,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_comes_late_does_not_shorten_what_is_known() {
+    fn a_late_reply_does_not_shorten_the_lease() {
         let (lease, three) = (lease(10), voters(&[&[1, 2, 3]]));
         lease.promised(vote(1), 2, ms(500), PROMISE);
         lease.promised(vote(1), 2, ms(100), PROMISE);
@@ -232,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_to_one_vote_are_none_to_another() {
+    fn promises_apply_only_to_their_own_vote() {
         let (lease, three) = (lease(10), voters(&[&[1, 2, 3]]));
         lease.promised(vote(1), 2, ms(0), PROMISE);
         assert!(!lease.holds(vote(2), &three, ms(1)));
@@ -242,7 +241,7 @@ mod tests {
         assert!(lease.holds(vote(2), &three, ms(11)));
         assert!(!lease.holds(vote(2), &three, ms(911)));
         assert!(!lease.holds(vote(1), &three, ms(11)));
-        // A candidate's vote drops promises instead of getting one.
+        // Promises to an uncommitted vote are ignored.
         lease.promised(Vote::new(3, 1), 2, ms(900), PROMISE);
         assert!(!lease.holds(Vote::new(3, 1), &three, ms(901)));
     }
@@ -257,14 +256,14 @@ mod tests {
         assert!(!lease.holds(vote(1), &three, ms(6)));
         lease.promised(vote(2), 2, ms(10), PROMISE);
         assert!(lease.holds(vote(2), &three, ms(11)));
-        // Before the first promise of a term as well.
+        // Revocation also works before a term's first promise.
         lease.revoke(vote(3));
         lease.promised(vote(3), 2, ms(20), PROMISE);
         assert!(!lease.holds(vote(3), &three, ms(21)));
     }
 
     #[test]
-    fn a_leader_that_nobody_answers_notices_it_also_where_lease_reads_are_off() {
+    fn quorum_loss_is_detected_with_and_without_lease_reads() {
         let within = Duration::from_millis(1200);
         for lease in [lease(10), Lease::new(1, &conf::Raft::default())] {
             let three = voters(&[&[1, 2, 3]]);
@@ -275,7 +274,7 @@ mod tests {
             lease.promised(vote(1), 3, ms(6000), PROMISE);
             assert!(hears(vote(1), 7200));
             assert!(!hears(vote(1), 7201), "it counts from when the answered append was sent");
-            // Elected anew, it has the time of one that was just elected.
+            // A new election restarts the grace period.
             assert!(hears(vote(2), 8000));
             assert!(!hears(vote(1), 8000), "another term has begun");
             lease.promised(vote(1), 3, ms(9000), PROMISE);
@@ -289,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lone_voter_has_a_lease_and_nobody_has_one_while_lease_reads_are_off() {
+    fn a_sole_voter_has_a_lease_unless_lease_reads_are_off() {
         assert!(lease(10).holds(vote(1), &voters(&[&[1]]), ms(1)));
         assert!(!lease(10).holds(vote(1), &[], ms(1)));
         let off = Lease::new(1, &conf::Raft::default());

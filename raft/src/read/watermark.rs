@@ -1,16 +1,15 @@
-//! How much of the log a reader anywhere may have seen the effects of.
+//! The highest log index that a reader on any node may have observed.
 //!
-//! What a leader has *applied* is less than that. A follower that is told of a commit can apply it, and show it, before
-//! the leader's own storage has; and a storage shows what it applies a moment before it is known to be applied. A read
-//! that is ordered by the applied index alone would then be answered with less than another one has seen before.
+//! The leader's *applied* index can be lower. A follower can apply and expose a committed entry before the leader does,
+//! and a storage exposes an entry just before it is reported as applied. A read ordered only by the applied index could
+//! therefore return older data than an earlier read.
 //!
-//! So the mark rises before anything is shown: before a run is applied here, and before another node is told that
-//! something is committed. Both are committed by then, so a read that waits for the mark waits for what will be
-//! applied.
+//! So the watermark is raised before entries are applied locally, and before their commit is announced to another node.
+//! They are committed in both cases, so a read waits only for entries that will be applied.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The highest index that may have been shown.
+/// The highest index that may have been exposed to readers.
 #[derive(Debug, Default)]
 pub(crate) struct Watermark {
     shown: AtomicU64,
@@ -19,17 +18,17 @@ pub(crate) struct Watermark {
 }
 
 impl Watermark {
-    /// Everything up to this index is about to be shown, here or by a node that is about to be told of it.
+    /// Call before entries up to `index` are applied locally or announced as committed.
     pub(crate) fn raise(&self, index: u64) {
         self.shown.fetch_max(index, Ordering::AcqRel);
     }
 
-    /// Nothing above this index has been shown by the time of this call.
+    /// No reader has observed an entry above the returned index.
     pub(crate) fn index(&self) -> u64 {
         self.shown.load(Ordering::Acquire)
     }
 
-    /// Has reads forwarded until `index` is applied here. Returns whether that is later than before.
+    /// Forwards reads to peers until `index` is applied locally. Returns whether this raised the required index.
     pub(crate) fn require(&self, index: u64) -> bool {
         self.raise(index);
         self.required.fetch_max(index, Ordering::SeqCst) < index

@@ -1,24 +1,24 @@
-//! What happens to a member, told in the log: one line for each event, with the fields `event`, `node`, `term` and
+//! Structured logging of a member's Raft events: one line per event, with the fields `event`, `node`, `term` and
 //! `index`.
 //!
-//! The target of all of them is [`TARGET`]. `term` and `index` are those of what the event is about: the term of an
+//! The target of all of them is [`TARGET`]. `term` and `index` refer to the event's subject: the term of an
 //! election and the end of this node's log, the log id of a membership, of a snapshot, or of the last entry purged.
 //!
-//! | event | level | it says | further fields |
+//! | event | level | meaning | further fields |
 //! |---|---|---|---|
-//! | `election_started` | info | this node stands | |
-//! | `election_won`, `election_lost` | info | how that ended | |
-//! | `stepped_down` | warn | it leads no more | |
-//! | `term_changed` | info | somebody has begun a new term | |
-//! | `leader_changed`, `leader_lost` | info, warn | whom it follows | `leader`, `previous` |
-//! | `vote_granted`, `vote_refused` | info | what it answered a candidate | `candidate`, `vote`, `last_log` |
-//! | `membership_changed` | info | who belongs to the cluster | `voters`, `learners`, `joint` |
-//! | `snapshot_begun`, `snapshot_made` | info | one of its own | `bytes`, `ms` |
-//! | `snapshot_sending`, `snapshot_sent`, `snapshot_not_sent` | info, warn | one on its way to a follower | `to`, `bytes`, `ms`, `error` |
-//! | `snapshot_received`, `snapshot_installed` | info | one of the leader's | `bytes` |
-//! | `log_purged` | info | the log up to there is given up | |
+//! | `election_started` | info | this node became a candidate | |
+//! | `election_won`, `election_lost` | info | the result of its election | |
+//! | `stepped_down` | warn | this node is no longer the leader | |
+//! | `term_changed` | info | another node started a new term | |
+//! | `leader_changed`, `leader_lost` | info, warn | the known leader changed | `leader`, `previous` |
+//! | `vote_granted`, `vote_refused` | info | the reply to a vote request | `candidate`, `vote`, `last_log` |
+//! | `membership_changed` | info | the new membership | `voters`, `learners`, `joint` |
+//! | `snapshot_begun`, `snapshot_made` | info | a local snapshot | `bytes`, `ms` |
+//! | `snapshot_sending`, `snapshot_sent`, `snapshot_not_sent` | info, warn | a snapshot sent to a follower | `to`, `bytes`, `ms`, `error` |
+//! | `snapshot_received`, `snapshot_installed` | info | a snapshot from the leader | `bytes` |
+//! | `log_purged` | info | the log was purged up to `index` | |
 //! | `follower_lagging`, `follower_caught_up` | warn, info | as the leader sees it; `log.lagging_entries` | `follower`, `lag` |
-//! | `storage_failed`, `storage_ok` | warn, info | what the storage is able to | `detail` |
+//! | `storage_failed`, `storage_ok` | warn, info | the storage's health changed | `detail` |
 
 use std::path::Path;
 use std::time::Duration;
@@ -30,13 +30,13 @@ use crate::types::{LogId, NodeId, Raft};
 /// The target of the events, for `log.level`.
 pub const TARGET: &str = "raft::events";
 
-/// Tells a member's events.
+/// Logs a member's Raft events.
 #[derive(Clone, Copy, Debug)]
 pub struct RaftLogger {
     pub(crate) node: NodeId,
 }
 
-/// One event; the message is for people, everything else for machines.
+/// Logs one event with a human-readable message and structured fields.
 macro_rules! tell {
     ($level:ident, $event:literal, $node:expr, $term:expr, $index:expr, $message:literal $(, $($field:tt)+)?) => {
         tracing::$level!(
@@ -48,18 +48,18 @@ macro_rules! tell {
 pub(crate) use tell;
 
 impl RaftLogger {
-    /// For a node.
+    /// Creates a logger for `node`.
     pub const fn new(node: NodeId) -> Self {
         Self { node }
     }
 
-    /// For the node that a consensus is of.
+    /// Creates a logger for the node that runs `raft`.
     pub fn of(raft: &Raft) -> Self {
-        // Those of the server name it only once something has changed.
+        // The server metrics hold the id only after their first update.
         Self::new(raft.metrics().borrow().id)
     }
 
-    /// A candidate has asked for this node's vote.
+    /// Logs this node's reply to a vote request.
     pub(crate) fn voted(self, asked: &VoteRequest<NodeId>, answer: &VoteResponse<NodeId>) {
         let (node, candidate) = (self.node, asked.vote.leader_id().voted_for());
         let term = asked.vote.leader_id().term;
@@ -81,22 +81,21 @@ impl RaftLogger {
         tell!(info, "snapshot_begun", self.node, term, index, "creating a snapshot");
     }
 
-    /// It is there.
     pub(crate) fn snapshot_made(self, at: Option<LogId>, bytes: u64, took: Duration) {
         let (term, index) = place(at);
         let ms = millis(took);
         tell!(info, "snapshot_made", self.node, term, index, "a snapshot was created", bytes, ms);
     }
 
-    /// A follower lacks what the log has no more.
+    /// A follower needs a snapshot because the entries that it lacks are purged.
     pub(crate) fn snapshot_sending(self, at: Option<LogId>, to: NodeId, file: &Path) {
         let (term, index) = place(at);
-        // It is only told: who sends it finds out whether it is there.
+        // The size is only informational; the sender detects a missing file.
         let bytes = crate::state_machine::files::usage(file).bytes;
         tell!(info, "snapshot_sending", self.node, term, index, "a snapshot is being sent", to, bytes);
     }
 
-    /// The follower has it, or not.
+    /// Logs the success or failure of a snapshot transfer.
     pub(crate) fn snapshot_sent<E: std::fmt::Display>(
         self,
         at: Option<LogId>,
@@ -120,7 +119,6 @@ impl RaftLogger {
         tell!(info, "snapshot_received", self.node, term, index, "a snapshot was received", bytes);
     }
 
-    /// The storage holds what was in it.
     pub(crate) fn snapshot_installed(self, at: Option<LogId>) {
         let (term, index) = place(at);
         tell!(info, "snapshot_installed", self.node, term, index, "a snapshot was installed");

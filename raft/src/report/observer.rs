@@ -1,40 +1,40 @@
-//! What somebody outside wants to hear of at once and one by one, as an audit log does: who was refused at the Raft port,
-//! and the members of the cluster, whenever they are others. The log says it too, now and then and for people.
+//! A synchronous callback, as the audit log needs, for every rejected connection to the Raft port and every membership
+//! change. The ordinary log reports these too, but not every occurrence.
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
 use crate::types::NodeId;
 
-/// What has happened.
+/// An event passed to the observer.
 #[derive(Clone, Copy, Debug)]
 pub enum Observed<'a> {
     /// A connection to the Raft port was refused.
     Refused {
-        /// Where it came from.
+        /// The remote address.
         address: SocketAddr,
-        /// Why.
+        /// The reason for the rejection.
         reason: &'a str,
     },
-    /// The log says who the members are.
+    /// The membership has changed.
     Members {
-        /// Those who vote.
+        /// The voters.
         voters: &'a [NodeId],
-        /// Those who do not.
+        /// The learners.
         learners: &'a [NodeId],
-        /// The term of the log entry that says so.
+        /// The term of the membership entry.
         term: u64,
-        /// Its index.
+        /// The index of the membership entry.
         index: u64,
     },
 }
 
 type Observer = Box<dyn Fn(Observed<'_>) + Send + Sync>;
 
-/// A process has one node, and one who watches it.
+/// Global, because a process runs one node.
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
-/// Has `observer` hear of everything from now on. Only the first one counts. It must not wait.
+/// Registers the observer, which must not block. Only the first call has an effect.
 pub fn observe(observer: impl Fn(Observed<'_>) + Send + Sync + 'static) {
     let _ = OBSERVER.set(Box::new(observer));
 }

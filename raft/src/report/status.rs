@@ -1,4 +1,4 @@
-//! How a node is, as it tells its peers and its operators.
+//! The status that a node reports to peers and operators.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use crate::health::Alarm;
 use crate::types::NodeId;
 use crate::version;
 
-/// A node's part in its cluster.
+/// A node's role in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -25,14 +25,14 @@ pub enum Role {
     Learner,
     /// Runs without a cluster.
     Standalone,
-    /// Is on its way into its cluster: it opens its log, or waits for the other members.
+    /// Is opening its log or waiting for admission by the other members.
     Starting,
     /// Was removed from its cluster, and cannot come back.
     Removed,
 }
 
 impl Role {
-    /// The word for it.
+    /// The role's name in status output.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -95,14 +95,14 @@ impl<'de> Deserialize<'de> for Busy {
     }
 }
 
-/// How a node is, as it sees itself.
+/// A node's self-reported status.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Its id.
+    /// The node id.
     pub id: NodeId,
     /// The cluster's id; empty if there is none.
     pub cluster_id: String,
-    /// Its part.
+    /// The node's role.
     pub role: Role,
     /// `host:port` for clients.
     pub resp: String,
@@ -120,15 +120,15 @@ pub struct NodeStatus {
     pub snapshot: u64,
     /// The index up to which the log is purged; 0 for nothing.
     pub purged: u64,
-    /// Its storage.
+    /// The health of its storage.
     pub storage: Health,
     /// The kind of its storage, as in the configuration.
     pub storage_kind: String,
     /// The cluster version, as far as it has applied; 0 without a cluster.
     pub cluster_version: u16,
-    /// The newest version whose forms its program knows; 0 of a program from before there were versions.
+    /// The newest cluster version that its binary supports; 0 if the binary predates cluster versions.
     pub newest_version: u16,
-    /// Its program's version.
+    /// The release version of its binary.
     pub program: String,
     /// Seconds since it started.
     pub uptime_seconds: u64,
@@ -143,7 +143,7 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// What a process says of itself, whatever its part: of a node without a log, and with no id.
+    /// A status with only the process-level fields set, and no id or Raft state.
     pub fn of_process(config: &ClusterConfig, storage: Health, started: Instant) -> Self {
         Self {
             id: 0,
@@ -170,19 +170,19 @@ impl NodeStatus {
     }
 }
 
-/// One row of the cluster's table.
+/// A member's membership entry and status.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MemberStatus {
-    /// Its id.
+    /// The node id.
     pub id: NodeId,
     /// Whether it votes.
     pub voter: bool,
     /// `host:port` for nodes, as the membership says.
     pub raft: String,
-    /// `host:port` for clients, as the membership says; empty until the node has told it.
+    /// `host:port` for clients, from the membership; empty until the node announces it.
     pub resp: String,
     /// When a connection to it was last opened from here, Unix milliseconds; 0 for never.
     pub connected_ms: u64,
-    /// What the node answered; none if it did not.
+    /// The node's own status; `None` if it did not reply.
     pub node: Option<NodeStatus>,
 }

@@ -1,4 +1,4 @@
-//! Futures behind a dynamic boundary.
+//! The future type returned by trait objects.
 
-/// A future in a box: one allocation for each *pipeline*, not each command.
+/// A boxed future. It costs one allocation per *pipeline*, not per command.
 pub type Boxed<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -1,11 +1,11 @@
-//! Work that others rest on too, done in the task of whoever needs it first.
+//! Shared work that runs inline in the first task that needs it.
 //!
-//! A task of its own for each such piece of work costs two switches to it and back. But the task of a client can end at
-//! any moment, with its connection or with its patience, and the others would be left without an answer. So what is not
-//! done by then goes on in a task of its own.
+//! Spawning a task for such work costs two task switches. But a client's task can be cancelled at any time, by a
+//! disconnect or a timeout, which would strand the other waiters. So unfinished work moves to its own task when
+//! dropped.
 //!
-//! Whoever waits for something that comes from such work waits for the work first, and only then for that. To wait for
-//! both at once would have the task wake itself, and tokio wakes another thread for that.
+//! Await the work first and its result afterwards. Awaiting both at once makes the task wake itself, for which tokio
+//! wakes another thread.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 
 use crate::task::boxed::Boxed;
 
-/// See the module. Done when it is awaited to its end, and in a task of its own when it is dropped before.
+/// A future that runs inline when awaited, and is spawned if dropped before completion.
 pub(crate) struct Finishing(Option<Boxed<'static, ()>>);
 
 impl Finishing {
@@ -38,7 +38,7 @@ impl Future for Finishing {
 
 impl Drop for Finishing {
     fn drop(&mut self) {
-        // Without a runtime the process is ending.
+        // Without a runtime, the process is exiting.
         if let Some(rest) = self.0.take()
             && let Ok(runtime) = Handle::try_current()
         {
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_goes_on_when_whoever_began_it_gives_up() {
+    async fn work_continues_after_its_caller_is_cancelled() {
         let (go, gone) = oneshot::channel::<()>();
         let (done, end) = oneshot::channel();
         let work = Finishing::new(async move {

@@ -1,17 +1,16 @@
-//! A timer that nearly never runs out.
+//! A cheap timer for deadlines that rarely expire.
 
 use std::pin::Pin;
 
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// A timer that is set again and again before it runs out. To set one costs a lock, and wakes a thread if no other timer
-/// runs out as soon. So one that is set for an earlier moment, for somebody who does not wait any more, stays as it is
-/// until then.
+/// A timer that is usually rearmed before it fires. Resetting a tokio timer takes a lock, and wakes a thread if it
+/// becomes the earliest. So an earlier, abandoned deadline is left in place and extended only when it fires.
 #[derive(Default)]
 pub(crate) struct Alarm(Option<Pin<Box<Sleep>>>);
 
 impl Alarm {
-    /// Returns at this moment.
+    /// Sleeps until `moment`.
     pub(crate) async fn at(&mut self, moment: Instant) {
         let timer = self.0.get_or_insert_with(|| Box::pin(sleep_until(moment)));
         if timer.is_elapsed() || timer.deadline() > moment {
@@ -36,7 +35,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_runs_out_at_the_moment_that_was_named_last() {
+    async fn the_timer_fires_at_the_most_recently_set_deadline() {
         let (mut alarm, began) = (Alarm::default(), Instant::now());
         let after = |ms| began + Duration::from_millis(ms);
         for given_up in [10, 15, 12] {

@@ -1,7 +1,6 @@
-//! What a node looks at again and again, it looks at in the same moments.
+//! Periodic tasks share aligned ticks, so that an idle node wakes less often.
 //!
-//! A task that sleeps for a tenth of a second wakes a thread ten times a second, and ten such tasks do so a hundred
-//! times, each at a moment of its own. None of them needs its own moment.
+//! Ten tasks that each sleep for 100 ms wake a thread a hundred times per second. Aligned, they wake it ten times.
 
 use std::time::Duration;
 
@@ -9,13 +8,13 @@ use tokio::time::sleep;
 
 use crate::host;
 
-/// Sleeps until the next beat: there is one every so often since the process began, for all who name the same time or a
-/// multiple of it.
+/// Sleeps until the next multiple of `every` since the process started. Tasks with the same period, or multiples of it,
+/// wake together.
 pub(crate) async fn beat(every: Duration) {
     sleep(until_next(host::process().began.elapsed(), every)).await;
 }
 
-/// Never nothing, but for a time of nothing.
+/// The time until the next tick, which is zero only if `every` is.
 fn until_next(now: Duration, every: Duration) -> Duration {
     let gone = now.as_nanos().checked_rem(every.as_nanos()).unwrap_or_default();
     every - Duration::from_nanos(u64::try_from(gone).unwrap_or_default())
@@ -26,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn those_who_begin_at_different_moments_wake_at_the_same() {
+    fn ticks_are_aligned_regardless_of_the_start_time() {
         let ms = Duration::from_millis;
         assert_eq!(until_next(ms(1), ms(100)), ms(99));
         assert_eq!(until_next(ms(1099), ms(100)), ms(1));

@@ -1,7 +1,7 @@
-//! The time since the machine was started, by its own clock.
+//! The time since the machine booted.
 //!
-//! Unlike the clock behind [`std::time::Instant`] it goes on while the machine is suspended: a leader that wakes must
-//! not take its lease for one that lasts still.
+//! Unlike [`std::time::Instant`], it advances while the machine is suspended, so a resumed leader cannot mistake an
+//! expired lease for a valid one.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use nix::time::{ClockId, clock_gettime};
 
 use crate::host;
 
-/// A moment, as the time since the machine was started.
+/// A point in time, measured from boot.
 pub(crate) type Moment = Duration;
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
@@ -17,7 +17,7 @@ const CLOCK: ClockId = ClockId::CLOCK_BOOTTIME;
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 const CLOCK: ClockId = ClockId::CLOCK_MONOTONIC;
 
-/// Now; none where the system has no such clock, and then nothing that rests on it can be promised.
+/// The current time. `None` if the system lacks this clock, in which case leases and staleness bounds cannot be used.
 pub(crate) fn now() -> Option<Moment> {
     match host::simulated() {
         None => clock_gettime(CLOCK).ok().map(Duration::from),
@@ -25,7 +25,7 @@ pub(crate) fn now() -> Option<Moment> {
     }
 }
 
-/// Now, by the monotonic clock where the system has no boot clock.
+/// The current time, falling back to the monotonic clock if there is no boot clock.
 pub(crate) fn best_effort() -> Moment {
     now().unwrap_or_else(|| host::process().began.elapsed())
 }

@@ -1,14 +1,12 @@
-//! Deadlines for another process, by that process's own clock.
+//! Deadlines expressed in the receiving process's clock.
 //!
-//! A request that asks for something by a deadline may arrive long after it: its packets were lost and sent again
-//! when the link was mended, or the receiver stood still. How long the sender still waits when the request is *read*
-//! nobody can tell from a duration in it, and the wall clocks of two machines may differ. So the deadline is written
-//! in the terms of the receiver's clock. The sender knows that one from an earlier answer: if the answer said `r`,
-//! and had arrived at the sender's time `s`, then at the sender's time `s + d` the receiver's clock shows `r + d` or
-//! more. So a receiver that does nothing from `r + d` on does nothing after `s + d`, whatever the time of travel was
-//! in either direction.
+//! A request can be read long after its deadline, because of retransmission after a partition or because the receiver
+//! was paused. A relative timeout cannot detect that, and wall clocks may differ. So the sender converts the deadline
+//! to the receiver's clock, using a reading from an earlier reply. If that reply carried `r` and arrived at sender time
+//! `s`, the receiver's clock reads at least `r + d` at sender time `s + d`. A receiver that stops at `r + d` therefore
+//! never acts after `s + d`, whatever the latency in either direction.
 //!
-//! Both clocks are [`boot_clock`]s, and may run at slightly different speeds; a reading is good for a minute.
+//! Both clocks are [`boot_clock`]s and may drift slightly, so a reading is valid for one minute.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -22,13 +20,13 @@ use crate::types::NodeId;
 
 /// A reading older than this is not relied on: in this time clocks drift apart by some milliseconds.
 const MAX_AGE: Duration = Duration::from_secs(60);
-/// From this age on any other reading is better.
+/// A reading older than this is replaced by any new one.
 const GOOD_AGE: Duration = Duration::from_secs(10);
 
 /// A point in time by one process's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reading {
-    /// Which process; 0 for none.
+    /// The process's random id; 0 for none.
     pub(crate) process: u64,
     /// Milliseconds since its machine was started.
     pub(crate) ms: u64,
@@ -40,24 +38,23 @@ impl Reading {
         Self { process: host::process().id, ms: millis(boot_clock::now().unwrap_or_default()) }
     }
 
-    /// How long it is until then; none if that is over, or by another process's clock.
+    /// The time remaining. `None` if the deadline has passed or refers to another process's clock.
     pub(crate) fn left(&self) -> Option<Duration> {
         let now = Self::now();
         let left = self.ms.checked_sub(now.ms).filter(|left| *left > 0 && self.process == now.process);
         left.map(Duration::from_millis)
     }
 
-    /// The point that is so much earlier.
     pub(crate) fn earlier(&self, by: Duration) -> Self {
         Self { ms: self.ms.saturating_sub(millis(by)), ..*self }
     }
 }
 
-/// What this process knows of the others' clocks.
+/// The best known reading of each peer's clock.
 #[derive(Default)]
 pub(crate) struct RemoteClocks(Mutex<HashMap<NodeId, Known>>);
 
-/// What a process's clock showed at least when this process's showed `at`.
+/// A lower bound on a peer's clock at local time `at`.
 #[derive(Clone, Copy)]
 struct Known {
     reading: Reading,
@@ -65,24 +62,24 @@ struct Known {
 }
 
 impl Known {
-    /// What it shows at least at a later moment.
+    /// A lower bound on the peer's clock at a later local time.
     fn shows_at(&self, moment: Moment) -> u64 {
         self.reading.ms.saturating_add(millis(moment.saturating_sub(self.at)))
     }
 }
 
 impl RemoteClocks {
-    /// An answer of `node` that has just arrived says what its clock showed.
+    /// Records the clock reading in a reply that has just arrived from `node`.
     pub(crate) fn heard(&self, node: NodeId, reading: Reading) {
         self.heard_at(boot_clock::now().unwrap_or_default(), node, reading);
     }
 
-    /// Nothing is known of that clock any more.
+    /// Discards the reading of `node`.
     pub(crate) fn forget(&self, node: NodeId) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
     }
 
-    /// The point by the clock of `node` that is not later than `after` from now; none if its clock is not known.
+    /// A deadline in the clock of `node` that is at most `after` from now; `None` without a recent reading.
     pub(crate) fn deadline(&self, node: NodeId, after: Duration) -> Option<Reading> {
         self.deadline_at(boot_clock::now().unwrap_or_default(), node, after)
     }
@@ -90,7 +87,7 @@ impl RemoteClocks {
     fn heard_at(&self, now: Moment, node: NodeId, reading: Reading) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_better = |old: &Known| {
-            // The answer that travelled for the shortest time tells most.
+            // The reply with the lowest latency gives the tightest bound.
             old.reading.process != reading.process
                 || old.shows_at(now) <= reading.ms
                 || now.saturating_sub(old.at) > GOOD_AGE
@@ -128,8 +125,8 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_is_never_later_than_the_sender_waits_however_long_the_answer_travelled() {
-        // The other's clock shows 1000 more than this one's; its answers travel for 3 and then for 40 ms.
+    fn a_remote_deadline_is_never_late_regardless_of_latency() {
+        // The peer's clock is 1000 ms ahead; its replies take 3 ms and then 40 ms.
         let clocks = RemoteClocks::default();
         assert_eq!(clocks.deadline_at(at(100), NODE, at(500)), None);
         clocks.heard_at(at(103), NODE, reading(1, 1100));
@@ -145,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn another_process_and_an_old_reading_are_not_taken_for_what_is_known() {
+    fn readings_of_an_earlier_process_and_old_readings_are_discarded() {
         let clocks = RemoteClocks::default();
         clocks.heard_at(at(0), NODE, reading(1, 5000));
         clocks.heard_at(at(10), NODE, reading(2, 70));
@@ -156,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_or_by_another_clock_leaves_no_time() {
+    fn a_past_deadline_or_one_of_another_process_has_no_time_left() {
         let now = Reading::now();
         let later = Reading { ms: now.ms + 60_000, ..now };
         assert!(later.left().is_some_and(|left| left > Duration::from_secs(50)));

@@ -32,7 +32,7 @@ pub(crate) struct Condition {
 pub(crate) struct Disk {
     pub(crate) directory: PathBuf,
     pub(crate) condition: watch::Sender<Condition>,
-    /// The longest that a healthy access takes.
+    /// The maximum latency of a healthy access.
     latency: Duration,
     pub(super) random: Mutex<StdRng>,
     pub(super) log: Mutex<Arc<Mutex<Image>>>,
@@ -66,7 +66,7 @@ impl Disk {
         }
     }
 
-    /// Takes as long as one access.
+    /// Waits for the latency of one access, and for any stall to end.
     pub(super) fn access(&self) -> impl Future<Output = ()> + use<> {
         let latency = lock(&self.random).random_range(Duration::ZERO..=self.latency);
         let mut condition = self.condition.subscribe();

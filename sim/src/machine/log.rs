@@ -50,13 +50,13 @@ impl Content {
     }
 }
 
-/// One log.
+/// The in-memory image of one log.
 #[derive(Clone, Default)]
 pub(crate) struct Image {
     data: Option<DataId>,
     durable: Content,
     unsynced: VecDeque<Record>,
-    /// What is durable, with what is unsynced.
+    /// The durable content plus the unsynced records.
     cached: Content,
     /// Whether a write has failed since the log was opened.
     has_failed: bool,
@@ -77,14 +77,14 @@ impl Image {
         self.has_failed
     }
 
-    /// Keeps so many of the unsynced records.
+    /// Simulates a crash that keeps the first `kept` unsynced records.
     pub(super) fn crash(&mut self, kept: usize) {
         self.unsynced.truncate(kept);
         self.persist();
         (self.cached, self.has_failed) = (self.durable.clone(), false);
     }
 
-    /// Whether it has entries that any crash keeps.
+    /// Whether the log has entries that survive any crash.
     pub(crate) fn has_entries(&self) -> bool {
         self.durable.entries.keys().any(|index| self.cached.entries.contains_key(index))
     }
@@ -135,7 +135,7 @@ pub(super) fn open(disk: &Arc<Disk>, path: &Path) -> Result<(Box<dyn Device>, Re
         let bytes = entries.values().map(|(_, bytes)| bytes.len() as u64).sum();
         Recovered { data: image.data, vote, committed, purged, last, bytes }
     });
-    // As the files do, it verifies its end.
+    // Verify the last entry, as the real log does on open.
     let end = recovered.last.map_or(0, |last| last.index);
     let damaged = |error: DiskError| OpenError::Damaged { path: path.to_owned(), reason: error.to_string() };
     log.read(end..end + 1, usize::MAX).map_err(damaged)?;

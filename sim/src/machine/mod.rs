@@ -1,4 +1,4 @@
-//! What outlives a process: a machine's clocks, its disk and its place in the network.
+//! A simulated machine: the clocks, disk and network endpoint that outlive its processes.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -37,7 +37,7 @@ pub(crate) struct Machine {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) kernel: Kernel,
     pub(crate) disk: Arc<Disk>,
-    /// How long it had been up at the beginning of the run.
+    /// The machine's uptime at the start of the run.
     pub(crate) uptime: Duration,
     pub(crate) clock_ahead_ms: AtomicI64,
     pub(crate) bug: Option<Bug>,

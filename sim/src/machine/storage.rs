@@ -25,7 +25,7 @@ use crate::world::VOTERS;
 /// The share of applied runs after which the storage flushes without being asked.
 const BACKGROUND_FLUSHES: f64 = 0.01;
 
-/// What is known of all machines together.
+/// Cluster-wide state for checking durability and state machine safety.
 #[derive(Default)]
 pub(crate) struct Ledger {
     /// The first position that any node had at each index, and that node's slot. A position holds the log id, the

@@ -13,7 +13,7 @@ const WRITES: Duration = Duration::from_millis(600);
 /// A supervisor's pause before it restarts a process.
 const RESTART: Duration = Duration::from_millis(200);
 
-/// What makes a damaged node a member again.
+/// How a node with lost or corrupt data becomes a member again.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Remedy {
     /// It must rejoin under a new id, with no help but restarts.
@@ -47,7 +47,7 @@ pub(super) fn roll_back(world: &mut World, slot: usize) -> Result<Ending> {
     world.sleep(3 * WRITES)?;
     world.crash(slot);
     world.disk(slot).restore(backup)?;
-    // Without a leader, nobody can tell that the copy is old.
+    // Only a leader can detect that the copy is old.
     world.wait_for_leader()?;
     come_back(world, slot, id, Remedy::Wipe, Vec::new())
 }

@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use super::others;
 use crate::world::{MACHINES, VOTERS, World};
 
-/// What a slow link takes each way, in milliseconds.
+/// The one-way latency of a slow link, in milliseconds.
 const SLOW_MS: Range<u64> = 40..400;
 
 /// Impairs links of the machine in `slot`, or, for a matrix, of a random minority. Returns the links.

@@ -63,7 +63,7 @@ const SLOW_SYNC: Duration = Duration::from_millis(450);
 /// Ends a fault.
 type Undo = Box<dyn FnOnce(&mut World) -> Result<()>>;
 
-/// What remains to be done about a fault after [`World::heal`].
+/// The cleanup that a fault still needs after [`World::heal`].
 enum Ending {
     Nothing,
     Restart(Vec<usize>),
@@ -85,7 +85,7 @@ impl Ending {
     }
 }
 
-/// Begins the faults of a round, checks progress while they last, and ends them.
+/// Injects the faults of a round, checks progress while they last, and heals them.
 pub(crate) fn round(world: &mut World, round: &Round) -> Result<()> {
     let (mut struck, mut endings) = (Vec::new(), Vec::new());
     for fault in &round.faults {
@@ -107,7 +107,7 @@ pub(crate) fn round(world: &mut World, round: &Round) -> Result<()> {
     endings.into_iter().try_for_each(|ending| ending.run(world))
 }
 
-/// The slot that a fault strikes. No slot is struck twice.
+/// The slot that a fault targets. No slot is targeted twice.
 fn victim(world: &mut World, fault: &Planned, struck: &[usize]) -> Result<usize> {
     let leader = world.wait_for_leader()?;
     let which = match fault.target {

@@ -1,4 +1,4 @@
-//! What an operator asks for. During another fault it may be rejected, and is retried.
+//! Operator actions. They may be rejected during another fault, and are then retried.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::world::{MACHINES, Task, World};
 const ATTEMPT: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Runs `attempt` on one of the nodes after the other, until it succeeds.
+/// Runs `attempt` on each node in turn until it succeeds.
 fn insist<F: Future<Output = bool> + Send + 'static>(
     world: &World,
     slots: Vec<usize>,
@@ -75,7 +75,7 @@ pub(super) fn replace(world: &mut World, slot: usize) -> Result<Ending> {
     }))
 }
 
-/// Has a node make a snapshot.
+/// Triggers a snapshot on a node.
 pub(super) fn snapshot(world: &World, slot: usize) {
     let cluster = Arc::clone(&world.cluster);
     world.spawn(

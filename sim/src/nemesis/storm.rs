@@ -16,7 +16,7 @@ const LINK_FAULTS: [Kind; 5] = [Kind::Isolate, Kind::OneWay, Kind::Slow, Kind::O
 
 #[derive(Default)]
 struct Storm {
-    /// What ends each fault, and when.
+    /// The end time and undo action of each active fault.
     undos: Vec<(Duration, Undo)>,
     /// Nodes that crash shortly after they write a vote of a later term than this.
     traps: [Option<u64>; MACHINES],

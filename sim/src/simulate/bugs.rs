@@ -50,7 +50,7 @@ pub(crate) fn find_all(mut batch: Batch) -> bool {
     found_all
 }
 
-/// The lowest seed that breaks a promise, and the first line of the reason. An undecided run does not count.
+/// The lowest seed that violates a guarantee, and the first line of the reason. An undecided run does not count.
 fn first_violation(batch: &Batch) -> Option<(u64, String)> {
     let mut found = Vec::new();
     batch.run(|Outcome { seed, verdict, .. }| {

@@ -36,7 +36,7 @@ pub(crate) struct Cluster {
 #[derive(Clone, Debug)]
 pub(crate) enum Command {
     Write(String),
-    /// At a level, in a session that has seen an index.
+    /// A read with its consistency level and the highest index that its session has seen.
     Read(String, Consistency, u64),
 }
 
@@ -45,7 +45,7 @@ impl Command {
         Self::Read(words, Consistency::Linearizable, 0)
     }
 
-    /// The reply, and the index that a session has seen with it.
+    /// Returns the reply and the log index that the session has observed through it.
     async fn run(self, node: Handle) -> Outcome<(Reply, u64)> {
         match self {
             Self::Write(words) => {
@@ -91,7 +91,7 @@ impl Cluster {
         lock(&self.nodes)[slot] = Some(requests);
     }
 
-    /// Has a node run `work`. It is cancelled after `patience`, as when a client disconnects.
+    /// Runs `work` on a node. It is cancelled after `patience`, as when a client disconnects.
     pub(crate) async fn ask<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         &self,
         slot: usize,
@@ -191,7 +191,7 @@ impl Client {
         Operation { client: self.number, node, key, call, invoked, completed, outcome }
     }
 
-    /// Repeats a call until it is answered. The operation lasts from the first attempt on.
+    /// Retries a call until it gets a reply. The recorded operation starts at the first attempt.
     pub(super) async fn insist<C: Clone, R>(
         &mut self,
         call: (String, C),
@@ -207,7 +207,7 @@ impl Client {
         }
     }
 
-    /// The key with this name that clients use now. They move on, so that no history is too long to judge.
+    /// The current key for `name`. Keys rotate, so that no history is too long to check.
     pub(super) fn current_key(&self, name: &str) -> String {
         format!("{name}:{}", self.cluster.trace.now().as_millis() / KEY_LIFE.as_millis())
     }
@@ -217,7 +217,7 @@ impl Client {
         (i64::from(self.number) * 1_000_000 + i64::from(step)) * 1000
     }
 
-    /// Some calls follow each other at once, which is when a stale read shows.
+    /// Usually sleeps between calls. Some calls run back to back, which exposes stale reads.
     pub(super) async fn pause(&mut self) {
         if self.random.random_ratio(3, 4) {
             sleep(self.random.random_range(Duration::ZERO..self.longest_pause)).await;

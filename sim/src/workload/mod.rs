@@ -32,10 +32,10 @@ use crate::world::{Task, World};
 
 /// The steps of the search for a linearization of one register.
 const BUDGET: usize = 1_000_000;
-/// What clocks and elections may add to a time to live, or take from it. A node that first hears the log's time over a
-/// slow link also lags by that link's delay.
+/// The TTL error allowed for clocks and elections. A node that first learns the log time over a slow link also lags by
+/// that link's delay.
 const SLACK: Duration = Duration::from_millis(250);
-/// A client with fewer replies has shown too little, and goes on after the faults have ended.
+/// A client keeps running after the faults until it has this many replies, so that its history is meaningful.
 const LEAST_REPLIES: usize = 10;
 /// The number of the client that reads at the end.
 const LAST_READER: u32 = 900;

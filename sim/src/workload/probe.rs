@@ -13,13 +13,13 @@ use super::client::{Cluster, Command, RETRY};
 use crate::lock;
 use crate::world::World;
 
-/// How long one call is waited for.
+/// The timeout of one call.
 const ATTEMPT: Duration = Duration::from_millis(500);
-/// The same over slow links, which a forwarded write crosses four times.
+/// The timeout of one call over slow links, which a forwarded write crosses four times.
 const SLOW_ATTEMPT: Duration = Duration::from_secs(2);
 /// The pause between two probes through one node.
 const PAUSE: Duration = Duration::from_millis(300);
-/// Writes have resumed when so many are acknowledged in a row through one node.
+/// Writes have resumed when this many are acknowledged in a row through one node.
 const IN_A_ROW: usize = 3;
 
 async fn is_served(cluster: &Cluster, slot: usize, attempt: Duration, command: Command) -> bool {
@@ -35,7 +35,7 @@ async fn accepts_writes(cluster: &Cluster, slot: usize, attempt: Duration) -> bo
     true
 }
 
-/// Writes through the nodes that are not struck, for `hold` and then until writes succeed. Fails if none do for
+/// Writes through the nodes without a fault, for `hold` and then until writes succeed. Fails if none do for
 /// [`PROGRESS`].
 pub(crate) fn progress(world: &mut World, kind: Kind, struck: &[usize], hold: Duration) -> Result<()> {
     let (began, attempt) = (world.trace.now(), if kind == Kind::Slow { SLOW_ATTEMPT } else { ATTEMPT });

@@ -1,5 +1,5 @@
-//! What a batch's proposer is told when another leader takes its entry away. openraft, the log and the state machine
-//! are the real ones; the peers vote for this node and answer nothing else.
+//! The outcome of a batch whose entry another leader truncates. openraft, the log and the state machine are real; the
+//! peers grant votes and respond to nothing else.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -58,10 +58,10 @@ impl Leader {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_entry_that_is_removed_for_a_snapshot_which_may_hold_it_is_unknown_and_not_called_undone() {
+async fn an_entry_truncated_for_a_snapshot_has_an_unknown_outcome() {
     let leader = leader().await;
     let waiting = leader.propose_two().await;
-    // The next leader had entry 2 and committed it, with one of its own behind it, and sends both in a snapshot.
+    // The next leader had entry 2 and committed it, with one of its own after it, and sends both in a snapshot.
     let there = tempfile::tempdir().unwrap();
     let log = LogStore::open(there.path(), Options::new(2, &conf::Raft::default())).unwrap();
     let mut machine = KiwiStateMachine::open(Arc::new(MemoryAdapter::new()), there.path(), "c", log.reader())
@@ -81,7 +81,7 @@ async fn an_entry_that_is_removed_for_a_snapshot_which_may_hold_it_is_unknown_an
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_entry_that_gives_way_to_another_leaders_is_unknown() {
+async fn an_entry_overwritten_by_another_leader_has_an_unknown_outcome() {
     let leader = leader().await;
     let waiting = leader.propose_two().await;
     let entries = (1..=3).map(|index| blank(5, index)).collect();

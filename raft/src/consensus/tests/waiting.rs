@@ -17,7 +17,7 @@ use crate::network::peers::Peers;
 use crate::state_machine::KiwiStateMachine;
 use crate::types::Peer;
 
-/// The first of so many voters, of which no other runs: it never leads.
+/// Starts node 1 of `voters` voters. The others do not run, so it never becomes leader.
 async fn one_of(voters: u64, directory: &Path) -> RaftConsensus {
     let config = ClusterConfig::default();
     let elections = Elections::new((config.raft.election_timeout_min, config.raft.election_timeout_max));
@@ -61,21 +61,21 @@ async fn one_of(voters: u64, directory: &Path) -> RaftConsensus {
 }
 
 #[tokio::test]
-async fn what_was_never_appended_is_not_done_however_many_voters_there_are() {
+async fn a_batch_that_was_never_appended_is_rejected_for_any_cluster_size() {
     for voters in [3, 5] {
         let directory = tempfile::tempdir().unwrap();
         let consensus = one_of(voters, directory.path()).await;
         let mut group = CommandBuffer::default();
         group.push(&[b"SET", b"k", b"v"]);
         assert_eq!(consensus.submit(&[group], &[None]).await, Outcome::NotDone, "{voters} voters");
-        // A voter that is not heard of may still have what was cut off here.
+        // An unreachable voter may still hold an entry that was truncated here.
         let before = consensus.means.log.truncations() + 1;
         assert_eq!(consensus.refused(before), Outcome::Unknown, "{voters} voters");
         consensus.means.raft.shutdown().await.unwrap();
     }
 }
 
-/// Has this node follow another one, as the first append of that leader does.
+/// Makes this node follow `leader` by delivering a heartbeat from it.
 async fn follow(consensus: &RaftConsensus, leader: NodeId) {
     let vote = Vote::new_committed(leader + 1, leader);
     let heartbeat =
@@ -88,7 +88,7 @@ async fn follow(consensus: &RaftConsensus, leader: NodeId) {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_a_leader_when_another_leads() {
+async fn the_wait_for_a_leader_ends_when_another_is_elected() {
     let directory = tempfile::tempdir().unwrap();
     let consensus = one_of(3, directory.path()).await;
     follow(&consensus, 2).await;

@@ -27,15 +27,15 @@ use crate::types::{Members, NodeId, Peer};
 /// What a node without an identity does next.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// It asks the members at these addresses to let it in.
+    /// Joins through the members at these addresses.
     Join(Vec<String>),
-    /// It enrolls under this id as a founder of that cluster, or of a new one.
+    /// Enrolls under `id` as a founder of `cluster`, or of a new cluster if that is `None`.
     Found { id: NodeId, cluster: Option<String> },
-    /// It asks again later, for this reason.
+    /// Retries later, for this reason.
     Wait(String),
 }
 
-/// The founders, numbered from 1 in the order of the roll.
+/// The founders, numbered from 1 in the order of their resolved addresses.
 pub(super) fn founders(roll: &Roll) -> Members {
     (1..)
         .zip(&roll.addresses)
@@ -43,7 +43,8 @@ pub(super) fn founders(roll: &Roll) -> Members {
         .collect()
 }
 
-/// What an empty node says in the handshake, in place of an id, to agree to be the founder at `index` of this roll.
+/// The token that an empty node sends in the handshake instead of an id, to agree to be the founder at `index` of this
+/// address list.
 pub(super) fn consent(config: &ClusterConfig, roll: &Roll, index: usize) -> NodeId {
     let terms = format!("{} {} {index} {}", config.cluster.id, config.cluster.size, roll.addresses.join(","));
     // Above every node id.

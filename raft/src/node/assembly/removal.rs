@@ -24,7 +24,7 @@ use crate::types::NodeId;
 
 /// Holds the files of the removed member.
 const REMOVED: &str = "removed";
-/// The same, until all files are in it.
+/// The name of `REMOVED` while files are still being moved into it.
 const MOVING: &str = "removed.moving";
 /// How often a node without a leader asks whether it was removed.
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -44,7 +44,7 @@ pub async fn retire_if_removed(live: &Live) -> Result<(), StartError> {
     retire(data_dir).map_err(failed(data_dir))
 }
 
-/// Ends the process when the running member turns out to be removed and is to come back. Also keeps looking for the
+/// Exits the process when the running member turns out to be removed and is to come back. Also keeps looking for the
 /// node's own address, if that was not found at its start.
 pub(in crate::node) async fn watch(
     live: Live,

@@ -17,17 +17,17 @@ use crate::network::traffic::Traffic;
 use crate::network::{path, wire};
 use crate::types::NodeId;
 
-/// How long an address has for each of its two answers.
+/// The timeout of each of the two requests to an address.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// What is at an address.
+/// The state of the node at an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::node) enum Seen {
-    /// Nothing that can be relied on; the reason names the address.
+    /// The state could not be determined; the reason names the address.
     Unknown(String),
     /// A node without a cluster, and its [`super::consent`] if it has given one.
     Vacant { consent: NodeId },
-    /// An empty node that waits to form this cluster, which has so many founders.
+    /// An empty node that is waiting to form `cluster`, with the number of founders.
     Founder { cluster: String, founders: usize },
     /// A member of a cluster that has formed.
     Member { cluster: String, has_removed_asker: bool },
@@ -53,7 +53,7 @@ pub(in crate::node) async fn survey(
 }
 
 /// The members among these addresses. For decisions that are made once: a pause of this process, which times out every
-/// question in flight, must not hide them.
+/// request in flight, must not hide them.
 pub(super) async fn members(live: &Live, addresses: Vec<String>, asker: NodeId) -> Vec<Seen> {
     let look = || async {
         let seen = survey(live, addresses.clone(), asker).await.into_values();

@@ -1,4 +1,4 @@
-//! What a node does about what it hears.
+//! Tests of the admission decision.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -40,7 +40,7 @@ fn member(id: NodeId, term: u64, leads: bool, asker: Asker) -> Answer {
     introduction(id, term, Stage::Member { leads, voters: vec![beginning().members] }, asker)
 }
 
-/// It follows node 2.
+/// A follower of node 2.
 fn follower(id: NodeId, term: u64) -> Answer {
     let stage = Stage::Member { leads: false, voters: vec![beginning().members] };
     let vote = Vote::new_committed(term, 2);
@@ -84,7 +84,7 @@ fn a_node_that_is_starting_is_waited_for_and_not_taken_for_empty() {
 }
 
 #[test]
-fn a_node_that_is_known_with_other_data_is_refused_by_whomever_it_asks() {
+fn any_member_refuses_a_node_with_a_different_data_directory() {
     for (leads, data, refused) in [(false, 9, true), (true, 9, true), (true, 1, false)] {
         let decision = decided(member(2, 4, leads, known_as(data)), follower(3, 4));
         let how = wiped(decision);
@@ -103,8 +103,8 @@ fn a_node_that_lost_its_data_is_refused() {
 }
 
 #[test]
-fn the_latest_leader_is_believed_and_not_the_first() {
-    // Node 2 was cut off and does not know that it leads no more; node 3 leads with what this node had.
+fn the_latest_leader_decides() {
+    // Node 2 is a partitioned stale leader; node 3 is the current leader and has replicated entries to this node.
     let known = Asker { matched: Some(7), ..Asker::default() };
     assert_eq!(
         wiped(decided(leader(2, 4), member(3, 5, true, known))),
@@ -137,7 +137,7 @@ fn one_of_two_voters_cannot_be_new_where_the_other_leads() {
 }
 
 #[test]
-fn members_that_begin_with_something_else_form_nothing_together() {
+fn members_with_different_initial_states_form_no_cluster() {
     let says = |beginning| {
         let stage = Stage::Empty { beginning, runs: false };
         match decided(empty(2), introduction(3, 0, stage, Asker::default())).unwrap() {
@@ -158,7 +158,7 @@ fn a_node_that_joined_forms_nothing() {
 }
 
 #[test]
-fn a_node_that_everybody_refuses_is_told_so() {
+fn a_node_that_no_member_accepts_fails_to_start() {
     let refused = decided(Answer::Refusal("401".to_owned()), Answer::Nothing).unwrap();
     assert!(matches!(refused, Err(StartError::Stranger { .. })));
 }

@@ -1,5 +1,4 @@
-//! What happens to a member, as seen from outside: in openraft's metrics and the health of the storage. What each event
-//! says is in [`crate::report::logger`].
+//! Derives log events from openraft's metrics and the storage's health. [`crate::report::logger`] describes the events.
 
 mod transition;
 
@@ -18,11 +17,11 @@ use crate::time::beat::beat;
 use crate::types::{NodeId, Raft, ServerMetrics};
 use transition::{Seen, Transition, transitions};
 
-/// How often is looked at what changes all the time. A follower lags if it does so twice in a row.
+/// The polling interval for frequently changing metrics. A follower is reported after lagging in two consecutive polls.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 impl RaftLogger {
-    /// Tells what openraft's metrics, and the health of the storage, change to. Ends with the consensus.
+    /// Logs changes in openraft's metrics and the storage's health until openraft stops.
     pub(crate) fn watch(
         self,
         raft: &Raft,
@@ -99,7 +98,7 @@ impl RaftLogger {
         let mut purged = data.borrow().purged;
         let (mut lagging, mut suspects) = (BTreeSet::new(), BTreeSet::new());
         let mut was_ok = true;
-        // openraft drops its side when it ends.
+        // openraft drops the sender when it stops.
         while data.has_changed().is_ok() {
             beat(LOOK_INTERVAL).await;
             let term = server.borrow().vote.leader_id().term;
@@ -125,7 +124,7 @@ impl RaftLogger {
         }
     }
 
-    /// Followers of this leader. One that lags by half the bound or less has caught up.
+    /// Logs followers that start or stop lagging. A follower has caught up when it lags by at most half of `bound`.
     fn followers(
         self,
         data: &RaftDataMetrics<NodeId>,
@@ -160,7 +159,7 @@ impl RaftLogger {
                 );
             }
         }
-        // Who follows no more, or if this node leads no more, all.
+        // Forget former followers, which is all of them if this node is no longer the leader.
         lagging.retain(|follower| seen.contains(follower));
         suspects.retain(|follower| seen.contains(follower));
     }

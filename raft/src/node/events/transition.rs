@@ -1,12 +1,12 @@
-//! What has happened between two looks at a node's standing. A look may miss what was there only for a moment: that a
-//! new leader stood for election first is known all the same.
+//! Derives events from two samples of a node's Raft state. Brief states that sampling misses, such as a new leader's
+//! candidacy, are inferred.
 
 use openraft::ServerState;
 
 use crate::election::leadership::Leadership;
 use crate::types::{LogId, NodeId, ServerMetrics};
 
-/// A node's standing.
+/// A sample of a node's Raft state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     term: u64,
@@ -47,13 +47,12 @@ impl Seen {
         self.state == state
     }
 
-    /// In this term, too.
+    /// Whether the node is a candidate in `term`.
     fn stood_in(&self, term: u64) -> bool {
         self.is(ServerState::Candidate) && self.term == term
     }
 }
 
-/// An event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Transition {
     ElectionStarted { term: u64 },
@@ -66,7 +65,7 @@ pub(super) enum Transition {
     MembershipChanged { log_id: Option<LogId>, voters: Vec<NodeId>, learners: Vec<NodeId>, joint: bool },
 }
 
-/// The events that have led from one standing to another, in their order.
+/// The events between two samples, in order.
 pub(super) fn transitions(before: &Seen, now: &Seen) -> Vec<Transition> {
     let mut events = Vec::new();
     let term = now.term;
@@ -122,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_is_told_from_its_beginning_to_its_end() {
+    fn an_election_is_reported_from_start_to_finish() {
         let follower = seen(1, ServerState::Follower, Some(2));
         let candidate = seen(2, ServerState::Candidate, None);
         let leader = seen(2, ServerState::Leader, Some(1));
@@ -134,7 +133,7 @@ mod tests {
             transitions(&candidate, &leader),
             [ElectionWon { term: 2 }, LeaderChanged { term: 2, leader: 1, previous: None }]
         );
-        // Between the two looks it was a candidate.
+        // The node was a candidate between the two samples.
         assert_eq!(
             transitions(&follower, &leader),
             [
@@ -146,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_that_is_not_won_is_lost_and_the_next_is_another() {
+    fn a_lost_election_is_reported_before_the_next() {
         let candidate = seen(2, ServerState::Candidate, None);
         assert_eq!(
             transitions(&candidate, &seen(3, ServerState::Candidate, None)),
@@ -186,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn another_membership_is_told_with_who_belongs_to_it() {
+    fn a_membership_change_is_reported_with_its_members() {
         let before = seen(2, ServerState::Follower, Some(1));
         let mut now = before.clone();
         now.membership.learners = vec![4];
@@ -196,10 +195,10 @@ mod tests {
         );
     }
 
-    /// Once the task that tells of events, and with it the whole node, hung for good: it looked a second time while it
-    /// held what openraft had told before, and openraft was about to tell more.
+    /// Borrowing the metrics twice while openraft waits to update them would deadlock the event task and the whole
+    /// node.
     #[test]
-    fn who_looks_while_openraft_tells_more_does_not_hang() {
+    fn sampling_during_metrics_updates_does_not_deadlock() {
         const TIMES: u64 = 300_000;
         let (told, metrics) = watch::channel(ServerMetrics::default());
         let credentials = Credentials::new(1, "c", "a secret of the tests").unwrap();

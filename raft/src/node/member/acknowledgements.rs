@@ -16,13 +16,12 @@ use crate::network::{path, wire};
 use crate::node::reads::Reads;
 use crate::proposer::Route;
 
-/// The longest that the leader is asked at a time; it may stop leading meanwhile.
+/// The maximum wait per request to the leader, since the leader may change meanwhile.
 const ASK_FOR: Duration = Duration::from_secs(1);
-/// Lets the leader's answer arrive.
+/// Extra time for the leader's reply to arrive.
 const TRAVEL: Duration = Duration::from_millis(500);
-/// The wait before somebody is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// How often this node's log is looked at.
+/// The interval for polling the local log's durable index.
 const SYNC_PAUSE: Duration = Duration::from_millis(2);
 
 /// Counts and waits for the durable copies of an entry.
@@ -32,8 +31,8 @@ pub(super) struct Acknowledgements {
 }
 
 impl Acknowledgements {
-    /// Waits until `wanted` members besides the leader have an entry that is committed, or for that long; how many
-    /// are known to have it.
+    /// Waits up to `patience` for `wanted` members besides the leader to have a committed entry. Returns how many are
+    /// known to have it.
     pub(super) async fn acknowledged(&self, index: u64, wanted: usize, patience: Duration) -> usize {
         let deadline = Instant::now() + patience;
         let mut known = 0;
@@ -44,7 +43,7 @@ impl Acknowledgements {
                 Route::To(leader) => self.ask_leader(leader, index, wanted, left.min(ASK_FOR)).await,
                 Route::Nowhere => None,
             };
-            // What was on a disk once stays there, whoever leads.
+            // A committed entry stays on a disk across leader changes, so the count never decreases.
             known = known.max(heard.unwrap_or_else(|| usize::from(self.is_follower_with(index))));
             if known >= wanted || Instant::now() >= deadline {
                 return known;
@@ -53,7 +52,7 @@ impl Acknowledgements {
         }
     }
 
-    /// As [`Self::acknowledged`] for a node that asks; none if this node does not lead.
+    /// Serves another node's [`Self::acknowledged`]. Returns `None` if this node is not the leader.
     pub(super) async fn replicated_here(&self, question: Replicated) -> Option<u32> {
         if self.replica.leadership.route() != Route::Here {
             return None;
@@ -66,7 +65,7 @@ impl Acknowledgements {
     async fn wait_for_followers(&self, index: u64, wanted: usize, patience: Duration) -> usize {
         let mut metrics = self.replica.raft.data_metrics();
         let mut known = 0;
-        // Ends early if openraft does, and the node with it.
+        // Returns early if openraft stops.
         let _ = timeout(patience, async {
             loop {
                 known = known.max(self.followers_with(index, &metrics.borrow_and_update()));
@@ -86,8 +85,8 @@ impl Acknowledgements {
         replication.iter().filter(|(node, matched)| **node != self.replica.id && has(matched)).count()
     }
 
-    /// Whether this node, were another the leader, would have a committed entry. With two voters or more, some node
-    /// besides the one that leads must have it.
+    /// Whether this node's copy of a committed entry counts as one replica when the leader is unreachable. With two or
+    /// more voters, some node other than the leader must have the entry.
     fn is_follower_with(&self, index: u64) -> bool {
         self.replica.leadership.voters().iter().all(|config| config.len() > 1) && self.is_synced(index)
     }
@@ -105,7 +104,7 @@ impl Acknowledgements {
         usize::try_from(count).ok()
     }
 
-    /// Waits until an entry that is committed is synced to this node's own disk; whether it is in time.
+    /// Waits up to `patience` for a committed entry to be synced to the local disk. Returns whether it is.
     pub(super) async fn synced(&self, index: u64, patience: Duration) -> bool {
         let deadline = Instant::now() + patience;
         if self.replica.config.load().raft.durability != Durability::Fsync {
@@ -120,8 +119,8 @@ impl Acknowledgements {
         waited.await.is_ok()
     }
 
-    /// Whether a committed entry is on this node's disk. What is applied is what was committed; a log may hold another
-    /// entry at an index that is not.
+    /// Whether a committed entry is on the local disk. It must also be applied, because the log may hold a different,
+    /// uncommitted entry at an unapplied index.
     fn is_synced(&self, index: u64) -> bool {
         self.replica.config.load().raft.durability == Durability::Fsync
             && self.reads.applied_upto() >= index

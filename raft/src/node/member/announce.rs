@@ -23,7 +23,7 @@ use crate::types::{NodeId, Peer};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The first and the longest delay before a retry.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
-/// How long one node has to answer, besides the time that a change may take to be committed.
+/// The reply timeout, in addition to the time allowed for committing the change.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest `host:port`: a name of 255 bytes, in brackets, and a port.
 const MAX_ADDRESS_BYTES: usize = 263;
@@ -114,7 +114,7 @@ impl Announcer {
         let ask = match self.replica.leadership.route() {
             Route::Here => return Ok(self.set_place(self.replica.id, place).await),
             Route::To(leader) => vec![leader],
-            // A node whose address has changed may be one that no leader reaches: it asks who leads.
+            // The leader may be unable to reach a node whose address has changed, so ask the others for the leader.
             Route::Nowhere => self.replica.leadership.others(),
         };
         let mut last = Err(AnnounceError::NobodyToTell);

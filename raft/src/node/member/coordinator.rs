@@ -26,9 +26,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// After each slice, the pass rests this many times as long as the members took to read it.
 const REST: u32 = 9;
-/// The most entries by which a slice is scheduled ahead of the log.
+/// The maximum number of entries by which a slice is scheduled ahead of the log.
 const MAX_MARGIN: u64 = 8192;
-/// How long clients have to take the log to the index of a slice, before empty entries do.
+/// How long to wait for client writes to reach a slice's index before padding the log with no-op entries.
 const PADDING_AFTER: Duration = Duration::from_millis(20);
 
 pub(super) struct Coordinator {
@@ -57,7 +57,7 @@ impl Coordinator {
         }
     }
 
-    /// Compares all slices. Gives up if another pass is running, or without a majority.
+    /// Compares all slices. Returns `None` if another pass is running or there is no majority.
     async fn compare(&self, pass: u64, members: &[NodeId]) -> Option<Tally> {
         let joined: BTreeMap<NodeId, bool> = self.step(pass, members, Step::Begin).await;
         let mut tally = Tally::new(joined.keys().copied().collect(), self.replica.applied()?.index);
@@ -94,7 +94,7 @@ impl Coordinator {
         members.len() > 1 && is_quorum(&self.replica.leadership.voters(), &members)
     }
 
-    /// Has the members read a slice at an index that none of them has passed. Returns those that will.
+    /// Schedules a slice at an index that no member has applied past. Returns the members that will read it.
     async fn schedule(&self, pass: u64, mut members: Vec<NodeId>, from: SliceStart) -> Option<Vec<NodeId>> {
         let (mut passed, mut margin) = (0, 0);
         while margin <= MAX_MARGIN {
@@ -110,7 +110,7 @@ impl Coordinator {
         None
     }
 
-    /// Takes the log to an index, with entries that change nothing.
+    /// Pads the log up to `index` with no-op entries.
     async fn pad_log(&self, index: u64) -> Option<()> {
         sleep(PADDING_AFTER).await;
         let mut reached = self.replica.log.last_log_id()?.index;

@@ -15,7 +15,7 @@ use crate::state_machine::Keeper;
 use crate::time::beat::beat;
 use crate::types::NodeId;
 
-/// How long the others have to say whether they have room.
+/// The timeout for the other members' disk status.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// The alarms of the others are looked up once in this many measurements.
 const LOOK_EVERY: u64 = 5;
@@ -59,7 +59,7 @@ impl DiskWatch {
         is_any_full && !is_quorum(&self.replica.leadership.voters(), &with_room)
     }
 
-    /// Takes a snapshot that lets the log and the compacted files go.
+    /// Takes a snapshot, so that the log can be purged and compacted files can be deleted.
     async fn reclaim(&self) {
         let (keeper, progress) = (self.keeper.clone(), *self.replica.progress.borrow());
         let Ok(footprint) = spawn_blocking(move || keeper.footprint()).await else { return };

@@ -63,10 +63,10 @@ impl Inbound for Member {
 
     fn propose(&self, follower: NodeId, groups: Vec<Forwarded>) -> Boxed<'_, Proposed> {
         Box::pin(async move {
-            // All queue before any is waited for, so that they can share an entry.
+            // Queue all groups before awaiting any, so that they can share an entry.
             let queue = |(deadline, group, ticket): Forwarded| match deadline.left() {
                 Some(budget) => self.proposer.queue_here(group, ticket, budget),
-                // Its sender waits no longer, or means the process that was here before.
+                // The deadline has passed, or refers to an earlier process of this node.
                 None => Err(ProposeError::NoLeader),
             };
             let queued: Vec<_> = groups.into_iter().map(queue).collect();
@@ -80,7 +80,7 @@ impl Inbound for Member {
                     Err(error) => Err(error),
                 });
             }
-            // A client that is answered there may read what it has written.
+            // The follower needs the commit index soon, because its client may read its own write.
             if let Some(last) = answers.iter().flatten().map(|committed| committed.index).max() {
                 self.commits.awaited(follower, last);
             }
@@ -90,7 +90,8 @@ impl Inbound for Member {
 
     fn read_index(&self, asker: NodeId, by_lease: bool) -> Boxed<'_, ReadIndexAnswer> {
         Box::pin(async move {
-            // The asker waits until it has applied the index. It hears of most of it while the others are asked.
+            // The requester must apply the read index. Send it the current commit index while the quorum is being
+            // confirmed.
             self.commits.awaited(asker, self.reads.seen_upto());
             let index = self.reads.leader_index(by_lease).await;
             self.commits.awaited(asker, index.unwrap_or_default());

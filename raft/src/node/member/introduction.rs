@@ -9,8 +9,8 @@ use crate::data_dir::data_id::DataId;
 use crate::network::message::{Asker, Beginning, Introduction, Stage};
 use crate::types::{LogId, NodeId};
 
-/// Whether a log holds nothing that was ever proposed. Nobody is elected in term 0: what is of it is what a cluster
-/// begins with.
+/// Whether a log holds only the cluster's initial state. No leader is elected in term 0, so no entry of that term was
+/// proposed.
 pub(super) fn is_beginning(last: Option<LogId>) -> bool {
     last.is_none_or(|last| last.leader_id.term == 0)
 }

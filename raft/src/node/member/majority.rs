@@ -53,7 +53,7 @@ impl MajorityWatch {
         if !leads && since.elapsed() < silence {
             return true;
         }
-        // A leader's clients cannot move to its successor until it has given up.
+        // A leader uses a shorter timeout: its clients move to the successor only after it reports the loss.
         let members = self.reporter.ask_members(if leads { silence / 2 } else { silence }).await;
         let reachable: Vec<_> =
             members.iter().filter(|member| member.node.is_some()).map(|member| member.id).collect();

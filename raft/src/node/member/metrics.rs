@@ -41,7 +41,7 @@ impl Metrics {
         gauge("raft_proxy_log_purged_index", status.purged as f64);
         gauge("raft_proxy_snapshot_index", status.snapshot as f64);
         gauge("raft_proxy_log_bytes", self.replica.log.log_bytes() as f64);
-        // Counted where it happens, which may be never.
+        // Register these counters, so that they are exported before their first event.
         metrics::counter!("raft_proxy_proposals_failed_total").increment(0);
         metrics::counter!("raft_proxy_proposals_retried_total").increment(0);
         metrics::counter!("raft_proxy_scrubs_total").increment(0);
@@ -80,7 +80,7 @@ impl Metrics {
         self.set_replication_metrics(others);
     }
 
-    /// How far the others' logs are, as far as the leader knows.
+    /// Publishes each other member's replication lag, which is zero unless this node is the leader.
     fn set_replication_metrics(&self, others: impl Iterator<Item = NodeId>) {
         let metrics = self.replica.raft.metrics();
         let (replication, last) = {

@@ -19,7 +19,7 @@
 //! | [`cluster_map`] | the leader and the reachable members, for clients |
 //! | [`metrics`] | publishes metrics |
 //! | [`saving`] | takes a snapshot on request |
-//! | [`resignation`] | gives up leadership |
+//! | [`resignation`] | steps down as leader |
 //! | [`refusal`] | stops a member that contradicts its cluster |
 //! | [`responder`] | answers peers that compare or rebuild their replica |
 //! | [`comparison`] | task: detects diverged data |
@@ -160,7 +160,7 @@ impl Member {
         Box::pin(self.proposer.propose_tracked(commands, late))
     }
 
-    /// Answers the writes in flight, gives up leadership, stops Raft and closes the storage.
+    /// Drains in-flight writes, transfers leadership, stops Raft and closes the storage.
     async fn leave(&self) {
         self.proposer.close();
         self.proposer.drain(Instant::now() + DRAIN_TIMEOUT).await;
@@ -168,7 +168,7 @@ impl Member {
             return;
         }
         self.resignation.resign().await;
-        // No elections of our own any more, and nothing more to apply.
+        // Stop campaigning and applying entries.
         self.replica.raft.runtime_config().elect(false);
         match timeout(STOP_TIMEOUT, self.replica.raft.shutdown()).await {
             Ok(Ok(())) => {}

@@ -28,7 +28,7 @@ impl Refusal {
         // A received snapshot is applied before the log is purged up to it.
         let applied = self.replica.applied();
         let end = self.replica.log.last_log_id().max(applied).map_or(0, |last| last.index);
-        // A later leader may have removed entries; it has had this node's vote first.
+        // A later leader may have truncated the log, but would have changed this node's vote first.
         if matched <= end || self.replica.vote() != leader {
             return Ok(());
         }
@@ -48,7 +48,7 @@ impl Refusal {
         }
         let applied = self.replica.applied();
         let Some(committed) = self.replica.log.committed().max(applied) else { return Ok(()) };
-        // Read after the commit: only a leader from this vote on must have that entry.
+        // The vote is read after the commit point: only leaders from this vote on must have that entry.
         if leader.leader_id < self.replica.vote().leader_id.max(committed.leader_id) {
             return Ok(());
         }
@@ -62,7 +62,7 @@ impl Refusal {
         Err(OtherHistory)
     }
 
-    /// Exits the process for good: this node's data contradicts its cluster.
+    /// Records that this node's data contradicts its cluster, and exits the process.
     pub(super) fn refuse(&self, error: StartError) {
         if !self.alarms.is_raised(Kind::Refused) {
             refusal::note(&self.replica.config.load().node.data_dir, &error);

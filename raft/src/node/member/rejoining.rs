@@ -25,8 +25,8 @@ pub(super) struct Rejoins {
 }
 
 impl Rejoins {
-    /// Gives the place of the member at the joining node's address to that node, under a new id. `cluster_id` is the
-    /// cluster that it is configured for, or empty.
+    /// Replaces the member at the joining node's address with that node, under a new id. `cluster_id` is the node's
+    /// configured cluster id, or empty.
     pub(super) async fn let_back_in(&self, join: Join, cluster_id: &str) -> Result<Joined, ChangeError> {
         let refused = |why: &str| Err(ChangeError::Refused(why.to_owned()));
         if !cluster_id.is_empty() && cluster_id != self.replica.cluster_id {

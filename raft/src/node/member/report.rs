@@ -19,7 +19,7 @@ use crate::network::{path, wire};
 use crate::report::status::{MemberStatus, NodeStatus, Role};
 use crate::types::{NodeId, Peer, Raft};
 
-/// How long a member that has not answered the health monitor may take to answer after all.
+/// The status timeout for a member that the health monitor considers down.
 const DOWN_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Collects status reports.
@@ -110,7 +110,7 @@ impl Reporter {
     }
 }
 
-/// Whom the health monitor watches: the members at the moment when it asks.
+/// Supplies the health monitor with the current members.
 pub(super) fn roster(raft: &Raft) -> RosterSource {
     let metrics = raft.server_metrics();
     Box::new(move || {

@@ -1,4 +1,4 @@
-//! Gives up leadership, for a shutdown or because this node is unfit to lead.
+//! Steps down as leader, for a shutdown or because this node is unfit to lead.
 //!
 //! Leadership goes to the most up-to-date follower, by a [transfer](crate::membership::transfer).
 
@@ -77,7 +77,7 @@ impl Resignation {
         if self.replica.leadership.route() == Route::Here && !self.has_resigned.swap(true, Ordering::AcqRel) {
             self.hand_over(self.transfer.heirs().await, Manner::Orderly).await;
             if self.replica.leadership.route() != Route::Here {
-                // The proxy tells its clients of the successor next.
+                // Wait for the successor, which the proxy announces to its clients next.
                 let is_known = |leader: &Leader| matches!(leader.place, LeaderPlace::Member(_));
                 let _ = timeout(HAND_OVER_TIMEOUT, self.proxies.leader().wait_for(is_known)).await;
             }

@@ -1,4 +1,4 @@
-//! A snapshot that holds all that was applied when somebody asked for it.
+//! Takes a snapshot that covers everything applied at the time of the request.
 
 use std::time::Duration;
 
@@ -8,12 +8,13 @@ use tokio::time::{Instant, timeout};
 use crate::state_machine::{Keeper, Progress};
 use crate::types::Raft;
 
-/// How long a snapshot is waited for.
+/// How long to wait for the snapshot.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// How long until openraft is asked again, which does not listen while it makes another one.
+/// The interval between triggers. openraft ignores a trigger while it builds another snapshot.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Whether there is one in the end. The first failed attempt ends the wait; the node goes on trying.
+/// Waits for a snapshot of everything applied so far and returns whether it exists. The first failed attempt ends the
+/// wait, although the node keeps retrying.
 pub(super) async fn snapshot_all(
     raft: Raft,
     keeper: Keeper,

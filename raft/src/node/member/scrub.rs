@@ -1,4 +1,4 @@
-//! The scrub: a member reads all its files now and then, and repairs what is corrupt.
+//! The scrub: a member reads all its files periodically, and repairs what is corrupt.
 //!
 //! A corrupt snapshot is made again from the storage. A corrupt storage is [rebuilt](super::repair) in place. With a
 //! corrupt log, the node exits to [rejoin](crate::node::corruption), but only while the other voters are a healthy
@@ -27,16 +27,16 @@ use crate::types::NodeId;
 
 /// The scrub reads at most this much per second.
 const BYTES_PER_SECOND: f64 = (32 << 20) as f64;
-/// It pauses after this many bytes.
+/// The scrub pauses after reading this many bytes.
 const STEP_BYTES: usize = 1 << 20;
-/// The first scrub begins this long after the start at the latest, so that frequent restarts do not prevent all.
+/// The maximum delay before the first scrub, so that frequent restarts do not prevent scrubbing.
 const FIRST_AFTER: Duration = Duration::from_secs(3600);
 /// How often a pending repair, and the configuration, are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The least time between two checks of a snapshot that could not be sent.
+/// The minimum time between two checks of a snapshot that could not be sent.
 const SUSPICION_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What a scrub has found.
+/// Corruption found by a scrub.
 enum Damage {
     Snapshot(String),
     Storage(String),
@@ -87,7 +87,7 @@ impl Scrubber {
             if is_due || is_suspect {
                 let (quarantine, epoch) = (&self.replica.quarantine, self.replica.quarantine.epoch());
                 let (keeper, log) = (self.keeper.clone(), self.replica.log.reader());
-                // Only what a second reading finds too is acted on.
+                // Act only on corruption that a second read confirms.
                 let confirmed =
                     move || scrub(&keeper, &log, is_due).and_then(|_| scrub(&keeper, &log, is_due));
                 let Ok(found) = spawn_blocking(confirmed).await else { return };

@@ -140,7 +140,7 @@ impl Service for Member {
     }
 
     fn make_snapshot(&self) -> Boxed<'_, ()> {
-        // openraft does not listen while it makes another one, so somebody asks again. It ends with the node.
+        // openraft ignores a trigger while it builds another snapshot, so a task retries. The task exits with the node.
         tokio::spawn(snapshot_all(
             self.replica.raft.clone(),
             self.keeper.clone(),

@@ -30,8 +30,8 @@ use crate::server::inbound::Inbound;
 use crate::time::log_clock::LogClock;
 use crate::types::Raft;
 
-/// The longest body of a request with commands or entries: more than a client can send as one command, and so as one
-/// entry. It is no option: what one member takes in, all others must.
+/// The maximum body of a request with commands or entries. It exceeds the largest client command, and so the largest
+/// entry. Not configurable, because every member must accept what any member accepts.
 const MAX_BODY_BYTES: usize = (4 << 30) + (1 << 20);
 
 impl Member {
@@ -149,7 +149,7 @@ impl Member {
                 has_leader,
             )));
         }
-        // Restored, it has a membership already.
+        // A restored node already has a membership.
         if let (Some(candidacy), Some(Admission::Form(founders)), None) = (&candidacy, &admission, applied) {
             let formed = candidacy.form(&member.replica.raft, founders).await;
             if formed.is_err() {
@@ -175,9 +175,9 @@ fn openraft_config(config: &ClusterConfig, cluster_id: &str) -> Result<openraft:
         election_timeout_min: millis(raft.election_timeout_min),
         election_timeout_max: millis(raft.election_timeout_max),
         snapshot_policy: SnapshotPolicy::Never,
-        // When to stand is decided in `campaign`.
+        // `campaign` starts elections.
         enable_elect: false,
-        // What to give up is decided by `retention`, from options that can change.
+        // `retention` purges the log, based on options that can change at run time.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: raft.keep_entries.max(1),
         ..openraft::Config::default()

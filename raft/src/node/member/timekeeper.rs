@@ -53,7 +53,7 @@ impl Timekeeper {
             self.clock.set_offset(offset);
         }
         let has_answered = self.health.fetch_clocks(self.count_voters(), leader).await;
-        // A leader that does not answer may be dead, and what others relay of it may be old.
+        // A leader that does not reply may be dead, and relayed reports of its clock may be stale.
         self.follow(leader.filter(|leader| has_answered || (leader == id && !has_backlog)));
         self.proposer.route_changed();
         if self.clock.is_learning() {

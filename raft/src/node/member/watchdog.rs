@@ -23,17 +23,19 @@ use crate::read::lease::Lease;
 use crate::types::NodeId;
 
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long the others have to answer.
+/// The timeout for the other members' status reports.
 const PATIENCE: Duration = Duration::from_millis(400);
 /// A log write that takes this long raises an alarm. A leader has stopped its heartbeats long before.
 const HUNG_WRITE: Duration = Duration::from_secs(5);
 /// A leader hands over when its storage has been unusable at this many checks in a row.
 const UNUSABLE_CHECKS: u32 = 2;
-/// Any node raises an alarm after this many. A Kiwi that starts beside its node is ready sooner.
+/// Any node raises an alarm after this many consecutive checks with an unusable storage. A Kiwi that starts together
+/// with its node is ready sooner.
 const DOWN_CHECKS: u32 = 6;
 /// A leader's links are slow if a majority takes longer than a heartbeat interval to answer this many probes in a row.
 const LINK_PROBES: u32 = 4;
-/// A leader probes unless a majority has promptly answered an append from the last this many heartbeat intervals.
+/// A leader probes its links unless a majority has promptly acknowledged an append within this many heartbeat
+/// intervals.
 const RECENT_HEARTBEATS: u32 = 2;
 
 type Reports = BTreeMap<NodeId, StatusReport>;
@@ -58,7 +60,7 @@ impl Watchdog {
             wait = Wait::next(wait, applied, committed, INTERVAL);
             let storage = self.replica.adapter.health();
             unusable = if storage.ok { 0 } else { unusable + 1 };
-            // A quarantine has its own alarm, and does not pass by itself.
+            // A quarantine has its own alarm, and is not transient.
             let is_quarantined = self.replica.quarantine.is_active();
             self.alarms.set(
                 Kind::StorageDown,
@@ -133,7 +135,7 @@ impl Watchdog {
         let mut faster = select(&reports, |report| {
             write.zip(report.pace).is_some_and(|(own, pace)| writes_faster(own, pace))
         });
-        // Otherwise this disk is part of every majority, whoever leads.
+        // Unless the faster nodes form a quorum, every majority includes this disk, whichever node is the leader.
         if !is_quorum(&self.replica.leadership.voters(), &faster) {
             faster.clear();
         }

@@ -17,11 +17,11 @@ use crate::node::enrollment::{self, Enrollment, How};
 use crate::node::error::StartError;
 use crate::node::replacement;
 
-/// Every how many rounds an unchanged reason to wait is logged again.
+/// An unchanged reason to wait is logged once in this many rounds.
 const NOTICE_EVERY: u32 = 60;
 
 impl Unclustered {
-    /// Forms or joins the cluster. An error that waiting cannot cure ends the process.
+    /// Forms or joins the cluster. A permanent error exits the process.
     pub(super) async fn assemble(self: Arc<Self>) {
         let (_joining, _turn) = (self.joining(), self.turn.lock().await);
         let entered = async {
@@ -36,7 +36,7 @@ impl Unclustered {
             self.start_member(enrollment, listener).await
         };
         match entered.await {
-            // The turn is held, so nobody else has set it.
+            // Cannot fail, because `turn` is held.
             Ok(member) => drop(self.member.set(member)),
             Err(error) => failure::fail(format!("this node cannot enter its cluster: {error}")),
         }

@@ -1,8 +1,8 @@
-//! A node that is no member of its cluster yet. Either it has none, until `RAFT.CLUSTER INIT` makes it the first of
-//! one, or `JOIN`, or the seeds of its configuration, bring it into one. Or it has one, and is on its way into it: it
-//! opens its log, and an empty one waits for the other members. From then on it is a [`Member`].
+//! A node's lifecycle until it is a running [`Member`]. An unclustered node waits for `RAFT.CLUSTER INIT` or `JOIN`, or
+//! joins through its configured seeds. An enrolled node opens its log and, if that is empty, waits for admission by the
+//! other members.
 //!
-//! It answers clients from the first moment on: what it is, and at once that it cannot serve.
+//! The node responds to clients from the start: it reports its status, and rejects commands that it cannot serve yet.
 
 mod assemble;
 mod service;
@@ -39,35 +39,35 @@ use crate::report::status::{MemberStatus, NodeStatus, Role};
 use crate::types::{Members, NodeId, Peer};
 use crate::version;
 
-/// How long one seed has to let this node in: it asks its leader, and that has the entry committed.
+/// The timeout of a join request to one seed, which forwards it to the leader to be committed.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long seeds that cannot let this node in yet are asked again, by one command.
+/// How long a join command retries while the cluster is busy or has no leader.
 const SEEDS_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long seeds that are not there are asked again; they may be starting.
+/// How long a join command retries unreachable seeds, which may be starting.
 const STARTING_TIMEOUT: Duration = Duration::from_millis(700);
-/// How long all seeds together have to prove that they are nodes of a cluster.
+/// The total time for the handshakes with all seeds.
 const PROOF_TIMEOUT: Duration = Duration::from_millis(1250);
 /// The wait before the seeds are asked again.
 const RETRY: Duration = Duration::from_millis(500);
-/// Every how many rounds it is logged that no seed has let this node in.
+/// Failure to join is logged once in this many rounds.
 const NOTICE_EVERY: u32 = 10;
 
-/// How long after its start a node that is on its way into its cluster has clients wait: one that is started again is a
-/// member in a moment.
+/// For this long after startup, client requests wait for an enrolled node to become a member, which is quick after a
+/// restart.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// A node on its way into the cluster that it belongs to.
+/// The state of an enrolled node that is still starting.
 struct Arriving {
     id: NodeId,
     cluster_id: String,
     /// The members, as far as they are known without the log.
     known: Vec<MemberStatus>,
-    /// Ends with the attempt to become a member, well or not.
+    /// Closed when startup has succeeded or failed.
     ended: watch::Receiver<()>,
 }
 
-/// The listener for other nodes, which outlives an attempt to become a member. None for a node on its way into its
-/// cluster: it is the member's there.
+/// The peer listener, kept across attempts to become a member. `None` for a node that was enrolled at startup, whose
+/// member owns the listener.
 #[derive(Default)]
 struct Listening(Mutex<Option<PeerListener>>);
 
@@ -81,32 +81,32 @@ impl Listening {
         listener.clone().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    /// From now on, whoever connects is refused, once nobody else listens.
+    /// Releases the listener. The port closes when its last clone is dropped.
     fn close(&self) {
         drop(self.0.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 }
 
-/// See the module.
+/// Serves requests until the node is a member, and delegates to the member afterwards.
 pub(super) struct Unclustered {
     config: Live,
     adapter: Arc<dyn Adapter>,
     listener: Listening,
     /// None for a node without a cluster.
     arriving: Option<Arriving>,
-    /// Ends the attempt to become a member.
+    /// Cancels the attempt to become a member.
     closing: CancellationToken,
     member: OnceLock<Arc<Member>>,
     proxies: Arc<Proxies>,
-    /// Held while it becomes a member.
+    /// Serializes attempts to become a member.
     turn: tokio::sync::Mutex<()>,
-    /// How many are having it join right now.
+    /// The number of join attempts in progress.
     joining: AtomicUsize,
     closed: AtomicBool,
     backups: Backups,
     started: Instant,
     seeking: Mutex<Option<AbortOnDropHandle<()>>>,
-    /// Tells whoever calls, and knows the secret, that this node belongs to no cluster.
+    /// The task that tells authenticated peers that this node is unclustered.
     answering: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
@@ -131,7 +131,7 @@ impl Unclustered {
         Ok(unclustered)
     }
 
-    /// A node that has a cluster, and the task that makes it a member. When that is dropped, it is given up.
+    /// Creates an enrolled node and the task that starts its member. Dropping the task aborts the startup.
     pub(super) fn arrive(
         config: Live,
         enrollment: Enrollment,
@@ -152,14 +152,14 @@ impl Unclustered {
         let unclustered = Arc::new(Self::new(config, adapter, Listening::default(), backups, Some(arriving)));
         let node = Arc::clone(&unclustered);
         let task = tokio::spawn(async move {
-            // Dropped when the attempt has ended, also by being given up.
+            // Dropped when the attempt finishes or is aborted.
             let _end = end;
             let start = node.start_member(enrollment, listener);
             let member = tokio::select! {
                 member = start => member?,
                 () = node.closing.cancelled() => return Ok(()),
             };
-            // Nobody else sets it.
+            // Only this task sets the member.
             let _ = node.member.set(member);
             Ok(())
         });
@@ -189,7 +189,7 @@ impl Unclustered {
             Err(error) => {
                 tracing::warn!(%error, "this node cannot rejoin under a new id");
                 if self.config.load().cluster.size > 0 {
-                    // Its next start is that of a new node, which joins whatever cluster is there.
+                    // The node restarts as a new node and joins any cluster that it finds.
                     replacement::clear(&self.config.load().node.data_dir)?;
                 }
                 Err(refusal)
@@ -201,7 +201,7 @@ impl Unclustered {
         self.config.load().cluster.rejoin && self.adapter.applied().position.index == 0
     }
 
-    /// Asks the seeds for the place of the member at this node's address.
+    /// Asks the seeds to let this node replace the member at its address.
     async fn rejoin_once(&self) -> Result<(), ChangeError> {
         let _turn = self.turn.try_lock().map_err(|_| refused("this node is joining a cluster"))?;
         if self.member.get().is_some() {
@@ -237,39 +237,39 @@ impl Unclustered {
         }
     }
 
-    /// The member, if it is one by now. One that has just been started and is on its way is waited for, for a moment.
+    /// Returns the running member. During the startup grace period, waits for it.
     async fn soon(&self) -> Option<&Arc<Member>> {
         if let (None, Some(arriving)) = (self.member.get(), &self.arriving) {
             let mut ended = arriving.ended.clone();
-            // It only ever ends, and nothing is sent.
+            // Nothing is sent on this channel; `changed` returns when it closes.
             let _ = timeout(GRACE.saturating_sub(self.started.elapsed()), ended.changed()).await;
         }
         self.member.get()
     }
 
-    /// Answers callers that this node belongs to no cluster, until it does.
+    /// Answers peer handshakes as an unclustered node, until the node enters a cluster.
     fn answer_callers(&self) -> std::io::Result<()> {
         self.answer_callers_as(self.config.load().node.id)
     }
 
-    /// The same, with this in the handshake in place of its id.
+    /// Like `answer_callers`, but sends `node` in the handshake instead of the configured id.
     fn answer_callers_as(&self, node: NodeId) -> std::io::Result<()> {
         let credentials = Credentials::of(&self.config, node, "").map_err(std::io::Error::other)?;
         let listener = self.listener.get()?;
-        // It lets nobody in.
+        // No requests are served after the handshake.
         let answering = gate::run(credentials, listener, |_, _| async {});
         *self.answering.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(AbortOnDropHandle::new(tokio::spawn(answering)));
         Ok(())
     }
 
-    /// Asks the configured seeds until one lets this node in.
+    /// Retries the configured seeds until one admits this node.
     async fn seek(self: Arc<Self>) {
         let seeds = self.config.load().cluster.join.clone();
         let _joining = self.joining();
         for round in 0u32.. {
             let mut joined = self.join_once(&seeds).await;
-            // A member may have its id or its address: itself, before it lost its data.
+            // The member with this id or address may be this node before it lost its data.
             if matches!(joined, Err(ChangeError::IdUsed | ChangeError::Refused(_))) && self.may_rejoin() {
                 joined = self.rejoin_once().await.or(joined);
             }
@@ -310,7 +310,7 @@ impl Unclustered {
         loop {
             let joined = self.join_once(seeds).await;
             let patience = match &joined {
-                // One node after the other.
+                // The cluster admits one node at a time.
                 Err(ChangeError::NoLeader | ChangeError::Busy(_)) => SEEDS_TIMEOUT,
                 Err(ChangeError::Unreachable(_)) => STARTING_TIMEOUT,
                 _ => return joined,
@@ -322,7 +322,7 @@ impl Unclustered {
         }
     }
 
-    /// Asks each seed once, and becomes a member of the cluster of the first that lets this node in.
+    /// Tries each seed once, and joins the cluster of the first that admits this node.
     async fn join_once(&self, seeds: &[String]) -> Result<(), ChangeError> {
         if self.arriving.is_some() {
             return Err(ChangeError::AlreadyMember);
@@ -342,7 +342,7 @@ impl Unclustered {
         self.enter_joined(self.ask(seeds).await?).await
     }
 
-    /// Until the answer is dropped, clients are told that this node is joining.
+    /// Reports this node to clients as joining until the returned guard is dropped.
     fn joining(&self) -> Joining<'_> {
         self.joining.fetch_add(1, Ordering::AcqRel);
         Joining(&self.joining)
@@ -425,12 +425,12 @@ impl Unclustered {
         let member = match member {
             Ok(member) => member,
             Err(error) => {
-                // Where it cannot answer callers any more, they see it by that.
+                // If this fails too, peers see the node as unreachable.
                 let _ = self.answer_callers();
                 return Err(not_started(error));
             }
         };
-        // The turn is held: nobody else has set it.
+        // Cannot fail, because `turn` is held.
         let _ = self.member.set(member);
         Ok(())
     }
@@ -447,7 +447,7 @@ impl Unclustered {
         }
     }
 
-    /// The same, for a read.
+    /// The error for a read while there is no running member.
     fn absent_read(&self) -> ReadError {
         match self.absent() {
             ProposeError::Joining => ReadError::Joining,
@@ -456,7 +456,7 @@ impl Unclustered {
         }
     }
 
-    /// The same, for a change of the members.
+    /// The error for a membership change while there is no running member.
     fn absent_change(&self) -> ChangeError {
         if self.arriving.is_some() { ChangeError::NoLeader } else { ChangeError::NoCluster }
     }
@@ -472,7 +472,7 @@ impl Unclustered {
     }
 }
 
-/// See [`Unclustered::joining`].
+/// The guard returned by [`Unclustered::joining`].
 struct Joining<'a>(&'a AtomicUsize);
 
 impl Drop for Joining<'_> {

@@ -1,4 +1,4 @@
-//! What clients ask of the node: the member answers if there is one by now.
+//! Handles client requests, delegating to the member once it runs.
 
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
@@ -127,7 +127,7 @@ impl Service for Unclustered {
         }
     }
 
-    /// Nobody knows it yet, so nothing may rest on a later one.
+    /// Until the member runs, the version is unknown, so only features of the first version may be used.
     fn cluster_version(&self) -> u16 {
         self.member.get().map_or(version::FIRST, |member| Service::cluster_version(&**member))
     }
@@ -274,7 +274,7 @@ impl Service for Unclustered {
             self.closing.cancel();
             self.listener.close();
             if let Some(arriving) = &self.arriving {
-                // It ends, and with it what it has opened.
+                // Wait until the startup task has exited and closed its files.
                 let _ = arriving.ended.clone().changed().await;
             }
             if let Some(member) = self.member.get() {

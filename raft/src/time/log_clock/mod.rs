@@ -1,32 +1,30 @@
-//! The time that log entries carry, and that decides what has expired.
+//! The log time: the timestamp in log entries, which decides key expiry.
 //!
-//! A wall clock may be set wrong at any moment, and set right at another. Were the log to follow it, one hour ahead by
-//! mistake would expire every lock at once, and, because the log's time never goes back, nothing more for an hour.
-//! So the log's time goes on at the pace of the *monotonic* clock of whoever leads, and is only steered towards what
-//! the members' wall clocks say, by half a percent of the time that passes ([`STEERING`]): more than any clock that is
-//! being disciplined goes wrong, and little enough that a time to live lasts as long as it was given.
+//! A wall clock can step at any time. If the log time followed it, a clock set one hour ahead would expire every lock
+//! at once, and then nothing for an hour, because the log time never decreases. So the log time advances with the
+//! leader's *monotonic* clock and is only slewed towards the members' wall clocks, by at most 0.5% of the elapsed time
+//! ([`STEERING`]). That exceeds the drift of a disciplined clock, and is small enough to keep TTLs accurate.
 //!
-//! What the wall clocks say is the *lower median* of those that have been heard lately, this node's own among them. So
-//! one of three that is wrong counts for nothing, and of two the one that expires less is believed.
+//! The reference is the *lower median* of the recently reported wall clocks, including this node's. One wrong clock of
+//! three is thus ignored, and of two clocks the earlier one wins, which expires fewer keys.
 //!
-//! A node that has just started does not know how far the log's time has come meanwhile. It asks the other members, and
-//! prefers the leader's answer. It does not wait for their reports: the wall clocks may step meanwhile, and a report may
-//! have waited in a socket while the process was paused. Without the leader's answer it takes the latest time that any
-//! member knows, and keeps asking for [`LEARNING`], because the first that it hears may come from such a report.
+//! A node that has just started does not know the current log time. It queries the other members and prefers the
+//! leader's reply. It does not wait for periodic reports: the wall clocks may step meanwhile, and a report may have sat
+//! in a socket while the process was paused. Without a reply from the leader, it takes the latest time that any member
+//! knows, and keeps asking for [`LEARNING`], because the first value may come from such a stale report.
 //!
-//! Where nobody knows, because all have just started, the leader takes what the wall clocks say, but never less than
-//! what is in the log already. That is the only moment at which the log's time jumps, so it needs the clocks of a
-//! majority: until a member has those, its strong reads wait, and its weak reads use the time of its last entry. It
-//! proposes nothing until it has the time.
+//! If no member knows the log time because all have just started, the leader takes the median wall clock, but never
+//! less than the time already in the log. This is the only jump of the log time, so it requires the clocks of a
+//! majority. Until a member has those, its strong reads wait and its weak reads use the time of its last entry. It
+//! proposes nothing until it has the log time.
 //!
-//! A difference too large to steer away, as after a start with wrong clocks, becomes the *offset*
-//! ([`adapter::command::wall_clock`]): commands add it to Unix times, and the log's time is steered towards the wall
+//! A difference too large to slew away, as after a start with wrong clocks, becomes the *offset*
+//! ([`adapter::command::wall_clock`]). Commands add it to Unix times, and the log time is slewed towards the wall
 //! clocks plus the offset.
 //!
-//! Followers keep the same time by the leader's reports, for their reads and for the moment when they lead. A report
-//! may have been on its way for long, and then says less than it should: so one that says more than a node reckons is
-//! believed at once. One that says less counts only beyond the round trip to the leader, and only when nothing else
-//! has been heard for [`PERSISTENCE`].
+//! Followers track the log time from the leader's reports, for their reads and in case they become leader. A delayed
+//! report understates the time, so a report that is ahead of the local estimate is adopted immediately. One that is
+//! behind counts only by its excess over the round-trip time, and only if all reports are behind for [`PERSISTENCE`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -39,31 +37,31 @@ use crate::host::{self, Bug, has_bug};
 use crate::time::boot_clock;
 use crate::types::NodeId;
 
-/// The log's time may gain or lose one part in so many on the monotonic clock.
+/// The log time is slewed by at most `1 / STEERING` of the elapsed monotonic time.
 const STEERING: u32 = 200;
-/// For so long all reports must say less than a node reckons before it believes the best of them.
+/// All of the leader's reports must be behind the local estimate for this long before the highest of them is adopted.
 const PERSISTENCE: Duration = Duration::from_secs(3);
 /// How long a node that has the log time only from other followers keeps asking for a later one.
 const LEARNING: Duration = Duration::from_secs(3);
-/// A difference of clocks from here on is warned of.
+/// The clock skew at which a warning is logged.
 const SKEW: Millis = 1000;
-/// A difference between the log's time and the wall clocks from here on changes the offset.
+/// The difference between the log time and the wall clocks at which the offset is changed.
 const STEP: Millis = 5000;
 
 /// Milliseconds, ahead if positive.
 pub(crate) type Millis = i64;
 
-/// What a node tells the others of its clocks.
+/// The clock readings that a node reports to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClockReport {
     /// Its wall clock, Unix time.
     pub(crate) wall: Duration,
-    /// The log's time as far as it knows it.
+    /// Its estimate of the log time, if it has one.
     pub(crate) log: Option<Duration>,
 }
 
 impl ClockReport {
-    /// What it says by now, if it was made so long ago.
+    /// The readings advanced by the report's age.
     pub(crate) fn aged(self, age: Duration) -> Self {
         Self { wall: self.wall + age, log: self.log.map(|log| log + age) }
     }
@@ -89,67 +87,66 @@ struct Anchor {
     at: Duration,
 }
 
-/// Reports that say less than a node reckons.
+/// A run of leader reports that are behind the local estimate.
 #[derive(Clone, Copy, Debug)]
 struct Behind {
     since: Duration,
     best: Anchor,
 }
 
-/// See the module.
+/// This node's estimate of the log time.
 pub(crate) struct LogClock(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
     /// The latest time that is in the log, or was given to a batch.
     floor: Duration,
-    /// None until it is known.
+    /// `None` until the log time is known.
     anchor: Option<Anchor>,
     /// Until this monotonic time, any member's report may move the anchor forward.
     learning_until: Duration,
-    /// Since when the leader's reports say less than the anchor, and the most that they said; none if the last one
-    /// did not.
+    /// Set while the leader's reports are behind the anchor: since when, and the highest of them.
     behind: Option<Behind>,
     /// How long the leader's reports may be in transit.
     transit: Duration,
-    /// The others' wall clocks, when they were heard of last.
+    /// The last reported wall clock of each other member.
     others: BTreeMap<NodeId, Anchor>,
     /// How far the log's time is meant to be ahead of the wall clocks.
     offset: Millis,
-    /// How many of them must be known before the wall clocks are trusted.
+    /// How many other members' clocks must be known before the median is trusted.
     needed: usize,
-    /// Whose clocks have been warned of; none stands for the log's time.
+    /// The last skew warned about, by member. The key `None` is the log time.
     warned: BTreeMap<Option<NodeId>, Millis>,
 }
 
-/// How the clocks are, for operators.
+/// Clock skews, for operators.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Skews {
-    /// How far members' wall clocks are ahead of what all say together.
+    /// How far each member's wall clock is ahead of the median.
     pub(crate) members: BTreeMap<NodeId, Millis>,
-    /// How far the log's time, less its offset, is ahead of that; none if it is not known.
+    /// How far the log time, less its offset, is ahead of the median, if known.
     pub(crate) log: Option<Millis>,
 }
 
 impl LogClock {
-    /// The clock of a log that has come to a time already.
+    /// Creates a clock that never reads less than `applied_ms`, the time of the last applied entry.
     pub(crate) fn new(applied_ms: u64) -> Arc<Self> {
         let floor = Duration::from_millis(applied_ms);
         Arc::new(Self(Mutex::new(State { floor, ..State::default() })))
     }
 
-    /// The same for a member of a cluster, which does not trust its own wall clock alone.
+    /// Like `new`, for a cluster member, which does not trust its own wall clock alone.
     pub(crate) fn of_member(applied_ms: u64) -> Arc<Self> {
         let clock = Self::new(applied_ms);
         clock.require(1);
         clock
     }
 
-    /// The storage holds this offset.
+    /// Sets the offset read from the storage.
     pub(crate) fn set_offset(&self, offset: Millis) {
         let (mut state, now) = (self.lock(), Now::read());
         if state.offset != offset {
-            // What has been steered so far stays.
+            // Re-anchor to keep the slew accumulated so far.
             let log = state.reading(now);
             state.anchor = state.anchor.map(|_| Anchor { log, at: now.monotonic });
             state.offset = offset;
@@ -176,13 +173,13 @@ impl LogClock {
         self.lock().is_known()
     }
 
-    /// Whether this node may give a batch its time. A lone voter has nobody to ask.
+    /// Whether this node may timestamp a batch. A sole voter needs no other clock.
     pub(crate) fn may_propose(&self) -> bool {
         let state = self.lock();
         state.anchor.is_some() || state.needed == 0
     }
 
-    /// The time of the next batch. Only for who leads.
+    /// The timestamp of the next batch. Leader only.
     pub(crate) fn next_ms(&self) -> u64 {
         if has_bug(Bug::ExpiryByWallClock) {
             return host::unix_ms();
@@ -190,17 +187,17 @@ impl LogClock {
         self.lock().next(Now::read())
     }
 
-    /// The time that the next batch would get now, by what this node knows.
+    /// This node's current estimate of the log time.
     pub(crate) fn now_ms(&self) -> u64 {
         millis(self.lock().reading(Now::read()))
     }
 
-    /// A batch of this time has been applied.
+    /// Records the timestamp of an applied batch.
     pub(crate) fn applied(&self, applied_ms: u64) {
         self.lock().applied(Duration::from_millis(applied_ms), Now::read());
     }
 
-    /// What the others' clocks say now. The leader's may lag by `transit`.
+    /// Records the other members' current clock readings. The leader's may lag by `transit`.
     pub(crate) fn heard(
         &self,
         me: NodeId,
@@ -215,13 +212,12 @@ impl LogClock {
         state.warn(me, now);
     }
 
-    /// What this node's clocks say.
+    /// This node's current clock readings.
     pub(crate) fn report(&self) -> ClockReport {
         let (state, now) = (self.lock(), Now::read());
         ClockReport { wall: now.wall, log: state.anchor.map(|_| state.reading(now)) }
     }
 
-    /// How the clocks differ now.
     pub(crate) fn skews(&self, me: NodeId) -> Skews {
         self.lock().skews(me, Now::read())
     }
@@ -238,7 +234,7 @@ impl Anchor {
 }
 
 impl State {
-    /// What the wall clocks say together.
+    /// The lower median of the known wall clocks.
     fn wall(&self, now: Now) -> Duration {
         let mut walls: SmallVec<[Duration; 8]> = self.others.values().map(|other| other.aged(now)).collect();
         walls.push(now.wall);
@@ -309,7 +305,7 @@ impl State {
         let others = clocks.iter().filter(|(id, _)| **id != me);
         let others: BTreeMap<_, _> =
             others.map(|(id, said)| (*id, Anchor { log: said.wall, at: now.monotonic })).collect();
-        // Until there is an anchor, the last majority is all that this node can go by.
+        // Until there is an anchor, keep the last majority of clocks, since there is no other reference.
         if self.anchor.is_some() || others.len() >= self.needed.min(self.others.len()) {
             self.others = others;
         }
@@ -337,7 +333,7 @@ impl State {
         }
     }
 
-    /// Goes by what the leader says that the log's time is now.
+    /// Updates the anchor from the leader's reported log time.
     fn follow(&mut self, said: Anchor, now: Now) {
         if self.anchor.is_none_or(|anchor| said.log >= anchor.aged(now)) {
             (self.anchor, self.behind) = (Some(said), None);
@@ -365,7 +361,7 @@ impl State {
         Skews { members, log: self.anchor.map(|_| ahead(self.reading(now), shifted(wall, self.offset))) }
     }
 
-    /// Says what has become wrong since it was last said, and what is right again.
+    /// Logs skews that have appeared, grown or cleared.
     fn warn(&mut self, me: NodeId, now: Now) {
         let Skews { members, log } = self.skews(me, now);
         let mut skews: BTreeMap<Option<NodeId>, Millis> =
@@ -374,7 +370,7 @@ impl State {
         self.warned.retain(|whose, _| skews.contains_key(whose));
         for (whose, ahead_ms) in skews {
             let said = self.warned.get(&whose).copied();
-            // Again when it has grown to twice as much, not each time that it moves.
+            // Warn again only when the skew has doubled.
             let is_news = ahead_ms.abs() >= SKEW && said.is_none_or(|said| ahead_ms.abs() > 2 * said.abs());
             let is_over = said.is_some() && ahead_ms.abs() < SKEW / 2;
             match (whose, is_news, is_over) {

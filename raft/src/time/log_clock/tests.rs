@@ -7,7 +7,7 @@ fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// So long after the start, with the wall clock ahead by so much.
+/// The clocks at `monotonic` after the start, with the wall clock fast by `ahead`.
 fn at(monotonic: Duration, ahead: Duration) -> Now {
     Now { monotonic, wall: START + monotonic + ahead }
 }
@@ -20,7 +20,7 @@ fn ms(since_start: Duration) -> u64 {
     millis(START + since_start)
 }
 
-/// A report of a wall clock that is ahead by so much, made now.
+/// A report made at `now` by a wall clock that is fast by `ahead`.
 fn wall(now: Duration, ahead: Duration) -> ClockReport {
     ClockReport { wall: START + now + ahead, log: None }
 }
@@ -36,7 +36,7 @@ fn a_lone_wall_clock_that_jumps_an_hour_ahead_and_back_moves_the_log_by_half_a_p
         assert_eq!(next - last, 1005);
         last = next;
     }
-    // Back again: it goes on, a little slower, until it is right.
+    // Once the wall clock is corrected, the log time runs slightly slow until it matches.
     for second in 100..300 {
         let next = state.next(right(secs(second)));
         assert!((995..=1000).contains(&(next - last)), "{}", next - last);
@@ -63,7 +63,7 @@ fn a_log_that_is_an_hour_ahead_of_all_clocks_goes_on_at_the_pace_of_the_monotoni
 }
 
 #[test]
-fn one_of_three_clocks_counts_for_nothing_whichever_way_it_is_wrong() {
+fn one_wrong_clock_of_three_is_ignored() {
     for wrong in [HOUR, Duration::ZERO] {
         let mut state = State::default();
         let clocks = BTreeMap::from([(2, wall(secs(0), wrong)), (3, wall(secs(0), Duration::ZERO))]);
@@ -79,7 +79,7 @@ fn one_of_three_clocks_counts_for_nothing_whichever_way_it_is_wrong() {
 }
 
 #[test]
-fn a_member_does_not_go_by_its_own_wall_clock_alone() {
+fn a_member_does_not_trust_its_own_wall_clock_alone() {
     let mut state = State { floor: START, needed: 1, ..State::default() };
     assert_eq!((state.is_known(), state.reading(at(secs(5), HOUR))), (false, START));
     state.heard(1, None, &BTreeMap::from([(2, wall(secs(5), Duration::ZERO))]), at(secs(5), HOUR));
@@ -104,14 +104,14 @@ fn only_a_majority_of_clocks_changes_the_offset_and_then_the_log_keeps_its_pace(
 }
 
 #[test]
-fn of_two_clocks_the_one_that_expires_less_is_believed() {
+fn the_earlier_of_two_clocks_is_used() {
     let mut state = State::default();
     state.heard(1, None, &BTreeMap::from([(2, wall(secs(0), Duration::ZERO))]), at(secs(0), HOUR));
     assert_eq!(state.next(at(secs(0), HOUR)), ms(secs(0)));
 }
 
 #[test]
-fn a_new_leader_goes_on_where_the_old_one_was_whatever_its_own_clock_says() {
+fn a_new_leader_continues_the_log_time_regardless_of_its_wall_clock() {
     let mut old = State::default();
     old.next(right(secs(0)));
     for own in [START - HOUR, START + HOUR] {
@@ -119,7 +119,7 @@ fn a_new_leader_goes_on_where_the_old_one_was_whatever_its_own_clock_says() {
         let own = |monotonic| Now { monotonic, wall: own + monotonic };
         let told = ClockReport { wall: START + secs(30), log: Some(old.reading(right(secs(30)))) };
         new.heard(2, Some(1), &BTreeMap::from([(1, told)]), own(secs(30)));
-        // The old leader is gone; nobody else is heard.
+        // The old leader is gone, and no other member reports.
         new.heard(2, None, &BTreeMap::new(), own(secs(36)));
         let next = new.next(own(secs(36)));
         assert!(next.abs_diff(ms(secs(36))) <= 30, "{next} and {}", ms(secs(36)));
@@ -138,7 +138,7 @@ fn a_slow_link_to_the_leader_sets_no_time_back() {
 }
 
 #[test]
-fn a_report_that_was_long_on_its_way_sets_no_time_back_and_a_time_that_is_ahead_is_corrected() {
+fn a_delayed_report_is_ignored_but_a_persistent_lead_is_corrected() {
     let said = |now, log| BTreeMap::from([(1, ClockReport { wall: START + now, log: Some(START + log) })]);
     let mut state = State::default();
     let mut hear = |monotonic, log| {
@@ -146,10 +146,10 @@ fn a_report_that_was_long_on_its_way_sets_no_time_back_and_a_time_that_is_ahead_
         millis(state.reading(right(monotonic)))
     };
     assert_eq!(hear(secs(1), secs(1)), ms(secs(1)));
-    // Nine tenths of a second on its way, and the next one is not.
+    // This report is delayed by 900 ms; the next is not.
     assert_eq!(hear(secs(2), Duration::from_millis(1100)), ms(secs(2)));
     assert_eq!(hear(secs(3), secs(3)), ms(secs(3)));
-    // A leader whose log is behind: what all its reports say for long is so, as the quickest of them says it.
+    // If the leader's reports stay behind, the least delayed one is eventually adopted.
     for late in [400, 150, 300] {
         assert_eq!(hear(secs(4), secs(4) - Duration::from_millis(late)), ms(secs(4)));
     }
@@ -159,7 +159,7 @@ fn a_report_that_was_long_on_its_way_sets_no_time_back_and_a_time_that_is_ahead_
 }
 
 #[test]
-fn a_restarted_node_learns_the_time_from_whoever_knows_it_and_else_takes_the_wall_clocks() {
+fn a_restarted_node_takes_the_time_from_a_peer_or_else_the_wall_clocks() {
     let knows = ClockReport { wall: START, log: Some(START - HOUR) };
     let mut state = State::default();
     state.heard(1, None, &BTreeMap::from([(2, knows)]), right(secs(0)));
@@ -194,12 +194,12 @@ fn a_time_from_followers_is_raised_until_the_leader_answers_or_this_node_leads_o
 }
 
 #[test]
-fn time_never_goes_back_behind_what_is_in_the_log() {
+fn the_time_never_falls_below_that_of_the_log() {
     let mut state = State::default();
     let first = state.next(right(secs(0)));
     state.applied(START + secs(5), right(secs(1)));
     assert_eq!(state.next(right(secs(1))), first + 5000);
-    // A leader that was slow tells of an earlier time.
+    // A slow leader reports an earlier time.
     let late = ClockReport { wall: START, log: Some(START) };
     for second in 1..20 {
         state.heard(1, Some(2), &BTreeMap::from([(2, late)]), right(secs(second)));

@@ -1,5 +1,5 @@
-//! The workloads of which each seed runs one, beside those of [`super::calls`]. Each is judged by the checker of the
-//! same name.
+//! Additional workloads. Each seed runs one of them alongside those of [`super::calls`], and the checker of the same
+//! name verifies it.
 
 mod once;
 mod queues;
@@ -85,7 +85,8 @@ fn run<W: Workload>(world: &mut World, seed: u64, stop: &Arc<AtomicBool>) -> Run
     })
 }
 
-/// A new cluster raises its version shortly after its first election. The proxy makes such commands wait for that.
+/// Waits until the cluster version supports revisions, as the proxy does. A new cluster raises its version shortly
+/// after its first election.
 async fn wait_for_revisions(client: &Client) {
     let has_them = |node: Handle| async move {
         node.finalize_new().await;

@@ -1,4 +1,4 @@
-//! `RAFT.ONCE`: each command is repeated until it is answered, and some are sent again afterwards.
+//! `RAFT.ONCE`: each command is retried until it gets a reply, and some are duplicated afterwards.
 
 use adapter::Reply;
 use adapter::command::revision::EXEC;

@@ -1,4 +1,4 @@
-//! Jobs are pushed, and popped or moved. Waiting for a job is the proxy's part, so these clients poll.
+//! Jobs are pushed, and popped or moved. Blocking is implemented in the proxy, so these clients poll.
 
 use checker::Verdict;
 use checker::queues::{self, Call, QueueOperation, Reply};

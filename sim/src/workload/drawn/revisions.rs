@@ -1,4 +1,4 @@
-//! `RAFT.IF`: clients read a counter with its revision, and raise it unless it has changed.
+//! `RAFT.IF`: clients read a counter with its revision, and increment it unless it has changed.
 
 use checker::Verdict;
 use checker::revisions::{self, Call, Reply, RevisionOperation};
