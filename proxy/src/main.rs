@@ -1,6 +1,6 @@
 //! The `raft-proxy` binary: everything it does is in the library's `cli`.
 
-/// Replies, batches and keys are many small allocations of all threads.
+/// Replies, batches and keys cause many small allocations on all threads.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,4 @@
-//! Lets a client that has pushed wait until the blocked clients, on any node, have had their turn.
+//! Lets a client that has pushed elements wait until the clients blocked on those keys, on any node, are served.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The longest wait for the leader to learn of this node's blocked clients.
 const REGISTRATION: Duration = Duration::from_millis(100);
 
-/// Stands for a key in any database. A collision only causes a needless wait.
+/// Identifies a key in any database. A collision only causes a needless wait.
 pub(crate) type KeyHash = u32;
 
 pub(crate) fn key_hash(key: &[u8]) -> KeyHash {
@@ -54,8 +54,8 @@ impl Blocked {
         let _ = timeout(REGISTRATION, self.reported.subscribe().wait_for(|reported| *reported >= last)).await;
     }
 
-    /// Waits until what the log up to `index` added to these keys is handed over. Returns the keys that are awaited
-    /// then; none if the leader cannot be asked.
+    /// Waits until the elements that entries up to `index` added to `keys` are handed to blocked clients. Returns the
+    /// keys that still have blocked clients, or an empty set if the leader is unreachable.
     pub(crate) async fn after_handover(&self, keys: Vec<KeyHash>, index: u64) -> Awaited {
         let place = self.handle.proxies().leader().borrow().place;
         let LeaderPlace::Member(leader) = place else { return self.after_handover_here(&keys, index).await };

@@ -1,4 +1,4 @@
-//! The leader says whose turn it is when a key has something.
+//! The leader's loop that offers the elements of ready keys to blocked clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,23 +15,23 @@ use super::queue::Offer;
 use super::stock::Stock;
 use crate::cluster::respondent::{self, Topic};
 
-/// How long a node may take to make its clients' calls before the others are served. Its clients may still get
-/// something after that: nobody else gets the same.
+/// How long a node may take to run its clients' pops before other clients are served. A late pop is safe: it goes
+/// through the log, so no element is delivered twice.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// When a node that has not answered is asked again.
+/// The delay before an unresponsive node is retried.
 const ANOTHER_TRY: Duration = Duration::from_millis(500);
-/// The wait before a key is looked at again whose elements nobody could take.
+/// The delay before a key is rechecked when no client could pop its elements.
 const PAUSE: Duration = Duration::from_millis(20);
 
 impl Blocked {
-    /// Looks at the keys that may have something for somebody, in the order in which they came to. For ever.
+    /// Serves ready keys in the order in which they became ready. Never returns.
     pub(super) async fn serve_all(self: Arc<Self>) {
         loop {
             let key = self.queue.next_key().await;
             self.queue.opened().await;
             let offers = match self.stock(&key).await {
                 Some(stock) => Some(self.queue.offer(&key, stock)).filter(|offers| !offers.is_empty()),
-                // The storage cannot tell now: nobody has a turn, and it is asked again after a pause.
+                // The storage read failed. Offer nothing, and retry after a delay.
                 None => Some(Vec::new()),
             };
             match offers {
@@ -41,7 +41,7 @@ impl Blocked {
         }
     }
 
-    /// Has those whose turn it is take what a key has, which is then looked at again.
+    /// Lets the selected clients pop from `key`, then queues the key for another check.
     async fn hand_over(self: Arc<Self>, key: DatabaseKey, offers: Vec<Offer>) {
         let turns = join_all(offers.iter().map(|offer| self.give_turns(&key, offer))).await;
         let mut has_served = false;
@@ -66,7 +66,7 @@ impl Blocked {
         decode(&answer)
     }
 
-    /// What there is to be taken from a key; none if the storage cannot tell.
+    /// Counts the elements available at `key`. Returns `None` if the storage read fails.
     async fn stock(&self, key: &DatabaseKey) -> Option<Stock> {
         let looks = [("LLEN", Kind::List), ("ZCARD", Kind::SortedSet), ("raft.unread", Kind::Stream)];
         for (command, kind) in looks {

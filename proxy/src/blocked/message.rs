@@ -1,4 +1,4 @@
-//! What the nodes tell each other of clients that wait.
+//! Peer messages about blocked clients.
 
 use adapter::DatabaseKey;
 use adapter::keyspace::Kind;
@@ -8,49 +8,49 @@ use serde::{Deserialize, Serialize};
 
 use super::barrier::KeyHash;
 
-/// A question to another member.
+/// A request to another member.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Question {
-    /// To the leader: who waits at the sender. The answer is whether it knows now of all who wait there.
+    /// To the leader: the sender's blocked clients. The response says whether the leader's list for it is complete.
     Wait(News),
-    /// From the leader: it is these clients' turn to take something from a key. The answer is a [`Turn`] for each.
+    /// From the leader: these clients may pop from `key`. The response is a [`Turn`] for each.
     Turn {
-        /// The process that has said that they wait.
+        /// The process that registered the clients.
         process: u64,
         key: SentKey,
         ids: Vec<u64>,
     },
-    /// To the leader: answer with the awaited keys, once what the log up to `index` added to `keys` is handed over.
+    /// To the leader: return the awaited keys, once the elements added to `keys` up to `index` are handed over.
     Handover { keys: Vec<KeyHash>, index: u64 },
 }
 
-/// Who has come to wait at a node, and who waits no longer.
+/// The clients that blocked or unblocked on a node since its last update.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct News {
-    /// The leader's that is told.
+    /// The term of the leader that this update is addressed to.
     pub(super) term: u64,
     pub(super) process: u64,
-    /// Greater than that of the process's earlier news, which may arrive late.
+    /// A sequence number per process. Earlier updates may arrive late.
     pub(super) number: u64,
-    /// Nobody else waits there.
+    /// Whether `came` lists all of the node's blocked clients.
     pub(super) is_all: bool,
     pub(super) came: Vec<Registration>,
     pub(super) gone: Vec<u64>,
 }
 
-/// A client that waits.
+/// A blocked client.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Registration {
     pub(super) id: u64,
-    /// For how long already, microseconds.
+    /// How long the client has been blocked, in microseconds.
     pub(super) waited_us: u64,
     pub(super) database: u8,
     pub(super) kind: Kind,
-    /// Of a stream, the group that reads it comes last.
+    /// For streams, the last item is the consumer group.
     pub(super) keys: Vec<Bytes>,
 }
 
-/// A key of a database.
+/// A database number and a key, in wire format.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SentKey(u8, Bytes);
 
@@ -66,20 +66,20 @@ impl From<SentKey> for DatabaseKey {
     }
 }
 
-/// What became of a client's turn.
+/// The outcome of offering a key to a blocked client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Turn {
-    /// It has what it waited for, or an error.
+    /// The client received an element or an error.
     Served,
-    /// There was nothing any more. It still waits.
+    /// The key had no element left. The client stays blocked.
     Missed,
-    /// It cannot take anything now, and still waits.
+    /// The client cannot pop right now, and stays blocked.
     Busy,
-    /// It does not wait any more.
+    /// The client is no longer blocked.
     Gone,
 }
 
-/// These types are plain data, for which postcard has no errors; were there one, the peer would refuse the answer.
+/// Postcard cannot fail on these plain types. If it did, the peer would reject the empty message.
 pub(super) fn encode<T: Serialize>(value: &T) -> Bytes {
     postcard::to_stdvec(value).unwrap_or_default().into()
 }

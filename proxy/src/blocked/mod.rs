@@ -1,28 +1,27 @@
-//! Clients that wait for an element of a list or a sorted set: `BLPOP` and its kin.
+//! Clients blocked on a list, sorted set or stream: `BLPOP` and related commands.
 //!
-//! They wait at the node that they are connected to ([`waiters`]). The leader has the queue of all nodes' waiting
-//! clients, in the order in which they came ([`queue`]); it hears of every key that changes, and when one has something,
-//! it says whose turn it is ([`handover`]). The node of that client then makes its call, as a command like any other,
-//! if the client is still there. Where writer and waiter are connected to the leader, both calls are one entry
-//! ([`together`]). So an element is only ever taken by a command that is in the log, for somebody who
-//! waits; the queue itself is a hint, and may be lost with the leader: each node tells the next leader who waits
-//! ([`register`]).
+//! A client blocks on the node that it is connected to ([`waiters`]). The leader keeps a FIFO queue of the blocked
+//! clients of all nodes ([`queue`]). When a key gains elements, the leader gives the next clients a *turn*: permission
+//! to pop ([`handover`]). If such a client is still connected, its node proposes the pop as an ordinary write. When
+//! both the writer and the blocked client are connected to the leader, the push and the pop share a log entry
+//! ([`together`]). Only logged commands remove elements, so the queue is just a hint and may be lost with the leader:
+//! each node registers its blocked clients with the next leader ([`register`]).
 //!
-//! `XREAD` takes nothing, and needs no turn: who waits to read looks again when a key has changed at its own node
+//! `XREAD` consumes nothing and needs no turn. The client repeats its read when a key changes on its own node
 //! ([`readers`]).
 //!
-//! Nobody polls. A client that waits costs its connection's task, an entry here, one at the leader, and one in the
-//! runtime's wheel of timers if it has a timeout.
+//! There is no polling. A blocked client costs its connection's task, one entry here, one on the leader, and a timer if
+//! it has a timeout.
 //!
-//! | what happens | what becomes of it |
+//! | Event | Result |
 //! |---|---|
-//! | the client goes before its turn | nothing is taken for it |
-//! | it goes while its call is being committed | what was taken is put back where it was ([`put_back`]) |
-//! | its node shuts down then | it receives the reply first ([`wind_down`]) |
-//! | its node loses the majority then | it is told that the outcome is unknown; if the call is applied later, the element is put back |
-//! | its node dies then | the outcome is unknown to the client, as that of any write |
-//! | its node hangs, or cannot be reached | the others get what comes; it is asked again later |
-//! | the leader dies | all keep waiting, in the same order; at different nodes, who came within a few milliseconds of each other may change places |
+//! | the client disconnects before its turn | nothing is popped |
+//! | it disconnects while its pop is in flight | the element is restored ([`put_back`]) |
+//! | its node shuts down during the pop | it receives the reply first ([`wind_down`]) |
+//! | its node loses quorum during the pop | it receives "outcome unknown"; if the pop is applied later, the element is restored |
+//! | its node crashes during the pop | the outcome is unknown to the client, as for any write |
+//! | its node hangs or is unreachable | other clients get the elements; the node is retried later |
+//! | the leader crashes | clients stay blocked in order; those that blocked on different nodes within a few milliseconds may swap places |
 
 mod barrier;
 mod handover;
@@ -60,24 +59,24 @@ pub(crate) use waiters::Waiting;
 use waiters::{Waiter, Waiters};
 use wind_down::WindDown;
 
-/// The clients that wait at this node, and, where it leads, the queue of all that wait.
+/// This node's blocked clients and, on the leader, the cluster-wide queue.
 pub(crate) struct Blocked {
     handle: Handle,
-    /// Tells this process from the one that was here before.
+    /// A random id that distinguishes this process from earlier runs of the node.
     process: u64,
     last_id: AtomicU64,
     last_news: AtomicU64,
     waiters: Waiters,
-    /// Held while this node's own queue is told who waits here.
+    /// Held while local clients are registered with this node's own queue.
     informing: Mutex<()>,
-    /// Some have come or gone.
+    /// Notified when a client blocks or unblocks.
     news: Notify,
     queue: Arc<Queue>,
     readers: Arc<Readers>,
-    /// How many clients had to be reported to another node's queue, and how many of them it has acknowledged.
+    /// Counts clients that must be registered with a remote leader. `reported` is the count that it has acknowledged.
     arrivals: AtomicU64,
     reported: watch::Sender<u64>,
-    /// Turns and put-backs.
+    /// Pops in flight, and writes that restore undelivered elements.
     in_flight: TaskTracker,
     pub(crate) wind_down: WindDown,
 }
@@ -105,7 +104,7 @@ impl Blocked {
         blocked
     }
 
-    /// Has clients wait and be served, until the answer is dropped.
+    /// Spawns the tasks that register and serve blocked clients. Dropping the handles stops them.
     pub(crate) fn start(self: &Arc<Self>) -> [AbortOnDropHandle<()>; 2] {
         let spawn = |task| AbortOnDropHandle::new(tokio::spawn(task));
         let (registering, serving) = (Arc::clone(self), Arc::clone(self));
@@ -113,7 +112,7 @@ impl Blocked {
         [spawn(registering), spawn(Box::pin(serving.serve_all()))]
     }
 
-    /// Has a client wait, until the answer is dropped.
+    /// Blocks a client until the returned guard is dropped.
     pub(crate) fn wait(self: &Arc<Self>, client: &Arc<Client>, database: u8, wait: Wait) -> Waiting {
         let id = self.last_id.fetch_add(1, Relaxed) + 1;
         let waiter = self.waiters.add(Waiter::new(id, Arc::clone(client), database, wait));
@@ -126,42 +125,42 @@ impl Blocked {
         Waiting::new(Arc::clone(self), waiter)
     }
 
-    /// The client that a turn is for, unless it has gone or this node is about to.
+    /// The blocked client with this id, unless it has left or this node is shutting down.
     fn eligible(&self, id: u64) -> Option<Arc<Waiter>> {
         self.waiters.get(id).filter(|_| !self.wind_down.has_begun())
     }
 
-    /// How many clients wait at this node.
+    /// The number of clients blocked on this node.
     pub(crate) fn len(&self) -> usize {
         self.waiters.len()
     }
 
-    /// How many of them wait for a time only.
+    /// The number of blocked clients that have a timeout.
     pub(crate) fn with_timeout(&self) -> usize {
         self.waiters.count(|wait| wait.timeout.is_some())
     }
 
-    /// For how many keys they wait.
+    /// The number of distinct keys that clients are blocked on.
     pub(crate) fn keys(&self) -> usize {
         self.waiters.keys(|_| true)
     }
 
-    /// For how many keys somebody waits who would also be told that the key is gone.
+    /// The number of keys with blocked `XREADGROUP` clients, which also unblock when the key is deleted.
     pub(crate) fn keys_of_groups(&self) -> usize {
         self.waiters.keys(|wait| wait.group.is_some())
     }
 
-    /// `CLIENT UNBLOCK`: answers a client that waits with this. Whether it waited.
+    /// `CLIENT UNBLOCK`: unblocks a client with `reply`. Returns whether it was blocked.
     pub(crate) fn unblock(&self, client: u64, reply: &Reply) -> bool {
         self.waiters.of_client(client).is_some_and(|waiter| waiter.unblock(reply.clone()))
     }
 
-    /// The answer to a question of another member; none to one that makes no sense.
+    /// Handles a request from another member. A malformed request gets an empty response.
     pub(crate) async fn respond(self: Arc<Self>, from: NodeId, question: &[u8]) -> Bytes {
         match message::decode(question) {
             Some(Question::Wait(news)) => message::encode(&self.queue.register(Some(from), news)),
             Some(Question::Turn { process, key, ids }) if process == self.process => {
-                // It goes on if the leader does not wait for the answer.
+                // Spawned so that the pops finish even if the leader cancels the request.
                 let taken = tokio::spawn(async move { self.take_turn(&key.into(), &ids).await });
                 message::encode(&taken.await.unwrap_or_default())
             }
@@ -173,7 +172,7 @@ impl Blocked {
         }
     }
 
-    /// Waits for the pops in flight, and until what their clients did not receive is put back.
+    /// Waits until the pops in flight have finished and undelivered elements are restored.
     pub(crate) async fn finish(&self) {
         self.in_flight.close();
         self.in_flight.wait().await;

@@ -39,7 +39,7 @@ impl Blocked {
                 let (Ok(Committed { replies, .. }), Some(this)) = (applied.await, this.upgrade()) else {
                     return;
                 };
-                // The last goes back first, which restores the order.
+                // Restoring in reverse preserves the order of the elements.
                 let taken = pops
                     .iter()
                     .rev()

@@ -1,4 +1,4 @@
-//! The leader's queue of all clients that wait, on whichever node.
+//! The leader's queue of the blocked clients of all nodes.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering, fence};
@@ -16,27 +16,27 @@ use super::barrier::{Awaited, KeyHash, key_hash};
 use super::message::{News, Registration, Turn};
 use super::stock::{Stock, Wanted};
 
-/// A client that waits: the node (none for this one), and its id there.
+/// A blocked client's node (`None` for this node) and its id on that node.
 type WaiterId = (Option<NodeId>, u64);
 
-/// Turns that are given at once for one key.
+/// The maximum number of clients that a key is offered to at once.
 const MOST_TURNS: usize = 128;
 
-/// How long a new leader waits to hear from the others who waits there. Without that it would serve its own clients before
-/// those who have waited longer. Who is gone is not heard of at all.
+/// How long a new leader waits for the other nodes to register their blocked clients, so that it does not serve its own
+/// ahead of older ones. The wait is bounded because a node that is down never registers.
 const GRACE: Duration = Duration::from_millis(250);
 
-/// See the module.
+/// Blocked clients by key, oldest first. Empty unless this node is the leader.
 #[derive(Default)]
 pub(super) struct Queue {
     inner: Mutex<Inner>,
-    /// Somebody is in it.
+    /// Lets writers check for blocked clients without taking the lock.
     has_waiters: AtomicBool,
-    /// Keys are to be looked at.
+    /// Notified when a key may be ready.
     ready: Notify,
-    /// A node has told who waits there.
+    /// Notified when another node registers its blocked clients.
     told: Notify,
-    /// A look at a key has ended.
+    /// Notified when a key has been processed.
     looked: Notify,
 }
 
@@ -44,40 +44,40 @@ pub(super) struct Queue {
 struct Inner {
     /// The term in which this node leads.
     leads: Option<u64>,
-    /// The process that was last heard of, of each node, and the number of its last news.
+    /// For each node, the process id and sequence number of its latest update.
     processes: HashMap<Option<NodeId>, (u64, u64)>,
     waiters: HashMap<WaiterId, Queued>,
-    /// Those who wait for each key, in the order in which they came.
+    /// The clients blocked on each key, in arrival order.
     by_key: HashMap<DatabaseKey, BTreeMap<(Instant, WaiterId), Wanted>>,
-    /// Keys that may have something, in the order in which they came to.
+    /// Keys that may have elements, in the order in which they became ready.
     ready: VecDeque<DatabaseKey>,
-    /// The same, to look them up.
+    /// The keys of `ready`, for membership tests.
     is_ready: HashSet<DatabaseKey>,
-    /// Keys that are being looked at.
+    /// Keys that are being processed.
     served: HashSet<DatabaseKey>,
-    /// Nodes that do not answer.
+    /// Unresponsive nodes.
     away: HashSet<Option<NodeId>>,
-    /// Nodes that have not told yet who waits there, and until when that is waited for.
+    /// Nodes that have not registered their blocked clients yet, and the deadline for doing so.
     awaited: Option<(HashSet<NodeId>, Instant)>,
 }
 
 struct Queued {
     since: Instant,
     keys: Vec<DatabaseKey>,
-    /// It is its turn at one of the keys.
+    /// The client has an outstanding offer for one of its keys.
     is_offered: bool,
-    /// That turn is in the entry of a write: it takes nothing that was there before.
+    /// The offered pop shares a log entry with a push, so it needs none of the existing elements.
     is_claimed: bool,
 }
 
-/// What there is to know of a leader's beginning.
+/// The term and peers of a new leader.
 #[derive(Debug, Default)]
 pub(super) struct Lead {
     pub(super) term: u64,
     pub(super) others: Vec<NodeId>,
 }
 
-/// Clients of one node whose turn it is.
+/// Blocked clients of one node that may pop now.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Offer {
     pub(super) node: Option<NodeId>,
@@ -90,13 +90,13 @@ impl Queue {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether nobody is in it. Asked before each run of the log.
+    /// Whether no client is blocked. Checked before each batch of log entries is applied.
     pub(super) fn is_empty(&self) -> bool {
         !self.has_waiters.load(Ordering::Acquire)
     }
 
-    /// Begins anew, with nobody in it. If this node leads, others may come; nobody has a turn before the other nodes have
-    /// told who waits there, or have had the time for it.
+    /// Empties the queue. A leader then accepts registrations, but makes no offers until all other nodes have
+    /// registered or the grace period has passed.
     pub(super) fn reset(&self, leads: Option<Lead>) {
         let awaited =
             leads.as_ref().map(|lead| (lead.others.iter().copied().collect(), Instant::now() + GRACE));
@@ -105,32 +105,31 @@ impl Queue {
         self.has_waiters.store(false, Ordering::Release);
     }
 
-    /// The term in which this node leads, and others may come; none if it does not.
+    /// The term for which the queue accepts registrations, or `None` if this node is not the leader.
     pub(super) fn term(&self) -> Option<u64> {
         self.inner().leads
     }
 
-    /// Waits until turns can be given.
+    /// Waits until all nodes have registered their blocked clients or the grace period has passed.
     pub(super) async fn opened(&self) {
         loop {
             let Some(until) = self.inner().awaits_until() else { return };
-            // Whoever tells something wakes it.
             let _ = timeout_at(until.into(), self.told.notified()).await;
         }
     }
 
-    /// Takes in who has come to wait at a node, and who has gone. False if not all who wait there are known then.
+    /// Applies a node's update. Returns `false` if the node must resend its full list of blocked clients.
     pub(super) fn register(&self, node: Option<NodeId>, news: News) -> bool {
         let News { term, process, number, is_all, came, gone } = news;
         let mut inner = self.inner();
         let known = inner.processes.get(&node).copied();
         let last = known.filter(|(known, _)| *known == process).map(|(_, number)| number);
-        // Another node may know sooner than this task that this node leads again: what it told now would be forgotten.
+        // A peer may learn of this node's new term first. The pending reset would then discard its update.
         if inner.leads != Some(term) || (last.is_none() && !is_all) {
             return false;
         }
         if last.is_some_and(|last| number <= last) {
-            // Its sender has not waited for the answer, and has told more since.
+            // A stale update: the sender timed out and has sent a newer one.
             return true;
         }
         inner.processes.insert(node, (process, number));
@@ -149,14 +148,14 @@ impl Queue {
         }
         self.has_waiters.store(!inner.waiters.is_empty(), Ordering::Release);
         drop(inner);
-        // What they wait for may be there already. Either that is seen now, or it is told: `Listeners::tell`.
+        // Pairs with `Listeners::tell`: a concurrent push is either visible now or reported as an event.
         fence(Ordering::SeqCst);
         self.ready.notify_one();
         self.try_node_again(node);
         true
     }
 
-    /// A key has changed.
+    /// Marks `key` as ready if a client is blocked on it.
     pub(super) fn changed(&self, key: &DatabaseKey) {
         let mut inner = self.inner();
         if inner.by_key.contains_key(key) {
@@ -165,7 +164,7 @@ impl Queue {
         }
     }
 
-    /// Any key of a database may have changed, or of all.
+    /// Marks every awaited key of a database as ready. `None` means all databases.
     pub(super) fn changed_all(&self, database: Option<u8>) {
         let mut inner = self.inner();
         let is_meant = |key: &&DatabaseKey| database.is_none_or(|database| key.database == database);
@@ -174,7 +173,7 @@ impl Queue {
         self.ready.notify_one();
     }
 
-    /// Waits for a key that may have something, and that nobody looks at.
+    /// Waits for a ready key that is not already being processed.
     pub(super) async fn next_key(&self) -> DatabaseKey {
         loop {
             if let Some(key) = self.inner().take_ready() {
@@ -184,7 +183,7 @@ impl Queue {
         }
     }
 
-    /// Gives the turn to the first who wait for a key and can take something of what it has.
+    /// Offers the available elements of `key` to the oldest blocked clients that can pop them.
     pub(super) fn offer(&self, key: &DatabaseKey, mut stock: Stock) -> Vec<Offer> {
         let mut guard = self.inner();
         let inner = &mut *guard;
@@ -212,8 +211,8 @@ impl Queue {
         offers
     }
 
-    /// Gives clients of this node their turn at a key that is about to get so many elements: those who wait in front of
-    /// all clients of other nodes. Of each group that reads a stream it is one.
+    /// Reserves up to `count` local clients for elements about to be pushed to `key`. Stops at the first client of
+    /// another node, to keep FIFO order. For a stream, reserves one client per consumer group.
     pub(super) fn claim(&self, key: &DatabaseKey, kind: Kind, count: usize) -> Vec<u64> {
         let mut guard = self.inner();
         let inner = &mut *guard;
@@ -223,7 +222,7 @@ impl Queue {
         };
         for ((_, id @ (node, number)), wanted) in waiting {
             let Some(queued) = inner.waiters.get_mut(id) else { continue };
-            // Who takes what is there already must not find it taken by somebody who came later.
+            // A later client must not pop an existing element that is already offered to this one.
             let is_taking = queued.is_offered && !queued.is_claimed;
             if claimed.len() == count || node.is_some() || is_taking {
                 break;
@@ -237,7 +236,7 @@ impl Queue {
         claimed
     }
 
-    /// Takes note of what became of the turns; no answer counts as none of them being there now.
+    /// Records the outcome of an offer. `None` marks the node as unresponsive, and its clients stay queued.
     pub(super) fn settle(&self, key: &DatabaseKey, offer: &Offer, turns: Option<&[Turn]>) {
         let mut inner = self.inner();
         if turns.is_none() {
@@ -254,7 +253,7 @@ impl Queue {
         self.ready.notify_one();
     }
 
-    /// Nobody looks at a key any more; `again`: it is to be looked at once more.
+    /// Finishes processing `key`. With `again`, marks it as ready once more.
     pub(super) fn done(&self, key: DatabaseKey, again: bool) {
         let mut inner = self.inner();
         inner.served.remove(&key);
@@ -282,7 +281,7 @@ impl Queue {
         }
     }
 
-    /// A node that did not answer is asked again.
+    /// Resumes offers to a node that was marked as unresponsive.
     pub(super) fn try_node_again(&self, node: Option<NodeId>) {
         if self.inner().away.remove(&node) {
             self.changed_all(None);
@@ -313,7 +312,7 @@ impl Inner {
         active.filter_map(|key| self.by_key.get(key)?.keys().next()).any(|(came, _)| *came <= since)
     }
 
-    /// Until when other nodes may tell who waits there, if they have not all done so.
+    /// The end of the grace period, while it lasts and some node has not registered.
     fn awaits_until(&self) -> Option<Instant> {
         let (nodes, until) = self.awaited.as_ref()?;
         (!nodes.is_empty() && Instant::now() < *until).then_some(*until)
@@ -366,7 +365,7 @@ impl Inner {
         Some(key)
     }
 
-    /// A client waits on. While it was its turn at one key, it was passed over at the others.
+    /// Withdraws a client's offer, and rechecks its other keys, where it was skipped in the meantime.
     fn take_back(&mut self, id: WaiterId, at: &DatabaseKey) {
         let Some(queued) = self.waiters.get_mut(&id) else { return };
         queued.is_offered = false;

@@ -1,5 +1,5 @@
-//! Clients that wait to read a stream. `XREAD` takes nothing from anybody, so nobody decides whose turn it is: each looks
-//! again when the key has changed at its own node.
+//! Clients blocked in `XREAD`. They consume nothing, so the leader need not order them: each repeats its read when a
+//! key changes on its own node.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering, fence};
@@ -10,14 +10,14 @@ use adapter::events::{Event, Listener, Wants};
 
 use super::waiters::Waiter;
 
-/// By key, and by their ids.
+/// Blocked readers by key, then by id.
 type ByKey = HashMap<DatabaseKey, BTreeMap<u64, Arc<Waiter>>>;
 
-/// All of them at this node.
+/// The clients blocked in `XREAD` on this node.
 #[derive(Default)]
 pub(super) struct Readers {
     by_key: Mutex<ByKey>,
-    /// Somebody is there. Asked before each run of the log.
+    /// Whether any reader is blocked. Checked before each batch of log entries is applied.
     has_any: AtomicBool,
 }
 
@@ -26,7 +26,7 @@ impl Readers {
         self.by_key.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a client. What it reads from here on is not changed without its being told.
+    /// Registers a client, which is then woken by every change to its keys.
     pub(super) fn add(&self, waiter: &Arc<Waiter>) {
         let mut by_key = self.by_key();
         for key in keys(waiter) {
@@ -34,7 +34,7 @@ impl Readers {
         }
         self.has_any.store(true, Ordering::Release);
         drop(by_key);
-        // Either it reads what a run has changed, or it is told of that: `Listeners::tell`.
+        // Pairs with `Listeners::tell`: a concurrent write is either visible to the next read or reported as an event.
         fence(Ordering::SeqCst);
     }
 

@@ -1,4 +1,4 @@
-//! Each node tells the leader who waits there, and the next leader again.
+//! Registers this node's blocked clients with the leader, and again after each leader change.
 
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -13,13 +13,13 @@ use super::queue::Lead;
 use super::waiters::Waiter;
 use crate::cluster::respondent::{self, Topic};
 
-/// How long the leader may take to take note.
+/// How long the leader may take to acknowledge an update.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The wait before a leader is told again that has not taken note.
+/// The delay before an unacknowledged update is retried.
 const PAUSE: Duration = Duration::from_millis(50);
 
 impl Blocked {
-    /// Keeps the leader informed, whoever that is. For ever.
+    /// Keeps the current leader up to date. Never returns.
     pub(super) async fn register_all(self: Arc<Self>) {
         let mut leader = self.handle.proxies().leader();
         loop {
@@ -29,7 +29,7 @@ impl Blocked {
                 let _turn = self.informing();
                 self.queue.reset(leads.then(|| Lead { term: known.term, others: self.handle.others() }));
             }
-            // Some connections go where the leader is.
+            // Wake the blocked connections, because some must follow the leader.
             self.waiters.nudge_all();
             tokio::select! {
                 changed = leader.changed() => if changed.is_err() { return },
@@ -38,7 +38,7 @@ impl Blocked {
         }
     }
 
-    /// Tells one leader all that it must know. For ever.
+    /// Sends one leader the full list of blocked clients, then incremental updates. Never returns.
     async fn inform(&self, Leader { term, place }: Leader) {
         let mut is_all = true;
         loop {
@@ -61,20 +61,20 @@ impl Blocked {
         }
     }
 
-    /// Where this node leads, tells its own queue who has come and gone; whether it knows of all who wait here then.
+    /// On the leader, applies pending updates to its own queue. Returns whether the queue now has all local clients.
     pub(super) fn inform_queue(&self, is_all: bool) -> bool {
         let _turn = self.informing();
-        // Another leader must hear the same news.
+        // Take the update only when leading. Otherwise it must remain pending for the remote leader.
         let told = |term| self.take_news(term, is_all).is_none_or(|news| self.queue.register(None, news));
         self.queue.term().is_some_and(told)
     }
 
-    /// One at a time, so that the queue hears the news in their order.
+    /// Serializes updates, so that the queue receives them in order.
     fn informing(&self) -> MutexGuard<'_, ()> {
         self.informing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What the leader of a term has not been told yet, or everything; none if that is nothing.
+    /// Takes the pending changes, or the full list with `is_all`. Returns `None` if there is nothing to send.
     fn take_news(&self, term: u64, is_all: bool) -> Option<News> {
         let (came, gone) = self.waiters.take_news(is_all);
         if !is_all && came.is_empty() && gone.is_empty() {

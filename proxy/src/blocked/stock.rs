@@ -1,4 +1,4 @@
-//! What a key has for those who wait for it.
+//! The elements of a key that are available to blocked clients.
 
 use std::collections::HashMap;
 
@@ -9,23 +9,23 @@ use bytes::Bytes;
 /// What a client waits for at a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Wanted {
-    /// The type that the key must be of.
+    /// The required type of the key.
     pub(super) kind: Kind,
-    /// The group that reads a stream.
+    /// The consumer group, for a stream.
     pub(super) group: Option<Bytes>,
 }
 
-/// What there is to be taken.
+/// The number of elements available at a key.
 #[derive(Debug)]
 pub(super) enum Stock {
-    /// So many elements of a list or a sorted set. 0 also for a key that is missing, or of another type.
+    /// The length of a list or sorted set; 0 if the key is missing or has another type.
     Elements(Kind, u64),
-    /// Of a stream: how many entries each of its groups has not read.
+    /// The number of unread entries for each consumer group of a stream.
     Entries(HashMap<Bytes, u64>),
 }
 
 impl Stock {
-    /// The entries that an answer of `raft.unread` tells of.
+    /// Parses a `raft.unread` reply.
     pub(super) fn of_groups(groups: Vec<(Reply, Reply)>) -> Self {
         let counts = groups.into_iter().filter_map(|group| match group {
             (Reply::Bulk(name), Reply::Integer(count)) => Some((name, count.unsigned_abs())),
@@ -34,12 +34,12 @@ impl Stock {
         Self::Entries(counts.collect())
     }
 
-    /// Takes one for a client, if there is one left that it can take.
+    /// Reserves one element for a client. Returns whether the client should be served.
     pub(super) fn take_for(&mut self, wanted: &Wanted) -> bool {
         let left = match (self, &wanted.group) {
             (Self::Elements(kind, left), None) if *kind == wanted.kind => left,
             (Self::Elements(..) | Self::Entries(_), None) => return false,
-            // A group that is no more has an error for who waits for it.
+            // Consumers of a deleted group are served, so that they receive the error.
             (Self::Elements(..), Some(_)) => return true,
             (Self::Entries(groups), Some(group)) => match groups.get_mut(group) {
                 Some(left) => left,

@@ -1,9 +1,9 @@
-//! What a write brings goes to those who wait for it in the same entry of the log: nobody sees it in between, as in
-//! Redis, and it costs no entry of its own. Where one of them moves it on (`BLMOVE`), so do those who wait there.
+//! Appends the pops of blocked clients to the write that pushes their elements. As in Redis, no other client sees the
+//! elements in between, and the pops need no log entry of their own. A `BLMOVE` in turn serves the clients blocked on
+//! its destination.
 //!
-//! That is so where the client that writes and those that wait are connected to the node that leads, and for commands
-//! that only add elements or move one. In all other cases they are served once the key has changed
-//! ([`handover`](super::handover)).
+//! This applies when the writer and the blocked clients are connected to the leader, and to commands that only add
+//! elements or move one. Otherwise clients are served after the key has changed ([`handover`](super::handover)).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,21 +21,21 @@ use super::queue::Offer;
 use super::turns::{pops_of, push_call};
 use super::waiters::Waiter;
 
-/// Clients that are served with one write. Others have their turn behind it.
+/// The maximum number of pops appended to one write. Further clients are served after it.
 const MOST: usize = 32;
-/// A write of more bytes is not looked through.
+/// Larger writes are not scanned for pushes.
 const MOST_BYTES: usize = 64 * 1024;
 
-/// Elements that a call gives to a key.
+/// Elements that a command adds to a key.
 struct Gift {
     key: DatabaseKey,
     kind: Kind,
-    /// How many there are at most.
+    /// An upper bound on the number of elements.
     count: usize,
 }
 
 impl Gift {
-    /// What a call gives, as far as it says so itself.
+    /// The elements that a command adds, judging by its arguments alone.
     fn of(database: u8, args: &[&[u8]]) -> Option<Self> {
         let args = by::called(args);
         let (place, kind, count) = match resolve(args).ok()?.name {
@@ -43,7 +43,7 @@ impl Gift {
             "lmove" | "rpoplpush" | "blmove" | "brpoplpush" => (2, Kind::List, 1),
             "zadd" => (1, Kind::SortedSet, (args.len() / 2).saturating_sub(1)),
             "zincrby" => (1, Kind::SortedSet, 1),
-            // Each group gets it.
+            // Every consumer group receives the entry.
             "xadd" => (1, Kind::Stream, MOST),
             _ => return None,
         };
@@ -51,7 +51,7 @@ impl Gift {
         Some(Self { key: DatabaseKey { database, key }, kind, count })
     }
 
-    /// What commands give, in their order.
+    /// The elements that each command adds, in command order.
     fn all_of(commands: &CommandBuffer) -> VecDeque<Self> {
         let (mut commands, mut args, mut gifts) = (commands.commands(), Vec::new(), VecDeque::new());
         while let Ok(true) = commands.next_into(&mut args) {
@@ -76,7 +76,7 @@ impl Blocked {
             return self.handle.propose(commands).await;
         }
         let this = Arc::clone(self);
-        // Their turns end whatever becomes of this connection.
+        // Spawned so that the blocked clients are served even if the writer disconnects.
         let done = self.in_flight.spawn(async move {
             let of_joined = || pops_of(own, joined.iter().map(|(_, waiter)| waiter));
             let pops = || pop.map(|pop| *pop).into_iter().chain(of_joined()).collect();
@@ -95,7 +95,7 @@ impl Blocked {
         done.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
-    /// Adds the calls of those who wait for what the commands bring, and for what those calls bring in their turn.
+    /// Appends the pops of clients blocked on the pushed keys, following chains of `BLMOVE`.
     fn join(&self, commands: &mut CommandBuffer) -> Vec<(DatabaseKey, Arc<Waiter>)> {
         let mut gifts = Gift::all_of(commands);
         let mut joined = Vec::new();
@@ -117,7 +117,7 @@ impl Blocked {
         joined
     }
 
-    /// Takes note of what became of a turn. While it was on, the client was passed over.
+    /// Records the outcome of a pop and rechecks the key, because the client was skipped while the pop was in flight.
     fn settle(&self, key: &DatabaseKey, id: u64, turn: Turn) {
         let offer = Offer { node: None, process: self.process, ids: vec![id] };
         self.queue.settle(key, &offer, Some(&[turn]));

@@ -1,4 +1,4 @@
-//! The turn of clients that wait at this node: their calls are made.
+//! Runs the pops of local blocked clients once the leader has selected them.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::waiters::{Answer, Waiter};
 use crate::resp::errors::RespError;
 
 impl Blocked {
-    /// Makes the calls of these clients for a key that has something, in this order; says what became of each.
+    /// Proposes the pops of these clients on `key`, in order. Returns the outcome for each.
     pub(super) async fn take_turn(self: &Arc<Self>, key: &DatabaseKey, ids: &[u64]) -> Vec<Turn> {
         let _in_flight = self.in_flight.token();
         let (mut turns, mut taking) = (Vec::with_capacity(ids.len()), Vec::new());
@@ -45,7 +45,7 @@ impl Blocked {
         turns
     }
 
-    /// Ends the turns of clients whose calls were made, each behind a look at the key, in the entry of this index.
+    /// Delivers the results of the log entry at `index`. Each client has two replies: `TYPE` and its pop.
     pub(super) fn end_turns<'a>(
         self: &Arc<Self>,
         waiters: impl Iterator<Item = &'a Arc<Waiter>>,
@@ -55,7 +55,7 @@ impl Blocked {
         let mut replies = replies.into_iter();
         let end = |waiter: &Arc<Waiter>| match index {
             Ok(index) => self.end_turn(waiter, index, [replies.next(), replies.next()]),
-            // Nobody can tell whether the client has got something: it is told so, as after any write.
+            // The pop may have been applied. Report the unknown outcome, as for any write.
             Err(error @ ProposeError::Unknown) => {
                 waiter.serve(Answer { reply: error.reply(), index: None });
                 Turn::Served
@@ -68,10 +68,10 @@ impl Blocked {
         waiters.map(end).collect()
     }
 
-    /// The client's call has been made; what it got goes to it, or back.
+    /// Delivers a popped element, or restores it if the client has disconnected.
     fn end_turn(self: &Arc<Self>, waiter: &Waiter, index: u64, replies: [Option<Reply>; 2]) -> Turn {
         let [kind, reply] = replies;
-        // A group that is gone has an error for its consumers.
+        // Consumers of a deleted group must receive the error.
         let is_kind = waiter.wait.kind == Kind::Stream
             || matches!(&kind, Some(Reply::Status(kind)) if *kind == waiter.wait.kind.name());
         let Some(reply) = reply.filter(|reply| is_kind && !matches!(reply, Reply::Null | Reply::NullArray))
@@ -86,10 +86,10 @@ impl Blocked {
     }
 }
 
-/// The call, behind a look at the key: one that has become something else is none that the client waits for.
+/// Appends `TYPE` and the client's pop. If the key has changed type, the client stays blocked instead of failing.
 pub(super) fn push_call(commands: &mut CommandBuffer, waiter: &Waiter, key: &DatabaseKey) {
     commands.push_in(Some(key.database), &[b"TYPE", &key.key]);
-    // Since it has come, its user may have got other rights.
+    // The user's permissions may have changed while the client was blocked.
     let caller = waiter.user().map(|user| acl::prefix_to_check(&user));
     let call: Vec<_> = caller.into_iter().flatten().chain(waiter.wait.call_for(&key.key)).collect();
     commands.push_in(Some(key.database), &call.iter().map(|arg| &arg[..]).collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! The clients that wait at this node.
+//! The clients blocked on this node.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,7 @@ use super::Blocked;
 use crate::clients::Client;
 use crate::users::Who;
 
-/// A client that waits, or has just been served.
+/// A client that is blocked or has just been served.
 pub(super) struct Waiter {
     pub(super) id: u64,
     pub(super) database: u8,
@@ -20,27 +20,26 @@ pub(super) struct Waiter {
     pub(super) since: Instant,
     client: Arc<Client>,
     state: Mutex<State>,
-    /// What it reads may have changed.
+    /// Set when a stream that the client reads may have changed.
     is_to_look: AtomicBool,
 }
 
 enum State {
     Waiting,
-    /// Its call is being made.
+    /// The pop is in flight.
     Turn,
-    /// Its call is being made, and the client has gone.
+    /// The pop is in flight, and the client has disconnected.
     Abandoned,
-    /// Not taken by the connection yet.
+    /// The connection has not collected the reply yet.
     Answered(Answer),
     Over,
 }
 
-/// What a client has got that has waited.
+/// The result of a blocking command.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    /// The reply.
     pub(crate) reply: Reply,
-    /// The index of the log entry that holds its call; none if there is none.
+    /// The log index of the pop, if it was applied.
     pub(crate) index: Option<u64>,
 }
 
@@ -50,7 +49,6 @@ impl Waiter {
         Self { id, database, wait, since: Instant::now(), client, state, is_to_look: AtomicBool::new(false) }
     }
 
-    /// Who waits.
     pub(super) fn user(&self) -> Who {
         self.client.shown().user.clone()
     }
@@ -59,14 +57,14 @@ impl Waiter {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What it reads may have changed.
+    /// Wakes the client to repeat its stream read.
     pub(super) fn look(&self) {
         if !self.is_to_look.swap(true, Ordering::AcqRel) {
             self.client.nudge();
         }
     }
 
-    /// Begins its turn, if it waits.
+    /// Marks the client's pop as in flight. Returns `false` unless the client was waiting.
     pub(super) fn begin_turn(&self) -> bool {
         let mut state = self.state();
         let waits = matches!(*state, State::Waiting);
@@ -76,16 +74,16 @@ impl Waiter {
         waits
     }
 
-    /// Its turn has ended without anything for it.
+    /// Records that the pop returned nothing.
     pub(super) fn miss(&self) {
         let mut state = self.state();
         *state = if matches!(*state, State::Turn) { State::Waiting } else { State::Over };
         drop(state);
-        // It may have to go.
+        // A timeout or close may have been deferred during the pop.
         self.client.nudge();
     }
 
-    /// Its turn has ended with an answer; gives that back if the client has gone.
+    /// Delivers the result of the pop. Returns it if the client has disconnected.
     pub(super) fn serve(&self, answer: Answer) -> Option<Answer> {
         let mut state = self.state();
         if !matches!(*state, State::Turn) {
@@ -98,22 +96,22 @@ impl Waiter {
         None
     }
 
-    /// Answers it without a turn, if it waits.
+    /// Delivers `reply` without popping. Returns `false` unless the client was waiting.
     pub(super) fn unblock(&self, reply: Reply) -> bool {
         self.begin_turn() && self.serve(Answer { reply, index: None }).is_none()
     }
 }
 
-/// All of them, in the order in which they came.
+/// This node's blocked clients, in arrival order.
 #[derive(Default)]
 pub(super) struct Waiters(Mutex<All>);
 
 #[derive(Default)]
 struct All {
     waiting: BTreeMap<u64, Arc<Waiter>>,
-    /// Those that the leader has not been told of yet.
+    /// Clients not yet registered with the leader.
     came: Vec<u64>,
-    /// Those that it has been told of, and that wait no longer.
+    /// Registered clients that are no longer blocked.
     gone: Vec<u64>,
 }
 
@@ -131,12 +129,12 @@ impl Waiters {
         waiter
     }
 
-    /// How many of them there are of a kind.
+    /// Counts the blocked clients that match the predicate.
     pub(super) fn count(&self, is_one: impl Fn(&Wait) -> bool) -> usize {
         self.all().waiting.values().filter(|waiter| is_one(&waiter.wait)).count()
     }
 
-    /// For how many keys those of a kind wait.
+    /// Counts the distinct keys of the blocked clients that match the predicate.
     pub(super) fn keys(&self, is_one: impl Fn(&Wait) -> bool) -> usize {
         let all = self.all();
         let waiting = all.waiting.values().filter(|waiter| is_one(&waiter.wait));
@@ -167,7 +165,7 @@ impl Waiters {
         self.all().waiting.len()
     }
 
-    /// Those who have come since the last call, and who have gone; with `everybody`, all that wait.
+    /// Takes the clients that blocked and unblocked since the last call. With `everybody`, returns all blocked pops.
     pub(super) fn take_news(&self, everybody: bool) -> (Vec<Arc<Waiter>>, Vec<u64>) {
         let mut all = self.all();
         let (came, gone) = (std::mem::take(&mut all.came), std::mem::take(&mut all.gone));
@@ -178,7 +176,7 @@ impl Waiters {
         (came.iter().filter_map(|id| all.waiting.get(id).cloned()).collect(), gone)
     }
 
-    /// Has each connection look again whether it should wait here.
+    /// Wakes each blocked connection to recheck whether it should stay on this node.
     pub(super) fn nudge_all(&self) {
         for waiter in self.all().waiting.values() {
             waiter.client.nudge();
@@ -186,7 +184,7 @@ impl Waiters {
     }
 }
 
-/// A client waits until this is dropped.
+/// A guard that keeps a client blocked until it is dropped.
 pub(crate) struct Waiting {
     blocked: Arc<Blocked>,
     waiter: Arc<Waiter>,
@@ -197,7 +195,7 @@ impl Waiting {
         Self { blocked, waiter }
     }
 
-    /// The answer, once there is one. The client is told whenever it may pay to look.
+    /// Takes the result, if there is one. The connection is woken when one arrives.
     pub(crate) fn answer(&self) -> Option<Answer> {
         let mut state = self.waiter.state();
         match std::mem::replace(&mut *state, State::Over) {
@@ -209,17 +207,17 @@ impl Waiting {
         }
     }
 
-    /// Whether the client's call is being made, or has an answer that was not taken yet.
+    /// Whether the client's pop is in flight or has an uncollected result.
     pub(crate) fn has_turn(&self) -> bool {
         !matches!(*self.waiter.state(), State::Waiting)
     }
 
-    /// Whether what the client reads may have changed since it was asked last.
+    /// Whether the client's streams may have changed since the last call.
     pub(crate) fn is_to_look(&self) -> bool {
         self.waiter.is_to_look.swap(false, Ordering::AcqRel)
     }
 
-    /// Ends the wait; false while the client's turn is on, which ends soon, perhaps with an answer.
+    /// Cancels the wait. Returns `false` while a pop is in flight, because it may yet return an element.
     pub(crate) fn give_up(&self) -> bool {
         let mut state = self.waiter.state();
         let waits = matches!(*state, State::Waiting);

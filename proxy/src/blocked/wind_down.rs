@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 /// How long clients are served after the last pop.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// Delays shutdown until a grace period after the last pop.
 #[derive(Default)]
 pub(crate) struct WindDown {
     has_begun: AtomicBool,
@@ -34,12 +34,12 @@ impl WindDown {
         is_admitted
     }
 
-    /// A pop is proposed or answered now.
+    /// Restarts the grace period. Called when a pop is proposed and when it completes.
     pub(super) fn note_pop(&self) {
         *self.last_pop.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// Stops new pops, and returns when the last one is long enough ago.
+    /// Stops new pops, and waits out the grace period after the last one.
     pub(crate) async fn run(&self) {
         self.has_begun.store(true, SeqCst);
         let end = || self.last_pop.lock().unwrap_or_else(PoisonError::into_inner).map(|last| last + GRACE);

@@ -1,4 +1,4 @@
-//! One connection, as others see it: what `CLIENT LIST` shows of it, and what it can be asked to do.
+//! The state of a connection that other tasks can access: its `CLIENT LIST` fields, pushes and close requests.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -18,38 +18,38 @@ use super::usage::Usage;
 use crate::resp::Protocol;
 use crate::users::Who;
 
-/// What a connection is asked to do by others.
+/// A request from another task to a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Directive {
-    /// Go on.
+    /// Keep serving.
     Serve = 0,
-    /// Finish the pipeline it is in, then close.
+    /// Finish the current pipeline, then close.
     Drain = 1,
     /// Close now.
     Close = 2,
 }
 
-/// One connection, as others see it.
+/// The state of a connection that is shared with other tasks.
 #[derive(Debug)]
 pub struct Client {
-    /// Its id, never used twice.
+    /// The client id. This process never reuses it.
     pub id: u64,
-    /// Its number in the log, which no other connection has, on no node, and after no restart.
+    /// A random number that identifies the connection in the log, across nodes and restarts.
     pub number: u64,
-    /// Where it comes from.
+    /// The remote address.
     pub address: SocketAddr,
-    /// Where it came to.
+    /// The local address.
     pub local: SocketAddr,
-    /// What it holds.
+    /// The connection's memory usage.
     pub usage: Usage,
     fd: RawFd,
     connected: Instant,
     directive: AtomicU8,
-    /// The change of users that its connection has seen last; 0 before it has looked.
+    /// The latest ACL change that the connection has observed; 0 before its first check.
     users_seen: AtomicU64,
     wake: Notify,
-    /// What others have sent to it.
+    /// Push messages that wait to be sent.
     pub mailbox: Mailbox,
     unread: Unread,
     output_limits: Arc<OutputLimits>,
@@ -61,51 +61,50 @@ pub struct Client {
 pub struct Shown {
     /// `CLIENT SETNAME`.
     pub name: Bytes,
-    /// Who it is.
+    /// The authenticated user.
     pub(crate) user: Who,
     /// `CLIENT SETINFO LIB-NAME`.
     pub lib_name: Bytes,
     /// `CLIENT SETINFO LIB-VER`.
     pub lib_ver: Bytes,
-    /// The protocol it speaks.
+    /// The negotiated RESP version.
     pub protocol: Protocol,
     /// `CLIENT NO-TOUCH`.
     pub no_touch: bool,
-    /// The command that it runs, or its last one, and, if that is a subcommand, the command it belongs to.
+    /// The current or last command, with its parent if it is a subcommand.
     pub last: Option<(&'static Spec, Option<&'static Spec>)>,
-    /// When it last sent something.
+    /// When the client last sent data.
     pub active: Instant,
     /// Commands so far.
     pub commands: u64,
-    /// The database that it has selected.
+    /// The selected database.
     pub database: u8,
-    /// How many commands it has queued since `MULTI`; none outside of a transaction.
+    /// The number of commands queued since `MULTI`; `None` outside a transaction.
     pub queued: Option<usize>,
-    /// How many keys it watches.
+    /// The number of watched keys.
     pub watched: usize,
-    /// It waits for an element.
+    /// Whether the client is blocked.
     pub is_blocked: bool,
-    /// How many channels, patterns and shard channels it is subscribed to.
+    /// The number of channel, pattern and shard channel subscriptions.
     pub subscriptions: [usize; 3],
     /// `CLIENT TRACKING`; none if it is off.
     pub tracks: Option<Tracks>,
 }
 
-/// How a connection tracks keys, as others need to know it.
+/// A connection's `CLIENT TRACKING` options.
 #[derive(Clone, Copy, Debug)]
 pub struct Tracks {
-    /// The id of the connection that is told instead; 0 for none.
+    /// The id of the client that receives the invalidations (`REDIRECT`); 0 for none.
     pub redirect: u64,
-    /// It hears of all keys with its prefixes.
+    /// `BCAST`: invalidations cover all keys that match the prefixes.
     pub broadcasts: bool,
-    /// It does not hear of its own changes.
+    /// `NOLOOP`: the client's own writes send it no invalidations.
     pub no_loop: bool,
-    /// The connection that was to be told has gone.
+    /// Whether the redirect target has disconnected.
     pub is_broken: bool,
 }
 
 impl Client {
-    /// One that has just come.
     pub(super) fn new(
         id: u64,
         (address, local): (SocketAddr, SocketAddr),
@@ -147,12 +146,12 @@ impl Client {
         }
     }
 
-    /// What is shown of it, to look at or to change.
+    /// Locks the `CLIENT LIST` fields.
     pub fn shown(&self) -> MutexGuard<'_, Shown> {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What it is asked to do.
+    /// Whether the connection should serve, drain or close.
     pub fn directive(&self) -> Directive {
         match self.directive.load(Ordering::Acquire) {
             0 => Directive::Serve,
@@ -161,13 +160,13 @@ impl Client {
         }
     }
 
-    /// Asks it to drain or to close.
+    /// Asks the connection to drain or close.
     pub fn ask(&self, directive: Directive) {
         self.directive.fetch_max(directive as u8, Ordering::AcqRel);
         self.wake.notify_one();
     }
 
-    /// Sends it something that is no reply.
+    /// Queues a push message for the client.
     pub fn push(&self, push: Arc<Reply>) {
         if self.directive() == Directive::Close {
             return;
@@ -178,7 +177,7 @@ impl Client {
         self.keep_within_output_limit(self.usage.unsent());
     }
 
-    /// Closes it if it has left more unread than it may; `unsent` are the bytes that its connection has for it.
+    /// Closes the client if it exceeds its output limit. `unsent` is the size of the connection's output buffer.
     pub(super) fn keep_within_output_limit(&self, unsent: usize) {
         let unread = unsent + self.mailbox.bytes() + self.unread.backlog.load(Ordering::Relaxed);
         if self.unread.exceeds(&self.output_limits, unread) && self.directive() != Directive::Close {
@@ -187,61 +186,61 @@ impl Client {
         }
     }
 
-    /// When to look again at what it has left unread; none if that is little.
+    /// When to recheck the soft output limit; `None` while the client is within it.
     pub fn look_at_unread(&self) -> Option<Instant> {
         self.unread.look_at(&self.output_limits)
     }
 
-    /// Says to how many channels, patterns and shard channels it is subscribed.
+    /// Records the number of channel, pattern and shard channel subscriptions.
     pub fn show_subscriptions(&self, subscriptions: [usize; 3]) {
         self.shown().subscriptions = subscriptions;
         self.unread.is_subscriber.store(subscriptions != [0; 3], Ordering::Relaxed);
     }
 
-    /// Whether it is subscribed to something: Redis's type `pubsub`.
+    /// Whether the client has a subscription: Redis's client type `pubsub`.
     pub fn is_subscriber(&self) -> bool {
         self.unread.is_subscriber.load(Ordering::Relaxed)
     }
 
-    /// Says whether it is shown what others call (`MONITOR`); whether it was before.
+    /// Sets the `MONITOR` flag and returns its previous value.
     pub(crate) fn monitor(&self, is_monitor: bool) -> bool {
         self.unread.is_monitor.swap(is_monitor, Ordering::Relaxed)
     }
 
-    /// Whether it is shown what others call.
+    /// Whether the client is in `MONITOR` mode.
     pub fn is_monitor(&self) -> bool {
         self.unread.is_monitor.load(Ordering::Relaxed)
     }
 
-    /// Says whether it is a replica, which has an output limit of its own.
+    /// Sets the replica flag. Replicas have their own output limit.
     pub(crate) fn set_replica(&self, is_replica: bool) {
         self.unread.backlog.store(0, Ordering::Relaxed);
         self.unread.is_replica.store(is_replica, Ordering::Relaxed);
     }
 
-    /// Whether it has sent `SYNC` or `PSYNC`.
+    /// Whether the client has sent `SYNC` or `PSYNC`.
     pub fn is_replica(&self) -> bool {
         self.unread.is_replica.load(Ordering::Relaxed)
     }
 
-    /// Says how many bytes of effects are queued for a replica, and closes it if that is over its limit.
+    /// Records the bytes queued for a replica, and closes it if they exceed its output limit.
     pub(crate) fn set_backlog(&self, bytes: usize) {
         self.unread.backlog.store(bytes, Ordering::Relaxed);
         self.keep_within_output_limit(self.usage.unsent());
     }
 
-    /// Has its connection look around.
+    /// Wakes the connection's task.
     pub fn nudge(&self) {
         self.wake.notify_one();
     }
 
-    /// Answers when the connection has been asked for something since the last call.
+    /// Completes once the connection has been woken since the last call.
     pub fn asked(&self) -> tokio::sync::futures::Notified<'_> {
         self.wake.notified()
     }
 
-    /// Its line in `CLIENT LIST`. Fields of what does not exist here have the value that Redis gives to a connection
-    /// that does not use it.
+    /// The client's line in `CLIENT LIST`. Fields for unsupported features have the value that Redis reports when the
+    /// feature is unused.
     pub fn line(&self) -> String {
         let (shown, holds) = (self.shown(), self.usage.holdings().with_pushes(self.mailbox.bytes()));
         let no_evict = self.usage.no_evict.load(Ordering::Relaxed);
@@ -312,18 +311,18 @@ impl Client {
         line
     }
 
-    /// Its connection has seen this change of users.
+    /// Records that the connection has observed this ACL change.
     pub(crate) fn saw_users(&self, change: u64) {
         self.users_seen.store(change, Ordering::Release);
     }
 
-    /// Whether it has, or has not looked at all.
+    /// Whether the connection has observed this ACL change, or has yet to make its first check.
     pub(crate) fn has_seen_users(&self, change: u64) -> bool {
         let seen = self.users_seen.load(Ordering::Acquire);
         seen == 0 || seen >= change
     }
 
-    /// When it came.
+    /// When the client connected.
     pub fn connected(&self) -> Instant {
         self.connected
     }

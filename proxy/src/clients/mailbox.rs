@@ -1,4 +1,4 @@
-//! What others send to a client: pushes, which stand between its replies.
+//! A client's queue of push messages, which are sent between replies.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use adapter::Reply;
 
-/// The connection is woken again when so many more bytes wait: what it holds is counted anew.
+/// The connection is woken at each multiple of this many queued bytes, to update its memory usage.
 const STEP: usize = 256 * 1024;
 
-/// Room for more pushes than this is given back once all are taken.
+/// An empty queue with a larger capacity is freed.
 const KEPT: usize = 64;
 
 /// Pushes that the connection has not taken yet.
@@ -20,7 +20,7 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// Adds a push behind the others. Answers whether the connection is to be woken.
+    /// Appends a push. Returns whether the connection should be woken.
     pub(super) fn add(&self, push: Arc<Reply>) -> bool {
         let mut pushes = self.pushes.lock().unwrap_or_else(PoisonError::into_inner);
         let size = push.size();
@@ -29,9 +29,9 @@ impl Mailbox {
         pushes.len() == 1 || before / STEP != (before + size) / STEP
     }
 
-    /// Takes the next one.
+    /// Removes the oldest push.
     pub fn take(&self) -> Option<Arc<Reply>> {
-        // Nearly always there is none.
+        // Avoid the lock in the common case.
         if self.bytes() == 0 {
             return None;
         }
@@ -44,17 +44,17 @@ impl Mailbox {
         Some(push)
     }
 
-    /// About how many bytes they take.
+    /// The approximate size of the queued pushes.
     pub fn bytes(&self) -> usize {
         self.bytes.load(Relaxed)
     }
 
-    /// How many there are.
+    /// The number of queued pushes.
     pub fn len(&self) -> usize {
         if self.bytes() == 0 { 0 } else { self.pushes.lock().unwrap_or_else(PoisonError::into_inner).len() }
     }
 
-    /// Whether there is none.
+    /// Whether no push is queued.
     pub fn is_empty(&self) -> bool {
         self.bytes() == 0
     }

@@ -1,13 +1,13 @@
-//! The memory that clients hold: what each one has, and a bound over all of them (Redis's `maxmemory-clients`).
+//! Client memory accounting, and the limit on the total (Redis's `maxmemory-clients`).
 //!
-//! A connection counts what it holds after each read and around each pipeline, in [`Usage`](super::usage::Usage),
-//! which nobody else writes. The sum over all connections is shared; it is touched only when a connection's part of
-//! it has changed by [`STEP`] or more, so clients with short commands never do.
+//! A connection updates its own [`Usage`](super::usage::Usage) after each read and around each pipeline. It updates the
+//! shared total only when its usage has changed by [`STEP`] or more, so clients with short commands never contend for
+//! it.
 //!
-//! Beyond the bound, clients that hold most are closed until the others are within it. A client whose commands run is
-//! not closed (closing would free nothing before they are done, and its replies would be lost), nor is one that takes
-//! its replies. Until those are done, whoever holds much is not read any further, and makes no more replies than its
-//! client takes. So the sum stays within the bound, but for what one step of each client adds.
+//! Above the limit, the largest clients are evicted until the rest fit. A client is spared while it reads its replies
+//! or its commands run: closing it would free nothing until they finish, and would lose the replies. Meanwhile, large
+//! clients get backpressure: their input is not read, and replies are produced only as fast as they are consumed. So
+//! the total exceeds the limit by at most one step per client.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -22,16 +22,16 @@ use super::client::{Client, Directive};
 use super::usage::{Holdings, LARGE};
 use crate::resources::available_memory::available;
 
-/// A change of what a client holds that is worth telling the others.
+/// The smallest change in a client's usage that updates the shared total.
 pub(super) const STEP: usize = 16 * 1024;
-/// A lower bound counts as this, as in Redis: otherwise no client could stay connected to correct it.
+/// Smaller limits are raised to this, as in Redis. Otherwise no client could stay connected to correct the setting.
 const LEAST_BOUND: usize = 128 * 1024;
-/// How often a line tells of clients that were closed.
+/// The minimum interval between log lines about evicted clients.
 const EVICTIONS_EVERY: Duration = Duration::from_secs(1);
 
-/// The sums over all clients.
+/// Memory totals over all clients.
 pub struct ClientMemory {
-    /// The memory that the process may have; 0 if that is not known.
+    /// The memory available to the process; 0 if unknown.
     available: u64,
     total: AtomicUsize,
     moving: AtomicUsize,
@@ -41,7 +41,7 @@ pub struct ClientMemory {
     evictions: Counter,
     level: Gauge,
     bound: Gauge,
-    /// Who looks for clients to close.
+    /// Held by the task that is evicting clients.
     turn: Mutex<()>,
     quiet: Quiet,
 }
@@ -64,7 +64,7 @@ impl Default for ClientMemory {
 }
 
 impl ClientMemory {
-    /// The memory of all clients, as far as they have told.
+    /// The total memory that clients have reported.
     pub fn total(&self) -> usize {
         self.total.load(Relaxed)
     }
@@ -74,18 +74,18 @@ impl ClientMemory {
         self.evicted.load(Relaxed)
     }
 
-    /// Sets that back.
+    /// Resets the count of evicted clients.
     pub fn reset_evicted(&self) {
         self.evicted.store(0, Relaxed);
     }
 
-    /// A bound in bytes; `usize::MAX` for none.
+    /// Resolves a limit to bytes; `usize::MAX` if unlimited.
     pub fn bytes(&self, bound: MemoryBound) -> usize {
         bound.bytes(self.available).map_or(usize::MAX, |bytes| LEAST_BOUND.max(bytes as usize))
     }
 
-    /// Counts what a connection holds. `moving`: commands of it run, or its client
-    /// takes replies. Answers whether the sum has grown by it.
+    /// Records a connection's usage, and returns whether the total grew. `moving` means that its commands are running
+    /// or the client is reading replies.
     pub fn count(&self, client: &Client, holdings: &Holdings, moving: bool) -> bool {
         let usage = &client.usage;
         usage.show(holdings);
@@ -106,7 +106,7 @@ impl ClientMemory {
         counted > before
     }
 
-    /// Counts a connection no more.
+    /// Removes a connection from the totals.
     pub fn forget(&self, client: &Client) {
         for (sum, part) in [
             (&self.total, &client.usage.counted),
@@ -117,24 +117,24 @@ impl ClientMemory {
         }
     }
 
-    /// Sets the metrics; 0 is no bound.
+    /// Updates the metrics. A limit of 0 means unlimited.
     pub fn publish(&self, bound: MemoryBound) {
         self.level.set(self.total() as f64);
         let bound = Some(self.bytes(bound)).filter(|bytes| *bytes != usize::MAX);
         self.bound.set(bound.unwrap_or(0) as f64);
     }
 
-    /// Whether there is more than `bound` without what is about to be freed.
+    /// Whether the total exceeds `bound`, excluding clients that are being evicted.
     pub fn exceeds(&self, bound: usize) -> bool {
         self.total().saturating_sub(self.leaving.load(Relaxed)) > bound
     }
 
-    /// Whether a client that holds much has to wait before it is read any further.
+    /// Whether reading from this client must pause, because it is large and the total exceeds `bound`.
     pub fn holds_back(&self, client: &Client, bound: usize) -> bool {
         client.usage.is_large() && self.exceeds(bound) && !client.usage.no_evict.load(Relaxed)
     }
 
-    /// Closes clients until the others are within `bound`, but for those that move.
+    /// Evicts clients until the total is within `bound`. Clients that make progress are neither counted nor evicted.
     pub fn keep_within(&self, bound: usize, clients: &DashMap<u64, Arc<Client>>) {
         let resting = || {
             let others = self.moving.load(Relaxed) + self.leaving.load(Relaxed);
@@ -160,7 +160,7 @@ impl ClientMemory {
     }
 }
 
-/// Who holds most of those that can be closed.
+/// The evictable client that uses the most memory.
 fn largest(clients: &DashMap<u64, Arc<Client>>) -> Option<Arc<Client>> {
     let mut found: Option<(usize, Arc<Client>)> = None;
     for entry in clients {
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_is_of_what_the_process_may_have() {
+    fn percentage_limit_is_relative_to_available_memory() {
         let memory = ClientMemory { available: 1_000_000, ..ClientMemory::default() };
         assert_eq!(memory.bytes(MemoryBound::Percent(25)), 250_000);
         assert_eq!(memory.bytes(MemoryBound::Bytes(700_000)), 700_000);

@@ -1,16 +1,16 @@
-//! The connections there are, and the memory that they hold.
+//! The registry of client connections, and their memory usage.
 //!
-//! | module | what it says |
+//! | Module | Contents |
 //! |---|---|
-//! | [`usage`] | what one connection holds |
-//! | [`mailbox`] | what others send to one |
-//! | [`output_limits`] | how much one may leave unread |
-//! | [`client`] | one connection, as others see it |
-//! | [`memory`] | the sum over all connections, and the bound on it |
+//! | [`usage`] | one connection's memory usage |
+//! | [`mailbox`] | queued push messages |
+//! | [`output_limits`] | output buffer limits |
+//! | [`client`] | a connection's shared state |
+//! | [`memory`] | total client memory and its limit |
 //! | [`registry`] | all connections |
 //! | [`pause`] | `CLIENT PAUSE` |
 //!
-//! Each imports only what stands above it.
+//! Each module imports only those listed above it.
 
 mod client;
 mod mailbox;

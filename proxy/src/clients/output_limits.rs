@@ -1,7 +1,7 @@
-//! `client-output-buffer-limit`: a client that leaves too much unread, or much for too long, is closed.
+//! `client-output-buffer-limit`: closes a client that reaches the hard limit, or stays at the soft limit for too long.
 //!
-//! Whoever adds something for a client looks at what it has left unread, and so does its connection. Only one that is
-//! over its soft limit is waited for; its connection sleeps with a timer then anyway.
+//! Both the connection and any task that queues output for it check the limits. A timer is needed only while the client
+//! is over its soft limit, and its connection already sleeps with one then.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -11,10 +11,10 @@ use conf::{ClusterConfig, Live, OutputLimit};
 use metrics::Counter;
 use raft::listener::Quiet;
 
-/// How often a line tells of clients that were closed.
+/// The minimum interval between log lines about disconnected clients.
 const CLOSINGS_EVERY: Duration = Duration::from_secs(1);
 
-/// What all clients share of it.
+/// The configured limits and the disconnection counters, shared by all clients.
 #[derive(Debug)]
 pub(super) struct OutputLimits {
     config: Live,
@@ -42,7 +42,7 @@ impl OutputLimits {
         self.closed.store(0, Relaxed);
     }
 
-    /// A client is closed for this.
+    /// Counts and logs a disconnection.
     pub(super) fn close(&self, id: u64, unread: usize) {
         self.closed.fetch_add(1, Relaxed);
         self.closings.increment(1);
@@ -63,23 +63,21 @@ impl Default for OutputLimits {
     }
 }
 
-/// How one client stands.
+/// One client's limit class and soft limit state.
 #[derive(Debug, Default)]
 pub(super) struct Unread {
-    /// It is subscribed to something.
     pub(super) is_subscriber: AtomicBool,
-    /// It is shown what others call.
     pub(super) is_monitor: AtomicBool,
     pub(super) is_replica: AtomicBool,
     /// The bytes of effects that are queued for a replica.
     pub(super) backlog: AtomicUsize,
-    /// It has been over its soft limit without a break since then.
+    /// Since when the client has been continuously over its soft limit.
     over_since: Mutex<Option<Instant>>,
     is_over: AtomicBool,
 }
 
 impl Unread {
-    /// Whether the client is to be closed, who has left so many bytes unread.
+    /// Whether a client with `bytes` of pending output must be closed.
     pub(super) fn exceeds(&self, limits: &OutputLimits, bytes: usize) -> bool {
         if bytes == 0 && !self.is_over.load(Relaxed) {
             return false;
@@ -98,13 +96,13 @@ impl Unread {
         since.is_some_and(|since| since.elapsed() > limit.patience)
     }
 
-    /// When to look again at a client that is over its soft limit.
+    /// When to recheck a client that is over its soft limit.
     pub(super) fn look_at(&self, limits: &OutputLimits) -> Option<Instant> {
         if !self.is_over.load(Relaxed) {
             return None;
         }
         let since = *self.over_since.lock().unwrap_or_else(PoisonError::into_inner);
-        // Behind the patience, not at its end.
+        // Just past the deadline, because the comparison is strict.
         since.map(|since| since + self.limit(limits).patience + Duration::from_millis(1))
     }
 
@@ -113,7 +111,7 @@ impl Unread {
         if self.is_replica.load(Relaxed) {
             return limits.replica;
         }
-        // A monitor is sent what others decide, as a subscriber is.
+        // Like a subscriber, a monitor does not control how much it is sent.
         let is_sent_more = self.is_subscriber.load(Relaxed) || self.is_monitor.load(Relaxed);
         if is_sent_more { limits.pubsub } else { limits.normal }
     }
@@ -124,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn much_is_too_much_at_once_and_less_after_a_while() {
+    fn hard_limit_applies_at_once_and_soft_limit_after_a_delay() {
         let limit = OutputLimit { hard: 100, soft: 10, patience: Duration::ZERO };
         let mut config = ClusterConfig::default();
         config.limits.client_output.pubsub = limit;

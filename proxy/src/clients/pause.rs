@@ -1,4 +1,4 @@
-//! `CLIENT PAUSE`: the clients of this node wait, all of them or those that write.
+//! `CLIENT PAUSE`: delays all commands on this node, or only writes.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,19 +8,17 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
-/// What waits.
+/// Which commands are paused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Paused {
-    /// Nothing.
     #[default]
     Nothing,
-    /// What may write.
+    /// Commands that may write.
     Writes,
-    /// Everything.
     All,
 }
 
-/// See the module. Who waits is woken by a change; one timer ends the pause for all of them.
+/// The node's pause state. Paused clients wake when it changes, and share one timer.
 #[derive(Default)]
 pub(crate) struct Pause {
     now: Arc<watch::Sender<Paused>>,
@@ -33,21 +31,21 @@ struct End {
     _timer: AbortOnDropHandle<()>,
 }
 
-/// A client waits until this is dropped.
+/// Counts a client as paused until it is dropped.
 pub(crate) struct Waiting<'a>(&'a AtomicUsize);
 
 impl Pause {
-    /// What waits now.
+    /// Which commands are currently paused.
     pub(crate) fn now(&self) -> Paused {
         *self.now.borrow()
     }
 
-    /// Tells of changes.
+    /// Subscribes to changes of the pause state.
     pub(crate) fn changes(&self) -> watch::Receiver<Paused> {
         self.now.subscribe()
     }
 
-    /// Pauses. Where there is a pause already, the longer and the stricter of both holds.
+    /// Starts a pause. If one is active, the later deadline and the stricter mode apply.
     pub(crate) fn begin(&self, paused: Paused, lasts: Duration) {
         let mut end = self.end.lock().unwrap_or_else(PoisonError::into_inner);
         let until = Instant::now() + lasts;
@@ -69,13 +67,13 @@ impl Pause {
         self.now.send_replace(Paused::Nothing);
     }
 
-    /// Counts a client that waits.
+    /// Counts a client as paused.
     pub(crate) fn wait(&self) -> Waiting<'_> {
         self.waiting.fetch_add(1, Ordering::Relaxed);
         Waiting(&self.waiting)
     }
 
-    /// How many clients wait.
+    /// The number of paused clients.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
@@ -92,7 +90,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_longer_and_the_stricter_pause_holds_and_ends_by_itself() {
+    async fn overlapping_pauses_use_the_later_deadline_and_the_stricter_mode() {
         let pause = Pause::default();
         let begun = Instant::now();
         pause.begin(Paused::All, Duration::from_millis(1));

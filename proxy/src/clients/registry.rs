@@ -1,4 +1,4 @@
-//! All connections that there are: for `CLIENT LIST`, `CLIENT KILL`, the limit and the shutdown.
+//! The registry of open connections, for `CLIENT LIST`, `CLIENT KILL`, client limits and shutdown.
 
 use std::net::SocketAddr;
 use std::os::fd::RawFd;
@@ -18,22 +18,22 @@ pub struct Clients {
     by_id: DashMap<u64, Arc<Client>>,
     last_id: AtomicU64,
     output_limits: Arc<OutputLimits>,
-    /// What they hold.
+    /// The total memory usage of all clients.
     pub memory: ClientMemory,
 }
 
 impl Clients {
-    /// There are none yet; they may leave as much unread as `config` says.
+    /// Creates an empty registry with the output limits of `config`.
     pub fn new(config: Live) -> Self {
         Self { output_limits: Arc::new(OutputLimits::new(config)), ..Self::default() }
     }
 
-    /// How many clients were closed because they left too much unread.
+    /// The number of clients closed for exceeding an output limit.
     pub fn closed_for_output(&self) -> u64 {
         self.output_limits.closed()
     }
 
-    /// Sets back what is counted of closed clients.
+    /// Resets the eviction and output limit counters.
     pub fn reset_closed(&self) {
         self.memory.reset_evicted();
         self.output_limits.reset_closed();
@@ -47,18 +47,18 @@ impl Clients {
         client
     }
 
-    /// Removes a connection, and what it holds from the sum.
+    /// Removes a connection and subtracts its memory from the total.
     pub fn remove(&self, client: &Client) {
         self.by_id.remove(&client.id);
         self.memory.forget(client);
     }
 
-    /// Closes clients that hold most, if all hold more than the bound.
+    /// Evicts the largest clients while the total memory exceeds `bound`.
     pub fn relieve(&self, bound: usize) {
         self.memory.keep_within(bound, &self.by_id);
     }
 
-    /// The most bytes of requests, and of replies, that one of them holds now.
+    /// The current sizes of the largest input buffer and the largest output buffer.
     pub fn largest_buffers(&self) -> (usize, usize) {
         self.by_id.iter().fold((0, 0), |(input, output), entry| {
             let holds = entry.value().usage.holdings();
@@ -66,39 +66,39 @@ impl Clients {
         })
     }
 
-    /// How many of them watch a key.
+    /// The number of clients that watch a key.
     pub fn watching(&self) -> usize {
         self.by_id.iter().filter(|entry| entry.value().shown().watched > 0).count()
     }
 
-    /// How many of them are subscribed to something.
+    /// The number of clients with a subscription.
     pub fn subscribers(&self) -> usize {
         self.by_id.iter().filter(|entry| entry.value().is_subscriber()).count()
     }
 
-    /// How many there are.
+    /// The number of connected clients.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether there is none.
+    /// Whether no client is connected.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// One of them, if it is still there.
+    /// The client with this id, if it is still connected.
     pub fn get(&self, id: u64) -> Option<Arc<Client>> {
         self.by_id.get(&id).map(|client| Arc::clone(client.value()))
     }
 
-    /// All of them, oldest first.
+    /// All clients, oldest first.
     pub fn all(&self) -> Vec<Arc<Client>> {
         let mut all: Vec<_> = self.by_id.iter().map(|entry| Arc::clone(entry.value())).collect();
         all.sort_unstable_by_key(|client| client.id);
         all
     }
 
-    /// Asks all of them.
+    /// Sends a directive to every client.
     pub fn ask_all(&self, directive: Directive) {
         for entry in &self.by_id {
             entry.value().ask(directive);
@@ -136,7 +136,7 @@ mod tests {
             [&small, &large, &largest].map(|client| client.directive()),
             [Directive::Serve, Directive::Close, Directive::Close]
         );
-        // What is about to be freed is not asked for twice.
+        // Memory that is about to be freed causes no further evictions.
         clients.relieve(2 << 20);
         assert_eq!(clients.memory.evicted(), 2);
         for client in [small, large, largest] {
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_runs_commands_or_must_not_be_evicted_is_not_closed_and_the_others_wait() {
+    fn busy_and_no_evict_clients_are_spared_and_large_clients_are_throttled() {
         let clients = Clients::default();
         let [busy, resting] = [true, false].map(|moving| client(&clients, 8 << 20, moving));
         let exempt = client(&clients, 16 << 20, false);

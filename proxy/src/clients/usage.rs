@@ -1,41 +1,41 @@
-//! What one connection holds.
+//! The memory usage of one connection.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
-/// A client that holds less is read, whatever the others hold.
+/// A client that uses less memory than this is never throttled.
 pub const LARGE: usize = 64 * 1024;
-/// A connection without any buffer: its task, its state, its entry among the clients.
+/// The fixed overhead of a connection: its task, state and registry entry.
 const BARE: usize = 3 * 1024;
 
-/// What a connection holds at one moment, in bytes.
+/// A snapshot of a connection's memory usage, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Holdings {
-    /// Requests that are not parsed yet, or run now.
+    /// Requests that are unparsed or running.
     pub query: usize,
-    /// Room for more of them.
+    /// Free space in the input buffer.
     pub query_free: usize,
-    /// The arguments of the commands that run, or of the one that is not complete.
+    /// The arguments of running commands, or of a partially received one.
     pub arguments: usize,
-    /// All memory for input: the buffers, and where each argument is in them.
+    /// All input memory: the buffers and the argument offsets.
     pub input: usize,
-    /// Replies in the buffer that is written now.
+    /// Reply bytes in the open output buffer.
     pub reply: usize,
-    /// The size of that buffer.
+    /// The capacity of the open output buffer.
     pub reply_capacity: usize,
-    /// The number of pieces before it.
+    /// The number of output chunks queued ahead of the open buffer.
     pub pieces: usize,
-    /// Their bytes.
+    /// The total size of the queued output chunks.
     pub piece_bytes: usize,
-    /// What is queued since `MULTI`.
+    /// Commands queued since `MULTI`.
     pub transaction: usize,
-    /// The names of what it is subscribed to.
+    /// The names of subscribed channels and patterns.
     pub subscriptions: usize,
-    /// What others have sent to it, and its connection has not taken yet.
+    /// Push messages still in the mailbox.
     pub pushes: usize,
 }
 
 impl Holdings {
-    /// All that it holds.
+    /// The connection's total memory usage.
     pub fn total(&self) -> usize {
         BARE + self.input
             + self.reply_capacity
@@ -45,18 +45,18 @@ impl Holdings {
             + self.pushes
     }
 
-    /// Bytes that the client is still to be sent.
+    /// Bytes not yet sent to the client.
     pub fn unsent(&self) -> usize {
         self.reply + self.piece_bytes + self.pushes
     }
 
-    /// The same with what others have sent to it by now.
+    /// Returns a copy with an updated mailbox size.
     pub fn with_pushes(self, pushes: usize) -> Self {
         Self { pushes, ..self }
     }
 }
 
-/// What a connection holds, as others see it.
+/// A connection's memory usage, readable by other tasks.
 #[derive(Debug, Default)]
 pub struct Usage {
     query: AtomicUsize,
@@ -70,18 +70,18 @@ pub struct Usage {
     transaction: AtomicUsize,
     subscriptions: AtomicUsize,
     pushes: AtomicUsize,
-    /// Its part of the sum.
+    /// This client's share of the total.
     pub(super) counted: AtomicUsize,
-    /// Its part of what belongs to clients that are not closed: commands of theirs run, or they take replies.
+    /// Its share of the memory exempt from eviction, while its commands run or it reads replies.
     pub(super) moving: AtomicUsize,
-    /// Its part of what belongs to clients that are being closed.
+    /// Its share of the memory of clients that are being evicted.
     pub(super) leaving: AtomicUsize,
     /// `CLIENT NO-EVICT`.
     pub no_evict: AtomicBool,
 }
 
 impl Usage {
-    /// What it holds.
+    /// The last published usage.
     pub fn holdings(&self) -> Holdings {
         Holdings {
             query: self.query.load(Relaxed),
@@ -98,17 +98,17 @@ impl Usage {
         }
     }
 
-    /// Bytes of replies, and of pushes that it has taken, that the connection still has to send.
+    /// Unsent bytes in the output buffers, excluding the mailbox.
     pub(super) fn unsent(&self) -> usize {
         self.reply.load(Relaxed) + self.piece_bytes.load(Relaxed)
     }
 
-    /// Whether it holds so much that it may have to wait for others.
+    /// Whether the client uses enough memory to be throttled.
     pub fn is_large(&self) -> bool {
         self.counted.load(Relaxed) >= LARGE
     }
 
-    /// Shows others what it holds now.
+    /// Publishes the current usage.
     pub(super) fn show(&self, holdings: &Holdings) {
         self.query.store(holdings.query, Relaxed);
         self.query_free.store(holdings.query_free, Relaxed);

@@ -1,9 +1,8 @@
-//! `RAFT.CLUSTER INIT ADOPT`: the data that a lone storage already has becomes the cluster's.
+//! `RAFT.CLUSTER INIT ADOPT`: turns the existing data of a standalone storage into the cluster's data.
 //!
-//! It goes through the log, so it is the same on every node ([`adapter::command::adoption`]): begin, loads, end; then
-//! this node's storage is taken over in place, and the data is opened to clients. What has begun goes on in
-//! the background when the client that asked for it goes away; when the node is started again it begins anew by
-//! itself.
+//! The data is replicated through the log ([`adapter::command::adoption`]) as a begin entry, load entries and an end
+//! entry. Then this node's storage is taken over in place and opened to clients. An adoption continues in the
+//! background if the requesting client disconnects, and starts again automatically after a restart.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,47 +18,46 @@ use tokio::time::sleep;
 
 use crate::resp::errors::RespError;
 
-/// A load is proposed at this many bytes.
+/// A load entry is proposed once it reaches this size.
 const LOAD_BYTES: usize = 512 * 1024;
-/// Pieces that are read ahead.
+/// The number of chunks that are read ahead.
 const PIECES: usize = 16;
-/// The wait before something is tried again.
+/// The delay between retries.
 const RETRY: Duration = Duration::from_millis(200);
 /// How often progress is logged.
 const NEWS: Duration = Duration::from_secs(5);
 /// A token is below 2^48.
 const TOKEN_BITS: u32 = 48;
 
-/// Why the data is not adopted.
+/// Why an adoption failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AdoptionError {
-    /// Whoever did it is gone.
+    /// The adoption task exited without a result.
     #[error("it was interrupted")]
     BrokenOff,
-    /// There is nothing to give up.
+    /// There is no adoption to abort.
     #[error("no data is being adopted")]
     NotBegun,
     /// Storages of this kind have no data of their own.
     #[error("this node's storage is of kind {0}: there is nothing to adopt")]
     NothingToAdopt(String),
-    /// Somebody gave it up.
+    /// The adoption was aborted.
     #[error("it was aborted")]
     GivenUp,
-    /// The storage cannot be read, or not be handed over.
+    /// The storage could not be read or taken over.
     #[error(transparent)]
     Import(#[from] ImportError),
-    /// The cluster takes no writes from this node.
+    /// The cluster accepts no writes from this node.
     #[error("{}", .0.text())]
     Propose(ProposeError),
     /// The state of the adoption cannot be read.
     #[error("{}", .0.text())]
     Read(ReadError),
-    /// What the command was answered.
+    /// An adoption command returned this error.
     #[error("{0}")]
     Command(String),
 }
 
-/// How it ended.
 type End = Result<(), AdoptionError>;
 
 /// The adoption that runs on this node, if there is one.
@@ -67,7 +65,7 @@ type End = Result<(), AdoptionError>;
 pub struct Adoption(Mutex<Option<watch::Receiver<Option<End>>>>);
 
 impl Adoption {
-    /// Begins, or joins what runs; waits for the end.
+    /// Starts an adoption or joins the running one, and waits for its result.
     pub async fn run(&self, handle: &Handle) -> End {
         let mut running = {
             let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -82,7 +80,7 @@ impl Adoption {
         }
     }
 
-    /// Gives up what this or another node has begun.
+    /// Aborts an adoption started by any node.
     pub async fn abort(&self, handle: &Handle) -> End {
         let state = state(handle).await?.ok_or(AdoptionError::NotBegun)?;
         propose(handle, || adoption::abort(state.token)).await
@@ -102,7 +100,7 @@ fn start(handle: Handle) -> watch::Receiver<Option<End>> {
     end
 }
 
-/// Goes on with what this node had begun before it was started anew.
+/// Resumes an adoption that a restart of this node interrupted.
 pub(crate) async fn resume(adoption: Arc<Adoption>, handle: Handle) {
     if handle.adapter().import_source().is_none() {
         return;
@@ -115,7 +113,7 @@ pub(crate) async fn resume(adoption: Arc<Adoption>, handle: Handle) {
     };
     if begun {
         tracing::info!("resuming the adoption of the storage's data");
-        // It has been logged.
+        // The adoption task logs any error.
         let _ = adoption.run(&handle).await;
     }
 }
@@ -129,7 +127,7 @@ async fn adopt(handle: &Handle) -> End {
         Some(State { node, token, complete: true, .. }) if node == status.id => token,
         _ => bring_in(handle, &*source, status.id).await?,
     };
-    // What has been committed need not be applied here yet.
+    // The committed entries may not be applied on this node yet.
     loop {
         match state(handle).await {
             Ok(Some(state)) if state.token == token && state.complete => break,
@@ -144,7 +142,7 @@ async fn adopt(handle: &Handle) -> End {
     Ok(())
 }
 
-/// Reads everything, and has it loaded. The token under which all of it has come.
+/// Writes all of the source's data to the log. Returns the token of the adoption.
 async fn bring_in(handle: &Handle, source: &dyn ImportSource, node: u64) -> Result<u64, AdoptionError> {
     prepare(source).await?;
     let token = rand::random::<u64>() >> (u64::BITS - TOKEN_BITS);
@@ -152,7 +150,7 @@ async fn bring_in(handle: &Handle, source: &dyn ImportSource, node: u64) -> Resu
     tracing::info!("the storage's data is being adopted");
     let (sender, pieces) = mpsc::channel(PIECES);
     let (read, loaded) = tokio::join!(source.read(sender), load(handle, token, pieces));
-    // Whoever reads also fails when nobody takes any more.
+    // Report a load error first: it closes the channel, which makes the reader fail too.
     let loads = loaded?;
     let keys = read?;
     propose(handle, || adoption::end(token, loads)).await?;
@@ -160,7 +158,7 @@ async fn bring_in(handle: &Handle, source: &dyn ImportSource, node: u64) -> Resu
     Ok(token)
 }
 
-/// The storage may be started at the same time as this node.
+/// Prepares the source, with retries because the storage may still be starting.
 async fn prepare(source: &dyn ImportSource) -> Result<(), ImportError> {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
@@ -171,7 +169,7 @@ async fn prepare(source: &dyn ImportSource) -> Result<(), ImportError> {
     }
 }
 
-/// All data is the cluster's by now: nothing but the storage itself is waited for.
+/// Takes over the storage. All data is in the log by now, so an unreachable storage is retried indefinitely.
 async fn hand_over(source: &dyn ImportSource) -> Result<(), ImportError> {
     loop {
         match source.hand_over().await {
@@ -184,7 +182,7 @@ async fn hand_over(source: &dyn ImportSource) -> Result<(), ImportError> {
     }
 }
 
-/// Has pieces loaded, many at once. Answers in how many loads.
+/// Proposes the chunks in batches. Returns the number of batches.
 async fn load(handle: &Handle, token: u64, mut pieces: mpsc::Receiver<Op>) -> Result<u64, AdoptionError> {
     let (mut ops, mut bytes, mut number) = (Vec::new(), 0, 0);
     let mut news = Instant::now();
@@ -211,7 +209,7 @@ async fn load(handle: &Handle, token: u64, mut pieces: mpsc::Receiver<Op>) -> Re
     }
 }
 
-/// Has a command applied for certain: one that may come twice.
+/// Proposes an idempotent command, and retries after transient errors.
 async fn propose(handle: &Handle, command: impl Fn() -> CommandBuffer) -> End {
     loop {
         match handle.propose(command()).await {
@@ -234,7 +232,7 @@ async fn propose(handle: &Handle, command: impl Fn() -> CommandBuffer) -> End {
     }
 }
 
-/// How an adoption stands, as of now.
+/// Reads the adoption state linearizably.
 async fn state(handle: &Handle) -> Result<Option<State>, AdoptionError> {
     handle.read_barrier(Consistency::Linearizable, 0).await.map_err(AdoptionError::Read)?;
     let outcome = handle.adapter().read(0, vec![Bytes::from_static(b"raft.adoption")], unix_ms()).await;

@@ -1,16 +1,16 @@
-//! What the proxies of other members ask this one. The first byte of a question is its topic:
+//! Handles requests from the proxies of other members. The first byte of a request is its topic:
 //!
 //! | topic | about |
 //! |---|---|
 //! | 1 | Pub/Sub |
-//! | 2 | clients that wait |
+//! | 2 | blocked clients |
 //! | 3 | Pub/Sub, after a log index |
 //! | 4 | cluster-wide settings have changed at a log index |
 //! | 5 | the address of the Sentinel listener |
 //! | 6 | the status of scheduled backups |
 //! | 7 | the keys in use, and whether there is room for writes |
 //!
-//! A question about anything else, or one that is malformed, is answered with nothing.
+//! An unknown topic or a malformed request gets an empty response.
 
 use std::sync::{Arc, Weak};
 
@@ -24,7 +24,7 @@ use crate::config::cluster_settings::ClusterSettings;
 use crate::eviction::Eviction;
 use crate::pubsub::{Heard, LogLink, Subscriptions};
 
-/// What a question is about.
+/// The subsystem that a request is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Topic {
@@ -44,17 +44,17 @@ pub(crate) enum Topic {
     Eviction = 7,
 }
 
-/// A question about something.
+/// Encodes a request.
 pub(crate) fn question(topic: Topic, text: &[u8]) -> Bytes {
     [&[topic as u8], text].concat().into()
 }
 
-/// A question that refers to the log up to an index.
+/// Encodes a request that is handled after the log is applied up to `index`.
 pub(crate) fn question_after(topic: Topic, index: u64, text: &[u8]) -> Bytes {
     [&[topic as u8], &index.to_le_bytes()[..], text].concat().into()
 }
 
-/// See the module. It must not keep the node alive that it answers for: that has it.
+/// Dispatches peer requests by topic. The Raft node owns it, so references that lead back to the node are weak.
 #[derive(Clone)]
 pub(crate) struct Responder {
     pub(crate) subscriptions: Arc<Subscriptions>,

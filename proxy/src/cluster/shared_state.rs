@@ -1,4 +1,4 @@
-//! Reads the state that the proxies keep in [`SHARED_STATE`]. It is in sorted sets, which never wait for a Kiwi.
+//! Reads the state that the proxies keep in [`SHARED_STATE`]. It uses sorted sets, whose reads never wait for Kiwi.
 
 use adapter::Reply;
 use adapter::keyspace::SHARED_STATE;
@@ -18,7 +18,7 @@ impl PolledSet {
         Self { key, revision: 0, members: Vec::new() }
     }
 
-    /// Its members in this node's storage, unless that cannot be read now.
+    /// The set's members in this node's storage, or `None` if the read fails.
     pub(crate) async fn members(&mut self, handle: &Handle) -> Option<&[Bytes]> {
         let [Reply::Integer(revision)] = read(handle, &[b"RAFT.REVISION", self.key]).await?[..] else {
             return None;

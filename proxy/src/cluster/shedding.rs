@@ -8,7 +8,7 @@ use conf::FailureReplies;
 use crate::clients::Directive;
 use crate::shared::Shared;
 
-/// How often clients that have arrived since are disconnected.
+/// How often the sweep repeats, to catch new clients.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Disconnects blocked clients and subscribers, and with retryable replies also the clients whose caches rely on

@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 /// How old the members' state may be. Asking them takes a round trip, or a second if one is down.
 const MEMBERS_AGE: Duration = Duration::from_millis(500);
 
-/// See the module.
+/// A cache of the cluster version and the status of the members.
 pub(crate) struct ClusterView {
     handle: Handle,
     /// The highest cluster version seen so far. It never decreases.

@@ -23,7 +23,7 @@ const OPTIONS: [&str; 4] =
 const KEY: &[u8] = b"settings";
 /// The value that removes a cluster-wide setting.
 pub(crate) const UNSET: &str = "default";
-/// How long a node may take to put a change in force, and how often it checks for changes that it has missed.
+/// How long a node may take to apply a change, and how often it polls for changes that it has missed.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Whether an option is set for the whole cluster.
@@ -31,11 +31,11 @@ pub(crate) fn includes(option: &ConfigOption) -> bool {
     OPTIONS.contains(&&*option.name())
 }
 
-/// See the module.
+/// Replicates cluster-wide settings and applies them to this node's configuration.
 pub(crate) struct ClusterSettings {
     handle: Handle,
     reloader: Arc<Reloader>,
-    /// The lock keeps an older read from being put in force after a newer one.
+    /// The lock keeps an older read from being applied after a newer one.
     stored: Mutex<PolledSet>,
 }
 
@@ -44,7 +44,7 @@ impl ClusterSettings {
         Arc::new(Self { handle, reloader, stored: Mutex::new(PolledSet::new(KEY)) })
     }
 
-    /// Commits values that have been validated, and waits until every reachable node has them in force.
+    /// Commits validated values, and waits until every reachable node has applied them.
     pub(crate) async fn set(&self, values: &[(&ConfigOption, String)]) -> Outcome<()> {
         let mut commands = CommandBuffer::default();
         for (option, value) in values {
@@ -73,7 +73,7 @@ impl ClusterSettings {
         self.refresh().await;
     }
 
-    /// Puts in force what this node's storage has.
+    /// Applies the settings found in this node's storage.
     pub(crate) async fn refresh(&self) {
         let mut stored = self.stored.lock().await;
         let Some(members) = stored.members(&self.handle).await else { return };

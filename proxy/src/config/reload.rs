@@ -1,8 +1,8 @@
-//! Changing the configuration while the node runs: `CONFIG SET`, SIGHUP, a watched file, and `CONFIG REWRITE`.
+//! Runtime configuration changes: `CONFIG SET`, SIGHUP, a watched file, and `CONFIG REWRITE`.
 //!
-//! The running parts read what is in force from one place ([`Live`]). A *reload* puts in force what the sources say;
-//! what `CONFIG SET` has changed since, and `CONFIG REWRITE` has not written, is undone by it. So after a reload a
-//! node runs as it would after a restart, but for the options that need one. Cluster-wide settings stay in force.
+//! All components read the effective configuration from [`Live`]. A *reload* rereads the sources, and so reverts any
+//! `CONFIG SET` that `CONFIG REWRITE` has not saved. The node then runs as it would after a restart, except for options
+//! that require one. Cluster-wide settings stay in effect.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
@@ -30,52 +30,52 @@ use crate::telemetry::{self, log_level};
 pub enum Setting {
     /// An option, and the text of its value.
     Option(&'static ConfigOption, String),
-    /// A parameter of Redis that makes no difference here, and its value.
+    /// A Redis parameter that has no effect here, and its value.
     Parameter(&'static Parameter, String),
 }
 
-/// Why a value was not changed; nothing was.
+/// Why a change was rejected. No value was changed.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// Which of the given values, from 0 on.
+    /// The zero-based index of the rejected value.
     pub which: usize,
-    /// The reason, in Redis's words where it has some.
+    /// The reason, in Redis's wording where possible.
     pub reason: String,
 }
 
 /// Why the file was not rewritten.
 #[derive(Debug, thiserror::Error)]
 pub enum RewriteError {
-    /// There is none.
+    /// The node has no configuration file.
     #[error("The server is running without a config file")]
     NoFile,
-    /// Its text cannot be changed.
+    /// The file's text cannot be edited.
     #[error("Rewriting config file: {0}")]
     Text(#[from] conf::rewrite::RewriteError),
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("Rewriting config file: {0}")]
     Read(#[from] SourceError),
-    /// It cannot be written.
+    /// The file cannot be written.
     #[error("Rewriting config file: {0}")]
     Write(#[from] io::Error),
 }
 
-/// See the module.
+/// Validates and applies configuration changes at run time.
 #[derive(Debug)]
 pub struct Reloader {
     live: Live,
     sources: Sources,
-    /// What was asked for, and where each value came from. Who changes it changes `live` while the lock is held.
+    /// The requested configuration and the origin of each value. `live` is updated while this lock is held.
     loaded: Mutex<Loaded>,
     /// The [cluster-wide settings](crate::config::cluster_settings), by option name. Changed while `loaded` is locked.
     overrides: ArcSwap<Vec<(String, String)>>,
-    /// What the process may have: `live` asks for no more.
+    /// The file descriptor budget, which caps the limits in `live`.
     descriptors: Option<Descriptors>,
     audit: Audit,
 }
 
 impl Reloader {
-    /// Changes `live`, which holds what was loaded from these sources.
+    /// Creates a reloader for `live`, which holds the configuration loaded from `sources`.
     pub fn new(live: Live, loaded: Loaded, sources: Sources) -> Self {
         Self {
             live,
@@ -87,14 +87,14 @@ impl Reloader {
         }
     }
 
-    /// For a process that may have so many descriptors: what is in force is what was loaded, as far as it may be.
+    /// Creates a reloader whose effective configuration fits the file descriptor budget and the available memory.
     pub fn within(descriptors: Descriptors, loaded: Loaded, sources: Sources) -> Self {
         let mut config = caches::divide(&loaded, available());
         descriptors.lower(&mut config);
         Self { descriptors: Some(descriptors), ..Self::new(Live::new(config), loaded, sources) }
     }
 
-    /// The same, beside an audit log, which those who have something to note find here.
+    /// Attaches the audit log, which other components access through the reloader.
     pub fn beside(self, audit: Audit) -> Self {
         Self { audit, ..self }
     }
@@ -104,12 +104,12 @@ impl Reloader {
         &self.audit
     }
 
-    /// For a configuration that came from no file.
+    /// Creates a reloader for a configuration without a file.
     pub fn without_sources(config: &ClusterConfig) -> Self {
         Self::new(config.into(), config.clone().into(), Sources::default())
     }
 
-    /// What is in force.
+    /// The effective configuration.
     pub fn live(&self) -> &Live {
         &self.live
     }
@@ -119,12 +119,12 @@ impl Reloader {
         self.sources.file.as_deref()
     }
 
-    /// The first reason not to form a new cluster with the configuration in force.
+    /// The first problem in the current configuration that prevents forming a new cluster.
     pub(crate) fn objection(&self) -> Option<ConfigError> {
         slips::objections(&self.lock()).into_iter().next()
     }
 
-    /// Changes values, all of them or none.
+    /// Changes the values atomically.
     pub fn set(&self, values: &[Setting]) -> Result<(), Refused> {
         let mut loaded = self.lock();
         let (next, shown) = self.changed(&loaded, values)?;
@@ -190,7 +190,7 @@ impl Reloader {
                 )));
             }
         }
-        // One that came from no file need not be complete.
+        // A configuration without a file may have been incomplete to begin with.
         if check(loaded).is_ok() {
             let last = values.len().saturating_sub(1);
             check(&next).map_err(|error| Refused { which: last, reason: error.to_string() })?;
@@ -202,7 +202,7 @@ impl Reloader {
         Ok((next, shown.join(", ")))
     }
 
-    /// Reads the sources again and puts in force what can be. A source that is wrong changes nothing.
+    /// Rereads the sources and applies the changes that need no restart. An invalid source changes nothing.
     pub fn reload(&self) -> Result<Changes, SourceError> {
         let mut loaded = self.lock();
         let newer = self.sources.load().and_then(|mut newer| {
@@ -222,8 +222,7 @@ impl Reloader {
         Ok(changes)
     }
 
-    /// Writes what `CONFIG SET` has changed into the file. Everything else in it stays as it is, also what was edited
-    /// and not loaded yet.
+    /// Saves the changes made by `CONFIG SET`. The rest of the file is preserved, including edits not yet reloaded.
     pub fn rewrite(&self) -> Result<(), RewriteError> {
         let mut loaded = self.lock();
         let path = self.sources.file.as_ref().ok_or(RewriteError::NoFile)?;
@@ -281,7 +280,7 @@ impl Reloader {
     }
 }
 
-/// What a change of the configuration is warned about, if it is new.
+/// All warnings about a configuration. A change logs only the new ones.
 fn findings(loaded: &Loaded) -> Vec<String> {
     let mut found = slips::warnings(loaded);
     found.extend(slips::objections(loaded).iter().map(ToString::to_string));
@@ -289,7 +288,7 @@ fn findings(loaded: &Loaded) -> Vec<String> {
     found
 }
 
-/// Replaces a file: after a crash there is the old one or the new one. A link stays one; rights and owner stay too.
+/// Replaces a file atomically and durably. Preserves symbolic links, permissions and the owner.
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let path: PathBuf = fs::canonicalize(path)?;
     let directory = path.parent().unwrap_or(Path::new("/"));
@@ -303,7 +302,7 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     durable_file::sync_directory(directory)
 }
 
-/// Only root can give files away; where others rewrite somebody's file, it becomes theirs.
+/// Restores the owner if permitted. Only root can, so otherwise the file goes to the current user.
 fn keep_owner(file: &File, before: &Metadata) -> io::Result<()> {
     let now = file.metadata()?;
     if (now.uid(), now.gid()) == (before.uid(), before.gid()) {
@@ -359,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reload_puts_in_force_what_the_file_says_and_a_wrong_file_changes_nothing() {
+    fn reload_applies_a_valid_file_and_ignores_an_invalid_one() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("cluster.conf");
         let text = "[cluster]\nenabled = false\n[raft]\nkeep_entries = 1\n";
@@ -377,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rewrite_keeps_comments_rights_and_links_and_writes_only_what_was_changed() {
+    fn rewrite_preserves_comments_permissions_and_links() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("real.conf");
         let link = directory.path().join("cluster.conf");

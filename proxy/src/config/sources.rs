@@ -13,7 +13,7 @@ use crate::telemetry::log_level;
 /// The largest configuration file. Parsing takes many times its size in memory.
 const MAX_BYTES: u64 = 4 << 20;
 
-/// The three sources.
+/// The configuration file and the flags. The environment is read on each load.
 #[derive(Clone, Debug, Default)]
 pub struct Sources {
     /// The `cluster.conf`, if one was named.
@@ -22,7 +22,7 @@ pub struct Sources {
     pub flags: Vec<(String, String)>,
 }
 
-/// Why there is no configuration. Nothing was changed.
+/// Why the configuration could not be loaded. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     /// The file cannot be read.
@@ -30,16 +30,16 @@ pub enum SourceError {
     File {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
-    /// It is wrong.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
 }
 
 impl Sources {
-    /// Reads and checks all three.
+    /// Reads and validates the file, the environment and the flags.
     pub fn load(&self) -> Result<Loaded, SourceError> {
         conf::variables::check(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()))?;
         let text = self.file.as_deref().map(read).transpose()?;
@@ -57,7 +57,7 @@ impl Sources {
     }
 }
 
-/// The text of a file.
+/// Reads a configuration file, up to the size limit.
 pub(crate) fn read(path: &Path) -> Result<String, SourceError> {
     conf::text_file::read_to_string(path, MAX_BYTES)
         .map_err(|source| SourceError::File { path: path.to_owned(), source })

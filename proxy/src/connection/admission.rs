@@ -15,7 +15,7 @@ use crate::resp::errors::RespError;
 use crate::resp::lookup::{Found, find};
 use crate::session::Session;
 
-/// The same on every storage.
+/// Checked here so that the error is the same for every storage.
 const RESERVED_KEY: Stop = Stop::text("ERR keys that begin with '__raft_proxy__:' are reserved");
 
 const DISK_FULL: Stop = Stop::text("OOM command not allowed when the disk is full; delete keys or add space");
@@ -23,7 +23,7 @@ const RESERVE_USED: Stop =
     Stop::text("OOM command not allowed when the disk is full and its reserve is used up; add space");
 const NO_AUTH: Stop = Stop::text("NOAUTH Authentication required.");
 
-/// Looks the command up and checks it. `stale_users` is why this node could not catch up with the users, if so.
+/// Looks the command up and checks it. `stale_users` is the error, if this node could not refresh its ACL users.
 pub(super) fn check(caller: &Caller, args: &[&[u8]], stale_users: Option<&Stop>) -> Outcome<Found> {
     let found = find(args)?;
     check_caller(caller, &found, args)?;

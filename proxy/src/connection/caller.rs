@@ -20,7 +20,7 @@ use crate::shared::Shared;
 use crate::stats::monitors;
 use crate::stats::slow_log::is_slow;
 
-/// See the module. The client is registered until this is dropped.
+/// A connection's client, session and server state. The client is registered until this is dropped.
 pub(crate) struct Caller {
     pub(crate) shared: Arc<Shared>,
     pub(crate) client: Arc<Client>,

@@ -22,17 +22,17 @@ const NOT_AT_A_LEVEL: Stop = Stop::text(
 
 /// How a command runs.
 pub(super) enum Action {
-    /// It joins the log entry of the current group.
+    /// Joins the log entry of the current group.
     Write(Found),
-    /// It joins the reads of the current group.
+    /// Joins the reads of the current group.
     Read(ReadCall, Consistency),
-    /// It runs alone, after the current group.
+    /// Runs alone, after the current group.
     Alone(Kind, Found),
-    /// It was rejected.
+    /// Failed an admission check.
     Reject(Stop),
-    /// It is a `RAFT.READ` with invalid arguments.
+    /// A `RAFT.READ` with invalid arguments.
     Fail(Stop),
-    /// It is part of an HTTP request: a browser could be made to send an attacker's commands in the body.
+    /// Part of an HTTP request: a browser could be made to send an attacker's commands in the body.
     Disconnect,
 }
 

@@ -10,7 +10,7 @@ use super::socket::Written;
 use crate::resp::Requests;
 use crate::resp::lookup::Found;
 
-/// See the module.
+/// Statistics of the current pipeline that are not yet in the shared counters.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     lookups: Lookups,

@@ -19,19 +19,19 @@ use crate::session::Session;
 
 /// A push is forgotten after this long without another one. Its handover has ended by then.
 const MEMORY: Duration = Duration::from_secs(1);
-/// Keys that are remembered at once.
+/// The maximum number of remembered keys.
 const MAX_KEYS: usize = 256;
 
 /// Commands that affect keys without naming them.
 const ALL_KEYS: [&str; 3] = ["flushall", "flushdb", "swapdb"];
 
-/// See the module.
+/// The keys to which a connection has recently pushed elements.
 #[derive(Default)]
 pub(super) struct Fed {
-    /// Each key, and the command that fed it.
+    /// Each key, and the command that pushed to it.
     keys: HashMap<KeyHash, &'static str>,
     last: Option<Instant>,
-    /// The leader's answer, which is asked for once per pipeline.
+    /// The keys with blocked clients, fetched from the leader once per pipeline.
     awaited: Option<Awaited>,
 }
 
@@ -43,7 +43,7 @@ impl Fed {
         }
     }
 
-    /// Notes the keys that a command feeds. Returns those whose blocked clients must be served before it runs.
+    /// Records the keys that a command pushes to. Returns the keys whose blocked clients must be served before it runs.
     pub(super) fn note_keys(
         &mut self,
         session: &Session,

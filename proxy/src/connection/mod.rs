@@ -1,4 +1,4 @@
-//! One client: its bytes become pipelines, and pipelines become replies, in order.
+//! Serves one client connection: parses pipelines, runs them, and replies in order.
 //!
 //! Each connection is one task. It reads, runs every complete command that has arrived, writes all replies with one
 //! system call, and reads again. While a client does not read its replies, input is still accepted until they exceed
@@ -19,7 +19,7 @@
 //!
 //! | module | state |
 //! |---|---|
-//! | [`caller`], [`user`] | who the client is, and its [`Session`](crate::session::Session) |
+//! | [`caller`], [`user`] | the client's identity and its [`Session`](crate::session::Session) |
 //! | [`socket`] | the stream, its buffers and its slot |
 //! | [`store`] | the connection's position in the log |
 //! | [`counts`] | the statistics of the current pipeline |

@@ -40,7 +40,7 @@ enum Phase {
     Streaming,
 }
 
-/// The state of the connection.
+/// The state of a replication connection.
 struct Link<'a, S> {
     caller: &'a mut Caller,
     socket: &'a mut Socket<S>,
@@ -49,10 +49,10 @@ struct Link<'a, S> {
     acknowledges: bool,
     snapshot_index: u64,
     phase: Phase,
-    /// The last sign of life.
+    /// When the replica last showed activity.
     heard: Instant,
     kept_alive: Instant,
-    /// The offset that it was last asked to acknowledge.
+    /// The offset that the replica was last asked to acknowledge.
     asked: Option<u64>,
 }
 
@@ -151,7 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Link<'_, S> {
                 self.replica.inspect(|replica| replica.continue_after(self.snapshot_index));
             }
             Part::End(Err(error)) => {
-                // Later it would be taken for a part of the file.
+                // Once the transfer has started, an error reply would be read as part of the file.
                 if self.phase == Phase::Preparing {
                     self.socket.answer(self.caller, &Reply::Error(format!("ERR {error}").into()));
                 }

@@ -1,10 +1,8 @@
-//! Where a client's commands go on a node that does not lead: on to the leader, or back to the client with the leader's
-//! address.
+//! Decides whether a follower forwards a command to the leader or redirects the client with `MOVED`.
 //!
-//! A redirect is for clients that know clusters, names the slot of the command's first key, and is given only while
-//! it is beyond doubt who leads. In doubt, as during an election, the command waits here and is passed on to whoever
-//! leads in the end: the client sees latency instead of an address at which nobody answers. Commands without a key
-//! are never redirected; a client would not know to which slot they belong.
+//! Redirects are for cluster-aware clients. They name the slot of the first key, and are sent only while the leader is
+//! known. During an election, the command waits and is forwarded to the new leader, so the client sees latency instead
+//! of a dead address. Commands without keys have no slot and are never redirected.
 
 use adapter::command::{Handler, slot};
 use adapter::{Reply, Spec};
@@ -13,7 +11,7 @@ use raft::handle::Lead;
 
 use super::caller::Caller;
 
-/// The redirect that answers a command, if its client is to send it elsewhere.
+/// The `MOVED` reply for a command, if the client should be redirected.
 pub(super) fn redirect(caller: &Caller, spec: &Spec, args: &[&[u8]]) -> Option<Reply> {
     let applies = match caller.shared.config.load().cluster.routing {
         Routing::Forward => false,
@@ -33,7 +31,7 @@ pub(super) fn redirect(caller: &Caller, spec: &Spec, args: &[&[u8]]) -> Option<R
     Some(moved(slot::of(key), &leader))
 }
 
-/// `MOVED slot host:port`. Redis writes IPv6 addresses without brackets; clients cut at the last colon.
+/// `MOVED slot host:port`. Redis writes IPv6 addresses without brackets; clients split at the last colon.
 fn moved(slot: u16, leader: &str) -> Reply {
     Reply::Error(format!("MOVED {slot} {}", leader.replace(['[', ']'], "")).into())
 }
@@ -43,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_redirect_reads_as_redis_writes_it() {
+    fn redirect_has_the_redis_format() {
         assert_eq!(moved(7, "node1.example:6400"), Reply::error("MOVED 7 node1.example:6400"));
         assert_eq!(moved(16383, "[::1]:6400"), Reply::error("MOVED 16383 ::1:6400"));
     }

@@ -10,7 +10,7 @@ use super::counts::Counts;
 use crate::blocked::Pop;
 use crate::resp::errors::RespError;
 
-/// See the module.
+/// The state that orders a connection's reads and writes against the log.
 #[derive(Default)]
 pub(crate) struct Store {
     /// The index of this pipeline's last committed write.

@@ -137,7 +137,7 @@ impl Caller {
         self.not_allowed_in(place, found, found, args)
     }
 
-    /// The same for a call inside another one.
+    /// Like `not_allowed`, for a command nested in `outer`.
     pub(super) fn not_allowed_in(
         &self,
         place: Place,

@@ -1,8 +1,8 @@
-//! Whether there is room for more data: `limits.max_data_bytes`, which is Redis's `maxmemory` with `noeviction`.
-//! Under any other policy, [`eviction`](crate::eviction) decides.
+//! Enforces `limits.max_data_bytes`, which is Redis's `maxmemory`, under `noeviction`. Under any other policy,
+//! [`eviction`](crate::eviction) decides.
 //!
-//! The node whose client asks decides, before a command gets into the log: so what is in the log is done on every node
-//! alike, however much room each has. For a script the node writes its decision beside the script
+//! The client's node checks the limit before it proposes a command, so that all nodes apply the log identically,
+//! whatever their own data size. For a script, the decision is logged with the call
 //! ([`Terms`](adapter::command::scripting::Terms)).
 
 use std::sync::atomic::AtomicU64;
@@ -12,14 +12,14 @@ use std::time::Instant;
 use adapter::command::{self, Flags};
 use adapter::{Adapter, Spec};
 
-/// How old the size may be that is compared, milliseconds. Nobody looks while nobody writes.
+/// How long a measured size is cached, in milliseconds. It is refreshed only on demand.
 const AGE_MS: u64 = 100;
 
-/// The size of the data, as it was a moment ago.
+/// The cached size of the data.
 #[derive(Debug)]
 pub(super) struct DataLimit {
     began: Instant,
-    /// When the size is looked up again, in milliseconds since the beginning.
+    /// When the cached size expires, in milliseconds since `began`.
     next_ms: AtomicU64,
     bytes: AtomicU64,
 }
@@ -31,8 +31,7 @@ impl Default for DataLimit {
 }
 
 impl DataLimit {
-    /// Whether the data takes more than `most` bytes, where 0 is no bound. If so, the storage is asked to give back
-    /// what it need not keep.
+    /// Whether the data exceeds `most` bytes; 0 means unlimited. If so, asks the storage to reclaim space.
     pub(super) fn is_passed(&self, most: u64, adapter: &dyn Adapter) -> bool {
         if most == 0 {
             return false;
@@ -50,7 +49,7 @@ impl DataLimit {
     }
 }
 
-/// Whether a call may add to the data; one that runs another does if that does.
+/// Whether a command may grow the data. A wrapper such as `RAFT.IF` is judged by its inner command.
 pub(crate) fn adds(spec: &'static Spec, args: &[&[u8]]) -> bool {
     let (mut spec, mut args) = (spec, args);
     while spec.flags.has(Flags::DENYOOM) {
@@ -67,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_another_command_adds_if_that_does() {
+    fn wrapper_adds_data_if_its_inner_command_does() {
         for (call, expected) in [
             ("SET k v", true),
             ("DEL k", false),

@@ -1,4 +1,4 @@
-//! What the leader does: one round takes a sample of keys and removes its coldest through the log.
+//! The leader's eviction rounds. Each samples keys and deletes the coldest through the log.
 
 use adapter::Reply;
 use adapter::command::eviction::{Candidate, Pool};
@@ -9,12 +9,12 @@ use rand::seq::SliceRandom;
 use super::usage::{self, Usage};
 use super::{Eviction, Settings, Verdict};
 
-/// The keys of a sample. It grows while one round is not enough.
+/// The smallest sample, in keys. The sample doubles after a round that frees too little.
 const MIN_SAMPLE: usize = 256;
 const MAX_SAMPLE: usize = 8192;
-/// A round evicts at most one in so many keys of its sample.
+/// A round evicts at most one key per this many sampled keys.
 const SAMPLED_PER_VICTIM: usize = 8;
-/// Writes wait when the data exceeds the ceiling by this fraction of the limit.
+/// Writes wait when the data exceeds the ceiling by more than `limit / MARGIN`.
 const MARGIN: u64 = 20;
 
 /// The state of a leader between rounds.
@@ -32,7 +32,7 @@ impl Default for Evictor {
 }
 
 impl Evictor {
-    /// Publishes a verdict on the size, and evicts keys if it is above the limit. Returns whether it has.
+    /// Publishes a verdict on writes, and evicts keys if `size` is above the limit. Returns whether any were evicted.
     pub(super) async fn round(&mut self, eviction: &Eviction, settings: Settings, size: Option<u64>) -> bool {
         let publish = |verdict| eviction.publish(Some((settings, verdict)));
         let verdict = size.map_or(Verdict::Admit, |size| self.judge(size, settings.limit));
@@ -40,7 +40,7 @@ impl Evictor {
             publish(verdict);
             return false;
         }
-        // If this fails, so do the writes, with the reason.
+        // Admit writes, so that they report the underlying error themselves.
         let Some(victims) = self.victims(eviction, settings).await else {
             publish(Verdict::Admit);
             return false;
@@ -70,7 +70,7 @@ impl Evictor {
         let (handle, adapter) = (&eviction.handle, eviction.handle.adapter());
         // A new leader may not have applied the evictions of the last one.
         handle.read_barrier(Consistency::Linearizable, 0).await.ok()?;
-        // A source that the cluster follows evicts for it.
+        // While the cluster replicates an external source, that source decides evictions.
         if follow::read(adapter).await.ok()?.is_some() {
             return None;
         }
@@ -111,7 +111,8 @@ fn rank(sample: &mut [Candidate], order: EvictionOrder, usage: &Usage) {
     });
 }
 
-/// Keeps as few keys of a ranked sample as free `excess` bytes, within the round's share. Returns whether they do.
+/// Truncates a ranked sample to the fewest keys that free `excess` bytes, up to the round's quota. Returns whether they
+/// free enough.
 fn keep_first(sample: &mut Vec<Candidate>, excess: u64) -> bool {
     sample.truncate(sample.len().div_ceil(SAMPLED_PER_VICTIM));
     let mut freed = 0;

@@ -37,15 +37,15 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a member may take to answer, and a write may wait for room.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Commands that look at a key without using it.
+/// Commands that inspect a key without counting as an access.
 const LOOKS: &[&str] =
     &["encoding", "exists", "expiretime", "freq", "idletime", "pexpiretime", "pttl", "ttl", "type", "usage"];
 
-/// What the leader says about writes that add data.
+/// The leader's decision on writes that add data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Admit = 0,
-    /// They outrun eviction.
+    /// Writes are outrunning eviction.
     Wait = 1,
     /// The data is above the limit, and the policy allows no key to be evicted.
     Refuse = 2,
@@ -68,7 +68,7 @@ impl Settings {
     }
 }
 
-/// See the module.
+/// A node's eviction state: key usage, and the leader's latest verdict on writes.
 pub(crate) struct Eviction {
     handle: Handle,
     config: Live,
@@ -125,7 +125,7 @@ impl Eviction {
         self.holds_writes.load(Relaxed)
     }
 
-    /// Waits until eviction has caught up, but not for long.
+    /// Waits, with a timeout, until eviction has caught up.
     pub(crate) async fn wait_for_room(&self) {
         let mut verdicts = self.verdict.subscribe();
         let has_room = verdicts.wait_for(|verdict| !matches!(verdict, Some((_, Verdict::Wait))));
@@ -139,7 +139,7 @@ impl Eviction {
             return;
         }
         let keys = spec.key_indices(args);
-        // The revision of a key that is written says when, and more exactly than a report.
+        // A written key's revision records its last access more precisely than a usage report.
         let is_written =
             keys.len() == 1 && spec.flags.has(Flags::DENYOOM) && !spec.flags.has(Flags::MOVABLE_KEYS);
         if is_written && self.config.load().limits.eviction_policy.order() == Some(EvictionOrder::Lru) {
@@ -150,7 +150,7 @@ impl Eviction {
             .for_each(|key| self.recent.push(usage::hash(database, key)));
     }
 
-    /// Takes the keys that another node's clients have used, and returns this node's verdict.
+    /// Records another node's usage report, and returns this node's verdict.
     pub(crate) fn respond(&self, hashes: &[u8]) -> Bytes {
         self.record(hashes);
         let verdict = match (Settings::of(&self.config.load()), *self.verdict.borrow()) {
@@ -161,7 +161,7 @@ impl Eviction {
         vec![verdict as u8].into()
     }
 
-    /// Never returns.
+    /// Shares key usage and evicts keys. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
         tokio::join!(self.share_usage(), self.evict());
     }
@@ -196,7 +196,7 @@ impl Eviction {
         drop(timeout(IDLE_INTERVAL, self.turned_on.notified()).await);
     }
 
-    /// Every node keeps the usage of all, so that a new leader knows it.
+    /// Exchanges usage reports. Every node records all of them, so that a new leader has the history.
     async fn share_usage(&self) {
         let tracked = metrics::gauge!("raft_proxy_eviction_tracked_keys");
         loop {
@@ -248,7 +248,7 @@ impl Eviction {
                 self.idle().await;
                 continue;
             };
-            // A follower asks too, so that its storage has measured the data before it leads.
+            // Followers measure too, so that the size is known when they become leader.
             let size = self.handle.adapter().live_bytes();
             if self.leader() != LeaderPlace::Here {
                 evictor = Evictor::default();

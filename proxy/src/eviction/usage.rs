@@ -1,4 +1,4 @@
-//! When and how often keys were used, by their hashes, in bounded memory.
+//! Tracks the recency and frequency of key accesses, by hash, in bounded memory.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -8,18 +8,18 @@ use std::time::Instant;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Uses that a node collects between two reports. Later ones overwrite earlier ones.
+/// The capacity of the ring buffer of accesses between two reports.
 const RECENT: usize = 16 * 1024;
-/// Keys of a generation. Its table then has 2^19 slots of 25 bytes.
+/// The number of keys per generation. A full table has 2^19 slots of 25 bytes.
 const GENERATION: usize = 450_000;
-/// Counts are halved after so many seconds.
+/// The half-life of access counts, in seconds.
 const HALF_LIFE: u64 = 300;
 
 pub(super) fn hash(database: u8, key: &[u8]) -> u64 {
     xxh3_64_with_seed(key, database.into())
 }
 
-/// The uses by this node's clients since its last report. It takes no lock, and may lose one that races with the report.
+/// Local key accesses since the last report. Lock-free; an access that races with a report may be lost.
 #[derive(Default)]
 pub(super) struct Recent {
     hashes: OnceLock<Box<[AtomicU64]>>,
@@ -32,7 +32,7 @@ impl Recent {
         hashes[self.count.fetch_add(1, Relaxed) % RECENT].store(hash, Relaxed);
     }
 
-    /// The hashes, eight bytes each.
+    /// Drains the buffer into a report of eight bytes per hash.
     pub(super) fn take(&self) -> Vec<u8> {
         let used = self.hashes.get().into_iter().flatten().take(self.count.swap(0, Relaxed));
         used.map(|hash| hash.swap(0, Relaxed)).filter(|hash| *hash != 0).flat_map(u64::to_le_bytes).collect()
@@ -44,7 +44,7 @@ struct Entry {
     /// The log index at the last use, which compares with revisions.
     index: u64,
     count: u32,
-    /// The half-life in which the last use was.
+    /// The half-life period of the last access.
     period: u32,
 }
 

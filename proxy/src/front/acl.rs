@@ -1,7 +1,7 @@
-//! ACL: the users of the cluster, and their rights.
+//! `ACL`: manages the cluster's users and their permissions.
 //!
-//! A change is made of the users as they are now, and takes effect only if they still are; else it is made anew. It is
-//! answered once every node that can be reached has applied it.
+//! A change is a compare-and-swap on the user table, retried on conflict. The reply is sent once every reachable node
+//! has applied it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,16 +24,16 @@ use crate::resp::lookup::named;
 use crate::shared::Shared;
 use crate::users::Table;
 
-/// How long a change waits for the other nodes. One that takes longer is cut off, and serves nobody who must be served
-/// the newest; what it still answers to others is as old as its users.
+/// How long a change waits for the other nodes. A node that lags longer cannot serve linearizable reads until it has
+/// applied the change, and the data of its stale reads is as old as its ACL.
 const EVERYWHERE: Duration = Duration::from_secs(2);
-/// How long it waits for this node's own connections. One that takes longer is busy, and looks before its next command.
+/// How long a change waits for local connections. A busy one rechecks its user before its next command.
 const HERE: Duration = Duration::from_millis(200);
 const LOOK: Duration = Duration::from_millis(5);
-/// Bits of a password that is made, if nothing is said, and at most.
+/// The default size of an `ACL GENPASS` password.
 const BITS: i64 = 256;
 const MOST_BITS: i64 = 4096;
-/// Entries of the log that are shown, if nothing is said.
+/// The default count of `ACL LOG`.
 const SHOWN: i64 = 10;
 
 const KEEPS_DEFAULT: Stop = Stop::text("ERR The 'default' user cannot be removed");
@@ -51,7 +51,7 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
     Ok(answer)
 }
 
-/// Waits until this node's connections have looked at their users again, and those are gone that must go.
+/// Waits until local connections have reloaded their users, or have closed because they lost access.
 async fn until_all_have_looked(context: &Context<'_>) {
     let (clients, changes) = (&context.shared.clients, context.shared.users.changes());
     let deadline = Instant::now() + HERE;
@@ -99,17 +99,17 @@ async fn answer(context: &Context<'_>, shared: &Shared, name: &str, args: &[&[u8
     }
 }
 
-/// The users as they are now in the whole cluster.
+/// Reads the user table linearizably.
 pub(super) async fn newest(shared: &Shared) -> Outcome<Arc<Table>> {
     shared.users.learn().await?;
     shared.handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())?;
     shared.users.now().await
 }
 
-/// Who is put in the place of whom, and who is removed.
+/// The users to add or replace, and the names to delete.
 pub(super) type Change = (Vec<User>, Vec<Bytes>);
 
-/// Makes a change of the users as they are, until nobody else has changed them meanwhile. Answers what it was made of.
+/// Computes a change from the current user table and commits it, retrying on conflict. Returns the change.
 pub(super) async fn change(shared: &Shared, make: impl Fn(&Table) -> Outcome<Change>) -> Outcome<Change> {
     loop {
         let table = newest(shared).await?;
@@ -128,10 +128,10 @@ pub(super) async fn change(shared: &Shared, make: impl Fn(&Table) -> Outcome<Cha
     }
 }
 
-/// Waits until every node that can be reached has applied the log up to here.
+/// Waits, with a timeout, until every reachable node has applied the log up to `index`.
 async fn is_everywhere(shared: &Shared, index: u64) {
     let deadline = Instant::now() + EVERYWHERE;
-    // This one may be a follower.
+    // This node may be a follower.
     shared.handle.wait_applied(index, EVERYWHERE).await;
     while Instant::now() < deadline {
         let members = shared.handle.members().await;
@@ -156,7 +156,7 @@ async fn set(shared: &Shared, name: &[u8], rules: &[&[u8]]) -> Outcome<Reply> {
     Ok(Reply::OK)
 }
 
-/// `CONFIG SET requirepass`, where `default` is one of the cluster's users. Else each node's configuration says it.
+/// Applies `CONFIG SET requirepass` to a replicated `default` user. Without one, each node's configuration applies.
 pub(super) async fn set_default_password(shared: &Shared, password: &[u8]) -> Outcome<()> {
     if !shared.users.now().await?.has_default() {
         return Ok(());

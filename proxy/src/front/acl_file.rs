@@ -1,4 +1,4 @@
-//! `ACL SAVE` and `ACL LOAD`: the users as lines of a file, in Redis's form.
+//! `ACL SAVE` and `ACL LOAD`, in Redis's ACL file format.
 
 use std::path::PathBuf;
 
@@ -28,7 +28,7 @@ fn path(shared: &Shared) -> Outcome<PathBuf> {
     shared.config.load().listen.acl_file.clone().ok_or(NO_FILE)
 }
 
-/// `ACL SAVE`: on the node that is asked.
+/// `ACL SAVE`: writes the file on this node only.
 pub(super) async fn save(shared: &Shared) -> Outcome<Reply> {
     let path = path(shared)?;
     let users = newest(shared).await?.all(&shared.config.load());

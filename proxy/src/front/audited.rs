@@ -1,5 +1,5 @@
-//! Commands that the audit log tells of: what changes the cluster, its users or its configuration, and what copies all
-//! data. Each has a line before it begins and one when it has ended.
+//! Audits commands that change the cluster, its users or its configuration, or that copy all data. Each is logged
+//! before it starts and after it finishes.
 
 use adapter::error::Outcome as Answered;
 use adapter::{Reply, Stop};
@@ -10,19 +10,19 @@ use crate::audit::{Event, Kind, Outcome};
 use crate::resp::lookup::Found;
 use crate::telemetry::redacted;
 
-/// What the audit log calls a command; none for one that it does not tell of.
+/// A command's audit category, or `None` if it is not audited.
 pub(super) fn kind(found: Found) -> Option<Kind> {
     let parent = found.parent.map_or("", |parent| parent.name);
     match (parent, found.spec.name) {
         ("raft.snapshot", "begin") | ("", "psync" | "sync") => Some(Kind::Backup),
-        // It shows what everybody else says.
+        // `MONITOR` exposes the commands of all clients.
         ("", "monitor") => Some(Kind::Change),
         (_, "help") => None,
         _ => changes(found).then_some(Kind::Change),
     }
 }
 
-/// Runs a command between its two lines.
+/// Runs a command, and logs its start and outcome.
 pub(super) async fn run(
     context: &mut Context<'_>,
     kind: Kind,
@@ -50,12 +50,12 @@ pub(super) async fn run(
     answered
 }
 
-/// Whether a call was refused for want of rights, as its error says.
+/// Whether an error is a permission denial.
 pub(crate) fn is_denied(stop: &Stop) -> bool {
     matches!(stop, Stop::Error(text) if text.starts_with("NOPERM ") || text.starts_with("DENIED "))
 }
 
-/// Tells of a call that was refused for want of rights.
+/// Logs a permission denial.
 pub(crate) async fn denied(context: &Context<'_>, args: &[&[u8]], stop: &Stop) {
     let Stop::Error(reason) = stop else { return };
     if !context.shared.audit.is_on() {

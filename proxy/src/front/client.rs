@@ -1,4 +1,4 @@
-//! CLIENT: what a connection says of itself and sees of others.
+//! The `CLIENT` subcommands.
 
 use std::sync::atomic::Ordering;
 
@@ -51,7 +51,7 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
     Ok(Some(reply))
 }
 
-/// A name for a connection: printable, without blanks, because it stands in `CLIENT LIST` as it is.
+/// Validates a client name. It must be printable and without spaces, because `CLIENT LIST` does not escape it.
 pub(super) fn checked_name(name: &[u8]) -> Outcome<Bytes> {
     if is_plain(name) {
         Ok(Bytes::copy_from_slice(name))

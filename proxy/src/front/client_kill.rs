@@ -13,7 +13,7 @@ use super::context::Context;
 use crate::clients::{Client, Directive};
 use crate::users::Table;
 
-/// What the connections to be closed have in common.
+/// The criteria that a connection must match to be closed.
 #[derive(Default)]
 struct Filter {
     id: Option<u64>,
@@ -53,7 +53,7 @@ pub(super) async fn kill(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<R
         }
         killed += 1;
         if client.id == context.client.id {
-            // Its own connection still gets the reply.
+            // A client that kills itself still gets the reply.
             context.session.closing = true;
         } else {
             client.ask(Directive::Close);
@@ -66,7 +66,7 @@ pub(super) async fn kill(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<R
     }
 }
 
-/// The name of the user that a client is.
+/// The name of the client's user.
 fn name_of(client: &Client) -> Bytes {
     client.shown().user.as_ref().map_or(Bytes::from_static(DEFAULT), |user| user.name.clone())
 }

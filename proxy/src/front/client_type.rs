@@ -1,4 +1,4 @@
-//! The types of client that Redis knows, as CLIENT LIST and CLIENT KILL choose by them.
+//! Redis's client types, for the `TYPE` filter of `CLIENT LIST` and `CLIENT KILL`.
 
 use adapter::Stop;
 use adapter::command::arg;
@@ -9,9 +9,9 @@ use crate::clients::Client;
 /// A type of client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Type {
-    /// Neither of the others.
+    /// Neither a subscriber nor a replica.
     Normal,
-    /// It is subscribed to something.
+    /// A client with at least one subscription.
     PubSub,
     /// A stock server that replicates this node.
     Replica,
@@ -28,7 +28,7 @@ const TYPES: [(&str, Type); 5] = [
 ];
 
 impl Type {
-    /// The type of this name.
+    /// Parses a type name.
     pub(super) fn named(name: &[u8]) -> Outcome<Self> {
         let found = TYPES.iter().find(|(known, _)| arg::is(name, known));
         found
@@ -36,7 +36,7 @@ impl Type {
             .ok_or_else(|| Stop::say(format!("ERR Unknown client type '{}'", String::from_utf8_lossy(name))))
     }
 
-    /// Whether a client is of it.
+    /// Whether `client` has this type.
     pub(super) fn is_of(self, client: &Client) -> bool {
         if client.is_replica() {
             return self == Self::Replica;

@@ -1,4 +1,4 @@
-//! What operators ask of the cluster through the Redis port.
+//! Cluster administration commands on the Redis port.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
@@ -37,8 +37,8 @@ pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Ou
     }
 }
 
-/// `RAFT.CLUSTER INIT [cluster-id]`: makes this node the first of a cluster. Members in the configuration form one by
-/// themselves.
+/// `RAFT.CLUSTER INIT [cluster-id]`: creates a cluster with this node as its first member. Statically configured
+/// members bootstrap without it.
 async fn init(context: &Context<'_>, id: Option<String>) -> Outcome<Reply> {
     let shared = context.shared;
     let status = shared.handle.status();
@@ -64,14 +64,14 @@ async fn init(context: &Context<'_>, id: Option<String>) -> Outcome<Reply> {
         }
     };
     if pending.is_some() {
-        // Before others join. If it fails, the node keeps trying and serves no data meanwhile.
+        // Commit the initial users before other nodes join. On failure the node retries, and serves no data meanwhile.
         let _ = shared.users.learn().await;
     }
     Ok(Reply::Status(format!("OK {id}").into()))
 }
 
-/// `RAFT.CLUSTER VERSION`: the cluster version here, the newest that this node's program knows, and the same of every
-/// member that answers. `RAFT.CLUSTER VERSION FINALIZE` raises the first to the second.
+/// `RAFT.CLUSTER VERSION`: the active and the newest supported cluster version, for this node and each reachable
+/// member. `RAFT.CLUSTER VERSION FINALIZE` raises the former to the latter.
 async fn version(context: &Context<'_>) -> Reply {
     let text = |text: &str| Reply::bulk(text.as_bytes());
     let (status, members) = (context.shared.handle.status(), context.shared.handle.members().await);
@@ -93,7 +93,7 @@ async fn version(context: &Context<'_>) -> Reply {
     ])
 }
 
-/// As `cluster.id` in the configuration.
+/// Validates an id by the rules of the `cluster.id` option.
 fn cluster_id(given: &[u8]) -> Outcome<String> {
     let mut config = conf::ClusterConfig::default();
     let option = conf::options::find("cluster", "id");
@@ -105,7 +105,7 @@ fn cluster_id(given: &[u8]) -> Outcome<String> {
     }
 }
 
-/// `RAFT.CLUSTER INIT ADOPT [ABORT]`: makes the data that this node's storage has the cluster's.
+/// `RAFT.CLUSTER INIT ADOPT [ABORT]`: imports the existing data of this node's storage into the cluster.
 async fn init_adopt(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
     let shared = context.shared;
     let status = shared.handle.status();
@@ -128,14 +128,14 @@ async fn init_adopt(context: &Context<'_>, rest: &[&[u8]]) -> Outcome<Reply> {
     }
 }
 
-/// `RAFT.STATUS`: how all members are, as JSON.
+/// `RAFT.STATUS`: the status of all members, as JSON.
 pub(super) async fn status(context: &Context<'_>) -> Outcome<Reply> {
     let members = context.shared.handle.members().await;
     let json = serde_json::to_vec(&members).map_err(|error| Stop::say(format!("ERR {error}")))?;
     Ok(Reply::Bulk(json.into()))
 }
 
-/// `RAFT.BACKEND`: what this node's storage is, how it stands with it, and its limits.
+/// `RAFT.BACKEND`: the kind, state and limits of this node's storage.
 pub(super) fn backend(context: &Context<'_>) -> Reply {
     let field = |name: &str| Reply::Bulk(name.to_owned().into());
     let kind = context.shared.handle.status().storage_kind;
@@ -150,9 +150,9 @@ pub(super) fn backend(context: &Context<'_>) -> Reply {
     Reply::Map(fields)
 }
 
-/// `RAFT.DIGEST`: the log index that this node has applied and the digest of its data there, in 32 hexadecimal
-/// digits. Without a barrier: nodes are compared at equal indices. With `AT index` it is the digest at exactly this
-/// index, which is waited for; so nodes can be compared while they move on.
+/// `RAFT.DIGEST`: this node's applied index and the digest of its data, as 32 hexadecimal digits. No read barrier is
+/// needed, because nodes are compared at equal indices. `AT index` waits for exactly that index, so that nodes can be
+/// compared under write load.
 pub(super) async fn digest(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let handle = &context.shared.handle;
     let (index, digest) = match args {
@@ -169,7 +169,7 @@ pub(super) async fn digest(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Rep
     Ok(Reply::Array(vec![Reply::count(index), Reply::Bulk(digest.to_string().into())]))
 }
 
-/// An index, an offset or a length.
+/// Parses a non-negative index, offset or length.
 pub(super) fn number(given: &[u8]) -> Outcome<u64> {
     u64::try_from(arg::int(given)?).map_err(|_| text::NOT_INTEGER)
 }

@@ -1,4 +1,4 @@
-//! COMMAND: the command table as clients can ask for it.
+//! `COMMAND`: introspection of the command table.
 
 use adapter::command::{self, Flags, Spec, arg, glob, text};
 use adapter::error::Outcome;
@@ -36,7 +36,7 @@ pub(super) fn all() -> Reply {
     Reply::Array(public().map(|spec| command_entry::entry(spec, None)).collect())
 }
 
-/// The commands that clients may know of.
+/// All commands except internal ones.
 fn public() -> impl Iterator<Item = &'static Spec> {
     command::all().filter(|spec| !spec.flags.has(Flags::INTERNAL))
 }
@@ -61,7 +61,7 @@ fn docs(names: &[&[u8]]) -> Reply {
     )
 }
 
-/// The keys of the call that `args` are, and what is done to each.
+/// The argument position and access flags of each key in `args`.
 fn keys(args: &[&[u8]]) -> Outcome<Vec<(usize, &'static str)>> {
     const UNKNOWN: Stop = Stop::text("ERR Invalid command specified");
     let spec = command::lookup(args[0]).filter(|spec| !spec.flags.has(Flags::INTERNAL)).ok_or(UNKNOWN)?;

@@ -1,4 +1,4 @@
-//! CONFIG: every option in force, and the change of what can be changed while the node runs.
+//! `CONFIG`: reads the effective options, and changes those that need no restart.
 
 use std::sync::Arc;
 
@@ -94,7 +94,7 @@ fn parse(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<Vec<(String, Setting
     Ok(settings)
 }
 
-/// `CONFIG SET parameter value [parameter value ...]`: all of them or none.
+/// `CONFIG SET parameter value [parameter value ...]`: sets all values or none.
 async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
     let shared = context.shared;
     let mut settings = parse(context, pairs)?;
@@ -102,7 +102,7 @@ async fn set(context: &Context<'_>, pairs: &[&[u8]]) -> Outcome<()> {
     if !of_cluster.is_empty() && is_replicated(shared).await? {
         settings.retain(|(_, setting)| cluster_wide(setting).is_none_or(|(_, value)| value != UNSET));
     } else {
-        // Before the cluster version that has settings, nothing is evicted either.
+        // A cluster version without replicated settings does not support eviction either.
         let evicts = |(option, value): &(&ConfigOption, String)| {
             option.name() == "limits.eviction_policy"
                 && ![UNSET, "noeviction"].iter().any(|off| value.eq_ignore_ascii_case(off))
@@ -142,7 +142,7 @@ async fn is_replicated(shared: &Shared) -> Outcome<bool> {
     }
 }
 
-/// The second of two names that mean one option.
+/// Finds a parameter that is an alias of an earlier one.
 fn names_of_one_option(settings: &[(String, Setting)]) -> Option<&str> {
     let option = |setting: &Setting| match setting {
         Setting::Option(option, _) => Some(std::ptr::from_ref(*option)),
@@ -155,7 +155,7 @@ fn names_of_one_option(settings: &[(String, Setting)]) -> Option<&str> {
     again.map(|(_, (name, _))| name.as_str())
 }
 
-/// `CONFIG REWRITE`: what was set is written into the file.
+/// `CONFIG REWRITE`: saves runtime changes to the configuration file.
 async fn rewrite(context: &Context<'_>) -> Outcome<Reply> {
     let reloader = Arc::clone(&context.shared.reloader);
     let rewritten = tokio::task::spawn_blocking(move || reloader.rewrite()).await;
@@ -172,7 +172,7 @@ fn failed(name: &str, reason: &str) -> Stop {
     ))
 }
 
-/// An error reply is one line.
+/// Replaces line breaks, which an error reply cannot contain.
 fn plain(text: &str) -> String {
     text.replace(['\r', '\n'], " ")
 }

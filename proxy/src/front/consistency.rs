@@ -1,17 +1,17 @@
-//! How recent reads are: the level of a connection or of one read, tokens, and waiting for others.
+//! Commands for read consistency levels, session tokens, and waiting for replication.
 //!
 //! | call | reply |
 //! |---|---|
 //! | `RAFT.CONSISTENCY` | the level of this connection's reads: `linearizable`, `bounded 500` |
 //! | `RAFT.CONSISTENCY level [ms]` | `OK`; `ms` goes with `bounded` |
 //! | `READONLY`, `READWRITE` | `OK`; the level `eventual`, the default level |
-//! | `RAFT.READ level [MAXLAG ms] command …` | the command's, read at this level |
+//! | `RAFT.READ level [MAXLAG ms] command …` | the command's reply, read at this level |
 //! | `RAFT.TOKEN` | the position of the last write and the last read of this connection |
-//! | `RAFT.WAIT token ms` | `OK` once this node has applied it, or `TIMEOUT …`; it is the session's from then on |
+//! | `RAFT.WAIT token ms` | `OK` once this node has applied it, or `TIMEOUT …`; later session reads include it |
 //! | `WAIT replicas ms` | how many nodes besides the leader have the connection's last write |
 //! | `WAITAOF local replicas ms` | whether this node has synced it, and how many others have |
 //!
-//! A wait of 0 ms is one without an end, as in Redis; here it ends after [`LONGEST_WAIT`].
+//! A timeout of 0 means forever in Redis. Here every wait is capped at [`LONGEST_WAIT`].
 
 use std::time::Duration;
 
@@ -29,10 +29,10 @@ use crate::clients::Directive;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::find;
 
-/// What a wait without an end has for one: its connection is not looked at meanwhile.
+/// The cap on any wait, because a disconnect goes unnoticed while the client waits.
 const LONGEST_WAIT: Duration = Duration::from_secs(3600);
 
-/// Runs one of these commands; `RAFT.READ` is one of the commands that it contains.
+/// Runs a consistency command. `RAFT.READ` is handled with the other reads instead.
 pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
     match name {
         "raft.consistency" => consistency(context, &args[1..]),
@@ -55,17 +55,16 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
     }
 }
 
-/// A reading command that names its level.
+/// A parsed `RAFT.READ`.
 pub(crate) struct Leveled {
-    /// The level.
     pub(crate) consistency: Consistency,
-    /// How many arguments stand before the command.
+    /// The number of arguments before the inner command.
     pub(crate) before: usize,
-    /// The command.
+    /// The inner command.
     pub(crate) spec: &'static Spec,
 }
 
-/// What a `RAFT.READ` names.
+/// Parses the arguments of `RAFT.READ`.
 pub(crate) fn leveled(args: &[&[u8]]) -> Outcome<Leveled> {
     let (bound, before) = match args {
         [_, _, maxlag, rest @ ..] if arg::is(maxlag, "maxlag") => match rest {
@@ -104,7 +103,7 @@ fn milliseconds(given: &[u8]) -> Outcome<Duration> {
     number(given).map(Duration::from_millis)
 }
 
-/// Redis's reading of a timeout, with its errors.
+/// Parses a timeout, with Redis's error messages.
 fn patience(given: &[u8]) -> Outcome<Duration> {
     let ms = arg::parse_i64(given).ok_or(Stop::text("ERR timeout is not an integer or out of range"))?;
     let ms = u64::try_from(ms).map_err(|_| Stop::text("ERR timeout is negative"))?;
@@ -115,7 +114,7 @@ async fn wait_for_token(context: &mut Context<'_>, token: &[u8], ms: &[u8]) -> O
     let token =
         number(token).map_err(|_| Stop::text("ERR a token must be a number returned by RAFT.TOKEN"))?;
     let patience = patience(ms)?;
-    // Also if it takes too long: what the session reads from here on is not to be older.
+    // Advance the session first, so that later reads honor the token even after a timeout.
     context.session.seen = context.session.seen.max(token);
     let applied = unless_asked(context, context.shared.handle.wait_applied(token, patience)).await;
     if applied == Some(true) {
@@ -141,7 +140,7 @@ async fn wait_aof(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
         .map_err(|_| Stop::text("ERR value is out of range, must be positive"))?;
     let patience = patience(args[3])?;
     if context.shared.config.load().raft.durability != Durability::Fsync {
-        // Nobody knows when the operating system writes it, so there is nothing to wait for.
+        // Without fsync there is no point at which the write is known to be on disk.
         return Ok(Reply::Array(vec![Reply::Integer(0), Reply::Integer(0)]));
     }
     let (handle, index) = (&context.shared.handle, context.session.written);
@@ -153,7 +152,7 @@ async fn wait_aof(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(Reply::Array(vec![Reply::Integer(i64::from(synced)), Reply::count(known as u64)]))
 }
 
-/// Waits, but not for a connection that is to end; none if so.
+/// Awaits `waiting`. Returns `None` if the connection is asked to drain or close first.
 pub(super) async fn unless_asked<T>(context: &Context<'_>, waiting: impl Future<Output = T>) -> Option<T> {
     let mut waiting = std::pin::pin!(waiting);
     loop {

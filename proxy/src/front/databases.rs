@@ -1,4 +1,4 @@
-//! SELECT, and which databases there are for clients.
+//! `SELECT`, and the cluster version checks for commands.
 
 use adapter::command::generic::number_of_database;
 use adapter::command::{self, Flags, Group};
@@ -10,13 +10,13 @@ use raft::{Consistency, ReadError};
 use super::context::Context;
 use crate::shared::Shared;
 
-/// While a program may be put back in place that knows one database only.
+/// Returned while a downgrade to a release with only one database is still possible.
 pub(super) const NOT_YET: Stop = Stop::text(
     "ERR there is only database 0 until the cluster version is 3 or later: upgrade all nodes, then call \
      RAFT.CLUSTER VERSION FINALIZE",
 );
 
-/// Commands of other groups that are others since there are databases and scripts.
+/// Generic and server commands whose behavior depends on the cluster version that has databases and scripts.
 const VERSIONED: &[&str] = &["copy", "move", "raft.if", "swapdb"];
 
 /// `SELECT index`
@@ -33,7 +33,7 @@ pub(crate) fn selected(shared: &Shared, args: &[&[u8]]) -> Outcome<u8> {
     if database > 0 && !has_several(shared) { Err(NOT_YET) } else { Ok(database) }
 }
 
-/// Whether what a call does rests on the cluster version.
+/// Whether a command's behavior depends on the cluster version.
 pub(crate) fn rests_on_version(spec: &Spec, args: &[&[u8]]) -> bool {
     if spec.flags.has(Flags::BLOCKING) {
         return true;
@@ -46,12 +46,12 @@ pub(crate) fn rests_on_version(spec: &Spec, args: &[&[u8]]) -> bool {
     }
 }
 
-/// Refuses a call that not every node may know.
+/// Rejects a command that the current cluster version does not support.
 pub(crate) fn check_version(shared: &Shared, spec: &Spec, args: &[&[u8]]) -> Outcome<()> {
     require_version(shared, command::recent::required_version(spec, args))
 }
 
-/// Refuses what needs a later cluster version.
+/// Fails unless the cluster has reached `version`.
 pub(super) fn require_version(shared: &Shared, version: u16) -> Outcome<()> {
     if shared.has_version(version) {
         return Ok(());
@@ -62,11 +62,11 @@ pub(super) fn require_version(shared: &Shared, version: u16) -> Outcome<()> {
     )))
 }
 
-/// Waits until this node knows whether the cluster has come to a version. It has that from the log: when it was started,
-/// or let in, a moment ago, it may not have come so far, and would refuse what others have done for the same client. A
-/// cluster that was founded a moment ago has no version yet that another program could need: it gets the newest first.
+/// Catches up far enough to know whether the cluster has reached `version`. A node that has just started or joined may
+/// lag, and would reject commands that other nodes accept. A newly created cluster has no older release to stay
+/// compatible with, so it is finalized to the newest version first.
 pub(crate) async fn learn_version(shared: &Shared, version: u16) -> Result<(), ReadError> {
-    // The first waits for the node to be a member, the second for the log.
+    // The first barrier waits for membership, the second for the log.
     for level in [Consistency::Eventual, Consistency::Linearizable] {
         if shared.has_version(version) {
             break;

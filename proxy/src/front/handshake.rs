@@ -1,4 +1,4 @@
-//! HELLO, AUTH, RESET: who the client is and which protocol it speaks.
+//! `HELLO`, `AUTH` and `RESET`: authentication and protocol negotiation.
 
 use std::sync::atomic::Ordering;
 
@@ -15,7 +15,7 @@ use crate::resp::Protocol;
 use crate::session::Session;
 use crate::users::{Place, Proof, Reason};
 
-/// The Redis version that clients are told: the one whose commands and replies are followed.
+/// The Redis version reported to clients, whose commands and replies the proxy follows.
 pub(super) const REDIS_VERSION: &str = "7.4.0";
 
 const NO_PASSWORD: Stop = Stop::text(
@@ -121,7 +121,7 @@ fn greeting(context: &Context<'_>) -> Reply {
         (text("proto"), Reply::Integer(i64::from(context.session.protocol.number()))),
         (text("id"), Reply::count(context.client.id)),
         (text("mode"), text(context.mode())),
-        // Every node takes writes, so every node is what a client understands by a master.
+        // Any node with a majority accepts writes, so clients see it as a master.
         (
             text("role"),
             text(if context.shared.handle.proxies().has_majority() { "master" } else { "replica" }),
@@ -130,7 +130,7 @@ fn greeting(context: &Context<'_>) -> Reply {
     ])
 }
 
-/// `RESET`: as if the connection were new.
+/// `RESET`: restores the connection's initial state.
 pub(super) fn reset(context: &mut Context<'_>) -> Reply {
     context.shared.tracking.stop(context.client, &mut context.session.tracker);
     context.shared.monitors.leave(context.client);

@@ -1,4 +1,4 @@
-//! The texts of the HELP subcommands, in Redis's words for what exists here.
+//! The texts of the `HELP` subcommands, in Redis's wording where it applies.
 
 use std::borrow::Cow;
 
@@ -286,7 +286,7 @@ pub(super) const COMMAND: &[&str] = &[
     "    Prints this help.",
 ];
 
-/// `RAFT.HELP`: every command of the cluster, as the table has it.
+/// `RAFT.HELP`: lists the `RAFT.*` commands from the command table.
 pub(super) fn raft() -> Reply {
     from_table("RAFT.* commands are:", "raft.")
 }

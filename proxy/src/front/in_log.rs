@@ -1,5 +1,5 @@
-//! How a call stands in the log: with the database it is for, and with what a script may use, both as this node's
-//! options and the cluster version say.
+//! Encodes a command for the log, with its database, caller and script limits. These come from this node's
+//! configuration and the cluster version.
 
 use adapter::command::by::Author;
 use adapter::command::scripting::calls::origin_of;
@@ -15,7 +15,7 @@ use crate::clients::Client;
 use crate::shared::Shared;
 use crate::users::Who;
 
-/// While a program may be put back in place that knows of none.
+/// Returned while a downgrade to a release without scripts and sessions is still possible.
 const NOT_YET_KEPT: Stop = Stop::text(
     "ERR scripts and sessions are not available until the cluster version is 3 or later: upgrade all nodes, then call \
      RAFT.CLUSTER VERSION FINALIZE",
@@ -26,7 +26,7 @@ const NOT_YET_WAITING: Stop = Stop::text(
      RAFT.CLUSTER VERSION FINALIZE",
 );
 
-/// Likewise.
+/// Returned while a downgrade to a release without logged messages is still possible.
 const NOT_YET_PUBLISHED: Stop = Stop::text(
     "ERR nothing can be published in transactions and scripts until the cluster version is 3 or later: upgrade all \
      nodes, then call RAFT.CLUSTER VERSION FINALIZE",
@@ -35,22 +35,21 @@ const NOT_YET_PUBLISHED: Stop = Stop::text(
 /// Commands that name databases among their arguments.
 const NAMING: &[&str] = &["copy", "move", "swapdb"];
 
-/// See the module.
+/// The context that is logged with a command.
 #[derive(Debug, Default)]
 pub(crate) struct InLog {
-    /// Without need it is nothing, so that what is written before the cluster version allows for databases can be
-    /// read by programs that know of none.
+    /// Omitted unless needed, so that releases without databases can read the entries of older cluster versions.
     database: Option<u8>,
-    /// Where in the call the script's command begins, and what that may use.
+    /// The argument position of the script command, and its encoded limits.
     script: Option<(usize, Vec<u8>)>,
-    /// On whose behalf it is called, if somebody needs to know.
+    /// The originating connection, if client-side caching needs it.
     author: Option<Author>,
-    /// Who has called it, if the cluster knows him.
+    /// The calling ACL user, if its permissions must be checked on apply.
     user: Who,
 }
 
 impl InLog {
-    /// Checks a call for the log. `tracks`: the caller is to hear of changes to what it reads.
+    /// Validates a command for the log. `tracks` means that `CLIENT TRACKING` records the keys that it reads.
     pub(crate) fn of(
         shared: &Shared,
         database: u8,
@@ -67,7 +66,7 @@ impl InLog {
             if !has_several(shared) {
                 return Err(NOT_YET_KEPT);
             }
-            // Behind MULTI the connection runs it.
+            // After `MULTI`, the connection handles `RAFT.ONCE … EXEC` before it gets here.
             if once::runs_exec(args) {
                 return Err(EXEC_WITHOUT_MULTI);
             }
@@ -112,22 +111,22 @@ impl InLog {
         Ok(Self { database: Some(database), script, ..Self::default() })
     }
 
-    /// Of a call that names no other database.
+    /// The context of a command that refers to no other database.
     pub(crate) fn of_read(database: u8) -> Self {
         Self { database: (database > 0).then_some(database), ..Self::default() }
     }
 
-    /// The same, called on somebody's behalf.
+    /// Attributes the command to a connection.
     pub(crate) fn by(self, author: Option<Author>) -> Self {
         Self { author, ..self }
     }
 
-    /// The same, called by a user, whose rights are looked at again if they have changed where it takes effect.
+    /// Attributes the command to a user, whose permissions are rechecked on apply if they have changed.
     pub(crate) fn by_user(self, user: &Who) -> Self {
         Self { user: user.clone(), ..self }
     }
 
-    /// Adds the call to what is proposed.
+    /// Appends the command and its context to a proposal.
     pub(crate) fn push(&self, commands: &mut CommandBuffer, args: &[&[u8]]) {
         if self.script.is_none() && self.author.is_none() && self.user.is_none() {
             return commands.push_in(self.database, args);
@@ -141,20 +140,20 @@ impl InLog {
             }
             None => whole.extend(args),
         }
-        // Where authors are understood there are databases.
+        // Every release that understands a prefix also understands database numbers.
         let database = self.database.or((!prefix.is_empty()).then_some(0));
         commands.push_in(database, &whole);
     }
 }
 
-/// Whether a script that only reads goes through the log: there it is known who has called it, and which of its reads
-/// stand before which changes.
+/// Whether a read-only script must go through the log. Only there are its user's permissions checked, and its tracked
+/// reads ordered against writes.
 pub(crate) fn script_reads_by_log(spec: &Spec, user: &Who, tracks: bool) -> bool {
     (user.is_some() || tracks) && scripting::is_reading_run(spec.name)
 }
 
-/// What stands in the log before a call: who has called it, as far as somebody needs to know. With `checks` his rights are
-/// looked at there whether they have changed or not.
+/// The arguments that attribute a logged command to its user and connection. With `checks`, permissions are checked on
+/// apply even if they have not changed.
 pub(crate) fn prefix(user: &Who, checks: bool, author: Option<Author>) -> Vec<Bytes> {
     let of_one = |user| if checks { acl::prefix_to_check(user) } else { acl::prefix(user) };
     let of_user = user.iter().flat_map(|user| of_one(user));
@@ -178,7 +177,7 @@ pub(crate) fn with_script_limits(
     Ok(limited)
 }
 
-/// What a script may use that begins now.
+/// The limits and context for a script that is proposed now.
 fn terms(shared: &Shared, caller: &Client, user: &Who) -> Terms {
     let limits = &shared.config.load().limits;
     Terms {
@@ -192,7 +191,7 @@ fn terms(shared: &Shared, caller: &Client, user: &Who) -> Terms {
     }
 }
 
-/// The call that a call makes in the end.
+/// Unwraps nested commands, such as `RAFT.IF`, down to the innermost one.
 fn innermost<'a, 'b>(mut spec: &'static Spec, mut args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a, 'b>> {
     while let Some(nested) = command::nested_call(spec, args)? {
         (spec, args) = nested;

@@ -1,5 +1,5 @@
-//! Passwords that are given with AUTH and HELLO: who has given wrong ones waits before the next is looked at, and the
-//! audit log tells of each. Whether one is right, [`handshake`] says.
+//! Throttles and audits logins with `AUTH` and `HELLO`. After wrong passwords, an address must wait before its next
+//! attempt. [`handshake`] verifies the password.
 
 use adapter::acl::DEFAULT;
 use adapter::command::arg;
@@ -25,7 +25,7 @@ pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]])
             context.shared.users.guesses.failed(address.ip());
             Outcome::Failed("wrong user name or password")
         }
-        // No password was looked at.
+        // The command failed before the password was checked.
         Err(_) => return answered,
     };
     let what = if found.spec.name == "auth" { "AUTH" } else { "HELLO" };
@@ -41,7 +41,7 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Answ
     }
 }
 
-/// The name of the user that somebody wants to log in as; none if he gives no password.
+/// The user name of a login attempt, or `None` if the command has no credentials.
 fn user<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
     match args {
         [name, _] if arg::is(name, "auth") => Some(DEFAULT),

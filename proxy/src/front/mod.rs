@@ -44,10 +44,10 @@ use crate::users::protection;
 pub(crate) use context::Context;
 pub(crate) use info::is_loading;
 
-/// Behind `MULTI` the connection runs `EXEC`.
+/// After `MULTI`, the connection handles `EXEC` before it reaches this module.
 const EXEC_WITHOUT_MULTI: Stop = Stop::text("ERR EXEC without MULTI");
 
-/// The answer to who asks for the debugger of scripts, and to the scripts that are sent to it.
+/// The reply to `SCRIPT DEBUG YES|SYNC`, and to the scripts that the client then sends.
 pub(crate) const NO_DEBUGGER: Stop =
     Stop::text("ERR there is no debugger for scripts, which run on every node: SCRIPT DEBUG NO");
 
@@ -74,7 +74,7 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
         ("time", _) => Ok(time()),
         ("quit", _) => {
             context.session.closing = true;
-            // For others it has gone before it is told so.
+            // Other tasks must see the client as closing before it receives the reply.
             context.client.ask(Directive::Drain);
             Ok(Reply::OK)
         }
@@ -121,7 +121,7 @@ async fn answer(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outc
     reply.map(Some)
 }
 
-/// What an administrator's command may look at, or do to connections and to no more.
+/// Admin commands that change neither the cluster nor its configuration, as (parent, name).
 const LOOKS: &[(&str, &str)] = &[
     ("", "bgrewriteaof"),
     ("", "bgsave"),
@@ -161,15 +161,15 @@ const LOOKS: &[(&str, &str)] = &[
     ("slowlog", "reset"),
 ];
 
-/// Whether a command changes the cluster or its configuration. Of an administrator's commands, all that are not known
-/// to change nothing; and the one that has this node connect to wherever it is told.
+/// Whether a command changes the cluster or its configuration. Admin commands do unless they are known not to.
+/// `MIGRATE` counts too, because it makes the node connect to an arbitrary address.
 pub(crate) fn changes(found: Found) -> bool {
     let parent = found.parent.map_or("", |parent| parent.name);
     found.spec.name == "migrate"
         || found.spec.flags.has(Flags::ADMIN) && !LOOKS.contains(&(parent, found.spec.name))
 }
 
-/// Families of commands that administer a node, or are needed before one can.
+/// Commands that administer a node, or set up a connection for that.
 const ADMINISTRATION: &[&str] = &[
     "acl",
     "auth",
@@ -202,8 +202,7 @@ const ADMINISTRATION: &[&str] = &[
     "slowlog",
 ];
 
-/// Whether a command is for who administers the node: all that a connection may call that came when there were too
-/// many.
+/// Whether a command is allowed on a connection in a reserved slot, beyond `max_clients`.
 pub(crate) fn is_administrative(found: &Found) -> bool {
     match found.parent {
         Some(parent) if parent.name == "client" => {
@@ -213,8 +212,8 @@ pub(crate) fn is_administrative(found: &Found) -> bool {
     }
 }
 
-/// `SCRIPT DEBUG (YES | SYNC | NO)`: there is no debugger, for scripts run on every node. What a client sends to be
-/// debugged is not to be run for good: `redis-cli --ldb` does not look at the reply.
+/// `SCRIPT DEBUG (YES | SYNC | NO)`: unsupported, because scripts run on every node. `redis-cli --ldb` ignores the
+/// error, so the mode is remembered to keep its script from running for real.
 fn debugger(session: &mut Session, mode: &[u8]) -> Outcome<Reply> {
     session.debugs = is(mode, "yes") || is(mode, "sync");
     match session.debugs {
@@ -226,7 +225,7 @@ fn debugger(session: &mut Session, mode: &[u8]) -> Outcome<Reply> {
 
 fn ping(session: &Session, args: &[&[u8]]) -> Outcome<Reply> {
     match args {
-        // So that it is not taken for a message.
+        // A RESP2 subscriber expects replies in the format of messages.
         [_] | [_, _] if session.subscribed.is_some() && session.protocol == Protocol::Resp2 => {
             Ok(Reply::Array(vec![
                 Reply::bulk(b"pong"),

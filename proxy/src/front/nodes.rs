@@ -1,16 +1,16 @@
-//! RAFT.NODE and RAFT.TRANSFER_LEADER: the members of the cluster, and who leads it, on any node.
+//! RAFT.NODE and RAFT.TRANSFER_LEADER: membership changes and leadership transfer. Any node accepts them.
 //!
 //! | call | reply |
 //! |---|---|
-//! | `RAFT.NODE ADD id addr:port [FORCE]` | the node's id (given, or allocated for 0) and the cluster's id; the node is a learner, and becomes a voter when it has caught up. Refused if no node that knows the secret is there, but for FORCE |
-//! | `RAFT.NODE REMOVE id [FORCE]` | `OK` when it is a member no more |
-//! | `RAFT.NODE REPLACE id new-id addr:port [FORCE]` | the new node's id and the cluster's id, when the one votes and the other is a member no more |
-//! | `RAFT.NODE PROMOTE id` | `OK` when it votes |
-//! | `RAFT.NODE DEMOTE id [FORCE]` | `OK` when it does not vote any more |
+//! | `RAFT.NODE ADD id addr:port [FORCE]` | the node's id (given, or allocated for 0) and the cluster's id; the node is a learner, and becomes a voter when it has caught up. Without FORCE, a node with the cluster secret must be at the address |
+//! | `RAFT.NODE REMOVE id [FORCE]` | `OK` once the node is removed |
+//! | `RAFT.NODE REPLACE id new-id addr:port [FORCE]` | the new node's id and the cluster's id, once the new node is a voter and the old one is removed |
+//! | `RAFT.NODE PROMOTE id` | `OK` once the node is a voter |
+//! | `RAFT.NODE DEMOTE id [FORCE]` | `OK` once the node is a learner |
 //! | `RAFT.NODE DETACH [seconds]` | a map of what is on this node's Kiwi and what was exported, when that Kiwi is usable on its own |
 //! | `RAFT.NODE REBUILD source-id` | `OK` when this node has begun to replace its data with the source's |
-//! | `RAFT.NODE LIST` | a map for each member: who and where it is, how it is, and the state of its link to each other one |
-//! | `RAFT.TRANSFER_LEADER [id]` | `OK` when it leads |
+//! | `RAFT.NODE LIST` | a map for each member: its id, addresses, health and links to the other members |
+//! | `RAFT.TRANSFER_LEADER [id]` | `OK` once the target is the leader |
 
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ pub(super) async fn transfer(context: &Context<'_>, args: &[&[u8]]) -> Outcome<R
     Ok(Reply::OK)
 }
 
-/// The one word that may stand behind the rest.
+/// Parses an optional trailing `FORCE`.
 pub(super) fn force(rest: &[&[u8]]) -> Outcome<bool> {
     match rest {
         [] => Ok(false),

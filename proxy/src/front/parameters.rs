@@ -1,6 +1,5 @@
-//! The names that CONFIG knows: the options of `cluster.conf` (`raft.request_timeout`), the parameters of Redis and of
-//! RedisRaft that mean one of these options (`maxclients`, `raft.request-timeout`), and all others of Redis
-//! ([`redis_parameters`]).
+//! The parameter names of `CONFIG`: the options of `cluster.conf` (`raft.request_timeout`), their Redis and RedisRaft
+//! aliases (`maxclients`, `raft.request-timeout`), and the remaining Redis parameters ([`redis_parameters`]).
 
 use std::borrow::Cow;
 
@@ -21,9 +20,9 @@ struct Alias {
     name: &'static str,
     /// The option, as in `raft.request_timeout`.
     option: &'static str,
-    /// Its value as Redis writes it.
+    /// Formats the value as Redis does.
     get: fn(&ClusterConfig) -> String,
-    /// A value as Redis writes it, as the option is written; where that cannot be changed, as `get` writes it.
+    /// Converts a value from Redis's syntax to the option's. For an immutable option, to the format of `get`.
     read: fn(&str) -> Result<String, Reason>,
 }
 
@@ -156,7 +155,7 @@ const ALIASES: &[Alias] = &[
         get: |c| c.limits.idle_timeout.as_secs().to_string(),
         read: |given| number(given, 0, i64::from(i32::MAX)).map(|seconds| seconds + "s"),
     },
-    // Valkey's and newer Redis's.
+    // From Valkey and newer Redis versions.
     Alias {
         name: "tls-auth-clients-user",
         option: "tls.auth_clients_user",
@@ -169,7 +168,7 @@ const ALIASES: &[Alias] = &[
         get: |c| c.limits.tracking_table_max_keys.to_string(),
         read: |given| number(given, 0, i64::MAX),
     },
-    // What SLOWLOG and LATENCY keep, and who may call DEBUG.
+    // Settings of `SLOWLOG`, `LATENCY` and `DEBUG`.
     Alias {
         name: "slowlog-log-slower-than",
         option: "log.slow_command_us",
@@ -254,7 +253,7 @@ const ALIASES: &[Alias] = &[
 const KIB: i64 = 1 << 10;
 const GIB: i64 = 1 << 30;
 
-/// All names with their values now, in order. Secrets are not shown, not even `requirepass`, which Redis shows.
+/// All names and current values, sorted. Secrets are masked, including `requirepass`, which Redis shows.
 pub(super) fn all(config: &ClusterConfig) -> Vec<(Cow<'static, str>, String)> {
     let names =
         |parameter: &'static Parameter| [Some(parameter.name), parameter.old_name].into_iter().flatten();
@@ -270,17 +269,17 @@ pub(super) fn all(config: &ClusterConfig) -> Vec<(Cow<'static, str>, String)> {
     all
 }
 
-/// What a name and a value mean.
+/// The effect of one `CONFIG SET` pair.
 pub(super) enum Meaning {
-    /// Something is to be changed.
+    /// A setting to apply.
     Change(Setting),
-    /// It is so already, and cannot be otherwise.
+    /// The option is immutable, but already has this value.
     Same,
     /// There is no such name.
     Unknown,
 }
 
-/// What `CONFIG SET name given` asks for; otherwise the reason why it cannot be.
+/// Resolves `CONFIG SET name given`, or returns why it is rejected.
 pub(super) fn meaning(config: &ClusterConfig, name: &str, given: &[u8]) -> Result<Meaning, Reason> {
     if let Some(parameter) = redis_parameters::by_name(name) {
         if let Some(reason) = parameter.never() {
@@ -311,7 +310,7 @@ fn fsync(config: &ClusterConfig, yes: &'static str) -> &'static str {
     }
 }
 
-/// Redis's words for levels.
+/// Redis's log level names, and their `tracing` equivalents.
 const LEVELS: &[(&str, &str)] = &[
     ("nothing", "off"),
     ("warning", "error"),
@@ -321,14 +320,14 @@ const LEVELS: &[(&str, &str)] = &[
     ("debug", "trace"),
 ];
 
-/// The level of everything that has none by target.
+/// Redis's name for the default log level, ignoring per-target levels.
 fn log_level(config: &ClusterConfig) -> String {
     let general = config.log.level.split(',').map(str::trim).rfind(|directive| !directive.contains('='));
     let word = LEVELS.iter().find(|(_, ours)| general.is_some_and(|level| level.eq_ignore_ascii_case(ours)));
     word.map_or("nothing", |(redis, _)| redis).to_owned()
 }
 
-/// openraft is as quiet as by default. What is below `notice` does not exist in a release.
+/// Converts a Redis log level. openraft keeps its default level. Release builds have no levels below `notice`.
 fn read_log_level(given: &str) -> Result<String, Reason> {
     let level = match one_of(given, &["debug", "verbose", "notice", "warning", "nothing"])? {
         "warning" => "warn",
@@ -351,7 +350,7 @@ fn any_text(given: &str) -> Result<String, Reason> {
     Ok(given.to_owned())
 }
 
-/// A text that the option reads as Redis does.
+/// Validates a value whose syntax is the same in Redis and in the option.
 fn checked(given: &str, check: fn(&str) -> Result<(), &'static str>) -> Result<String, Reason> {
     check(given)?;
     Ok(given.to_owned())
@@ -371,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_name_means_two_things_and_what_is_set_by_an_alias_is_what_the_option_takes() {
+    fn names_are_unique_and_alias_values_round_trip() {
         let config = ClusterConfig::default();
         let names = all(&config);
         assert!(names.windows(2).all(|pair| pair[0].0 != pair[1].0), "{names:?}");
@@ -387,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_silent_clients_is_so() {
+    fn reported_tcp_keepalive_matches_the_socket_option() {
         let said = redis_parameters::by_name("tcp-keepalive").unwrap();
         assert_eq!(said.value, crate::server::socket::KEEPALIVE.as_secs().to_string());
     }
@@ -412,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_have_redis_words() {
+    fn log_levels_are_shown_with_redis_names() {
         let mut config = ClusterConfig::default();
         for (level, word) in
             [("info,openraft=warn", "notice"), ("raft=info,warn", "warning"), ("off", "nothing")]

@@ -14,7 +14,7 @@ const MODES: Stop = Stop::text("ERR CLIENT PAUSE mode must be WRITE or ALL");
 const NOT_A_TIME: Stop = Stop::text("ERR timeout is not an integer or out of range");
 const NEGATIVE: Stop = Stop::text("ERR timeout is negative");
 const TOO_LONG: Stop = Stop::text("ERR timeout is out of range");
-/// No pause is longer, whatever it was given: a hundred years.
+/// Pauses are capped at a hundred years.
 const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// `CLIENT PAUSE timeout [WRITE | ALL]`

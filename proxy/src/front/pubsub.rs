@@ -1,4 +1,4 @@
-//! PUBSUB: what the clients of all nodes are subscribed to.
+//! `PUBSUB`: lists and counts the subscriptions of all nodes.
 
 use adapter::command::text::unknown_subcommand;
 use adapter::error::Outcome;

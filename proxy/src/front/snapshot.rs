@@ -1,18 +1,18 @@
-//! RAFT.SNAPSHOT: a snapshot that lets this node give up log, and one of all data, read piece by piece; `raft-proxy
-//! backup` is the latter's client.
+//! `RAFT.SNAPSHOT`: creates a Raft snapshot so that the log can be purged, or serves a full backup in chunks to
+//! `raft-proxy backup`.
 //!
-//! | call | reply |
+//! | Command | Reply |
 //! |---|---|
-//! | `RAFT.SNAPSHOT CREATE` | the log index that the snapshot will have reached at least; it is made behind the reply |
-//! | `RAFT.SNAPSHOT BEGIN` | its name, and the index of the last log entry whose effects are in it |
-//! | `RAFT.SNAPSHOT READ name offset length` | at most a MiB from there, empty if it is not written yet (after a second) or at the end; and the length of the whole, nil until it is known |
-//! | `RAFT.SNAPSHOT END name` | `OK`; it is gone |
+//! | `RAFT.SNAPSHOT CREATE` | the minimum log index of the snapshot, which is built in the background |
+//! | `RAFT.SNAPSHOT BEGIN` | the backup's name, and the index of the last log entry that it includes |
+//! | `RAFT.SNAPSHOT READ name offset length` | up to 1 MiB (empty at the end, or if nothing is ready within a second), and the total length or nil |
+//! | `RAFT.SNAPSHOT END name` | `OK`; the backup is discarded |
 //!
-//! It holds every write that was answered before `BEGIN`, on whatever node that is called. It goes with the connection
-//! that began it; until then any connection can read it.
+//! A backup includes every write acknowledged before `BEGIN`, whichever node serves it. Any connection can read it
+//! until the connection that started it closes.
 //!
-//! After `RAFT.CONSISTENCY eventual`, a node that cannot confirm that serves what it has. The reply to `BEGIN` then has
-//! a third element, `without-quorum`, and the backup is labelled so.
+//! After `RAFT.CONSISTENCY eventual`, a node that cannot reach a quorum serves its local data. The reply to `BEGIN`
+//! then has a third element, `without-quorum`, and the backup carries that label.
 
 use adapter::command::text;
 use adapter::error::Outcome;

@@ -1,4 +1,4 @@
-//! `CLIENT TRACKING` and what belongs to it: of which keys a connection hears when they change.
+//! The client-side caching commands: `CLIENT TRACKING`, `CACHING`, `GETREDIR` and `TRACKINGINFO`.
 
 use adapter::command::arg;
 use adapter::command::text::SYNTAX;
@@ -30,7 +30,7 @@ const YES_WITHOUT_OPTIN: Stop =
     Stop::text("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.");
 const NO_WITHOUT_OPTOUT: Stop =
     Stop::text("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
-/// While a program may be put back in place that does not know on whose behalf a command stands in the log.
+/// Returned while a downgrade is still possible to a release whose log does not attribute commands to connections.
 const NOT_YET: Stop = Stop::text(
     "ERR keys are not tracked until the cluster version is 3 or later: upgrade all nodes, then call RAFT.CLUSTER \
      VERSION FINALIZE",
@@ -72,7 +72,7 @@ fn options(context: &Context<'_>, mut rest: &[&[u8]]) -> Outcome<(Options, Vec<B
                     return Err(ONE_TARGET);
                 }
                 let id = u64::try_from(arg::int(id)?).map_err(|_| NO_TARGET)?;
-                // It may go later; this finds typing errors.
+                // The target may still disconnect later; this check only catches typos.
                 options.redirect = context.shared.clients.get(id).ok_or(NO_TARGET)?.id;
                 rest
             }
@@ -96,7 +96,7 @@ fn options(context: &Context<'_>, mut rest: &[&[u8]]) -> Outcome<(Options, Vec<B
     }
 }
 
-/// Refuses options that contradict each other, or what holds until now.
+/// Rejects options that conflict with each other or with the current mode.
 fn check(options: &Options, before: Option<&Options>, has_prefixes: bool) -> Outcome<()> {
     let Options { broadcasts, opts_in, opts_out, .. } = *options;
     if !broadcasts && has_prefixes {
@@ -117,7 +117,7 @@ fn check(options: &Options, before: Option<&Options>, has_prefixes: bool) -> Out
     Ok(())
 }
 
-/// Refuses prefixes of which one begins with another: a key would be told twice.
+/// Rejects overlapping prefixes, which would invalidate a key twice.
 fn check_prefixes<'a>(new: &[Bytes], known: impl Iterator<Item = &'a Bytes> + Clone) -> Outcome<()> {
     let overlap = |one: &Bytes, other: &Bytes| one.starts_with(other) || other.starts_with(one);
     let refused = |one: &Bytes, what: &str, other: &Bytes| {
@@ -138,7 +138,7 @@ fn check_prefixes<'a>(new: &[Bytes], known: impl Iterator<Item = &'a Bytes> + Cl
     Ok(())
 }
 
-/// `CLIENT CACHING (YES | NO)`: of the next command, or transaction.
+/// `CLIENT CACHING (YES | NO)`: applies to the next command or transaction.
 pub(super) fn caching(context: &mut Context<'_>, word: &[u8]) -> Outcome<Reply> {
     let tracker = &mut context.session.tracker;
     let options = tracker.options.as_ref().ok_or(NOT_TRACKING)?;
@@ -152,7 +152,7 @@ pub(super) fn caching(context: &mut Context<'_>, word: &[u8]) -> Outcome<Reply> 
     Ok(Reply::OK)
 }
 
-/// `CLIENT GETREDIR`: who is told instead; 0 for nobody, -1 if nothing is tracked.
+/// `CLIENT GETREDIR`: the id of the redirect target; 0 without one, -1 if tracking is off.
 pub(super) fn redirect(context: &Context<'_>) -> Reply {
     context.session.tracker.options.map_or(Reply::Integer(-1), |options| Reply::count(options.redirect))
 }

@@ -1,4 +1,4 @@
-//! Ties Pub/Sub to the log: writes this node's subscription counts to it, and orders direct messages after its own.
+//! Replicates this node's subscription counts, and orders direct messages after those published through the log.
 //!
 //! The counts are absolute, so after a failed write all of them are simply written again. The leader removes the counts
 //! of a node that is down. A node that finds its own missing restores them.
@@ -29,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const TABLES: [(Kind, Table); 3] =
     [(Kind::Channel, Table::Channels), (Kind::Pattern, Table::Patterns), (Kind::Shard, Table::ShardChannels)];
 
-/// See the module.
+/// Keeps this node's subscription counts in the log, and lets Pub/Sub wait for the log.
 pub(crate) struct LogLink {
     handle: Handle,
     here: Arc<Subscriptions>,

@@ -1,17 +1,17 @@
 //! Pub/Sub: messages from any node to the subscribers on all of them.
 //!
-//! | module | what it says |
+//! | Module | Contents |
 //! |---|---|
-//! | [`subscriptions`] | who is subscribed to what on this node |
-//! | [`subscribed`] | what one client is subscribed to |
-//! | [`question`] | what the nodes tell and ask each other |
+//! | [`subscriptions`] | this node's subscription table |
+//! | [`subscribed`] | one client's subscriptions |
+//! | [`question`] | peer requests and responses |
 //! | [`in_log`] | subscription counts in the log, and the order of messages from it |
-//! | [`others`] | the way to the other members |
+//! | [`others`] | the send queues to the other members |
 //! | [`storage_events`] | keyspace notifications and messages from the log |
 //!
-//! A message does not go through the log: it is sent to the subscribers here, and to every other member, which sends
-//! it to its own. What a transaction or a script publishes is in the log, and each node tells its own subscribers
-//! when it applies that ([`StorageEvents`](crate::pubsub::storage_events::StorageEvents)).
+//! `PUBLISH` bypasses the log: the message goes to local subscribers and to every other member, which delivers it to
+//! its own. Messages from transactions and scripts are in the log, and each node delivers them when it applies the
+//! entry ([`StorageEvents`](crate::pubsub::storage_events::StorageEvents)).
 
 mod in_log;
 mod others;
@@ -34,36 +34,36 @@ use question::{Answer, Call};
 pub use subscribed::Subscribed;
 pub use subscriptions::{Kind, Subscriptions};
 
-/// See the module.
+/// A node's subscriptions, and its links to the other members.
 pub struct PubSub {
     /// The subscriptions on this node.
     pub here: Arc<Subscriptions>,
-    /// Those of `listen.sentinel`, which receive only Sentinel events.
+    /// The subscriptions of `listen.sentinel` clients, which receive only Sentinel events.
     pub(crate) of_sentinel: Arc<Subscriptions>,
     pub(crate) in_log: Arc<LogLink>,
     others: Others,
 }
 
-/// Those who get a message.
+/// The receiver count of a message, with the responses of other members still pending.
 pub struct Receivers {
     here: u64,
     elsewhere: Vec<oneshot::Receiver<Answer>>,
 }
 
 impl PubSub {
-    /// Nobody is subscribed to anything.
+    /// Creates the Pub/Sub state, with no subscriptions.
     pub fn new(handle: Handle) -> Self {
         let here = Arc::new(Subscriptions::recording_changes());
         let in_log = Arc::new(LogLink::new(handle.clone(), Arc::clone(&here)));
         Self { here, of_sentinel: Arc::default(), in_log, others: Others::new(handle) }
     }
 
-    /// Sends a message to all subscribers on all nodes. Those of this node have it when this returns.
+    /// Sends a message to the subscribers on all nodes. It is queued for local subscribers before this returns.
     pub fn publish(&self, channel: &[u8], message: &[u8], sharded: bool) -> Receivers {
         self.publish_after(0, channel, message, sharded)
     }
 
-    /// The same. The other nodes first deliver the messages of the log up to `index`.
+    /// Like `publish`, but the other nodes first deliver the messages of the log up to `index`.
     pub(crate) fn publish_after(
         &self,
         index: u64,
@@ -76,7 +76,7 @@ impl PubSub {
         Receivers { here, elsewhere: self.others.ask(&Call::Publish { channel, message, sharded }, index) }
     }
 
-    /// The names that somebody on any node is subscribed to, and that match the pattern, if there is one.
+    /// The names that have subscribers on any node, optionally filtered by a pattern.
     pub async fn names(&self, kind: Kind, pattern: Option<&[u8]>) -> BTreeSet<Bytes> {
         let pattern = pattern.map(Bytes::copy_from_slice);
         let elsewhere = self.others.ask(&Call::Names { kind, pattern: pattern.clone() }, 0);
@@ -100,13 +100,13 @@ impl PubSub {
         counts
     }
 
-    /// Waits, the first time that somebody subscribes here, until this node has applied what the log has: that is not
-    /// for subscribers. If that cannot be known, they are subscribed nevertheless.
+    /// Before the node's first subscription, catches up with the log so that replayed messages are not delivered. If
+    /// that fails, the subscription proceeds anyway.
     pub async fn follow_log(&self, handle: &Handle) {
         if self.here.follows_log() {
             return;
         }
-        // The first waits for the node to be a member, the second for the log.
+        // The first barrier waits for membership, the second for the log.
         for level in [Consistency::Eventual, Consistency::Linearizable] {
             let _ = handle.read_barrier(level, 0).await;
         }
@@ -115,7 +115,7 @@ impl PubSub {
 }
 
 impl Receivers {
-    /// How many they are, as far as the members that have them answer soon.
+    /// The total number of receivers. Members that do not respond in time count as zero.
     pub async fn count(self) -> u64 {
         let mut count = self.here;
         for answer in self.elsewhere {

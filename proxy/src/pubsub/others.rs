@@ -1,9 +1,8 @@
-//! The way to the subscribers of the other members.
+//! Forwards Pub/Sub messages and queries to the other members.
 //!
-//! For each member there is one queue, and one request under way that carries all that had come together when it
-//! began. So messages arrive in their order, a burst of them costs few requests, and a member that is slow or gone
-//! holds up nobody: its answers are waited for only as long as it gives some. What it has not heard in time is lost
-//! to its subscribers, and never sent twice.
+//! Each member has one queue and at most one request in flight, which carries everything queued when it started. So
+//! messages arrive in order, and a burst needs few requests. Publishers stop waiting for a slow or dead member until it
+//! responds again. Delivery is at most once: a failed request is not retried.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -20,32 +19,32 @@ use tokio_util::task::AbortOnDropHandle;
 use super::question::{Answer, Call, Question};
 use crate::cluster::respondent::{self, Topic};
 
-/// A member that takes longer is not waited for until it answers again.
+/// After this long without a response, publishers stop waiting for a member until it responds again.
 const SOON: Duration = Duration::from_secs(1);
-/// How long a request may be under way, and the bytes for which it has a second more.
+/// The base timeout of a request. It grows by one second per `BYTES_A_SECOND` of payload.
 const PATIENCE: Duration = Duration::from_secs(5);
 const BYTES_A_SECOND: usize = 4 << 20;
-/// The pause behind a request that has failed.
+/// The delay after a failed request.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Bytes that wait for a member at most. What comes on top is lost to its subscribers.
+/// The size limit of a member's queue. Further messages are dropped, but an empty queue accepts one of any size.
 const MOST_BYTES: usize = 32 << 20;
 
-/// See the module.
+/// The links to all other members.
 pub(super) struct Others {
     handle: Handle,
-    /// Tells this process from the one before.
+    /// A random id that distinguishes this process from earlier runs of the node.
     process: u64,
     links: Mutex<HashMap<NodeId, Link>>,
     lost: Counter,
 }
 
-/// The way to one member. It ends when this is dropped.
+/// The queue and sender task for one member. Dropping it stops the task.
 struct Link {
     queue: Arc<Queue>,
     _task: AbortOnDropHandle<()>,
 }
 
-/// What waits for a member.
+/// The calls that wait to be sent to a member.
 struct Queue {
     waiting: Mutex<Waiting>,
     added: Notify,
@@ -55,12 +54,12 @@ struct Queue {
 #[derive(Default)]
 struct Waiting {
     calls: Vec<Call>,
-    /// For each call who waits for its answer.
+    /// The response channel of each call, if its caller is still waiting.
     askers: Vec<Option<oneshot::Sender<Answer>>>,
     bytes: usize,
     /// The log index that the member applies first.
     after: u64,
-    /// The member has not answered soon, the last time.
+    /// Whether the member's last response was late or missing.
     is_silent: bool,
 }
 
@@ -70,7 +69,7 @@ impl Others {
         Self { handle, process: rand::random(), links: Mutex::default(), lost }
     }
 
-    /// Has all other members do something. Answers what will have the answers of those that can be waited for.
+    /// Queues a call for every other member. Returns response channels for the responsive ones.
     pub(super) fn ask(&self, call: &Call, after: u64) -> Vec<oneshot::Receiver<Answer>> {
         let members = self.handle.others();
         if members.is_empty() {
@@ -111,7 +110,7 @@ impl Queue {
         answer
     }
 
-    /// All that has come together, once there is something.
+    /// Waits until the queue is not empty, and takes its contents.
     async fn take(&self) -> Waiting {
         loop {
             if let Some(waiting) = self.take_now() {
@@ -128,7 +127,7 @@ impl Queue {
         (!waiting.calls.is_empty()).then(|| std::mem::replace(&mut *waiting, next()))
     }
 
-    /// Nobody waits for the member any more, until it answers.
+    /// Marks the member as unresponsive, and releases the waiting callers.
     fn give_up(&self) {
         let mut waiting = self.lock();
         waiting.is_silent = true;
@@ -140,7 +139,7 @@ impl Queue {
     }
 }
 
-/// Carries what waits for a member to it, one request after the other.
+/// Sends a member's queued calls in batches, one request at a time.
 async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) {
     for number in 1.. {
         let Waiting { calls, mut askers, bytes, after, .. } = queue.take().await;
@@ -173,7 +172,7 @@ async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) 
         queue.lock().is_silent = false;
         for (asker, answer) in askers.into_iter().zip(answers) {
             if let Some(asker) = asker {
-                // It may be gone.
+                // The caller may have disconnected.
                 let _ = asker.send(answer);
             }
         }

@@ -1,7 +1,6 @@
-//! What the nodes' proxies ask each other about Pub/Sub.
+//! Peer messages for Pub/Sub.
 //!
-//! A [`Question`] carries all that has come together for a member, in its order. Its answer has one [`Answer`] for
-//! each.
+//! A [`Question`] is an ordered batch of calls. Its response has one [`Answer`] per call.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,19 +10,19 @@ use serde::{Deserialize, Serialize};
 
 use super::subscriptions::{Kind, Subscriptions};
 
-/// One thing that a member is told or asked.
+/// One Pub/Sub operation for a member to run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Call {
-    /// Send a message to your subscribers. Answered with their number.
+    /// Delivers a message to local subscribers, and returns their number.
     Publish { channel: Bytes, message: Bytes, sharded: bool },
-    /// What are your clients subscribed to that matches this?
+    /// Lists the subscribed names that match the pattern.
     Names { kind: Kind, pattern: Option<Bytes> },
-    /// How many of your clients are subscribed to these?
+    /// Counts the subscribers of each name.
     Counts { kind: Kind, names: Vec<Bytes> },
 }
 
 impl Call {
-    /// About how many bytes it takes.
+    /// The approximate size in memory.
     pub(super) fn size(&self) -> usize {
         size_of::<Self>()
             + match self {
@@ -33,7 +32,7 @@ impl Call {
             }
     }
 
-    /// This node's answer.
+    /// Runs the call on this node.
     pub(super) fn answer(&self, subscriptions: &Subscriptions) -> Answer {
         match self {
             Self::Publish { channel, message, sharded } => {
@@ -45,38 +44,37 @@ impl Call {
     }
 }
 
-/// What is answered to a [`Call`].
+/// The result of a [`Call`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Answer {
-    /// Numbers, in the order of what was asked for.
+    /// Subscriber counts, in request order.
     Counts(Vec<u64>),
-    /// Names.
+    /// Channel names or patterns.
     Names(Vec<Bytes>),
 }
 
-/// All that has come together for a member.
+/// A batch of calls for one member.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Question {
-    /// Of the process that asks, another one after each start.
+    /// The sender's process id, which is random for each start.
     pub(super) process: u64,
-    /// Its questions to this member are numbered.
+    /// A sequence number per sender process and receiver.
     pub(super) number: u64,
     pub(super) calls: Vec<Call>,
 }
 
-/// The last question of each member, so that one which was on its way for too long, and was given up, is not heard
-/// behind later ones.
+/// The latest sequence number from each member, so that a request that timed out is not delivered after later ones.
 #[derive(Default)]
 pub struct Heard(Mutex<Vec<(NodeId, u64, u64)>>);
 
 impl Heard {
-    /// Does what a member asks for, and answers it; with nothing if that is malformed, or comes too late.
+    /// Runs a member's request and encodes the response. A malformed or stale request gets an empty response.
     pub fn answer(&self, subscriptions: &Subscriptions, from: NodeId, question: &[u8]) -> Bytes {
         let Ok(Question { process, number, calls }) = postcard::from_bytes(question) else {
             tracing::warn!(from, "a member's Pub/Sub request is malformed");
             return Bytes::new();
         };
-        // Held until all is done: the next question must not overtake this one.
+        // Hold the lock throughout, so that the next request cannot overtake this one.
         let mut heard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match heard.iter_mut().find(|(node, ..)| *node == from) {
             Some((_, last, newest)) if *last == process && number <= *newest => return Bytes::new(),
@@ -107,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_asks_is_done_once_and_in_order_and_what_is_malformed_is_not_done() {
+    fn peer_requests_run_once_in_order_and_malformed_ones_are_ignored() {
         let (clients, subscriptions, heard) = (Clients::default(), Arc::default(), Heard::default());
         let address = ([127, 0, 0, 1], 1).into();
         let client = clients.add(address, address, -1);

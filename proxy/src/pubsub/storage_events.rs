@@ -1,4 +1,4 @@
-//! What this node's storage tells while it applies the log, on its way to clients.
+//! Delivers the messages and keyspace notifications that the storage emits while it applies the log.
 
 use std::sync::Arc;
 
@@ -8,11 +8,11 @@ use conf::{KeyspaceEvents, Live};
 
 use crate::pubsub::Subscriptions;
 
-/// See the module. Every node tells its own clients.
+/// A storage listener that publishes events to this node's subscribers. Every node has its own.
 pub struct StorageEvents {
-    /// What is in force.
+    /// The effective configuration.
     pub config: Live,
-    /// Who hears what is published.
+    /// This node's subscribers.
     pub subscriptions: Arc<Subscriptions>,
 }
 
@@ -26,7 +26,7 @@ impl Listener for StorageEvents {
         let chosen = self.config.load().listen.keyspace_events;
         for event in events {
             match event {
-                // What this node repeats after its start was heard before it.
+                // Events from replaying the log after a restart are not new.
                 Event::Published { .. } | Event::Notified { .. } if !self.subscriptions.follows_log() => {}
                 Event::Published { channel, message, sharded } => {
                     self.subscriptions.publish(channel, message, *sharded);
@@ -34,7 +34,7 @@ impl Listener for StorageEvents {
                 Event::Notified { class, name, key } if chosen.has(letter(*class)) => {
                     self.notify(chosen, name, key.database, &key.key);
                 }
-                // What has changed, and who has read, is for others.
+                // Change and read events have other listeners.
                 _ => {}
             }
         }
@@ -42,7 +42,7 @@ impl Listener for StorageEvents {
 }
 
 impl StorageEvents {
-    /// Publishes what has happened to a key, as Redis does.
+    /// Publishes the keyspace and keyevent notifications for a key.
     fn notify(&self, chosen: KeyspaceEvents, name: &'static str, database: u8, key: &Bytes) {
         let name = Bytes::from_static(name.as_bytes());
         let channel =

@@ -1,4 +1,4 @@
-//! What one client is subscribed to.
+//! The subscriptions of one client.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use bytes::Bytes;
 use super::subscriptions::{Kind, Subscriptions, text};
 use crate::clients::Client;
 
-/// About what a name takes beside its bytes, in the set here and in the table of all.
+/// The approximate overhead of a subscription, in the client's set and the node's table.
 const NAME: usize = 192;
 
-/// See the module. Whoever drops it ends all subscriptions.
+/// A client's subscriptions. Dropping this unsubscribes from all of them.
 pub struct Subscribed {
     all: Arc<Subscriptions>,
     client: Arc<Client>,
@@ -22,34 +22,34 @@ pub struct Subscribed {
 }
 
 impl Subscribed {
-    /// A client that is subscribed to nothing yet.
+    /// Creates an empty set of subscriptions for `client`.
     pub fn new(all: &Arc<Subscriptions>, client: &Arc<Client>) -> Self {
         let names = std::array::from_fn(|_| BTreeSet::new());
         Self { all: Arc::clone(all), client: Arc::clone(client), names, bytes: 0 }
     }
 
-    /// About how much memory the names take.
+    /// The approximate memory usage of the subscriptions.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// About how much memory more names would take.
+    /// The approximate memory needed to subscribe to `names`.
     pub fn bytes_of(names: &[&[u8]]) -> usize {
         names.iter().map(|name| name.len() + NAME).sum()
     }
 
-    /// Whether there is nothing left.
+    /// Whether the client has no subscriptions.
     pub fn is_empty(&self) -> bool {
         self.names.iter().all(BTreeSet::is_empty)
     }
 
-    /// All names.
+    /// All subscribed channels and patterns.
     pub fn names(&self) -> impl Iterator<Item = (Kind, &Bytes)> {
         let kinds = [Kind::Channel, Kind::Pattern, Kind::Shard];
         kinds.into_iter().flat_map(|kind| self.names[kind as usize].iter().map(move |name| (kind, name)))
     }
 
-    /// Subscribes to names. Answers Redis's confirmations, one for each.
+    /// Subscribes to `names`, and returns one confirmation for each.
     pub fn add(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
         let confirmations = names.iter().map(|name| {
             let name = Bytes::copy_from_slice(name);
@@ -68,7 +68,7 @@ impl Subscribed {
         confirmations
     }
 
-    /// Ends subscriptions: to these names, or to all of the kind if none is named.
+    /// Unsubscribes from `names`, or from everything of this kind if `names` is empty.
     pub fn remove(&mut self, kind: Kind, names: &[&[u8]]) -> Vec<Reply> {
         let word = ["unsubscribe", "punsubscribe", "sunsubscribe"][kind as usize];
         let names: Vec<Bytes> = match names {
@@ -90,7 +90,7 @@ impl Subscribed {
         confirmations
     }
 
-    /// With how many subscriptions are left: of channels and patterns together, or of shard channels.
+    /// Builds a confirmation. Its count covers channels and patterns together, or shard channels alone.
     fn confirmation(&self, word: &'static str, kind: Kind, name: Reply) -> Reply {
         let [channels, patterns, shard] = self.counts();
         let left = if kind == Kind::Shard { shard } else { channels + patterns };

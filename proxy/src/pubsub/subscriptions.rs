@@ -1,4 +1,4 @@
-//! Who is subscribed to what on this node.
+//! This node's subscription table.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -11,14 +11,14 @@ use tokio::sync::Notify;
 
 use crate::clients::Client;
 
-/// What a name that clients subscribe to stands for.
+/// The kind of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Kind {
     /// A channel.
     Channel,
     /// All channels whose names match a pattern.
     Pattern,
-    /// A shard channel. Every node has all of them; they are apart from the others of the same name.
+    /// A shard channel. These have their own namespace, and every node serves all of them.
     Shard,
 }
 
@@ -32,12 +32,12 @@ impl Kind {
 /// The subscribers of each name, in the order of their ids.
 type Subscribers = HashMap<Bytes, Vec<Arc<Client>>>;
 
-/// See the module.
+/// The local subscribers of each channel, pattern and shard channel.
 #[derive(Default)]
 pub struct Subscriptions {
     /// By [`Kind`].
     table: RwLock<[Subscribers; 3]>,
-    /// This node has applied what the log had when somebody subscribed for the first time.
+    /// Set once this node has caught up with the log for its first subscriber.
     follows_log: AtomicBool,
     /// The names whose counts have changed since they were last taken, if that is recorded.
     changes: Option<Mutex<HashSet<(Kind, Bytes)>>>,
@@ -68,7 +68,7 @@ impl Subscriptions {
         self.read().iter().any(|names| !names.is_empty())
     }
 
-    /// Subscribes a client, who is not yet, to a name.
+    /// Subscribes a client to a name, unless it already is subscribed.
     pub(super) fn add(&self, kind: Kind, name: Bytes, client: &Arc<Client>) {
         let mut table = self.write();
         self.record(kind, &name);
@@ -78,7 +78,7 @@ impl Subscriptions {
         }
     }
 
-    /// Ends that.
+    /// Unsubscribes a client from a name.
     pub(super) fn remove(&self, kind: Kind, name: &Bytes, client: &Client) {
         let mut table = self.write();
         self.record(kind, name);
@@ -90,19 +90,19 @@ impl Subscriptions {
         if clients.is_empty() {
             names.remove(name);
             if names.is_empty() {
-                // The room that many names have taken.
+                // Free the table's capacity.
                 *names = Subscribers::new();
             }
         }
     }
 
-    /// Sends a message to the subscribers of its channel. Answers how many there are; who is subscribed to the
-    /// channel and to patterns has it more than once, and counts as often.
+    /// Sends a message to the subscribers of its channel, and returns the number of deliveries. A client receives one
+    /// copy per matching subscription.
     pub fn publish(&self, channel: &Bytes, message: &Bytes, sharded: bool) -> usize {
         self.publish_to(|_, _| true, channel, message, sharded)
     }
 
-    /// The same, for the subscribers that `is_for` accepts, given the pattern that has matched.
+    /// Like `publish`, but only to the subscribers that `is_for` accepts, given the matching pattern.
     pub(crate) fn publish_to(
         &self,
         is_for: impl Fn(&Client, Option<&Bytes>) -> bool,
@@ -124,7 +124,7 @@ impl Subscriptions {
         })
     }
 
-    /// To how many subscribers a message to this channel would go.
+    /// The number of deliveries that a message to this channel would have.
     pub fn receivers(&self, channel: &Bytes, sharded: bool) -> usize {
         self.each(channel, sharded, |_, _| {})
     }
@@ -153,7 +153,7 @@ impl Subscriptions {
         receivers
     }
 
-    /// How many names there are that somebody is subscribed to.
+    /// The number of distinct names that have subscribers.
     pub fn len(&self, kind: Kind) -> usize {
         self.read()[kind as usize].len()
     }
@@ -166,7 +166,7 @@ impl Subscriptions {
         metrics::gauge!("raft_proxy_pubsub_shard_channels").set(self.len(Kind::Shard) as f64);
     }
 
-    /// Those that match a pattern, or all.
+    /// The subscribed names, optionally filtered by a pattern.
     pub(super) fn names(&self, kind: Kind, pattern: Option<&[u8]>) -> Vec<Bytes> {
         let table = self.read();
         let names = table[kind as usize].keys();
@@ -179,12 +179,12 @@ impl Subscriptions {
         names.iter().map(|name| table[kind as usize].get(name).map_or(0, Vec::len) as u64).collect()
     }
 
-    /// Whether what the log publishes is for subscribers: not while this node repeats what was done before its start.
+    /// Whether messages from the log are delivered. They are not during the replay after a restart.
     pub fn follows_log(&self) -> bool {
         self.follows_log.load(Relaxed)
     }
 
-    /// From now on it is.
+    /// Starts delivering messages from the log.
     pub(super) fn follow_log(&self) {
         self.follows_log.store(true, Relaxed);
     }
@@ -198,7 +198,7 @@ impl Subscriptions {
     }
 }
 
-/// A word of the protocol.
+/// A static bulk string.
 pub(super) fn text(text: &'static str) -> Reply {
     Reply::Bulk(Bytes::from_static(text.as_bytes()))
 }

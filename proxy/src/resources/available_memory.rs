@@ -1,8 +1,8 @@
-//! How much memory the process may have.
+//! Detects the memory limit of the process.
 
 use std::path::Path;
 
-/// The memory that the process may have: the machine's, or its control group's if that is less; 0 if nobody says.
+/// The smaller of the machine's memory and the cgroup limit, in bytes; 0 if neither is known.
 pub(crate) fn available() -> u64 {
     let machine = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| machine_memory(&text));
     let cgroup = std::fs::read_to_string("/proc/self/cgroup").ok();
@@ -15,7 +15,7 @@ fn machine_memory(meminfo: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
-/// The least limit of the group and of those that it is in. What is seen of them inside of a container is its own.
+/// The lowest limit of the cgroup and its ancestors. Inside a container, the root is the container's own cgroup.
 fn group_memory(cgroup: &str, mounts: &Path) -> Option<u64> {
     let files = cgroup.lines().flat_map(|line| {
         let mut fields = line.splitn(3, ':').skip(1);

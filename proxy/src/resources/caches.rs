@@ -61,7 +61,7 @@ pub(crate) fn divide(loaded: &Loaded, available: u64) -> ClusterConfig {
     config
 }
 
-/// Gives a changed configuration the sizes that are in force. They change only at a restart.
+/// Copies the effective cache sizes into a changed configuration. They change only at a restart.
 pub(crate) fn keep_sizes(config: &mut ClusterConfig, in_force: &ClusterConfig) {
     for ((_, part), (_, size)) in parts(config).into_iter().zip(parts(&mut in_force.clone())) {
         *part = *size;

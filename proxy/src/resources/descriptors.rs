@@ -1,15 +1,13 @@
-//! What a node does with the file descriptors that it may have.
+//! Divides the process's file descriptor limit (`ulimit -n`) among its uses.
 //!
-//! Every client, every peer and every file of the storage takes one, and the kernel sets a limit (`ulimit -n`). A
-//! storage that cannot open a file has failed, so files and peers have their share first, and clients what is left of
-//! it.
+//! A storage fails if it cannot open a file, so files and peers are budgeted first, and clients get the rest.
 
 use conf::{ClusterConfig, StorageKind};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// Standard streams, listeners, the log, epoll, the files of a snapshot, and connections that are about to be closed.
 const OTHERS: u64 = 96;
-/// What a RocksDB opens beside the files that it counts: its logs, its manifest, what a compaction writes, directories.
+/// What RocksDB opens beyond `max_open_files`: its logs, manifest, compaction output and directories.
 const BESIDE_FILES: u64 = 32;
 /// Files of the Raft log; see `raft::log_store`.
 const RAFT_LOG: u64 = 64;
@@ -17,25 +15,25 @@ const RAFT_LOG: u64 = 64;
 const PEERS: u64 = 280;
 /// Connections over HTTP.
 const HTTP: u64 = 256;
-/// With fewer clients than this a node is of no use.
+/// A node refuses to start with room for fewer clients.
 const LEAST_CLIENTS: u64 = 32;
-/// RocksDB does not do with fewer files.
+/// The smallest workable `max_open_files` for RocksDB.
 const LEAST_FILES: u64 = 32;
-/// A limit with which a node starts in any configuration by default.
+/// A limit that suffices for every storage kind with default settings.
 const ENOUGH: u64 = 1024;
 
-/// Who may have how many.
+/// The file descriptor budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Descriptors {
     /// The limit of the process.
     pub limit: u64,
-    /// Client connections at most.
+    /// The maximum number of client connections.
     pub clients: usize,
-    /// Files that the storage keeps open at most.
+    /// The maximum number of open storage files.
     pub files: usize,
-    /// Connections over HTTP at most.
+    /// The maximum number of HTTP connections.
     pub http: usize,
-    /// Connections from and to other members that there is room for.
+    /// The descriptors reserved for connections to and from other members.
     pub peers: usize,
 }
 
@@ -50,7 +48,7 @@ pub struct TooFew {
 }
 
 impl Descriptors {
-    /// Raises the process's limit as far as it may go, and divides what there is.
+    /// Raises the soft limit to the hard limit, and divides it.
     pub fn of_process(config: &ClusterConfig) -> Result<Self, TooFew> {
         let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else {
             tracing::warn!("the limit of open files cannot be read; {ENOUGH} is assumed");
@@ -67,7 +65,7 @@ impl Descriptors {
         Self::divide(limit, config)
     }
 
-    /// Divides `limit`. Where it is low, everybody has less.
+    /// Divides `limit`. A low limit shrinks every share.
     fn divide(limit: u64, config: &ClusterConfig) -> Result<Self, TooFew> {
         let clustered = config.cluster.enabled;
         let files = (config.storage.max_open_files as u64).min((limit / 8).max(LEAST_FILES));
@@ -87,13 +85,13 @@ impl Descriptors {
         Ok(Self { limit, clients, files, http, peers })
     }
 
-    /// Lowers what a configuration asks for to what there is.
+    /// Caps the configured limits at the budget.
     pub fn lower(&self, config: &mut ClusterConfig) {
         config.limits.max_clients = config.limits.max_clients.min(self.clients);
         config.storage.max_open_files = config.storage.max_open_files.min(self.files);
     }
 
-    /// Says in the log what could not be had.
+    /// Logs a warning for each configured limit that was lowered.
     pub fn tell(&self, asked: &ClusterConfig) {
         let Self { limit, clients, files, .. } = *self;
         if asked.limits.max_clients > clients {
@@ -128,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_has_all_that_is_asked_for_and_a_small_limit_leaves_some_of_everything() {
+    fn high_limit_covers_the_defaults_and_low_limit_shrinks_every_share() {
         let config = ClusterConfig::default();
         let many = divide(65536, StorageKind::Embedded).unwrap();
         assert!(many.clients >= config.limits.max_clients);
@@ -139,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_away_is_never_more_than_there_is() {
+    fn shares_never_exceed_the_limit() {
         for limit in (0..4096).chain([65536, 1 << 20, u64::MAX]) {
             for kind in [StorageKind::Embedded, StorageKind::Kiwi] {
                 let Ok(given) = divide(limit, kind) else { continue };

@@ -1,15 +1,14 @@
-//! What clients are told when consensus has no answer: the RESP error of each of its errors, the code first.
+//! Maps the errors of the `raft` crate to RESP error replies.
 //!
-//! `raft` says what has gone wrong; how that is said in the Redis protocol is decided here. Clients act on the codes,
-//! and tests and scripts on the texts, so both stay as they are.
+//! Clients act on the codes, and tests and scripts on the texts, so both must stay stable.
 //!
-//! | code | what a client may take from it |
+//! | Code | Meaning for the client |
 //! |---|---|
-//! | `CLUSTERDOWN` | nothing was done: nobody leads who could be reached, or the node goes down |
-//! | `NOCLUSTER` | nothing was done: the node belongs to no cluster yet |
-//! | `BUSY` | nothing was done: a bound is reached |
-//! | `TIMEOUT` | a read or a wait took too long; a write may or may not be done, now or later |
-//! | `STALE` | what the node has may be older than the read allows |
+//! | `CLUSTERDOWN` | rejected: no leader is reachable, or the node is shutting down |
+//! | `NOCLUSTER` | rejected: the node belongs to no cluster yet |
+//! | `BUSY` | rejected: a limit is reached |
+//! | `TIMEOUT` | a read or a wait timed out; a write has an unknown outcome, and may still be applied |
+//! | `STALE` | the node's data may be older than the read allows |
 //! | `ERR` | everything else |
 
 use std::borrow::Cow;
@@ -33,9 +32,9 @@ const NOT_APPLIED: &str = "TIMEOUT this node has not applied index";
 /// Why the cluster has not served a command.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Unserved<'a> {
-    /// It was not executed, for this reason.
+    /// The command was not executed, for this reason.
     Rejected(&'a str),
-    /// It may have been applied.
+    /// The command may have been applied.
     Unknown,
 }
 
@@ -53,12 +52,12 @@ impl<'a> Unserved<'a> {
     }
 }
 
-/// Whether a command has failed because the cluster has no answer, or none in time.
+/// Whether a reply is a `TIMEOUT` or `CLUSTERDOWN` error.
 pub(crate) fn is_failure(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(text) if text.starts_with("TIMEOUT ") || text.starts_with("CLUSTERDOWN "))
 }
 
-/// An error that clients are told.
+/// An error that can be sent to a client.
 pub(crate) trait RespError {
     /// The whole text of the error reply.
     fn text(&self) -> Cow<'static, str>;
@@ -68,7 +67,7 @@ pub(crate) trait RespError {
         Reply::Error(self.text())
     }
 
-    /// The same, for a command that ends with it.
+    /// The error as a command handler returns it.
     fn stop(&self) -> Stop {
         Stop::Error(self.text())
     }

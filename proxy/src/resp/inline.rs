@@ -1,17 +1,17 @@
-//! Inline commands: a line of words, quoted as in a shell, for people with `telnet` or `nc`.
+//! Inline commands: a line of words with shell-like quoting, as typed into `telnet` or `nc`.
 //!
-//! The rules are those of Redis's `sdssplitargs`: words are separated by blanks; `"..."` knows `\n`, `\r`, `\t`,
-//! `\b`, `\a`, `\xHH` and `\` before any other byte; `'...'` knows `\'` only; behind a closing quote must be a
-//! blank or the end.
+//! The rules are those of Redis's `sdssplitargs`. Whitespace separates words. `"..."` supports `\n`, `\r`, `\t`, `\b`,
+//! `\a`, `\xHH` and `\` before any other byte; `'...'` supports only `\'`. A closing quote must be followed by
+//! whitespace or the end of the line.
 
-/// A quote is not closed, or something stands right behind a closing quote.
+/// A quote is not closed, or a closing quote is not followed by whitespace.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unbalanced;
 
 /// Splits a line into words, unescaping them in place (a word never grows). Adds the start and the end of each,
 /// both shifted by `offset`, to `words`.
 pub fn split(line: &mut [u8], offset: usize, words: &mut Vec<(usize, usize)>) -> Result<(), Unbalanced> {
-    // As in Redis, which reads the line as a C string, nothing behind a zero byte is seen.
+    // Redis reads the line as a C string, so everything after a zero byte is ignored.
     let length = memchr::memchr(0, line).unwrap_or(line.len());
     let line = &mut line[..length];
     let mut read = 0;
@@ -29,7 +29,7 @@ pub fn split(line: &mut [u8], offset: usize, words: &mut Vec<(usize, usize)>) ->
     }
 }
 
-/// Unescapes one word from `read` to `write`; answers where both stand behind it.
+/// Unescapes one word from `read` to `write`. Returns both positions after the word.
 fn word(line: &mut [u8], mut read: usize, mut write: usize) -> Result<(usize, usize), Unbalanced> {
     while let Some(&byte) = line.get(read) {
         match byte {
@@ -50,7 +50,7 @@ fn word(line: &mut [u8], mut read: usize, mut write: usize) -> Result<(usize, us
     Ok((read, write))
 }
 
-/// Unescapes up to the closing `quote`; answers the places behind it.
+/// Unescapes up to the closing `quote`. Returns the read and write positions after it.
 fn quoted(
     line: &mut [u8],
     mut read: usize,

@@ -1,15 +1,15 @@
-//! Which command a client calls, as the command table has it.
+//! Resolves a request to its entry in the command table.
 
 use adapter::Spec;
 use adapter::command::{self, Flags, text};
 use adapter::error::Outcome;
 
-/// A command as it was found in the table.
+/// A resolved command.
 #[derive(Clone, Copy)]
 pub(crate) struct Found {
     /// The command, or the subcommand.
     pub(crate) spec: &'static Spec,
-    /// The command it is a subcommand of.
+    /// The container command, for a subcommand.
     pub(crate) parent: Option<&'static Spec>,
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn find(args: &[&[u8]]) -> Outcome<Found> {
     Err(text::wrong_arity(&found.spec.name_under(found.parent)))
 }
 
-/// The command that a client names, or the subcommand, whatever its arguments.
+/// Finds the command or subcommand without checking its arity.
 pub(crate) fn named(args: &[&[u8]]) -> Option<Found> {
     let spec = visible(args.first()?)?;
     match args.get(1) {

@@ -1,18 +1,18 @@
-//! Replies on their way to a client: small ones side by side in one buffer, large ones as they are.
+//! A connection's output queue. Small replies are copied into a buffer; large values are queued by reference.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Bytes from which a bulk string is sent from where it lies instead of being copied.
+/// Bulk strings of at least this size are not copied.
 pub const LARGE: usize = 16 * 1024;
-/// Bytes at which the buffer is closed and another begun, so that growing never copies what is there.
+/// At this size the buffer is sealed and a new one started, so that growth does not copy earlier replies.
 const CHUNK: usize = 64 * 1024;
-/// The most pieces of one system call.
+/// The maximum number of chunks per vectored write.
 pub const SLICES: usize = 64;
 
-/// What a client is still to be sent, in order.
+/// The unsent output of a connection, in order.
 #[derive(Debug, Default)]
 pub struct Output {
     closed: VecDeque<Bytes>,
@@ -21,7 +21,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// The buffer at the end, to write a small reply into.
+    /// The open buffer at the tail of the queue, for appending a small reply.
     pub fn open(&mut self) -> &mut BytesMut {
         if self.open.len() >= CHUNK {
             self.close();
@@ -36,27 +36,27 @@ impl Output {
         self.closed.push_back(bytes);
     }
 
-    /// The bytes to be sent.
+    /// The number of unsent bytes.
     pub fn len(&self) -> usize {
         self.closed_bytes + self.open.len()
     }
 
-    /// Bytes in the buffer at the end, and its size.
+    /// The length and capacity of the open buffer.
     pub fn open_bytes(&self) -> (usize, usize) {
         (self.open.len(), self.open.capacity())
     }
 
-    /// The number of pieces before that buffer, and their bytes with what it takes to list them.
+    /// The number of sealed chunks, and their size including queue overhead.
     pub fn pieces(&self) -> (usize, usize) {
         (self.closed.len(), self.closed_bytes + self.closed.len() * size_of::<Bytes>())
     }
 
-    /// Whether there are none.
+    /// Whether all output is sent.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The next pieces to be sent; answers how many of `slices` were filled.
+    /// Fills `slices` with the next chunks to send, and returns their number.
     pub fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>; SLICES]) -> usize {
         let pieces = self.closed.iter().map(|piece| &piece[..]).chain(std::iter::once(&self.open[..]));
         let mut count = 0;
@@ -67,7 +67,7 @@ impl Output {
         count
     }
 
-    /// Forgets the first `sent` bytes.
+    /// Discards the first `sent` bytes.
     pub fn advance(&mut self, mut sent: usize) {
         while let Some(piece) = self.closed.front_mut() {
             let part = sent.min(piece.len());

@@ -1,9 +1,11 @@
-//! Replies as bytes, in the protocol version that the client speaks.
+//! Encodes replies in RESP2 or RESP3.
 //!
-//! Scalars go through redis-protocol's encoders. Headers of aggregates, doubles and `+OK` are written directly:
-//! its maps and sets are hash tables, which would lose the order that Redis's clients see, its doubles are not
-//! written as Redis writes them, and `+OK` is the answer to most writes. So are bulk strings, for each of which it computes a
-//! logarithm.
+//! Most scalars use the encoders of the `redis-protocol` crate. These are written directly:
+//!
+//! - aggregate headers, because the crate's maps and sets are hash tables, which lose the order
+//! - doubles, which the crate formats differently from Redis
+//! - `+OK`, the reply to most writes, for speed
+//! - bulk strings, for each of which the crate computes a logarithm
 
 use std::borrow::Cow;
 
@@ -20,7 +22,7 @@ use crate::resp::output::{LARGE, Output};
 /// A version of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
-    /// What every connection begins with.
+    /// The default for a new connection.
     #[default]
     Resp2,
     /// After `HELLO 3`.
@@ -37,7 +39,7 @@ impl Protocol {
     }
 }
 
-/// Adds a reply to what the client is sent.
+/// Appends a reply to the output.
 pub fn encode(reply: &Reply, protocol: Protocol, out: &mut Output) {
     let resp3 = protocol == Protocol::Resp3;
     match reply {
@@ -108,7 +110,7 @@ fn list(kind: u8, items: &[Reply], protocol: Protocol, out: &mut Output) {
     }
 }
 
-/// A map, as far as the protocol has any; `nested`: a list of lists of two.
+/// Encodes a RESP3 map or a flat RESP2 array. With `nested`, encodes an array of pairs instead.
 fn pairs(entries: &[(Reply, Reply)], nested: bool, protocol: Protocol, out: &mut Output) {
     match protocol {
         _ if nested => header(b'*', entries.len(), out),
@@ -124,7 +126,7 @@ fn pairs(entries: &[(Reply, Reply)], nested: bool, protocol: Protocol, out: &mut
     }
 }
 
-/// Begins a list of so many replies.
+/// Writes a type byte and a length.
 pub(crate) fn header(kind: u8, count: usize, out: &mut Output) {
     let open = out.open();
     open.put_u8(kind);

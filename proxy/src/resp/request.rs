@@ -1,7 +1,8 @@
-//! The request parser: bytes that arrive in any pieces become commands.
+//! The incremental request parser.
 //!
-//! It never starts over on partial input, never reserves memory for what is only announced, and copies nothing:
-//! one round's commands are ranges in one frozen part of the read buffer. Texts of errors are Redis's.
+//! It never rescans partial input, and never allocates for a length that is only declared. It does not copy arguments:
+//! the commands of one round (one call to `parse`) are ranges in a frozen part of the read buffer. Error texts match
+//! Redis's.
 
 use std::cell::Cell;
 
@@ -11,23 +12,23 @@ use crate::resp::inline;
 
 /// The longest inline command, and the longest line that holds a length (Redis's `PROTO_INLINE_MAX_SIZE`).
 const MAX_LINE: usize = 64 * 1024;
-/// The most arguments of a command before AUTH.
+/// The maximum number of arguments before `AUTH`.
 const UNAUTHENTICATED_ARGS: usize = 10;
 /// The longest argument before AUTH.
 const UNAUTHENTICATED_BULK: usize = 16 * 1024;
-/// Arguments at which a round ends, so that the ranges of one round stay small.
+/// A round ends once it has this many arguments, which bounds its list of ranges.
 const ARGS_PER_ROUND: usize = 64 * 1024;
-/// A buffer or a list longer than this is given back to the allocator after use.
+/// Larger buffers and range lists are freed after use.
 const KEEP_BYTES: usize = 256 * 1024;
-/// The space made for each read while nothing long is expected.
+/// The space reserved for a read while no long argument is expected.
 const READ_BYTES: usize = 16 * 1024;
-/// The most space made for one read.
+/// The maximum space reserved for one read.
 const READ_BYTES_MOST: usize = 256 * 1024;
-/// A buffer with this much of one bulk string in it grows no further than the string is long.
+/// From this size, a buffer that mostly holds one bulk string grows only up to the end of that string.
 const GROWN: usize = 1024 * 1024;
 
 thread_local! {
-    /// The buffer that a connection of this thread has given back last, and its size: the next one that is to read takes it.
+    /// The buffer last released on this thread, and its size. The next connection that reads reuses it.
     static SPARE: Cell<(BytesMut, usize)> = Cell::default();
 }
 
@@ -53,27 +54,27 @@ pub enum ProtocolError {
     BadBulk,
     #[error("unauthenticated bulk length")]
     UnauthenticatedBulk,
-    /// Redis takes any two bytes there; a length that is off by a few would make data into commands.
+    /// Redis accepts any two bytes here, so a slightly wrong length would turn data into commands.
     #[error("a bulk string is not followed by CRLF")]
     NoTerminator,
     #[error("request is larger than query_buffer_bytes")]
     BigRequest,
 }
 
-/// What a request may be at most.
+/// The size limits of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestLimits {
-    /// The longest argument, bytes.
+    /// The maximum length of an argument, in bytes.
     pub bulk_bytes: usize,
-    /// The most arguments.
+    /// The maximum number of arguments.
     pub args: usize,
-    /// The longest request, bytes.
+    /// The maximum size of a request, in bytes.
     pub request_bytes: usize,
-    /// Whether the connection may send more than AUTH needs.
+    /// If false, the stricter limits for unauthenticated clients also apply.
     pub authenticated: bool,
 }
 
-/// The commands of one round.
+/// The commands returned by one call to the parser.
 #[derive(Debug, Default)]
 pub struct Requests {
     bytes: Bytes,
@@ -81,7 +82,7 @@ pub struct Requests {
     ends: Vec<usize>,
     /// The bytes of all arguments.
     arg_bytes: usize,
-    /// The size of the buffer that `bytes` are in, if the parser has given it up.
+    /// The size of the allocation that holds `bytes`, if the parser no longer counts it.
     allocated: usize,
 }
 
@@ -91,7 +92,7 @@ impl Requests {
         self.ends.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no commands.
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
@@ -106,7 +107,7 @@ impl Requests {
         self.arg_bytes
     }
 
-    /// The memory that they take beside the parser's.
+    /// The memory used in addition to the parser's.
     pub fn memory(&self) -> usize {
         self.allocated + lists(&self.args) + self.ends.capacity() * size_of::<usize>()
     }
@@ -121,7 +122,7 @@ impl Requests {
         self.ranges(index).iter().map(|(start, end)| self.bytes.slice(*start..*end)).collect()
     }
 
-    /// Forgets the commands and lets go of the buffer, so that it can be used again.
+    /// Drops the commands and releases the buffer for reuse.
     pub fn clear(&mut self) {
         self.bytes = Bytes::new();
         self.args.clear();
@@ -147,11 +148,11 @@ impl Requests {
 /// The parser of one connection's input.
 #[derive(Debug, Default)]
 pub struct RequestParser {
-    /// What is not parsed, or belongs to a command that is not complete.
+    /// Unparsed input, and the parsed part of an incomplete command.
     buffer: BytesMut,
     /// How far the buffer is parsed.
     at: usize,
-    /// How many bytes behind `at` are known not to end the line.
+    /// The number of bytes after `at` already searched for a line ending.
     scanned: usize,
     /// How many bytes at the front of the buffer are known to hold no complete command.
     incomplete: usize,
@@ -161,7 +162,7 @@ pub struct RequestParser {
     bulk: Option<usize>,
     /// The arguments of the unfinished command, relative to its start.
     args: Vec<(usize, usize)>,
-    /// Their bytes.
+    /// The total length of `args`.
     arg_bytes: usize,
     /// The size of the allocation that the buffer is a part of.
     allocated: usize,
@@ -180,8 +181,8 @@ enum Parsed {
 }
 
 impl RequestParser {
-    /// The buffer to read into, with some room. The room follows what is announced in steps, so that an
-    /// announcement alone reserves little.
+    /// The buffer to read into, with spare capacity. It grows as data arrives, so a declared length alone reserves
+    /// little.
     pub fn buffer(&mut self) -> &mut BytesMut {
         if self.buffer.capacity() == 0 {
             (self.buffer, self.allocated) = SPARE.take();
@@ -191,7 +192,7 @@ impl RequestParser {
         let missing = wanted.saturating_sub(length);
         let spare = self.buffer.capacity() - length;
         if length >= GROWN && missing > 0 && bulk >= wanted / 2 {
-            // A bulk string that is most of the buffer: twice as large each time, but no larger than all of it.
+            // One bulk string dominates the buffer: double the capacity, up to the end of that string.
             if spare < missing.min(READ_BYTES / 2) {
                 self.grow((length * 2).min(wanted));
             }
@@ -205,7 +206,7 @@ impl RequestParser {
         &mut self.buffer
     }
 
-    /// Gives the buffer back if nothing is in it: most connections wait most of the time.
+    /// Releases the buffer if it is empty, because most connections are idle most of the time.
     pub fn rest(&mut self) {
         if self.buffer.is_empty() {
             let rested = (std::mem::take(&mut self.buffer), std::mem::take(&mut self.allocated));
@@ -232,7 +233,7 @@ impl RequestParser {
         self.buffer.len() == self.incomplete
     }
 
-    /// Room for more input.
+    /// The spare capacity of the buffer.
     pub fn free(&self) -> usize {
         self.buffer.capacity() - self.buffer.len()
     }
@@ -283,7 +284,7 @@ impl RequestParser {
         result
     }
 
-    /// Hands the parsed part of the buffer over, and keeps no large allocation for a small rest.
+    /// Moves the parsed part of the buffer to `out`. Copies a small remainder, so that it pins no large allocation.
     fn release(&mut self, parsed: usize, out: &mut Requests) {
         if parsed == 0 {
             return;
@@ -300,7 +301,7 @@ impl RequestParser {
         }
     }
 
-    /// Goes on with the command that begins at `start`.
+    /// Continues parsing the command that begins at `start`.
     fn step(&mut self, start: usize, limits: &RequestLimits) -> Result<Parsed, ProtocolError> {
         if self.left == 0 {
             match self.buffer.get(start) {

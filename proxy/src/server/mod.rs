@@ -1,4 +1,4 @@
-//! The port for clients: serves connections, and drains them at the end.
+//! The RESP server: accepts and serves connections, and drains them at shutdown.
 //!
 //! [`socket`] sets up a client's socket. [`stalls`] detects that the process was paused.
 
@@ -28,11 +28,11 @@ use crate::server::socket::prepare;
 use crate::shared::Shared;
 use crate::users::protection;
 
-/// How long connections have, at the end, to finish the pipeline that they are in.
+/// How long connections have at shutdown to finish their current pipeline.
 pub const DRAIN: Duration = Duration::from_secs(5);
-/// Connections beyond `max_clients` from this machine, for who administers the node.
+/// The number of local connections allowed beyond `max_clients`, for administration.
 const RESERVED: usize = 16;
-/// What a client is told when there are too many from where it is.
+/// The reply to a client beyond `max_clients_per_address`.
 const TOO_MANY_FROM_ADDRESS: &str = "ERR max number of clients from one address reached";
 
 /// A server of the Redis protocol over a storage.
@@ -49,12 +49,12 @@ impl Server {
         Self { shared, tls: tls::Port::plain(), connections: TaskTracker::new() }
     }
 
-    /// The same, with connections encrypted like this.
+    /// Sets the TLS configuration for client connections.
     pub fn over(self, tls: tls::Port) -> Self {
         Self { tls, ..self }
     }
 
-    /// What its connections share.
+    /// The state that all connections share.
     pub fn shared(&self) -> Arc<Shared> {
         Arc::clone(&self.shared)
     }
@@ -64,8 +64,8 @@ impl Server {
         self.shared.clients.len()
     }
 
-    /// Serves until `shutdown`; then stops accepting and lets every connection finish the pipeline that it is in.
-    /// What is not finished after `drain` is closed. Answers whether all finished.
+    /// Serves until `shutdown`, then stops accepting and lets each connection finish its current pipeline. Connections
+    /// still open after `drain` are closed. Returns whether all finished in time.
     pub async fn run(
         &self,
         listener: TcpListener,
@@ -75,7 +75,7 @@ impl Server {
         self.run_with_sentinel(listener, None, shutdown, drain).await
     }
 
-    /// The same, with the socket of `listen.sentinel`.
+    /// Like `run`, but also serves the `listen.sentinel` socket.
     pub(crate) async fn run_with_sentinel(
         &self,
         listener: TcpListener,
@@ -160,7 +160,7 @@ impl Server {
             Refusal::TooManyFromAddress => TOO_MANY_FROM_ADDRESS,
             Refusal::TooMany | Refusal::Silent | Refusal::Unproven => TOO_MANY,
         };
-        // A new socket's buffer takes this at once; a client that it does not reach learns by the close.
+        // This fits in a new socket's send buffer. If the write fails, the client still sees the close.
         let _ = stream.try_write(format!("-{text}\r\n").as_bytes());
     }
 

@@ -1,6 +1,6 @@
 //! Detects that the process has not run for a while: it was stopped, swapped out, or its machine was paused.
 //!
-//! Clients that gave up meanwhile have closed their connections and retried elsewhere. Their commands still wait in the
+//! Clients that timed out meanwhile have closed their connections and retried elsewhere. Their commands still wait in the
 //! sockets, and would be executed a second time. Without a stall, a closed connection is no such sign: a client may
 //! close its sending side and wait for the replies.
 
@@ -13,7 +13,7 @@ const STALL_MS: u64 = 750;
 /// How long after a stall the input that piled up during it may still be read, in milliseconds.
 const AFTERMATH_MS: u64 = 1000;
 
-/// See the module. Times are milliseconds since `origin`.
+/// Detects process stalls from late timer ticks. Times are milliseconds since `origin`.
 pub(crate) struct Stalls {
     origin: Instant,
     /// When a missing tick means a stall; never, before the first tick.

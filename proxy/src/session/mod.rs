@@ -1,4 +1,4 @@
-//! What a connection has agreed on with its client.
+//! Per-connection session state.
 
 pub(crate) mod transaction;
 
@@ -17,65 +17,64 @@ use crate::session::transaction::Transaction;
 use crate::tracking::Tracker;
 use crate::users::{Proof, Users, Who};
 
-/// The state that commands of the connection itself change.
+/// The state that a client changes with its own commands.
 pub struct Session {
-    /// It has authenticated, or came when there was no password.
+    /// Whether the client has authenticated, or connected while no password was required.
     pub authenticated: bool,
-    /// Who it is.
+    /// The client's ACL user.
     pub(crate) user: Who,
-    /// What it has shown to be who it is. Nothing once that is settled.
+    /// The client's credentials, kept only while authentication is provisional.
     pub(crate) proof: Proof,
-    /// It was let in, or not, before this node knew what the cluster says of that: it is to be looked at again.
+    /// Authentication must be rechecked, because this node may not have caught up with the cluster's ACL.
     pub(crate) is_provisional: bool,
-    /// The [change of users](Users::changes) that it has seen last; 0 before it has looked.
+    /// The last [ACL change](Users::changes) that the connection observed; 0 before its first check.
     pub(crate) users_seen: u64,
     /// The protocol version that replies are written in.
     pub protocol: Protocol,
     /// `CLIENT REPLY OFF`.
     pub muted: bool,
-    /// The command that runs is not answered.
+    /// The reply to the current command is suppressed.
     pub skip: bool,
     /// `CLIENT REPLY SKIP`: the next command is not answered.
     pub skip_next: bool,
-    /// It has asked for the cluster's slots or nodes, or has said `READONLY`: it is told where commands go.
+    /// The client has asked for the cluster topology or sent `READONLY`, so it can follow redirects.
     pub cluster_aware: bool,
-    /// It has connected to `listen.sentinel`.
+    /// Whether the client connected to `listen.sentinel`.
     pub(crate) is_sentinel: bool,
     /// The connection is closed once the reply is written.
     pub closing: bool,
-    /// Snapshots that are being read, which go with the connection.
+    /// The backups that this connection started. They are released when it closes.
     pub snapshots: Vec<Hold>,
-    /// What it has said in order to become a replica.
+    /// The state of the client's replication handshake.
     pub(crate) handshake: Option<Box<Handshake>>,
-    /// How recent its reads are.
+    /// The consistency level of the client's reads.
     pub consistency: Consistency,
-    /// The client has chosen that level with `RAFT.CONSISTENCY`.
+    /// Whether the client set the level with `RAFT.CONSISTENCY`.
     pub(crate) has_chosen_consistency: bool,
-    /// No write of this connection, and nothing that it has read, stands behind this index of the log.
+    /// The session token: an upper bound on the log indices that this connection has written or read.
     pub seen: u64,
-    /// The index of its last write that was acknowledged; 0 for none.
+    /// The log index of the last acknowledged write; 0 for none.
     pub written: u64,
-    /// What it watches.
+    /// The `WATCH` state.
     pub(crate) watched: Watched,
-    /// It has asked for the debugger of scripts, which there is not: what it sends to be debugged is not run.
+    /// The client asked for the unsupported script debugger, so its scripts are rejected.
     pub(crate) debugs: bool,
-    /// The number of the database that it has selected.
+    /// The selected database.
     pub database: u8,
-    /// What it has queued since `MULTI`.
+    /// The commands queued since `MULTI`.
     pub(crate) transaction: Option<Box<Transaction>>,
-    /// Of which keys it wants to hear when they change.
+    /// The `CLIENT TRACKING` state.
     pub(crate) tracker: Tracker,
-    /// What it is subscribed to; none if that is nothing.
+    /// The client's subscriptions, if it has any.
     pub(crate) subscribed: Option<Box<Subscribed>>,
 }
 
-/// What a connection watches.
+/// A connection's `WATCH` state.
 #[derive(Default)]
 pub(crate) struct Watched {
-    /// The keys, and the revisions that they had.
+    /// The watched keys, with their revisions at the time of `WATCH`.
     pub(crate) keys: BTreeMap<DatabaseKey, u64>,
-    /// A `WATCH` has failed here that Redis would have served. A client that goes on without its reply must not write
-    /// as if nothing had changed.
+    /// A `WATCH` failed that would have succeeded in Redis. `EXEC` must abort, in case the client ignored the error.
     pub(crate) has_failed: bool,
 }
 
@@ -110,25 +109,25 @@ impl Session {
         }
     }
 
-    /// A write of this connection was acknowledged.
+    /// Records an acknowledged write at `index`.
     pub fn wrote(&mut self, index: u64) {
         self.written = self.written.max(index);
         self.saw(index);
     }
 
-    /// A read of this connection has seen what stands up to this index.
+    /// Advances the session token to at least `index`.
     pub fn saw(&mut self, index: u64) {
         self.seen = self.seen.max(index);
     }
 
-    /// About how many bytes take what is queued, what is watched, and what is tracked by its prefix.
+    /// The approximate size of queued commands, watched keys and tracking prefixes.
     pub(crate) fn transaction_bytes(&self) -> usize {
         watched_bytes(self.watched.keys.keys())
             + self.transaction.as_ref().map_or(0, |transaction| transaction.bytes())
             + self.tracker.bytes()
     }
 
-    /// The name of the user that it is; empty before it has logged in.
+    /// The client's user name; empty until it has authenticated.
     pub(crate) fn user_name(&self, config: &ClusterConfig, users: &Users) -> String {
         if self.must_authenticate(config, users) {
             return String::new();
@@ -142,17 +141,17 @@ impl Session {
         !self.authenticated && !users.is_open(config)
     }
 
-    /// Whether its reads are for this node, whoever leads: they are at a level at which the leader is not asked.
+    /// Whether the client's consistency level lets this node serve reads without the leader.
     pub fn reads_here(&self) -> bool {
         !self.consistency.is_linearizable()
     }
 
-    /// Whether the command that runs is answered.
+    /// Whether the reply to the current command is sent.
     pub fn answers(&self) -> bool {
         !self.muted && !self.skip
     }
 
-    /// The command has run: what was said of the next one now holds.
+    /// Advances the one-command flags of `CLIENT REPLY SKIP` and `CLIENT CACHING` after a command.
     pub fn next_command(&mut self, args: &[&[u8]]) {
         self.skip = std::mem::take(&mut self.skip_next);
         if self.tracker.is_caching && self.transaction.is_none() && !arg::is(args[0], "client") {
@@ -161,7 +160,7 @@ impl Session {
     }
 }
 
-/// About how many bytes watched keys take.
+/// The approximate memory usage of watched keys.
 pub(crate) fn watched_bytes<'a>(keys: impl Iterator<Item = &'a DatabaseKey>) -> usize {
     keys.map(|key| key.key.len() + size_of::<(DatabaseKey, u64)>()).sum()
 }

@@ -1,4 +1,4 @@
-//! What a connection has queued since `MULTI`.
+//! The commands that a connection has queued since `MULTI`.
 
 use std::sync::Arc;
 
@@ -15,45 +15,45 @@ use crate::users::Who;
 /// Commands that wait for `EXEC`.
 #[derive(Default)]
 pub(crate) struct Transaction {
-    /// Those for the storage, in their order: they are one proposal.
+    /// The storage commands, in order. They form one proposal.
     pub(crate) data: CommandBuffer,
-    /// One of them may write.
+    /// Whether the transaction must go through the log.
     pub(crate) writes: bool,
-    /// One of them may add to the data.
+    /// Whether any command may grow the data.
     pub(crate) adds_to_data: bool,
-    /// All, in their order.
+    /// All commands, in order.
     pub(crate) queued: Vec<Queued>,
     /// The database that the commands queued so far select, if one does.
     pub(crate) selected: Option<u8>,
-    /// On whose behalf each of those for the storage is called, if somebody needs to know.
+    /// The originating connection of each storage command, if client-side caching needs it.
     pub(crate) authors: Vec<Option<Author>>,
-    /// One of the commands says what is tracked: from there on all is, that may be.
+    /// A queued command changes the tracking mode, so all later reads are treated as tracked.
     pub(crate) sets_tracking: bool,
-    /// A command was refused: `EXEC` runs none of them.
+    /// A command was rejected, so `EXEC` aborts.
     pub(crate) is_refused: bool,
-    /// What is shown of them once they are done, if somebody watches: each with its database.
+    /// The database and formatted arguments of each command, to send to `MONITOR` clients after `EXEC`.
     pub(crate) shown: Vec<(u8, String)>,
-    /// Who has queued the first of them, and whether somebody with other rights has queued another.
+    /// The user at the time of the first command, to detect permission changes.
     user: Option<Who>,
     has_other_rights: bool,
-    /// Bytes that the arguments take which are kept apart.
+    /// The size of the arguments stored outside `data`.
     kept_bytes: usize,
 }
 
-/// A command that waits.
+/// A queued command.
 pub(crate) enum Queued {
-    /// One for the storage.
+    /// A storage command.
     Data(Found),
-    /// One that the proxy answers itself, with its arguments.
+    /// A command that the proxy handles itself, with its arguments.
     Front(Found, Vec<Bytes>),
     /// A message, with its channel, and whether that is a shard channel.
     Message(Found, Bytes, bool),
-    /// One whose answer is known already.
+    /// A command whose reply is already known.
     Answered(Reply),
 }
 
 impl Transaction {
-    /// Adds a command behind the others.
+    /// Appends a command.
     pub(crate) fn push(&mut self, found: Found, in_log: &InLog, author: Option<Author>, args: &[&[u8]]) {
         if matches!(found.spec.handler, Handler::Front) {
             self.kept_bytes += args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum::<usize>();
@@ -75,7 +75,7 @@ impl Transaction {
         self.writes |= found.spec.handler.may_write();
     }
 
-    /// Says who queues a command, or runs them all. Where that was not always the same, the log looks at them again.
+    /// Records the current user, when queueing and at `EXEC`. If its permissions differ, they are rechecked on apply.
     pub(crate) fn queued_by(&mut self, user: &Who) {
         let is_same = |known: &Who| match (known, user) {
             (None, None) => true,
@@ -86,18 +86,18 @@ impl Transaction {
         self.has_other_rights |= !is_same(known);
     }
 
-    /// Whether the user had other rights when one of the commands was queued, or has now.
+    /// Whether the user's permissions changed during the transaction.
     pub(crate) fn has_other_rights(&self) -> bool {
         self.has_other_rights
     }
 
-    /// Keeps what is to be shown of a command once it is done.
+    /// Saves a command's `MONITOR` line until `EXEC`.
     pub(crate) fn show(&mut self, database: u8, args: String) {
         self.kept_bytes += args.len();
         self.shown.push((database, args));
     }
 
-    /// Takes those for the storage as they stand in the log, each on behalf of its author, and of the user.
+    /// Returns the storage commands in log format, each attributed to its connection and user.
     pub(crate) fn take_signed(&mut self, user: &Who) -> Result<CommandBuffer, StorageError> {
         self.queued_by(user);
         if user.is_none() && self.authors.iter().all(Option::is_none) {
@@ -112,7 +112,7 @@ impl Transaction {
         Ok(signed)
     }
 
-    /// The names of the keys that its commands read and that are tracked.
+    /// The keys of the transaction's tracked reads.
     pub(crate) fn tracked_keys(&self) -> Result<Vec<Bytes>, StorageError> {
         let mut keys = Vec::new();
         if self.authors.iter().flatten().any(|author| author.tracks) {
@@ -126,13 +126,13 @@ impl Transaction {
         Ok(keys)
     }
 
-    /// About how many bytes it takes.
+    /// The approximate memory usage.
     pub(crate) fn bytes(&self) -> usize {
         self.data.bytes().len() + self.kept_bytes + self.queued.len() * size_of::<Queued>()
     }
 }
 
-/// Whether a command of the proxy's own says which reads of the commands behind it are tracked.
+/// Whether this is `CLIENT TRACKING` or `CLIENT CACHING`, which determine whether later reads are tracked.
 pub(crate) fn says_what_is_tracked(found: &Found) -> bool {
     let is_of_client = found.parent.is_some_and(|parent| parent.name == "client");
     is_of_client && matches!(found.spec.name, "tracking" | "caching")

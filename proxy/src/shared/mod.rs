@@ -33,7 +33,7 @@ use crate::tracking::Tracking;
 use crate::users::Users;
 use crate::{backup, metrics};
 
-/// See the module.
+/// The server state that all connections share.
 pub struct Shared {
     /// Consensus and the storage.
     pub handle: Handle,
@@ -66,7 +66,7 @@ pub struct Shared {
     pub pubsub: PubSub,
     /// The clients that are stock replicas.
     pub(crate) replicas: Arc<Replicas>,
-    /// What Sentinel clients have been told.
+    /// The state of Sentinel announcements.
     pub(crate) sentinel: Sentinel,
     /// `CLIENT PAUSE`.
     pub(crate) pause: Pause,

@@ -1,4 +1,4 @@
-//! How often each command was called, and how long clients have waited for it.
+//! Call counts and latencies per command.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -12,16 +12,16 @@ use metrics::{HistogramFn, Key, Label};
 use crate::metrics::Registry;
 use crate::metrics::histogram::{Counts, Histogram};
 
-/// One command's.
+/// The statistics of one command.
 struct Calls {
     name: String,
     count: Arc<AtomicU64>,
     duration: Arc<Histogram>,
-    /// Calls that were refused before they began.
+    /// Calls rejected before execution.
     rejected: AtomicU64,
     /// Calls that were answered with an error.
     failed: AtomicU64,
-    /// What there was at the last `CONFIG RESETSTAT`: metrics only grow.
+    /// The histogram at the last `CONFIG RESETSTAT`, as a baseline: metrics are never reset.
     before: Mutex<Counts>,
 }
 
@@ -51,19 +51,19 @@ impl Calls {
     }
 }
 
-/// What is known of a command since the last `CONFIG RESETSTAT`.
+/// A command's statistics since the last `CONFIG RESETSTAT`.
 pub struct Seen<'a> {
     /// `get`, `client|id`.
     pub name: &'a str,
     /// How long each call took, in seconds.
     pub calls: Counts,
-    /// Calls that were refused before they began.
+    /// Calls rejected before execution.
     pub rejected: u64,
     /// Calls that were answered with an error.
     pub failed: u64,
 }
 
-/// All commands'.
+/// The statistics of all commands.
 pub struct CommandStats(HashMap<usize, Calls>);
 
 impl CommandStats {
@@ -78,7 +78,7 @@ impl CommandStats {
         Self(all)
     }
 
-    /// Counts calls of one command, which were answered together after this time.
+    /// Counts `times` calls of a command, each with the latency `took`.
     pub fn called(&self, spec: &'static Spec, times: u64, took: Duration) {
         if let Some(calls) = self.0.get(&address(spec)) {
             calls.count.fetch_add(times, Relaxed);
@@ -86,21 +86,21 @@ impl CommandStats {
         }
     }
 
-    /// Of the calls that were counted, so many have failed.
+    /// Counts `times` failed calls.
     pub fn failed(&self, spec: &'static Spec, times: u64) {
         if let Some(calls) = self.0.get(&address(spec)) {
             calls.failed.fetch_add(times, Relaxed);
         }
     }
 
-    /// A call was refused before it began.
+    /// Counts a call that was rejected before execution.
     pub fn rejected(&self, spec: &'static Spec) {
         if let Some(calls) = self.0.get(&address(spec)) {
             calls.rejected.fetch_add(1, Relaxed);
         }
     }
 
-    /// Those that were called, or refused, in the order of their names.
+    /// The statistics of the commands that were called or rejected, sorted by name.
     pub fn seen(&self) -> Vec<Seen<'_>> {
         let mut seen: Vec<_> = self.0.values().map(Calls::seen).collect();
         seen.retain(|seen| seen.calls.count() + seen.rejected > 0);

@@ -1,4 +1,4 @@
-//! Error replies by their first word.
+//! Counts error replies by error code, which is their first word.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use metrics::Counter;
 
-/// Words that have a counter of their own; the kind of all others comes last.
+/// The codes with their own metric label. The last one covers all others.
 const KINDS: &[&str] = &[
     "ASK",
     "BUSY",
@@ -40,10 +40,10 @@ const KINDS: &[&str] = &[
     "OTHER",
 ];
 
-/// Other words that are told apart: scripts may answer any.
+/// The maximum number of other codes that `INFO errorstats` lists. Scripts can return arbitrary codes.
 const MOST_OTHERS: usize = 128;
 
-/// See the module.
+/// Error reply counters by error code.
 pub struct ErrorStats {
     known: Vec<(AtomicU64, Counter)>,
     others: Mutex<BTreeMap<String, u64>>,
@@ -59,7 +59,7 @@ impl ErrorStats {
 
     /// Counts an error reply.
     pub fn add(&self, text: &str) {
-        // A text of one word has no kind.
+        // A single word is a message without a code.
         self.add_many(text.split_once(' ').map_or("ERR", |(word, _)| word), 1);
     }
 
@@ -80,7 +80,7 @@ impl ErrorStats {
         }
     }
 
-    /// How often each word was answered that was, in their order.
+    /// The nonzero counts, sorted by error code.
     pub fn seen(&self) -> BTreeMap<String, u64> {
         let mut all = self.others.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let known = KINDS.iter().zip(&self.known).filter(|(kind, _)| **kind != "OTHER");
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_apart_by_their_first_word() {
+    fn errors_are_counted_by_their_first_word() {
         let errors = ErrorStats::new();
         for text in ["ERR no", "WRONGTYPE no", "ERR", "MINE and only mine", "MINE again"] {
             errors.add(text);

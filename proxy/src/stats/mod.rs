@@ -1,10 +1,10 @@
-//! What the server counts: for `INFO`, and for the metrics.
+//! Server statistics, for `INFO` and the metrics.
 //!
-//! | module | what it says |
+//! | Module | Contents |
 //! |---|---|
 //! | [`commands`] | calls and latencies by command |
 //! | [`errors`] | error replies by their first word |
-//! | [`rates`] | how much is done in a second now |
+//! | [`rates`] | instantaneous throughput |
 //! | [`slow_log`], [`monitors`] | `SLOWLOG` and `MONITOR` |
 //! | [`script_calls`] | counts and shows the commands that scripts call |
 
@@ -26,7 +26,7 @@ use self::errors::ErrorStats;
 use self::rates::{Rates, Totals};
 use crate::metrics::Registry;
 
-/// A number that `CONFIG RESETSTAT` can set back, though the metric behind it only grows.
+/// A counter that `CONFIG RESETSTAT` can reset. Its metric stays monotonic.
 pub struct Count {
     value: AtomicU64,
     metric: Option<Counter>,
@@ -37,12 +37,12 @@ impl Count {
         Self { value: AtomicU64::new(0), metric: Some(metric) }
     }
 
-    /// Without a metric of its own: others tell it apart by kind.
+    /// A counter without a metric of its own.
     fn plain() -> Self {
         Self { value: AtomicU64::new(0), metric: None }
     }
 
-    /// Adds to it.
+    /// Increments the counter and its metric.
     pub fn add(&self, amount: u64) {
         self.value.fetch_add(amount, Ordering::Relaxed);
         if let Some(metric) = &self.metric {
@@ -50,7 +50,7 @@ impl Count {
         }
     }
 
-    /// The value.
+    /// The value since the last reset.
     pub fn get(&self) -> u64 {
         self.value.load(Ordering::Relaxed)
     }
@@ -60,13 +60,13 @@ impl Count {
     }
 }
 
-/// All counts of a server.
+/// All counters of a server.
 pub struct Stats {
     /// Connections that were accepted.
     pub connections: Count,
-    /// Connections that were turned away because there were too many.
+    /// Connections rejected by a client limit or by protected mode.
     pub rejected: Count,
-    /// Full synchronizations that were begun for replicas.
+    /// Full synchronizations started for replicas.
     pub full_syncs: Count,
     /// Commands that were answered, and those that scripts have called.
     pub commands: Count,
@@ -78,11 +78,11 @@ pub struct Stats {
     pub errors: Count,
     /// Connections that were closed because they broke the protocol.
     pub protocol_errors: Count,
-    /// Of those, the ones whose request exceeded `limits.query_buffer_bytes`.
+    /// Connections closed because a request exceeded `limits.query_buffer_bytes`. They are protocol errors too.
     pub oversized_requests: Count,
-    /// Keys that reads have looked for and found.
+    /// Key lookups by reads that found the key.
     pub hits: Count,
-    /// Keys that they have not found.
+    /// Key lookups by reads that found no key.
     pub misses: Count,
     /// Calls by command.
     pub by_command: CommandStats,
@@ -92,13 +92,13 @@ pub struct Stats {
     connected: Gauge,
     writes: Histogram,
     reads: Histogram,
-    /// Keys that had expired when the counts were set back.
+    /// The number of expired keys at the last reset.
     expired_before: AtomicU64,
-    /// The same for evicted keys.
+    /// The number of evicted keys at the last reset.
     evicted_before: AtomicU64,
-    /// The same for evicted scripts.
+    /// The number of evicted scripts at the last reset.
     evicted_scripts_before: AtomicU64,
-    /// Keys that had been freed later.
+    /// The number of lazily freed keys at the last reset.
     freed_before: AtomicU64,
 }
 
@@ -130,43 +130,43 @@ impl Stats {
         }
     }
 
-    /// A connection came.
+    /// Counts a new connection.
     pub fn connected(&self) {
         self.connections.add(1);
         self.connected.increment(1);
     }
 
-    /// A connection went.
+    /// Counts a closed connection.
     pub fn disconnected(&self) {
         self.connected.decrement(1);
     }
 
-    /// A connection was turned away.
+    /// Counts a rejected connection.
     pub fn turned_away(&self) {
         self.rejected.add(1);
     }
 
-    /// A connection broke the protocol.
+    /// Counts a protocol error.
     pub fn protocol_error(&self) {
         self.protocol_errors.add(1);
     }
 
-    /// A group of writes was answered after this time.
+    /// Records the latency of a group of writes.
     pub fn wrote(&self, took: Duration) {
         self.writes.record(took);
     }
 
-    /// A group of reads was answered after this time.
+    /// Records the latency of a group of reads.
     pub fn read(&self, took: Duration) {
         self.reads.record(took);
     }
 
-    /// Somebody has worked until now.
+    /// Takes a throughput sample if one is due. Called after each pipeline.
     pub fn worked(&self, now: Instant) {
         self.rates.note(now, || self.totals());
     }
 
-    /// Commands, bytes that come in and bytes that go out, in a second.
+    /// Commands, input bytes and output bytes per second.
     pub fn rates(&self) -> [f64; 3] {
         self.rates.now(Instant::now(), self.totals())
     }
@@ -175,7 +175,7 @@ impl Stats {
         [&self.commands, &self.input_bytes, &self.output_bytes].map(Count::get)
     }
 
-    /// How many keys have expired since the counts were set back.
+    /// How many keys have expired since the counts were reset.
     pub fn expired(&self, activity: &Activity) -> u64 {
         activity.expired().saturating_sub(self.expired_before.load(Ordering::Relaxed))
     }
@@ -190,12 +190,12 @@ impl Stats {
         activity.evicted_scripts().saturating_sub(self.evicted_scripts_before.load(Ordering::Relaxed))
     }
 
-    /// Of how many keys the content was left to be removed later, since the counts were set back.
+    /// How many keys were freed lazily since the counts were reset.
     pub fn freed_later(&self, activity: &Activity) -> u64 {
         activity.freed_later().saturating_sub(self.freed_before.load(Ordering::Relaxed))
     }
 
-    /// Sets back what `CONFIG RESETSTAT` sets back.
+    /// Resets the counters, for `CONFIG RESETSTAT`.
     pub fn reset(&self, activity: &Activity) {
         for count in [
             &self.connections,

@@ -1,5 +1,4 @@
-//! `MONITOR`: connections that are shown the commands of this node's clients. While there is none, each command costs
-//! one look at a number.
+//! `MONITOR`: streams the commands of this node's clients. Without monitors, it costs one atomic load per command.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -14,35 +13,33 @@ use adapter::{Reply, Spec};
 use crate::clients::Client;
 use crate::telemetry::redacted::redacted;
 
-/// Who has called a command.
+/// The source of a command.
 #[derive(Clone, Copy)]
 pub(crate) enum Caller {
-    /// A client.
     Client(SocketAddr),
-    /// A script.
     Script,
 }
 
-/// See the module.
+/// The clients in `MONITOR` mode.
 #[derive(Default)]
 pub(crate) struct Monitors {
     count: AtomicUsize,
     all: RwLock<Vec<Arc<Client>>>,
 }
 
-/// Whether a command is shown. What administers is not, as in Redis; scripts are, though `COMMAND` says otherwise:
-/// Redis shows them by itself, before what they call.
+/// Whether monitors see a command. As in Redis, admin commands are hidden, and script commands are shown before the
+/// calls that they make, despite their `skip_monitor` flag.
 pub(crate) fn is_shown(spec: &Spec) -> bool {
     !spec.flags.has(Flags::ADMIN) && (!spec.flags.has(Flags::SKIP_MONITOR) || spec.group == Group::Scripting)
 }
 
 impl Monitors {
-    /// Whether somebody watches.
+    /// Whether any client is in `MONITOR` mode.
     pub(crate) fn watch(&self) -> bool {
         self.count.load(Relaxed) > 0
     }
 
-    /// Has a connection be shown what is called from now on.
+    /// Puts a client into `MONITOR` mode.
     pub(crate) fn join(&self, client: Arc<Client>) {
         if !client.monitor(true) {
             let mut all = self.all.write().unwrap_or_else(PoisonError::into_inner);
@@ -51,7 +48,7 @@ impl Monitors {
         }
     }
 
-    /// Shows a connection nothing any more.
+    /// Takes a client out of `MONITOR` mode.
     pub(crate) fn leave(&self, client: &Client) {
         if client.is_monitor() && client.monitor(false) {
             let mut all = self.all.write().unwrap_or_else(PoisonError::into_inner);
@@ -60,12 +57,12 @@ impl Monitors {
         }
     }
 
-    /// Shows a call.
+    /// Sends a command to all monitors.
     pub(crate) fn show(&self, database: u8, caller: Caller, args: &[&[u8]]) {
         self.show_written(database, caller, &written(args));
     }
 
-    /// Shows a call whose arguments are [`written`] already.
+    /// Sends a command that is already formatted by [`written`].
     pub(crate) fn show_written(&self, database: u8, caller: Caller, args: &str) {
         let now = unix_time();
         let (seconds, micros) = (now.as_secs(), now.subsec_micros());
@@ -80,7 +77,7 @@ impl Monitors {
     }
 }
 
-/// The arguments of a call as they are shown, each in quotes and with a blank before it.
+/// Formats arguments for `MONITOR`: each is redacted, escaped, quoted and preceded by a space.
 pub(crate) fn written(args: &[&[u8]]) -> String {
     let mut text = String::with_capacity(args.iter().map(|arg| arg.len() + 3).sum());
     for arg in &*redacted(args) {

@@ -1,25 +1,25 @@
-//! How much is done in a second now. There is no timer: who works leaves a sample, ten times a second at most, and who
-//! asks compares with them.
+//! Instantaneous throughput. There is no timer: connections record a sample after a pipeline, at most ten times a
+//! second, and a query compares the current totals with those samples.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The least time between two samples.
+/// The minimum interval between samples.
 const EVERY: Duration = Duration::from_millis(100);
-/// The time that a rate is of.
+/// The period over which rates are averaged.
 const WINDOW: Duration = Duration::from_millis(1600);
-/// The samples of that time.
+/// The number of samples that cover `WINDOW`.
 const MOST: usize = 16;
 
-/// What is counted: commands, bytes that came in, bytes that went out.
+/// The totals of commands, input bytes and output bytes.
 pub type Totals = [u64; 3];
 
-/// See the module.
+/// Recent samples of the totals, from which rates are computed.
 pub struct Rates {
     began: Instant,
-    /// When the next sample is due, in milliseconds since the beginning.
+    /// When the next sample is due, in milliseconds since `began`.
     next: AtomicU64,
     samples: Mutex<VecDeque<(Instant, Totals)>>,
 }
@@ -29,7 +29,7 @@ impl Rates {
         Self { began: Instant::now(), next: AtomicU64::new(0), samples: Mutex::default() }
     }
 
-    /// Somebody has worked until now.
+    /// Records a sample if one is due.
     pub fn note(&self, now: Instant, totals: impl FnOnce() -> Totals) {
         let since = |now: Instant| now.saturating_duration_since(self.began).as_millis() as u64;
         let next = self.next.load(Relaxed);
@@ -45,11 +45,11 @@ impl Rates {
         samples.push_back((now, totals()));
     }
 
-    /// How much of each there is in a second, at this moment.
+    /// The current rate per second of each total.
     pub fn now(&self, now: Instant, totals: Totals) -> [f64; 3] {
         let samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = samples.iter().find(|(at, _)| now.saturating_duration_since(*at) <= WINDOW);
-        // Nobody has worked since the others.
+        // No recent sample means that the server was idle.
         let Some((at, before)) = recent else { return [0.0; 3] };
         let seconds = now.saturating_duration_since(*at).max(EVERY).as_secs_f64();
         std::array::from_fn(|index| totals[index].saturating_sub(before[index]) as f64 / seconds)
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_of_the_last_moments_and_nothing_when_nobody_works() {
+    fn rate_covers_the_window_and_is_zero_when_idle() {
         let rates = Rates::new();
         let after = |ms| rates.began + Duration::from_millis(ms);
         for ms in (0..3000).step_by(50) {

@@ -1,5 +1,4 @@
-//! What scripts of this node's clients call: it counts as if clients had called it, `MONITOR` shows it, and `ACL LOG`
-//! what their users may not do.
+//! Reports the commands called by the scripts of this node's clients to the statistics, `MONITOR` and `ACL LOG`.
 
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use crate::stats::Stats;
 use crate::stats::monitors::{Caller, Monitors, is_shown};
 use crate::users::{Denials, Place, Reason};
 
-/// See the module.
+/// Observes the commands that scripts call.
 pub(crate) struct ScriptCalls {
     pub(crate) stats: Arc<Stats>,
     pub(crate) monitors: Arc<Monitors>,

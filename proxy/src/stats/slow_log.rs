@@ -1,7 +1,6 @@
-//! `SLOWLOG`: commands that clients have waited for longest, lately.
+//! `SLOWLOG`: recent slow commands.
 //!
-//! Commands that follow each other in a pipeline run together, and are one entry: the first of them, and how many more
-//! there were.
+//! Pipelined commands that run as a group share one entry, which shows the first command and the number of others.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,25 +13,24 @@ use conf::ClusterConfig;
 use crate::clients::Client;
 use crate::telemetry::redacted::redacted;
 
-/// Arguments that an entry has at most.
+/// The maximum number of arguments in an entry.
 const MOST_ARGS: usize = 32;
-/// Bytes of an argument that are kept.
+/// Longer arguments are truncated.
 const MOST_BYTES: usize = 128;
 
-/// Something that took long.
+/// A slow command.
 #[derive(Debug)]
 pub(crate) struct Entry {
     /// Never used twice.
     pub(crate) id: u64,
-    /// When, Unix seconds.
+    /// The timestamp, in Unix seconds.
     pub(crate) at: u64,
-    /// How long.
     pub(crate) took: Duration,
-    /// The call, cut short.
+    /// The arguments, redacted and truncated.
     pub(crate) args: Vec<Bytes>,
-    /// Where the client is.
+    /// The client's address.
     pub(crate) address: String,
-    /// What it is called.
+    /// The client's name.
     pub(crate) name: Bytes,
 }
 
@@ -43,11 +41,11 @@ struct Entries {
     next: u64,
 }
 
-/// See the module.
+/// A bounded list of the most recent slow commands.
 #[derive(Debug, Default)]
 pub(crate) struct SlowLog(Mutex<Entries>);
 
-/// Whether something that took so long is kept.
+/// Whether a duration reaches the slow log threshold. A negative threshold disables the log.
 pub(crate) fn is_slow(config: &ClusterConfig, took: Duration) -> bool {
     u128::try_from(config.log.slow_command_us).is_ok_and(|least| took.as_micros() >= least)
 }
@@ -57,7 +55,7 @@ impl SlowLog {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a call, with which `more` others ran, and keeps `most` entries.
+    /// Logs a command that ran with `more` others, and trims the log to `most` entries.
     pub(crate) fn add(&self, client: &Client, args: &[&[u8]], more: usize, took: Duration, most: usize) {
         let (address, name) = (client.address.to_string(), client.shown().name.clone());
         let (args, at) = (shortened(args, more), unix_time().as_secs());
@@ -73,12 +71,10 @@ impl SlowLog {
         self.entries().all.iter().take(most).cloned().collect()
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.entries().all.len()
     }
 
-    /// Forgets them.
     pub(crate) fn clear(&self) {
         self.entries().all.clear();
     }
@@ -111,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_calls_are_cut_short_as_redis_does() {
+    fn long_commands_are_truncated_as_in_redis() {
         let long = [b'x'; 200];
         let args: Vec<&[u8]> = [&b"EVAL"[..]].into_iter().chain([&long[..]; 40]).collect();
         let short = shortened(&args, 0);
@@ -123,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_takes_as_long_as_it_may_is_slow_and_nothing_is_below_zero() {
+    fn threshold_is_inclusive_and_a_negative_one_disables_the_log() {
         let mut config = ClusterConfig::default();
         assert!(
             is_slow(&config, Duration::from_millis(10)) && !is_slow(&config, Duration::from_micros(9999))

@@ -1,26 +1,24 @@
-//! Client-side caching: who is to be told that a key has changed (`CLIENT TRACKING`).
+//! Client-side caching: sends invalidation messages for `CLIENT TRACKING`.
 //!
-//! | module | what it says |
+//! | Module | Contents |
 //! |---|---|
-//! | [`table`] | which connections have read a key |
-//! | [`prefixes`] | which want to hear of all keys that begin with something (`BCAST`) |
-//! | [`notice`] | what they are told, in both protocols |
-//! | [`tracker`] | what a connection has asked for itself |
+//! | [`table`] | the connections that have read each key |
+//! | [`prefixes`] | the prefixes registered in `BCAST` mode |
+//! | [`notice`] | invalidation messages, in RESP2 and RESP3 |
+//! | [`tracker`] | a connection's own tracking state |
 //!
-//! Each node tells its own clients, while it applies the log to its storage ([`adapter::events`]).
+//! Each node notifies its own clients while it applies the log ([`adapter::events`]).
 //!
-//! **Nobody keeps a value that has changed.** A value that a client is sent was read in one of two ways:
+//! **Every tracked value that changes is invalidated.** A value is read in one of two ways:
 //!
-//! * From this node's storage, at whatever level of consistency. The key is in the table before the storage is looked
-//!   at. A change that the look has not seen is applied here afterwards, and finds the key in the table.
-//! * In an entry of the log: between the writes of a pipeline, in `EXEC`, in a script. The command stands there on
-//!   behalf of the connection ([`adapter::command::by`]), and the key enters the table when this node applies it, between
-//!   the changes before and behind it. It does not matter whether the reply, which the leader makes, is here sooner. A
-//!   snapshot that this node takes in place of the entry tells that anything may have changed.
+//! * From this node's storage, at any consistency level. The key enters the table before the read. A write that the
+//!   read missed is applied later, and finds the key in the table.
+//! * In a log entry: between pipelined writes, in `EXEC`, or in a script. The command is attributed to the connection
+//!   ([`adapter::command::by`]), and the key enters the table when this node applies it, in log order. The leader's
+//!   reply may safely arrive earlier. If this node installs a snapshot instead, all keys are invalidated.
 //!
-//! What a client is told stands behind the replies to the commands that ran meanwhile: it never hears that a key has
-//! changed before it is sent the older value. Where it is told on another connection (`REDIRECT`), it must know itself
-//! that a reply under way may be old by then, as with Redis.
+//! Invalidations are sent after the replies of concurrent commands, so one never precedes the value that it
+//! invalidates. With `REDIRECT`, the client must handle that race between its two connections, as in Redis.
 
 mod notice;
 mod prefixes;
@@ -47,42 +45,41 @@ use prefixes::Prefixes;
 use table::{Evicted, Table};
 pub(crate) use tracker::{Options, Tracker, reads};
 
-/// How many keys are looked at, at once, when what belongs to connections that have gone is removed.
+/// The number of keys per step of the sweep that removes closed connections from the table.
 const SWEPT_AT_ONCE: usize = 1000;
 
-/// Keys of which a prefix wants to hear, each with the connection that has changed it last.
+/// The changed keys under one prefix, each with the connection that changed it last.
 type Changed = BTreeMap<Bytes, Option<u64>>;
 
-/// What a server knows of the keys that its clients have read.
+/// The server's client-side caching state.
 pub(crate) struct Tracking {
     clients: Arc<Clients>,
     config: Live,
     /// Connections that track keys, or have done so, by their numbers in the log.
     trackers: DashMap<u64, Arc<Client>>,
-    /// How many these are. While there is one, changes are heard: what it has read is forgotten also while it tracks
-    /// nothing.
+    /// The size of `trackers`. Change events are needed while it is nonzero, so that changed keys leave the table even
+    /// while a client has tracking off.
     known: AtomicUsize,
-    /// How many track keys now.
+    /// The number of connections with tracking on.
     count: AtomicUsize,
     table: Mutex<Table>,
     prefixes: RwLock<Prefixes>,
     levels: [Gauge; 4],
 }
 
-/// What `INFO` and the metrics say.
+/// Tracking statistics for `INFO` and the metrics.
 pub(crate) struct Totals {
     /// Connections that track keys.
     pub(crate) clients: usize,
     /// Keys in the table.
     pub(crate) keys: usize,
-    /// Connections under them.
+    /// The (key, connection) pairs in the table.
     pub(crate) items: usize,
-    /// Prefixes.
+    /// Distinct `BCAST` prefixes.
     pub(crate) prefixes: usize,
 }
 
 impl Tracking {
-    /// Nobody tracks anything yet.
     pub(crate) fn new(clients: Arc<Clients>, config: Live) -> Self {
         Self {
             clients,
@@ -101,7 +98,7 @@ impl Tracking {
         }
     }
 
-    /// Has a connection be told of changes from now on.
+    /// Turns tracking on for a connection.
     pub(crate) fn start(
         &self,
         client: &Client,
@@ -134,8 +131,8 @@ impl Tracking {
         tracker.options = Some(options);
     }
 
-    /// Tells a connection nothing any more. The keys that it has read stay in the table: if it starts again, it hears
-    /// of them, as from Redis.
+    /// Turns tracking off. As in Redis, the client's keys stay in the table, and are invalidated if it turns it on
+    /// again.
     pub(crate) fn stop(&self, client: &Client, tracker: &mut Tracker) {
         if client.shown().tracks.take().is_some() {
             self.count.fetch_sub(1, Ordering::Relaxed);
@@ -147,7 +144,7 @@ impl Tracking {
         *tracker = Tracker::default();
     }
 
-    /// Forgets a connection that has gone.
+    /// Removes a closed connection, and starts a sweep of the table if one is due.
     pub(crate) fn leave(self: &Arc<Self>, client: &Client, tracker: &mut Tracker) {
         if self.trackers.remove(&client.number).is_none() {
             return;
@@ -170,12 +167,12 @@ impl Tracking {
         }
     }
 
-    /// Has a connection be told once these keys change. Before the storage is looked at.
+    /// Registers keys for invalidation. Must be called before they are read.
     pub(crate) fn remember<'k>(&self, connection: u64, keys: impl IntoIterator<Item = &'k [u8]>) {
         let most = self.config.load().limits.tracking_table_max_keys;
         let mut evicted = Vec::new();
         let mut table = self.table();
-        // One that has gone meanwhile would stay in the table.
+        // A connection that has already closed would never be removed from the table.
         if self.trackers.contains_key(&connection) {
             for key in keys {
                 table.add(key, connection, most, &mut evicted);
@@ -185,7 +182,7 @@ impl Tracking {
         self.tell_of_evicted(evicted);
     }
 
-    /// Has the table keep to its bound, which may have been lowered.
+    /// Evicts keys until the table is within its limit, which may have been lowered.
     pub(crate) async fn shrink(&self) {
         loop {
             let most = self.config.load().limits.tracking_table_max_keys;
@@ -205,7 +202,7 @@ impl Tracking {
         }
     }
 
-    /// Tells a connection that any key may have changed that it has read.
+    /// Invalidates a client's whole cache.
     pub(crate) fn doubt(&self, client: &Client) {
         self.tell(client, &Notice::of_all());
     }
@@ -237,10 +234,11 @@ impl Tracking {
         }
     }
 
-    /// Any key may have changed.
+    /// Clears the table and invalidates the caches of all tracking clients.
     fn changed_all(&self) {
         let keys = self.table().clear();
-        // A large one is not dropped here, where the log waits. If there is no thread, it is.
+        // Free a large table on another thread, so that applying the log is not delayed. If spawning fails, it is freed
+        // here.
         if keys.len() > SWEPT_AT_ONCE {
             let _ = std::thread::Builder::new().name("tracking".to_owned()).spawn(move || drop(keys));
         }
@@ -253,7 +251,7 @@ impl Tracking {
         }
     }
 
-    /// Tells who broadcasts what has changed, one message for each prefix.
+    /// Sends `BCAST` clients one invalidation per prefix.
     fn broadcast(&self, prefixes: &Prefixes, changed: BTreeMap<Bytes, Changed>) {
         for (prefix, keys) in changed {
             let whole = Notice::of_keys(keys.keys().cloned());
@@ -273,19 +271,19 @@ impl Tracking {
         }
     }
 
-    /// A connection that tracks keys now, in this way.
+    /// The client, if it has tracking on and its options satisfy `way`.
     fn tracker(&self, connection: u64, way: impl Fn(&Tracks) -> bool) -> Option<Arc<Client>> {
         let client = Arc::clone(self.trackers.get(&connection)?.value());
         let tracks = client.shown().tracks;
         tracks.is_some_and(|tracks| way(&tracks)).then_some(client)
     }
 
-    /// Whether a connection does not want to hear of its own changes.
+    /// Whether a connection has `NOLOOP` set.
     fn is_quiet(&self, connection: u64) -> bool {
         self.tracker(connection, |tracks| tracks.no_loop).is_some()
     }
 
-    /// Tells a connection, or the one that it has named instead.
+    /// Sends an invalidation to a client, or to its redirect target.
     fn tell(&self, client: &Client, notice: &Notice) {
         let (tracks, protocol) = {
             let shown = client.shown();
@@ -296,7 +294,7 @@ impl Tracking {
             None => return,
         };
         if redirect == 0 {
-            // Nothing but replies can be sent in the older protocol.
+            // RESP2 has no push messages.
             if protocol == Protocol::Resp3 {
                 client.push(notice.push());
             }
@@ -363,12 +361,12 @@ impl Listener for Tracking {
                     let quiet = own.or(called).filter(|connection| self.is_quiet(*connection));
                     let connections = self.table().take(&key.key, quiet);
                     self.tell_of_key(&key.key, &connections);
-                    // As from Redis, who broadcasts hears also of what its own scripts have changed.
+                    // As in Redis, `NOLOOP` does not hide the writes of a `BCAST` client's own scripts.
                     for prefix in prefixes.of(&key.key) {
                         broadcasts.entry(prefix.clone()).or_default().insert(key.key.clone(), own);
                     }
                 }
-                // SWAPDB says it of both, one behind the other.
+                // `SWAPDB` emits this for both databases in a row. Invalidate only once.
                 Event::ChangedAll(database) if emptied.is_none_or(|last| last == *database) => {
                     self.changed_all();
                     emptied = Some(*database);

@@ -1,4 +1,4 @@
-//! What a client is told of keys that have changed.
+//! Invalidation messages.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use crate::resp::Protocol;
 
 const INVALIDATE: &[u8] = b"invalidate";
 const BROKEN: &[u8] = b"tracking-redir-broken";
-/// The channel of those who take messages only.
+/// The channel on which RESP2 clients receive invalidations.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
 
-/// Keys that have changed, or that any may have. Made once for all who are told.
+/// An invalidation of some or all keys. Each format is built once and shared by its receivers.
 pub(super) struct Notice {
     keys: Reply,
     push: OnceCell<Arc<Reply>>,
@@ -21,12 +21,12 @@ pub(super) struct Notice {
 }
 
 impl Notice {
-    /// These have changed.
+    /// Invalidates `keys`.
     pub(super) fn of_keys(keys: impl IntoIterator<Item = Bytes>) -> Self {
         Self::of(Reply::bulks(keys))
     }
 
-    /// Any may have changed.
+    /// Invalidates all keys.
     pub(super) fn of_all() -> Self {
         Self::of(Reply::Null)
     }
@@ -35,25 +35,25 @@ impl Notice {
         Self { keys, push: OnceCell::new(), message: OnceCell::new() }
     }
 
-    /// For who speaks the newer protocol.
+    /// The RESP3 push.
     pub(super) fn push(&self) -> Arc<Reply> {
         let make = || Arc::new(Reply::Push(vec![word(INVALIDATE), self.keys.clone()]));
         Arc::clone(self.push.get_or_init(make))
     }
 
-    /// For a subscriber who speaks the older one.
+    /// The Pub/Sub message for a RESP2 subscriber.
     pub(super) fn message(&self) -> Arc<Reply> {
         let make = || Arc::new(Reply::Push(vec![word(b"message"), word(CHANNEL), self.keys.clone()]));
         Arc::clone(self.message.get_or_init(make))
     }
 }
 
-/// The connection that was to be told instead has gone.
+/// The push that reports that the redirect target has disconnected.
 pub(super) fn broken(redirect: u64) -> Arc<Reply> {
     Arc::new(Reply::Push(vec![word(BROKEN), Reply::count(redirect)]))
 }
 
-/// Whether a push can be sent in a protocol. A connection may have gone back to the older one while it was on its way.
+/// Whether a push is valid in `protocol`. The client may have switched to RESP2 since the push was queued.
 pub(crate) fn is_for(push: &Reply, protocol: Protocol) -> bool {
     let Reply::Push(items) = push else { return true };
     let is_ours = matches!(items.first(), Some(Reply::Bulk(name)) if name == INVALIDATE || name == BROKEN);

@@ -1,26 +1,26 @@
-//! Who wants to hear of all keys that begin with something.
+//! The key prefixes that clients track in `BCAST` mode.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytes::Bytes;
 
-/// The prefixes, by their lengths: a key is looked up once for each length that there is, however many prefixes and
-/// connections there are.
+/// Prefixes grouped by length. Matching a key takes one lookup per distinct length, regardless of the number of
+/// prefixes and connections.
 #[derive(Default)]
 pub(super) struct Prefixes(BTreeMap<usize, HashMap<Bytes, BTreeSet<u64>>>);
 
 impl Prefixes {
-    /// How many there are.
+    /// The number of distinct prefixes.
     pub(super) fn len(&self) -> usize {
         self.0.values().map(HashMap::len).sum()
     }
 
-    /// A connection wants to hear of a prefix.
+    /// Registers a connection for a prefix.
     pub(super) fn add(&mut self, prefix: Bytes, connection: u64) {
         self.0.entry(prefix.len()).or_default().entry(prefix).or_default().insert(connection);
     }
 
-    /// A connection wants to hear of a prefix no more.
+    /// Unregisters a connection from a prefix.
     pub(super) fn remove(&mut self, prefix: &Bytes, connection: u64) {
         let Some(equally_long) = self.0.get_mut(&prefix.len()) else { return };
         let Some(connections) = equally_long.get_mut(prefix) else { return };
@@ -33,7 +33,7 @@ impl Prefixes {
         }
     }
 
-    /// Those that a key begins with.
+    /// The registered prefixes that match `key`.
     pub(super) fn of<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = &'a Bytes> {
         let begins = |(length, prefixes): (&usize, &'a HashMap<Bytes, _>)| {
             prefixes.get_key_value(&key[..*length]).map(|(prefix, _)| prefix)
@@ -41,7 +41,7 @@ impl Prefixes {
         self.0.range(..=key.len()).filter_map(begins)
     }
 
-    /// Who wants to hear of a prefix.
+    /// The connections registered for `prefix`.
     pub(super) fn connections(&self, prefix: &Bytes) -> impl Iterator<Item = u64> {
         self.0.get(&prefix.len()).and_then(|prefixes| prefixes.get(prefix)).into_iter().flatten().copied()
     }
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_belongs_to_all_that_it_begins_with() {
+    fn key_matches_all_of_its_registered_prefixes() {
         let mut prefixes = Prefixes::default();
         for (prefix, connection) in [("", 1), ("user:", 2), ("user:", 3), ("user:1", 4), ("users", 5)] {
             prefixes.add(Bytes::from_static(prefix.as_bytes()), connection);

@@ -1,47 +1,47 @@
-//! Which connections have read a key, and are to be told once when it changes.
+//! The tracking table: which connections have read each key.
 //!
-//! Redis's tracking table: names alone count, whatever database they are in, and a key that has changed is forgotten
-//! until it is read again. What belongs to connections that have gone is removed when it is more than half of the
-//! table: so a connection that goes costs as much as it has added, whatever the others have.
+//! As in Redis, keys are tracked by name across databases, and an invalidated key is dropped until it is read again.
+//! Entries of closed connections are swept once they exceed half of the table, so the amortized cost of closing a
+//! connection is proportional to its own entries.
 
 use std::collections::HashMap;
 
 use indexmap::IndexMap;
 use smallvec::SmallVec;
 
-/// More keys than this are not evicted at once: the bound may have been lowered by much.
+/// The maximum number of keys evicted per call, because the limit may have been lowered sharply.
 const MOST_EVICTED: usize = 100;
 
-/// The numbers of connections, in order.
+/// Sorted connection numbers.
 pub(super) type Connections = SmallVec<[u64; 2]>;
 type Keys = IndexMap<Box<[u8]>, Connections>;
 
-/// A key that had to make room.
+/// A key evicted from the table, and the connections that must invalidate it.
 pub(super) struct Evicted {
     pub(super) key: Box<[u8]>,
     pub(super) connections: Connections,
 }
 
-/// See the module.
+/// Maps each tracked key to the connections that have read it.
 #[derive(Default)]
 pub(super) struct Table {
     keys: Keys,
-    /// How many keys each connection is under that is still there.
+    /// The number of keys of each open connection.
     present: HashMap<u64, usize>,
-    /// How many connections there are under all keys.
+    /// The number of (key, connection) pairs.
     items: usize,
-    /// How many of them have gone.
+    /// The number of pairs whose connection has closed.
     gone: usize,
     is_swept: bool,
 }
 
 impl Table {
-    /// The keys, and the connections under them.
+    /// The number of keys, and of (key, connection) pairs.
     pub(super) fn size(&self) -> (usize, usize) {
         (self.keys.len(), self.items)
     }
 
-    /// Adds a connection under a key. At `most` keys others make room, chosen at random; 0 is no bound.
+    /// Tracks a key for a connection. Evicts random keys to stay within `most`; 0 means unlimited.
     pub(super) fn add(&mut self, key: &[u8], connection: u64, most: usize, evicted: &mut Vec<Evicted>) {
         if let Some(connections) = self.keys.get_mut(key) {
             let Err(at) = connections.binary_search(&connection) else { return };
@@ -56,8 +56,7 @@ impl Table {
         self.items += 1;
     }
 
-    /// Removes keys, chosen at random, until there are so many at most; only some at once. Answers whether there are
-    /// still more.
+    /// Evicts one batch of random keys, down to `most`. Returns whether the table is still too large.
     pub(super) fn evict(&mut self, most: usize, evicted: &mut Vec<Evicted>) -> bool {
         for _ in 0..MOST_EVICTED {
             if self.keys.len() <= most {
@@ -71,8 +70,8 @@ impl Table {
         self.keys.len() > most
     }
 
-    /// Takes the connections under a key that has changed. `quiet` has changed it itself and is not told: it stays,
-    /// so that it hears of the next change by others.
+    /// Removes and returns the connections that track a changed key. `quiet` is the writer, if it has `NOLOOP`: it
+    /// stays registered for the next change by another client.
     pub(super) fn take(&mut self, key: &[u8], quiet: Option<u64>) -> Connections {
         let Some(connections) = self.keys.get_mut(key) else { return Connections::new() };
         let kept = quiet.filter(|quiet| connections.binary_search(quiet).is_ok());
@@ -90,14 +89,14 @@ impl Table {
         taken
     }
 
-    /// Empties it; answers what was in it.
+    /// Empties the table and returns its contents.
     pub(super) fn clear(&mut self) -> Keys {
         self.present.values_mut().for_each(|count| *count = 0);
         (self.items, self.gone) = (0, 0);
         std::mem::take(&mut self.keys)
     }
 
-    /// A connection has gone. Answers whether the table is to be swept.
+    /// Marks a connection as closed. Returns whether the caller should start a sweep.
     pub(super) fn leave(&mut self, connection: u64) -> bool {
         self.gone += self.present.remove(&connection).unwrap_or(0);
         let begins = !self.is_swept && self.gone * 2 > self.items;
@@ -105,9 +104,10 @@ impl Table {
         begins
     }
 
-    /// Removes who has gone from some keys, which end at `from`; answers where to go on, or none at the end.
+    /// Removes closed connections from up to `some` keys before position `from`. Returns where to continue, if
+    /// anywhere.
     ///
-    /// From behind: a key that is removed leaves its place to the last one, which was looked at already.
+    /// It runs backwards, because a removal swaps in the last key, which must already have been visited.
     pub(super) fn sweep(&mut self, from: usize, some: usize) -> Option<usize> {
         let end = from.min(self.keys.len());
         let begin = end.saturating_sub(some);
@@ -125,7 +125,7 @@ impl Table {
         self.is_swept.then_some(begin)
     }
 
-    /// These are not under a key any more.
+    /// Updates the counts after these connections were removed from a key.
     fn forget(&mut self, connections: &[u64]) {
         self.items -= connections.len();
         for connection in connections {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_read_a_key_is_told_once() {
+    fn key_is_invalidated_once_per_reader() {
         let mut table = table(&[("a", 2), ("a", 1), ("a", 2), ("b", 2)]);
         assert_eq!(table.size(), (2, 3));
         assert_eq!(table.take(b"a", None)[..], [1, 2]);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_changed_a_key_itself_hears_of_the_next_change() {
+    fn noloop_writer_stays_registered_for_the_next_change() {
         let mut table = table(&[("a", 1), ("a", 2), ("b", 1)]);
         assert_eq!(table.take(b"a", Some(2))[..], [1]);
         assert_eq!(table.take(b"b", Some(2))[..], [1]);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_make_room_for_others_and_are_answered() {
+    fn full_table_evicts_keys_and_returns_them() {
         let (mut table, mut evicted) = (table(&[("a", 1), ("b", 1)]), Vec::new());
         table.add(b"a", 2, 2, &mut evicted);
         assert!(evicted.is_empty(), "it is there already");
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_gone_is_swept_when_it_is_more_than_what_is_there() {
+    fn closed_connections_are_swept_once_they_exceed_half_of_the_table() {
         let keys: Vec<String> = (0..100).map(|number| number.to_string()).collect();
         let mut table = Table::default();
         for (number, key) in keys.iter().enumerate() {

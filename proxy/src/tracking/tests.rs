@@ -1,4 +1,4 @@
-//! What clients are told of the events of runs.
+//! Tests the invalidations that storage events produce.
 
 use adapter::keyspace::DatabaseKey;
 use adapter::{CommandBuffer, Reply};
@@ -43,7 +43,7 @@ impl Told {
 }
 
 impl Peer {
-    /// What it was told: the keys of each push, or its first word and number.
+    /// Drains the client's pushes, each as its keys or as its type and argument.
     fn told(&self) -> Vec<String> {
         let text = |reply: &Reply| match reply {
             Reply::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
@@ -65,7 +65,7 @@ const PLAIN: Options =
     Options { redirect: 0, broadcasts: false, opts_in: false, opts_out: false, no_loop: false };
 
 #[test]
-fn who_has_read_a_key_is_told_once_and_who_has_changed_it_only_if_it_wants_to_hear_of_itself() {
+fn readers_are_invalidated_once_except_a_noloop_writer() {
     let told = Told::new();
     let [one, other] =
         [PLAIN, Options { no_loop: true, ..PLAIN }].map(|options| told.peer(Some(options), &[]));
@@ -78,7 +78,7 @@ fn who_has_read_a_key_is_told_once_and_who_has_changed_it_only_if_it_wants_to_he
 }
 
 #[test]
-fn who_broadcasts_hears_of_each_prefix_once_in_a_run() {
+fn bcast_sends_one_invalidation_per_prefix_and_batch() {
     let told = Told::new();
     let broadcasts = Options { broadcasts: true, ..PLAIN };
     let all = told.peer(Some(broadcasts), &["", "a:"]);
@@ -98,7 +98,7 @@ fn who_broadcasts_hears_of_each_prefix_once_in_a_run() {
 }
 
 #[test]
-fn another_connection_is_told_until_it_goes() {
+fn redirect_target_gets_invalidations_until_it_disconnects() {
     let told = Told::new();
     let target = told.peer(None, &[]);
     let tracks = told.peer(Some(Options { redirect: target.0.id, ..PLAIN }), &[]);
@@ -116,7 +116,7 @@ fn another_connection_is_told_until_it_goes() {
 }
 
 #[test]
-fn whoever_tracks_hears_that_all_may_have_changed_and_no_key_is_left() {
+fn flush_invalidates_all_tracking_clients_and_empties_the_table() {
     let told = Told::new();
     let tracks = told.peer(Some(PLAIN), &[]);
     let other = told.peer(None, &[]);
@@ -128,7 +128,7 @@ fn whoever_tracks_hears_that_all_may_have_changed_and_no_key_is_left() {
 }
 
 #[tokio::test]
-async fn what_a_connection_that_has_gone_has_read_is_removed() {
+async fn keys_of_a_closed_connection_are_removed() {
     let told = Told::new();
     let mut tracks = told.peer(Some(Options { broadcasts: true, ..PLAIN }), &["x"]);
     told.read(&tracks, &["a", "b"]);
@@ -142,13 +142,13 @@ async fn what_a_connection_that_has_gone_has_read_is_removed() {
     assert_eq!((clients, keys, items, prefixes), (0, 0, 0, 0));
 }
 
-/// The run had begun before anybody tracked anything, and is applied after a first read.
+/// The apply starts while no client tracks keys, so it records no individual changes.
 #[tokio::test]
-async fn who_begins_while_a_run_is_applied_misses_nothing_of_it() {
+async fn tracking_enabled_during_an_apply_misses_no_change() {
     use adapter::memory::MemoryAdapter;
     use adapter::{Adapter, Batch, Position, Run};
 
-    /// Begins to track when it is asked at the beginning of the run.
+    /// Turns tracking on right after the storage has asked which events are wanted.
     struct Late(Told, Mutex<Option<Peer>>);
     impl Listener for Late {
         fn wants(&self) -> Wants {

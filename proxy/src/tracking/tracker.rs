@@ -1,4 +1,4 @@
-//! What a connection has asked for itself.
+//! A connection's own tracking state.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 /// The options of `CLIENT TRACKING ON`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Options {
-    /// The id of the connection that is told instead; 0 for none.
+    /// The id of the client that receives the invalidations (`REDIRECT`); 0 for none.
     pub(crate) redirect: u64,
     /// `BCAST`
     pub(crate) broadcasts: bool,
@@ -22,19 +22,19 @@ pub(crate) struct Options {
     pub(crate) no_loop: bool,
 }
 
-/// How a connection tracks keys, as it knows it itself.
+/// The tracking state in a connection's session.
 #[derive(Default)]
 pub(crate) struct Tracker {
-    /// None while it tracks nothing.
+    /// `None` while tracking is off.
     pub(crate) options: Option<Options>,
-    /// `CLIENT CACHING` has said something of the next command, or transaction.
+    /// Whether `CLIENT CACHING` applies to the next command or transaction.
     pub(crate) is_caching: bool,
-    /// The prefixes of keys that it wants to hear of.
+    /// The client's `BCAST` prefixes.
     pub(crate) prefixes: BTreeSet<Bytes>,
 }
 
 impl Tracker {
-    /// Whether keys that a command reads now are to be remembered.
+    /// Whether the keys that this command reads must be tracked.
     pub(crate) fn remembers(&self, spec: &Spec) -> bool {
         let Some(options) = &self.options else { return false };
         let is_left_out = match options {
@@ -46,13 +46,13 @@ impl Tracker {
         !is_left_out && reads(spec)
     }
 
-    /// On whose behalf a command stands in the log; none if nobody needs to know.
+    /// The attribution to log with a command. Only tracked reads and `NOLOOP` need one.
     pub(crate) fn author(&self, connection: u64, spec: &Spec) -> Option<Author> {
         let (tracks, no_loop) = (self.remembers(spec), self.options.is_some_and(|options| options.no_loop));
         (tracks || no_loop).then_some(Author { connection, tracks })
     }
 
-    /// About how many bytes it takes.
+    /// The approximate memory usage.
     pub(crate) fn bytes(&self) -> usize {
         self.prefixes.iter().map(|prefix| prefix.len() + 2 * size_of::<Bytes>()).sum()
     }

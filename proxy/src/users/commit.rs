@@ -10,7 +10,7 @@ use super::Users;
 use crate::resp::errors::RespError;
 
 impl Users {
-    /// Puts and removes users if they are still those of `version`. Returns the log index, or none if they are not.
+    /// Stores and deletes users if the table is still at `version`. Returns the log index, or `None` on a conflict.
     pub(crate) async fn commit(
         &self,
         version: u64,
@@ -41,7 +41,7 @@ impl Users {
             !config.cluster.members.is_empty() && self.handle.status().id != config.own_id()
         };
         if config.cluster.enabled && has_joined {
-            // It looked like a founder, but has joined an existing cluster.
+            // This node expected to found a cluster, but joined an existing one.
             pending.set_founding(false).map_err(|error| Stop::say(format!("ERR {error}")))?;
         }
         let catch_up = || async {

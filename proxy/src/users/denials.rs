@@ -1,4 +1,4 @@
-//! Who was refused what: `ACL LOG`, and the counts of `INFO`.
+//! Records ACL denials for `ACL LOG` and `INFO`.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,23 +13,23 @@ use conf::{Live, redis_parameters};
 
 use crate::clients::Client;
 
-/// Entries that are kept if nothing else is set, as in Redis.
+/// The default length of the log, as in Redis.
 const MOST: usize = 128;
 
-/// Among so many of the newest an equal one is looked for.
+/// The number of recent entries that are searched for a duplicate.
 const LOOKED_THROUGH: usize = 10;
-/// One that is older is none that goes on.
+/// Duplicates are merged only within this interval.
 const TOGETHER: Duration = Duration::from_secs(60);
 
-/// Why somebody was refused.
+/// Why access was denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
-    /// No user has this name and this password.
+    /// A wrong user name or password.
     Login,
     Command,
     Key,
     Channel,
-    /// Its certificate names no user who may log in.
+    /// The client's certificate names no enabled user.
     Certificate,
 }
 
@@ -53,12 +53,12 @@ impl Reason {
     }
 }
 
-/// Where somebody was refused something.
+/// The context of a denied command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// By itself.
+    /// Outside transactions and scripts.
     TopLevel,
-    /// In a transaction, when it was queued or when it was to run.
+    /// In a transaction, when queued or at `EXEC`.
     Transaction,
     /// In a script.
     Script,
@@ -83,12 +83,12 @@ struct Entry {
     object: Bytes,
     user: Bytes,
     client: String,
-    /// When the first came, and the last: since 1970.
+    /// The Unix time of the first occurrence.
     created: Duration,
     updated: Duration,
 }
 
-/// See the module.
+/// The ACL log, and the denial counts by reason.
 pub(crate) struct Denials {
     config: Live,
     entries: Mutex<VecDeque<Entry>>,
@@ -101,7 +101,7 @@ impl Denials {
         Self { config, entries: Mutex::default(), next_id: AtomicU64::new(0), counts: Default::default() }
     }
 
-    /// Notes that a client was refused something; none if it has gone.
+    /// Records a denial. `client` is `None` if it has disconnected.
     pub(crate) fn note(
         &self,
         reason: Reason,
@@ -147,7 +147,7 @@ impl Denials {
         redis_parameters::by_name("acllog-max-len").and_then(remembered).unwrap_or(MOST)
     }
 
-    /// How many there were of a kind.
+    /// The number of denials for `reason`.
     pub(crate) fn count(&self, reason: Reason) -> u64 {
         self.counts[reason as usize].load(Ordering::Relaxed)
     }

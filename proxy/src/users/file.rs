@@ -11,18 +11,17 @@ use conf::text_file::{self, BOM};
 
 use crate::telemetry::redacted;
 
-/// The largest file.
+/// The maximum size of an ACL file.
 const MAX_BYTES: u64 = 16 << 20;
 /// The most invalid lines that are reported.
 const MAX_ERRORS: usize = 10;
 
-/// Why a file gives no users.
+/// Why an ACL file could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileError {
-    /// It cannot be read.
     #[error("Error loading ACLs, opening file '{0}': {1}")]
     Read(String, io::Error),
-    /// What is wrong with its lines.
+    /// One message per invalid line.
     #[error("{}", .0.join(". "))]
     Invalid(Vec<String>),
 }
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_gives_all_its_users_or_says_what_is_wrong_with_each_line() {
+    fn file_yields_all_users_or_an_error_per_invalid_line() {
         let read = |text: &str| parse(Path::new("users.acl"), text.as_bytes());
         let users = read("#c\nuser ann on >pw ~a* +get # +set\r\n  user bob off (~b +@read) \n").unwrap();
         let names: Vec<&[u8]> = users.keys().map(|name| &name[..]).collect();

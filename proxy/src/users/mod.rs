@@ -1,13 +1,13 @@
-//! The users of the cluster, as this node has applied them, and who has been refused what.
+//! The cluster's ACL users, as applied on this node.
 //!
-//! They are in the log. Whenever it changes them, this node hears of it before the change is answered
-//! ([`Users::changes`]), and each connection looks at its user again before it does anything else. So once a change is
-//! answered, and all nodes have applied it, no right is in force that it has taken away.
+//! Users are replicated through the log. Applying a change increments a counter before the reply is sent
+//! ([`Users::changes`]), and each connection then reloads its user before its next command. So a revoked permission is
+//! unusable once the change is acknowledged and applied on all nodes.
 //!
-//! A node that has just started may lack changes that were made while it was away. It looks at what is in it
-//! (`learn_users` in [`connection`](crate::connection)) for who asks how it is, and at the log for all others.
+//! A node that has just started may have missed changes. It checks status commands and stale reads against its local
+//! users, and catches up with the log before other commands (`learn_users` in [`connection`](crate::connection)).
 //!
-//! While nobody has changed it, the user `default` is what each node's `listen.password` says, and may do everything.
+//! Until it is modified, the `default` user is unrestricted, and its password is each node's `listen.password`.
 
 mod commit;
 mod denials;
@@ -39,47 +39,47 @@ use crate::resp::errors::RespError;
 pub(crate) use denials::{Denials, Place, Reason};
 pub(crate) use pending::Pending;
 
-/// When users are read again that could not be read.
+/// The delay before a failed read of the users is retried.
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// How often a client checks whether the storage has been rebuilt.
 const WHILE_LOADING: Duration = Duration::from_millis(20);
 
-/// Who somebody is: a user, or none for the `default` that may do everything and is no user of the cluster yet.
+/// A client's user. `None` is the built-in unrestricted `default`, which is not stored in the cluster.
 pub(crate) type Who = Option<Arc<User>>;
 
-/// See the module.
+/// This node's cache of the ACL users, with its login and denial state.
 pub(crate) struct Users {
     handle: Handle,
     config: Live,
     heard: Arc<Heard>,
     table: ArcSwap<Table>,
-    /// One reads them at a time.
+    /// Serializes reloads of `table`.
     reading: Mutex<()>,
     pending: ArcSwapOption<Pending>,
     /// Held while the pending users are committed.
     committing: Mutex<()>,
-    /// Since it was started, this node has caught up with the log once. Before, it may not know yet who may come in.
+    /// Whether this node has caught up with the log since it started. Until then its users may be outdated.
     has_caught_up: AtomicBool,
-    /// Who was refused what.
+    /// The ACL log.
     pub(crate) denials: Arc<Denials>,
     /// Recent wrong passwords, by address.
     pub(crate) guesses: Guesses,
 }
 
-/// What somebody has shown to be a user, for as long as it may have to be looked at again.
+/// A client's credentials, kept while they may have to be verified again.
 #[derive(Debug, Default)]
 pub(crate) enum Proof {
-    /// Nothing: he is `default`.
+    /// No credentials: the client is `default`.
     #[default]
     None,
-    /// A certificate that may stand for the users of these names.
+    /// The candidate user names from a client certificate.
     Certificate(Vec<String>),
-    /// A name, and its password.
+    /// A user name and password.
     Password(Vec<u8>, Vec<u8>),
 }
 
-/// How often the log has changed the users since this process began.
+/// Counts the ACL changes applied since the process started.
 struct Heard {
     changes: AtomicU64,
     told: Notify,
@@ -107,21 +107,21 @@ impl Heard {
 /// All users, at one point of the log.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
-    /// How many changes had been heard of.
+    /// The value of the change counter when this table was read.
     changes: u64,
-    /// Their version, which a change of them names.
+    /// The replicated version, for compare-and-swap updates.
     pub(crate) version: u64,
     pub(crate) users: BTreeMap<Bytes, Arc<User>>,
 }
 
 impl Table {
-    /// The user of this name; of `default` what it is while nobody has changed it.
+    /// Finds a user. An unmodified `default` is built from the configuration.
     pub(crate) fn find(&self, config: &ClusterConfig, name: &[u8]) -> Option<Arc<User>> {
         let everybody = || (name == DEFAULT).then(|| Arc::new(User::of_everybody(&config.listen.password)));
         self.users.get(name).map(Arc::clone).or_else(everybody)
     }
 
-    /// All of them, `default` included, by name.
+    /// All users by name, including `default`.
     pub(crate) fn all(&self, config: &ClusterConfig) -> BTreeMap<Bytes, Arc<User>> {
         let mut all = self.users.clone();
         let everybody = || Arc::new(User::of_everybody(&config.listen.password));
@@ -129,7 +129,7 @@ impl Table {
         all
     }
 
-    /// Who has this name; none if nobody has.
+    /// The session identity for a user name, or `None` if there is no such user.
     pub(crate) fn who(&self, name: &[u8]) -> Option<Who> {
         match self.users.get(name) {
             None if name == DEFAULT => Some(None),
@@ -137,7 +137,7 @@ impl Table {
         }
     }
 
-    /// The first of these names, of a certificate, that a user has who may log in, and who that is.
+    /// The first of a certificate's names that belongs to an enabled user, and that user.
     pub(crate) fn certified<'a>(
         &self,
         config: &ClusterConfig,
@@ -148,7 +148,7 @@ impl Table {
         Some((name, self.who(name.as_bytes())?))
     }
 
-    /// Who somebody is that has shown this; none if he is nobody by it.
+    /// The user that these credentials authenticate, if any.
     pub(crate) fn proven(&self, config: &ClusterConfig, proof: &Proof) -> Option<Who> {
         match proof {
             Proof::None => None,
@@ -157,18 +157,18 @@ impl Table {
         }
     }
 
-    /// Who has this name and this password.
+    /// The user with this name, if the password is valid.
     fn log_in(&self, config: &ClusterConfig, name: &[u8], password: &[u8]) -> Option<Who> {
         self.find(config, name).filter(|user| user.is(password))?;
         self.who(name)
     }
 
-    /// Whether `default` is one of the cluster's users, and not what each node's configuration says.
+    /// Whether `default` is stored in the cluster, instead of derived from each node's configuration.
     pub(crate) fn has_default(&self) -> bool {
         self.users.contains_key(DEFAULT)
     }
 
-    /// Whether everybody is `default` without a password.
+    /// Whether `default` is enabled and needs no password.
     fn is_open(&self, config: &ClusterConfig) -> bool {
         match self.users.get(DEFAULT) {
             Some(default) => default.is_on && default.has_no_password,
@@ -178,9 +178,9 @@ impl Table {
 }
 
 impl Users {
-    /// The users of the storage behind the handle.
+    /// Creates an empty cache, and subscribes to the storage's ACL changes.
     pub(crate) fn new(handle: Handle, config: Live) -> Self {
-        // The first who comes reads them.
+        // Start at 1, so that the empty table is outdated and the first access loads it.
         let heard = Arc::new(Heard { changes: AtomicU64::new(1), told: Notify::new() });
         handle.adapter().listeners().add(Arc::<Heard>::clone(&heard));
         let (table, denials) = (ArcSwap::default(), Arc::new(Denials::new(config.clone())));
@@ -212,7 +212,7 @@ impl Users {
         self.pending.load_full()
     }
 
-    /// Another number after each change.
+    /// A counter that increases with every ACL change.
     pub(crate) fn changes(&self) -> u64 {
         self.heard.changes.load(Ordering::Acquire)
     }
@@ -229,7 +229,7 @@ impl Users {
         }
     }
 
-    /// All of them as they are now, as far as this node has applied the log.
+    /// The user table as of this node's applied index, reloaded if it has changed.
     pub(crate) async fn now(&self) -> Outcome<Arc<Table>> {
         let is_current = |table: &Arc<Table>| table.changes == self.changes();
         let known = self.table.load_full();
@@ -242,11 +242,11 @@ impl Users {
             return Ok(known);
         }
         let changes = self.changes();
-        // Before the storage is read: what stops being pending meanwhile is in one of the two.
+        // Load this before reading the storage, so that a user committed in between is found in one of the two.
         let pending = self.pending();
         let (version, mut users) = self.stored().await?;
         users.extend(pending.iter().flat_map(|pending| pending.enforced(version)).cloned());
-        // Who has not changed stays the same, so that it is cheap to see.
+        // Reuse the `Arc` of an unchanged user, so that a pointer comparison detects no change.
         let kept = |user: User| match known.users.get(&user.name) {
             Some(known) if **known == user => Arc::clone(known),
             _ => Arc::new(user),
@@ -265,7 +265,7 @@ impl Users {
         }
     }
 
-    /// Who has this name and this password; none if nobody has.
+    /// Authenticates a user. Returns `None` if the name or password is wrong.
     pub(crate) async fn log_in(
         &self,
         config: &ClusterConfig,
@@ -276,31 +276,31 @@ impl Users {
         if known.is_some() || self.has_caught_up() {
             return Ok(known);
         }
-        // He may have got it while this node was away. If nobody can be asked, what is known here counts.
+        // The password may have been set while this node was down. Without a leader, the local users decide.
         let _ = self.learn().await;
         Ok(self.now().await?.log_in(config, name, password))
     }
 
-    /// Whether everybody is served without a password, as far as this node has looked.
+    /// Whether clients need no password, according to the cached table.
     pub(crate) fn is_open(&self, config: &ClusterConfig) -> bool {
         self.table.load().is_open(config)
     }
 
-    /// The user `default`, if everybody is that user without a password, as far as this node has looked.
+    /// The `default` user, if it needs no password according to the cached table.
     pub(crate) fn anonymous(&self, config: &ClusterConfig) -> Option<Arc<User>> {
         let table = self.table.load();
         table.find(config, DEFAULT).filter(|_| table.is_open(config))
     }
 
-    /// Whether this node has known since its start what the cluster says of its users.
+    /// Whether this node has caught up with the cluster's users since it started.
     pub(crate) fn has_caught_up(&self) -> bool {
         self.has_caught_up.load(Ordering::Acquire)
     }
 
-    /// Waits until it does.
+    /// Catches up with the log once after startup, and commits any pending users.
     pub(crate) async fn learn(&self) -> Outcome<()> {
         if !self.has_caught_up() {
-            // A node by itself has nobody to learn from.
+            // A standalone node is always current.
             if self.handle.status().role != Role::Standalone {
                 self.handle.read_barrier(Consistency::Linearizable, 0).await.map_err(|error| error.stop())?;
             }
@@ -313,12 +313,12 @@ impl Users {
         Ok(())
     }
 
-    /// Has idle connections look at their users after each change. For ever.
+    /// Wakes idle connections to reload their users after each change. Never returns.
     pub(crate) async fn follow(&self, clients: &Clients) {
         tokio::join!(self.catch_up(), self.follow_log(clients));
     }
 
-    /// Has all connections look again that came before this node had caught up with the log.
+    /// Retries until this node has caught up, which makes earlier connections recheck their credentials.
     async fn catch_up(&self) {
         while self.learn().await.is_err() {
             sleep(AGAIN).await;
@@ -334,7 +334,7 @@ impl Users {
 
     async fn follow_log(&self, clients: &Clients) {
         loop {
-            // Who is let in at all depends on them.
+            // Reload eagerly, because protected mode checks new connections against the cached table.
             if let Err(error) = self.now().await {
                 tracing::warn!(?error, "the users cannot be read");
                 sleep(AGAIN).await;

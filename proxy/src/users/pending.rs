@@ -19,7 +19,7 @@ const INITIAL: &str = "acl-file-pending";
 /// An ACL file with the `default` user.
 const RESET: &str = "reset-access";
 
-/// See the module.
+/// Users that this node enforces but has not committed yet.
 #[derive(Debug)]
 pub(crate) struct Pending {
     directory: PathBuf,
@@ -28,7 +28,7 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    /// What is pending in a data directory. `initial` are the users of the ACL file, if the node is new.
+    /// Loads the pending users of a data directory. `initial` holds the users of the ACL file, if the node is new.
     pub(crate) fn open(directory: &Path, initial: Vec<User>) -> Result<Self, FileError> {
         let path = directory.join(RESET);
         let reset = if path.exists() { file::read(&path)?.into_values().collect() } else { Vec::new() };
@@ -40,11 +40,11 @@ impl Pending {
         directory.join(INITIAL).exists()
     }
 
-    /// Has the next start make this user the cluster's `default`.
+    /// Records `user` to become the cluster's `default` at the next start.
     pub(crate) fn request_reset(directory: &Path, user: &User) -> io::Result<()> {
         let (path, owner) = (directory.join(RESET), fs::metadata(directory)?);
         durable_file::write(&path, &user.line())?;
-        // root may ask for it, and the node must be able to read it.
+        // The node must be able to read the file even if root wrote it.
         if nix::unistd::geteuid().is_root() {
             chown(&path, Some(owner.uid()), Some(owner.gid()))
         } else {
@@ -66,12 +66,12 @@ impl Pending {
         self.initial.is_empty() && self.reset.is_empty()
     }
 
-    /// The users that this node enforces over those of this version. Later ones replace earlier ones.
+    /// The users that override a stored table at `version`. Later ones replace earlier ones.
     pub(super) fn enforced(&self, version: u64) -> impl Iterator<Item = &User> {
         self.initial.iter().filter(move |_| version == 0).chain(&self.reset)
     }
 
-    /// Those of them that it commits.
+    /// The enforced users that this node must commit. Only a founder commits the ACL file.
     pub(super) fn to_commit(&self, version: u64) -> Vec<&User> {
         if Self::is_founding(&self.directory) {
             self.enforced(version).collect()

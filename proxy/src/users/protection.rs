@@ -1,13 +1,12 @@
-//! Protected mode, as in Redis: while no password is set, who comes from another machine is told so and is not served.
-//! With the mode off (`listen.protected_mode = false`) everybody is served, and changes of the cluster and of its
-//! configuration are still taken from this machine only. Both hold for the Redis protocol and for HTTP alike.
+//! Protected mode, as in Redis: while no password is set, remote clients are rejected. With
+//! `listen.protected_mode = false` they are served, but only local clients may change the cluster or its configuration.
+//! Both rules apply to RESP and HTTP.
 
 use std::net::SocketAddr;
 
 use conf::ClusterConfig;
 
-/// What a client of the Redis protocol is told before its connection is closed. Redis's text, but for the names of
-/// options that are others here.
+/// The error sent before a rejected connection is closed. It is Redis's text, with this server's option names.
 pub(crate) const DENIED: &str = "DENIED Redis is running in protected mode because protected mode is enabled and no \
     password is set for the default user. In this mode connections are only accepted from the loopback interface. If you \
     want to connect from external computers to Redis you may adopt one of the following solutions: 1) Just disable \
@@ -19,11 +18,11 @@ pub(crate) const DENIED: &str = "DENIED Redis is running in protected mode becau
     password with listen.password. NOTE: You only need to do one of the above things in order for the server to start \
     accepting connections from the outside.";
 
-/// What a client from another machine is told that asks for a change while no password is set.
+/// The error for a remote client that requests a change while no password is set.
 pub(crate) const CHANGES_DENIED: &str = "no password is set (listen.password): changes to the cluster and its \
      configuration are accepted from this machine only";
 
-/// Whether a connection is not to be served. `is_open`: everybody is `default` without a password.
+/// Whether protected mode rejects a connection. `is_open` means that `default` needs no password.
 pub(crate) fn denies(config: &ClusterConfig, is_open: bool, peer: SocketAddr, local: SocketAddr) -> bool {
     config.listen.protected_mode && denies_changes(is_open, peer, local)
 }
@@ -33,8 +32,8 @@ pub(crate) fn denies_changes(is_open: bool, peer: SocketAddr, local: SocketAddr)
     is_open && !is_of_this_machine(peer, local)
 }
 
-/// Whether a connection comes over the loopback interface. One from an address to the same address does, whatever the
-/// address is: the kernel takes no packet from a network that claims to come from one of its own.
+/// Whether a connection is local. Equal source and destination addresses count too, because the kernel drops external
+/// packets that claim one of its own addresses.
 pub(crate) fn is_of_this_machine(peer: SocketAddr, local: SocketAddr) -> bool {
     let peer = peer.ip().to_canonical();
     peer.is_loopback() || peer == local.ip().to_canonical()
@@ -46,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_over_the_loopback_interface_is_of_this_machine() {
+    fn loopback_and_same_address_connections_are_local() {
         for (peer, local, is_here) in [
             ("127.0.0.1:5", "127.0.0.1:6400", true),
             ("127.9.9.9:5", "127.0.0.1:6400", true),
@@ -57,7 +56,7 @@ mod tests {
             ("10.0.0.2:5", "10.0.0.1:6400", false),
             ("[::ffff:10.0.0.2]:5", "[::ffff:10.0.0.1]:6400", false),
             ("[fe80::2]:5", "[fe80::1]:6400", false),
-            // Nobody comes from there; who says so is not believed.
+            // The unspecified address is not a valid source, so it is not trusted.
             ("0.0.0.0:5", "10.0.0.1:6400", false),
         ] {
             assert_eq!(

@@ -1,5 +1,4 @@
-//! Clients that wait for an element, on several nodes: what they get, in which order, and what becomes of it when they,
-//! their nodes or the leader go away.
+//! Blocking commands across nodes: replies, fairness, and the loss of clients, their nodes or the leader.
 
 use std::collections::BTreeSet;
 use std::net::Shutdown;
@@ -21,15 +20,15 @@ use tests::raw::Client;
 use tests::solo::Solo;
 use tests::stops_all::StopsAll;
 
-/// What clients do, one after the other: each line is a client's letter and a command. `!` before it: the others need not
-/// be on one node for the outcome to be certain.
+/// Scenarios whose steps are separated by `|`. A step is a client's letter and a command. A leading `!` spreads the
+/// clients over the nodes; the other scenarios are deterministic only on one node.
 const SCRIPTS: &[&str] = &[
     // One element, and one of several keys.
     "!a BLPOP k 0|b RPUSH k x y|b LRANGE k 0 -1|a PING",
     "!a BRPOP j k l 0|b RPUSH l x y|b LRANGE l 0 -1",
     "!a BLPOP k 0|b MULTI|b RPUSH j 1|b RPUSH k 2|b EXEC|b LLEN j",
     "!a BLPOP j k 0|b MULTI|b RPUSH k 1|b RPUSH j 2|b EXEC",
-    // Those who came first are served first.
+    // Clients are served in arrival order.
     "!a BLPOP k 0|b BRPOP k 0|c BLPOP k 0|d RPUSH k 1|d RPUSH k 2|d RPUSH k 3",
     "a BLPOP k 0|b BRPOP k 0|c BLPOP k 0|d RPUSH k 1 2 3 4|d LRANGE k 0 -1",
     "a BLMPOP 0 1 k LEFT COUNT 2|b BLPOP k 0|c BLPOP k 0|d RPUSH k 1 2 3|d RPUSH k 4",
@@ -38,13 +37,13 @@ const SCRIPTS: &[&str] = &[
     "!a BLMOVE k l LEFT RIGHT 0|b BLMOVE l m RIGHT LEFT 0|c BLPOP m 0|d RPUSH k x|d EXISTS k l m",
     "!a BRPOPLPUSH k k 0|b LPUSH k x|b LRANGE k 0 -1",
     "!a BLMOVE k k LEFT RIGHT 0|b BLPOP k 0|c RPUSH k x|c EXISTS k",
-    // What is no list is nothing to wait for, and one that becomes a list is.
+    // A key of another type keeps the client blocked until it gets the right type.
     "!a BLPOP k 0|b SET k x|b DEL k|b SADD k x|b DEL k|b RPUSH k y",
     "!a BLPOP k 0|b MULTI|b RPUSH k x|b DEL k|b EXEC|b RPUSH k y",
     "!a BLPOP k 0|b MULTI|b RPUSH k x|b DEL k|b SET k x|b EXEC|b DEL k|b RPUSH k y",
     "!a BZPOPMIN k 0|b BLPOP k 0|c RPUSH k x|c ZADD k 1 y",
     "!a BLMOVE k s LEFT LEFT 0|b SET s x|b RPUSH k x|b LRANGE k 0 -1",
-    // However it comes to be there.
+    // Every command that can create the key wakes the client.
     "!a BLPOP k 0|b RPUSH j x y|b RENAME j k|b LRANGE k 0 -1",
     "!a BLPOP k 0|b RPUSH j x y|b COPY j k|b LRANGE k 0 -1",
     "!a BLPOP k 0|b RPUSH j 3 1 2|b SORT j STORE k|b LRANGE k 0 -1",
@@ -54,23 +53,23 @@ const SCRIPTS: &[&str] = &[
     "!a BLPOP k 0|b SELECT 1|b RPUSH k x|b SWAPDB 0 1|b LLEN k",
     "!a BLPOP k 0|b SELECT 1|b RPUSH k x|b MOVE k 0|b LLEN k",
     "!a SELECT 1|a BLPOP k 0|b RPUSH k x|b SELECT 1|b RPUSH k y",
-    // Subscribed to something meanwhile: in RESP3, before that it may not wait.
+    // A subscriber may block in RESP3, but not in RESP2.
     "!a SUBSCRIBE news|a BLPOP k 0|b PUBLISH news hello|b RPUSH k x|a BLPOP k 0.01|a RESET",
-    // At once, or not at all.
+    // Immediate replies, timeouts and errors.
     "!a RPUSH k x y|a BLPOP k 0|a BRPOP j k 0|a BLMPOP 0.01 1 k LEFT|a BLMOVE k l LEFT LEFT 0.01|a BZPOPMIN z 0.01",
     "!a MULTI|a BLPOP k 0|a BLMOVE k l LEFT LEFT 0|a BZMPOP 0 1 z MIN|a EXEC",
     "!a MULTI|a RPUSH k x y|a BLPOP k 0|a BRPOPLPUSH k l 0|a EXEC",
     "!a SET s x|a BLPOP s 0|a BLPOP none s 0|a BLMPOP 0 1 s LEFT|a BZPOPMIN s 0|a BLMOVE s k LEFT LEFT 0",
     "!a BLPOP k x|a BLPOP k -1|a BLMOVE k l X LEFT 0|a BLMPOP x 0 k LEFT|a BLMPOP 0 1 k UP|a BLMPOP x 1 k LEFT|a BLPOP k",
     "!a CLIENT UNBLOCK 999999|a CLIENT UNBLOCK x|a CLIENT UNBLOCK 1 WHY",
-    // Who reads a stream takes nothing from others.
+    // `XREAD` consumes nothing, so every reader gets the entry.
     "!a XREAD BLOCK 0 STREAMS s $|b XREAD BLOCK 0 STREAMS s 0|c XREAD BLOCK 0 STREAMS s 1|d XADD s 1-1 f v|d XADD s 2-1 f v",
     "!a XREAD BLOCK 0 COUNT 1 STREAMS r s $ 5|b XADD s 1-1 f v|b XADD s 6-1 f v|b XADD s 7-1 f v",
     "!a XADD s 1-1 f v|a XREAD BLOCK 0 STREAMS s 0|a XREAD BLOCK 0 STREAMS s $|b XADD s 1-2 f v|b XDEL s 1-2",
     "!a XREAD BLOCK 0 STREAMS s $|b SET s x|b DEL s|b XADD r 1-1 f v|b RENAME r s",
     "!a XREAD BLOCK 10 STREAMS s $|a XREAD BLOCK x STREAMS s $|a XREAD BLOCK -1 STREAMS s $|a XREAD BLOCK 0 STREAMS s >",
     "!a MULTI|a XREAD BLOCK 0 STREAMS s $|a XADD s 1-1 f v|a XREAD BLOCK 0 STREAMS s 0|a EXEC",
-    // Consumers of a group each get what the others have not got.
+    // Each entry goes to one consumer per group.
     "!a XGROUP CREATE s g $ MKSTREAM|a XREADGROUP GROUP g c BLOCK 0 STREAMS s >|b XREADGROUP GROUP g d BLOCK 0 STREAMS s >|\
      c XADD s 1-1 f v|c XADD s 2-1 f v",
     "!a XGROUP CREATE s g 0 MKSTREAM|a XREADGROUP GROUP g c BLOCK 0 COUNT 1 STREAMS s >|b MULTI|b XADD s 1-1 f v|\
@@ -82,7 +81,7 @@ const SCRIPTS: &[&str] = &[
 ];
 
 #[test]
-fn waiting_clients_get_what_redis_gives_them() {
+fn blocking_commands_match_redis() {
     engine::on_each(|engine| {
         let settings: &[(&str, &str)] = if engine.is_kiwi() { &ALL_ON_KIWI } else { &[] };
         let cluster = Cluster::start_with(&[engine; 3], settings);
@@ -97,7 +96,7 @@ fn waiting_clients_get_what_redis_gives_them() {
     });
 }
 
-/// Plays a script on both servers. Redis says who gets what at each step; here it may take a moment.
+/// Runs a scenario on both servers. Redis determines the expected replies of each step; ours may arrive a little later.
 fn play(cluster: &Cluster, redis: &RedisServer, script: &str, protocol: Protocol) {
     let spread = script.starts_with('!');
     let ports = cluster.ports();
@@ -114,14 +113,14 @@ fn play(cluster: &Cluster, redis: &RedisServer, script: &str, protocol: Protocol
         let (client, line) = step.split_once(' ').unwrap();
         let client = usize::from(client.as_bytes()[0] - b'a');
         theirs[client].send(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-        // What it sets off is done before anything that comes later is answered.
+        // These round trips ensure that Redis has finished the step and served its blocked clients.
         for _ in 0..2 {
             control.call(&call(&[b"PING"]));
         }
         ours[client].say(line);
         let context = format!("{script} ({protocol:?}): {step}");
         for (number, connection) in theirs.iter_mut().enumerate() {
-            // Redis looks ten times a second whose time has come.
+            // Redis checks timeouts only ten times a second.
             let patience = ["0.01", "BLOCK 10 "]
                 .iter()
                 .any(|short| line.contains(short))
@@ -157,7 +156,7 @@ fn blocked_of(info: &str) -> u64 {
 }
 
 #[test]
-fn a_chain_of_waiting_clients_is_done_before_the_next_command_of_anybody() {
+fn chain_of_blocked_clients_is_served_before_any_later_command() {
     let solo = Solo::start(&[]);
     let [mut one, mut other, mut last, mut pushes, mut looks] = [(); 5].map(|()| solo.client());
     pushes.check(&[("XGROUP CREATE s g $ MKSTREAM", "+OK"), ("XGROUP CREATE s h $", "+OK")]);
@@ -178,7 +177,7 @@ fn a_chain_of_waiting_clients_is_done_before_the_next_command_of_anybody() {
         ]);
         let got = [&mut one, &mut other, &mut last].map(|client| format!("{:?}", client.receive()));
         assert_eq!(got, ["\"x\"", "\"x\"", "[\"z\", \"m\", \"1\"]"], "round {round}");
-        // Each group of a stream has read what it was waiting for.
+        // The blocked consumer of each group has read the entry before the next command.
         one.say("XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
         other.say("XREADGROUP GROUP h c BLOCK 0 STREAMS s >");
         wait_for_waiting(&mut looks, 2);
@@ -186,7 +185,7 @@ fn a_chain_of_waiting_clients_is_done_before_the_next_command_of_anybody() {
         let groups = looks.ask("XINFO GROUPS s");
         assert_eq!(groups.matches(r#""lag", :0"#).count(), 2, "{groups}");
         assert!(format!("{:?}{:?}", one.receive(), other.receive()).matches(r#"["f", "v"]"#).count() == 2);
-        // In a circle it comes back to where it was pushed.
+        // In a cycle, the element returns to its original key.
         one.send(&[b"BRPOPLPUSH", b"a", b"b", b"0"]);
         other.send(&[b"BRPOPLPUSH", b"b", b"a", b"0"]);
         wait_for_waiting(&mut looks, 2);
@@ -197,7 +196,7 @@ fn a_chain_of_waiting_clients_is_done_before_the_next_command_of_anybody() {
 }
 
 #[test]
-fn clients_that_wait_are_unblocked_time_out_and_go_without_taking_anything() {
+fn unblock_timeout_and_disconnect_consume_no_element() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
     let ports = cluster.ports();
@@ -220,7 +219,7 @@ fn clients_that_wait_are_unblocked_time_out_and_go_without_taking_anything() {
         let began = Instant::now();
         assert_eq!(client.ask("BZPOPMAX k 0.25"), "null-array");
         assert!(began.elapsed() >= Duration::from_millis(250));
-        // What it has sent meanwhile is done afterwards; the rest of it when it has gone is not.
+        // Commands sent while the client is blocked run afterwards.
         client.say("BLPOP k 0");
         wait_for("a client that waits", || blocked(&mut cluster.connect(node)) == 1);
         client.say("PING");
@@ -229,7 +228,7 @@ fn clients_that_wait_are_unblocked_time_out_and_go_without_taking_anything() {
             [format!("{:?}", client.receive()), format!("{:?}", client.receive())],
             [r#"["k", "x"]"#, "+PONG"]
         );
-        // Killed, gone for good, or gone with one half of the connection.
+        // The client is killed, disconnects, or half-closes its connection.
         type End = fn(&Client, &mut Client, &str);
         let ends: [End; 3] = [
             |_, beside, id| assert_eq!(beside.ask(&format!("CLIENT KILL ID {id}")), ":1"),
@@ -247,7 +246,7 @@ fn clients_that_wait_are_unblocked_time_out_and_go_without_taking_anything() {
         }
         assert_eq!([other.ask("RPUSH k x"), other.ask("LLEN k"), other.ask("DEL k")], [":1", ":1", ":1"]);
     }
-    // A node that stops lets them go.
+    // A node that shuts down disconnects its blocked clients.
     let mut client = Client::connect(ports[2]);
     client.say("BLPOP k 0");
     wait_for("a client that waits", || blocked(&mut cluster.connect(2)) == 1);
@@ -264,7 +263,7 @@ fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
             let leader = cluster.leader();
             let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
             let ports = cluster.ports();
-            // The third waits at the leader, and is lost with it.
+            // The third client blocks on the leader, and is lost with it.
             let places = [others[0], others[1], leader, others[0], others[1]];
             let mut clients = Vec::new();
             for (came, node) in places.into_iter().enumerate() {
@@ -273,7 +272,7 @@ fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
                 clients.push(client);
                 let all = || (0..3).map(|node| blocked(&mut cluster.connect(node))).sum::<u64>();
                 wait_for("all to wait", || all() == came as u64 + 1);
-                // The next leader hears for how long each has waited, and not how long that was under way.
+                // The next leader orders clients by reported waiting time, which excludes network delay.
                 thread::sleep(Duration::from_millis(300));
             }
             match round {
@@ -302,7 +301,7 @@ fn clients_keep_waiting_in_their_order_when_the_leader_dies_or_hangs() {
 }
 
 #[test]
-fn clients_wait_for_streams_through_the_loss_of_the_leader_and_learn_that_their_group_is_gone() {
+fn stream_readers_survive_failover_and_fail_when_their_group_is_deleted() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start(&[engine; 3]);
         cluster.wait_for_newest_version();
@@ -322,7 +321,7 @@ fn clients_wait_for_streams_through_the_loss_of_the_leader_and_learn_that_their_
             wait_for("all to wait", || all() == number as u64 + 1);
         }
         cluster.kill(leader);
-        // An entry that is said not to be there may be there: each has an id of its own.
+        // A failed `XADD` may still have been applied, so each attempt uses a new id.
         let mut next = 0;
         let mut add = || {
             wait_for("an entry", || {
@@ -362,7 +361,7 @@ fn clients_wait_for_streams_through_the_loss_of_the_leader_and_learn_that_their_
     });
 }
 
-/// Producers and consumers on all nodes; consumers hang up while they wait, and nodes are killed.
+/// Producers and consumers run on all nodes, while blocked consumers disconnect and nodes are killed.
 #[test]
 fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
     engine::on_each(|engine| {
@@ -371,7 +370,7 @@ fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
         let ports = cluster.ports();
         let (stop, next) = (AtomicBool::new(false), AtomicU64::new(0));
         let (pushed, got) = (Mutex::new(BTreeSet::new()), Mutex::new(BTreeSet::new()));
-        // Pushes and pops that may have been done or not.
+        // Pushes and pops with an unknown outcome.
         let (in_doubt, lost_pops) = (Mutex::new(BTreeSet::new()), AtomicU64::new(0));
         thread::scope(|scope| {
             let _stops = StopsAll(&stop);
@@ -396,7 +395,7 @@ fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
                 scope.spawn(move || {
                     let mut connection = ask::connect(ports[number % 3]);
                     while !stop.load(Ordering::Relaxed) {
-                        // Some hang up after a moment, whatever is on its way to them.
+                        // Some consumers disconnect quickly, even with a reply in flight.
                         let impatient = number >= 6;
                         let timeout =
                             if impatient { Duration::from_millis(3) } else { Duration::from_secs(5) };
@@ -408,7 +407,7 @@ fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
                             }
                             Ok(None) => {}
                             Err(_) => {
-                                // The reply may have been on its way.
+                                // The reply may have been in flight.
                                 lost_pops.fetch_add(1, Ordering::Relaxed);
                                 connection = ask::connect(ports[number % 3]);
                             }
@@ -474,15 +473,15 @@ fn ten_thousand_waiting_clients_take_little_memory_and_no_time() {
 }
 
 #[test]
-fn who_waits_for_a_moment_is_answered_also_if_its_turn_finds_nothing() {
+fn short_timeout_gets_a_reply_even_if_the_pop_finds_nothing() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
     let ports = cluster.ports();
     std::thread::scope(|scope| {
         for index in 0..12 {
             let mut client = Client::connect(ports[index % ports.len()]);
-            // What is there for a moment gives a turn to somebody who then finds it gone. An answer that does not come
-            // fails the test.
+            // A short-lived element wakes a blocked client, whose pop then finds nothing. A missing reply fails the
+            // test.
             scope.spawn(move || match index {
                 ..4 => (0..300).for_each(|_| {
                     client.ask("RPUSH k x");

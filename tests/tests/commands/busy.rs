@@ -1,4 +1,4 @@
-//! A node that is busy with a long command says so.
+//! A node reports when it is busy applying a long command.
 
 use std::process::Command;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn reads_probes_status_and_health_name_a_long_command() {
     let follower = (leader + 1) % 3;
     let mut readers = [leader, follower].map(|node| Client::connect(cluster.nodes[node].port));
     let mut caller = Client::connect(cluster.nodes[leader].port);
-    // It runs for tens of seconds, and the test does not wait for its end.
+    // The script runs for tens of seconds; the test does not wait for it.
     caller.send(&[b"EVAL", b"while true do local text = tostring(0.1) end", b"0"]);
     wait_for("one node to report that all are busy", || {
         let members = cluster.members(follower).unwrap_or_default();

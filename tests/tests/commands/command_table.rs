@@ -1,7 +1,7 @@
-//! `COMMAND` beside a real Redis: every entry, field by field, and the keys that it finds in calls.
+//! Compares `COMMAND` with a real Redis: every field of every entry, and key extraction.
 //!
-//! The table is written for Redis 7.2. With a `redis-server` of that version everything is compared; one of 7.0 had
-//! other words for much, so of what describes a command in words only the tokens are.
+//! The table follows Redis 7.2, against which everything is compared. Redis 7.0 words its documentation differently, so
+//! against it the prose fields are skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,18 +41,18 @@ const EXTENDED: &[&str] = &[
     "zunionstore",
 ];
 
-/// What is said otherwise here, and is meant so: a field, and the commands.
+/// Intentional differences: a field, and the commands in which it differs.
 const MEANT: &[(&str, &[&str])] = &[
     ("arguments", EXTENDED),
     ("history", EXTENDED),
     ("tokens", EXTENDED),
     // Scripts may call it since Redis 7.4.
     ("flags", &["waitaof"]),
-    // Without a misprint.
+    // Redis's text has a typo.
     ("summary", &["readwrite"]),
 ];
 
-/// What Redis 7.0 said otherwise than 7.2, of what is compared with it.
+/// The compared fields that differ between Redis 7.0 and 7.2.
 const SINCE_7_2: &[(&str, &[&str])] = &[
     ("arity", &["command|getkeys", "command|getkeysandflags", "zrank", "zrevrank"]),
     (
@@ -88,11 +88,11 @@ const SINCE_7_2: &[(&str, &[&str])] = &[
     ("tokens", &["zrank", "zrevrank"]),
 ];
 
-/// What is compared with a Redis before 7.2: the rest is words.
+/// The fields compared with a Redis older than 7.2. The others are prose.
 const NO_WORDS: [&str; 9] =
     ["arity", "categories", "flags", "group", "key specs", "keys", "since", "tips", "tokens"];
 
-/// The commands of a server by their full names, each with what it says of them.
+/// The fields of each command, by full command name.
 type Described = BTreeMap<String, BTreeMap<String, String>>;
 
 fn describe(client: &mut Client) -> Described {
@@ -151,7 +151,7 @@ fn add_tokens(tokens: &mut Vec<String>, arguments: &Frame) {
     }
 }
 
-/// A frame in one order of what is in sets and maps. What RESP3 does not tell apart for every version is one here.
+/// Formats a frame canonically: sets and maps are sorted.
 fn shown(frame: &Frame) -> String {
     match frame {
         Frame::Map(pairs) => {
@@ -170,7 +170,7 @@ fn is_in(table: &[(&str, &[&str])], field: &str, command: &str) -> bool {
 }
 
 #[test]
-fn every_entry_of_the_table_is_that_of_redis() {
+fn command_table_matches_redis() {
     let (redis, solo) = (RedisServer::start_with_port(), Solo::start(&[]));
     let (mut theirs, mut ours) = (Client::connect(redis.port()), solo.client());
     let is_new = redis.is_7_2();
@@ -210,7 +210,7 @@ fn every_entry_of_the_table_is_that_of_redis() {
 }
 
 #[test]
-fn keys_are_found_in_calls_as_redis_finds_them() {
+fn key_extraction_matches_redis() {
     let (redis, solo) = (RedisServer::start_with_port(), Solo::start(&[]));
     let (mut theirs, mut ours) = (Client::connect(redis.port()), solo.client());
     for call in [

@@ -1,4 +1,4 @@
-//! `maxmemory`: what is refused while the data takes more than it may, and how the node comes out of it.
+//! `maxmemory`: which commands are rejected over the limit, and how a node recovers.
 
 use tests::ask::wait_for;
 use tests::cluster::Cluster;
@@ -9,7 +9,7 @@ use tests::solo::Solo;
 
 const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
 
-/// Calls by connections, made before the limit is set, behind it, and in an order in which each says something.
+/// The (connection, command) pairs to run before the limit is set. `BEHIND` runs afterwards.
 const BEFORE: &[(usize, &str)] = &[
     (0, "SET k v"),
     (0, "RPUSH l a b c"),
@@ -39,7 +39,7 @@ const BEHIND: &[(usize, &str)] = &[
     (4, "MULTI"),
     (4, "DISCARD"),
 ];
-/// Scripts: what they call, and what their first line allows.
+/// Scripts with various calls and shebang flags.
 const SCRIPTS: &[&str] = &[
     "return redis.call('SET', 'a', '1')",
     "return redis.pcall('SET', 'a', '1')",
@@ -52,7 +52,7 @@ const SCRIPTS: &[&str] = &[
 ];
 
 #[test]
-fn at_the_limit_the_same_is_refused_as_by_redis() {
+fn commands_rejected_at_the_limit_match_redis() {
     let (redis, solo) = (RedisServer::start_with_port(), Solo::start(&[]));
     let mut theirs: Vec<Client> = (0..5).map(|_| Client::connect(redis.port())).collect();
     let mut ours: Vec<Client> = (0..5).map(|_| solo.client()).collect();
@@ -96,7 +96,7 @@ fn overwrites_of_little_live_data_are_never_refused() {
 fn a_node_that_is_full_takes_writes_again_when_enough_is_removed() {
     let solo = Solo::start(&[("limits.max_data_bytes", "24MiB"), ("storage.write_buffer_bytes", "8MiB")]);
     let mut client = solo.client();
-    // Nothing that a storage could make smaller.
+    // Incompressible data.
     let value: Vec<u8> =
         (0..100_000_u64).map(|i| (i.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8).collect();
     let mut keys = 0;
@@ -118,7 +118,7 @@ fn a_node_that_is_full_takes_writes_again_when_enough_is_removed() {
 }
 
 #[test]
-fn what_one_node_refuses_no_node_has_done() {
+fn write_rejected_by_one_node_is_applied_on_none() {
     let (mut cluster, other) = (Cluster::prepare(&[Engine::Embedded; 3], &[]), 2);
     cluster.nodes[other].set("limits.max_data_bytes", "1");
     cluster.launch_all();

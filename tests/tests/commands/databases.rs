@@ -1,4 +1,4 @@
-//! Sixteen databases: beside a real Redis, on every node of a cluster, and before the cluster version allows them.
+//! Multiple databases: compared with Redis, replicated to every node, and gated by the cluster version.
 
 use redis::Value;
 use tests::ask::{ask, text_of, wait_for};
@@ -9,7 +9,7 @@ use tests::engine::{self, Engine};
 use tests::raw;
 use tests::solo::Solo;
 
-/// Calls, one after the other on one connection, whose answers are Redis's.
+/// Commands to run in order on one connection. The replies must match Redis's.
 const CALLS: &str = "
     SELECT 1
     SET k one
@@ -161,7 +161,7 @@ fn a_connection_shows_its_database_and_a_reset_goes_back_to_the_first() {
     assert!(client.ask("CLIENT LIST").contains(" db=0 "));
 }
 
-/// A pipeline in one packet: each command in its database, reads between writes too.
+/// Each command of a single-packet pipeline, including inline reads, runs in the database selected before it.
 #[test]
 fn a_pipeline_may_select_in_its_middle() {
     let node = Solo::start(&[]);
@@ -178,7 +178,7 @@ fn a_pipeline_may_select_in_its_middle() {
 }
 
 #[test]
-fn every_node_has_the_same_in_every_database_after_restarts_and_snapshots() {
+fn databases_are_equal_on_all_nodes_after_restarts_and_snapshots() {
     engine::on_each(spread);
 }
 
@@ -197,7 +197,7 @@ fn spread(engine: Engine) {
     for (node, database) in [(0, 0), (1, 3), (2, 12)] {
         fill(&cluster, node, database, 0);
     }
-    // A node that is away meanwhile gets a snapshot.
+    // A node that is down in the meantime catches up by snapshot.
     let away = (cluster.leader() + 1) % 3;
     cluster.stop(away);
     let there = cluster.leader();
@@ -206,7 +206,7 @@ fn spread(engine: Engine) {
     for round in 1..4 {
         fill(&cluster, there, 12, round * 200);
     }
-    // Many keys go at once, and nobody waits for them.
+    // `FLUSHDB` frees this many keys in the background.
     client.check(&[("FLUSHDB", "+OK"), ("SET left 1", "+OK"), ("SET short 1 PX 300", "+OK")]);
     cluster.launch(away);
     cluster.leader();

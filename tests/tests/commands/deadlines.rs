@@ -1,5 +1,4 @@
-//! A log full of deadlines that have long passed, on a node that was away: it has what the others have, whether the log
-//! or a snapshot brings it.
+//! A node that was down while keys expired converges with the others, by log replay or by snapshot.
 
 use std::collections::BTreeMap;
 
@@ -8,34 +7,34 @@ use tests::ask::wait_for;
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 
-/// Keys of each type and fate.
+/// The number of keys for each type and `Fate`.
 const KEYS: usize = 50;
-/// The first deadline, from when it is set, milliseconds. Until then, what comes behind it in a round has arrived.
+/// The shortest TTL, in milliseconds. It leaves time for the key's follow-up commands.
 const SOON: usize = 2500;
 /// How far apart the first and the last deadline are, milliseconds.
 const SPREAD: usize = 500;
-/// A deadline that does not come.
+/// A TTL that outlasts the test.
 const LATE: usize = 3_600_000;
 const KINDS: [&str; 5] = ["string", "hash", "list", "set", "zset"];
 
-/// What becomes of a key that has a deadline.
+/// What happens to a key after it gets a TTL.
 #[derive(Clone, Copy, Debug)]
 enum Fate {
     Expires,
-    /// Set to a string without.
+    /// Replaced by a string without a TTL.
     Overwritten,
     Persisted,
-    /// Its deadline is set anew.
+    /// Given a longer TTL.
     Prolonged,
-    /// It had passed when it was set.
+    /// Given an expiry time in the past.
     Past,
     /// Expires under another name.
     Renamed,
-    /// A copy of it is persisted.
+    /// Copied, and the copy is persisted.
     Copied,
-    /// Something is added, and it expires.
+    /// Appended to before it expires.
     Grown,
-    /// It expires, and comes again as something else.
+    /// Recreated with another type after it expires.
     Recreated,
 }
 
@@ -47,7 +46,7 @@ const FATES: [Fate; 9] =
 /// The keys that are left: their types, and whether they have a deadline.
 type Left = BTreeMap<String, (&'static str, bool)>;
 
-/// Writes something of a type to a key, or adds to it.
+/// Creates a key of this type, or appends to it.
 fn put(pipe: &mut Pipeline, kind: &str, key: &str, part: usize) {
     let value = format!("{key}:{part}").repeat(4);
     match kind {
@@ -60,7 +59,7 @@ fn put(pipe: &mut Pipeline, kind: &str, key: &str, part: usize) {
     .ignore();
 }
 
-/// One key's commands up to its deadline; what is to be left of it goes to `left`.
+/// Queues one key's commands before its expiry, and records the expected survivors in `left`.
 fn live(pipe: &mut Pipeline, key: &str, kind: &'static str, fate: Fate, deadline: usize, left: &mut Left) {
     put(pipe, kind, key, 0);
     put(pipe, kind, key, 1);
@@ -123,7 +122,7 @@ fn count(node: &mut Connection) -> usize {
     redis::cmd("DBSIZE").query(node).unwrap()
 }
 
-/// Checks what a node has.
+/// Asserts that a node has exactly the keys in `left`.
 fn check(node: &mut Connection, left: &Left) {
     assert_eq!(count(node), left.len());
     let mut pipe = Pipeline::new();
@@ -138,7 +137,7 @@ fn check(node: &mut Connection, left: &Left) {
     }
 }
 
-/// Both followers, one after the other, are away while deadlines pass.
+/// Takes each follower down in turn while keys expire, and checks it after it has caught up.
 fn come_back(engines: &[Engine], by_snapshot: bool) {
     let settings = [("raft.snapshot_log_bytes", "1MiB"), ("raft.keep_entries", "10")];
     let settings = [if by_snapshot { &settings[..] } else { &[] }, &ALL_ON_KIWI].concat();
@@ -166,7 +165,7 @@ fn come_back(engines: &[Engine], by_snapshot: bool) {
     }
 }
 
-/// Writes keys that expire at once until the leader's log begins behind an index.
+/// Writes short-lived keys until the leader has purged its log past `index`.
 fn purge(cluster: &Cluster, leader: usize, index: u64) {
     let mut node = cluster.connect(leader);
     let value = "v".repeat(16 * 1024);
@@ -183,17 +182,17 @@ fn purge(cluster: &Cluster, leader: usize, index: u64) {
 }
 
 #[test]
-fn a_node_that_was_away_while_deadlines_passed_has_by_the_log_what_the_others_have() {
+fn node_that_missed_expirations_catches_up_from_the_log() {
     engine::on_each(|engine| come_back(&[engine; 3], false));
 }
 
 #[test]
-fn a_node_that_was_away_while_deadlines_passed_has_by_snapshot_what_the_others_have() {
+fn node_that_missed_expirations_catches_up_from_a_snapshot() {
     engine::on_each(|engine| come_back(&[engine; 3], true));
 }
 
 #[test]
-fn deadlines_mean_the_same_on_engines_that_are_mixed_in_one_cluster() {
+fn expiry_is_consistent_in_a_cluster_of_mixed_engines() {
     engine::on_each_kiwi(|kiwi| {
         come_back(&[Engine::Embedded, kiwi, kiwi], false);
         come_back(&[Engine::Embedded, kiwi, kiwi], true);

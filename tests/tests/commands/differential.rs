@@ -24,12 +24,12 @@ use tests::differential::server::{Connection, RedisServer, make_payloads};
 use tests::differential::storage::{self, Storage};
 use tests::differential::{Call, call, show};
 
-/// Cases of the ordinary run.
+/// The default number of cases.
 const CASES: u32 = 1000;
-/// The most calls of a case.
+/// The upper bound on calls per case.
 const CALLS: usize = 80;
 
-/// A call to be: the rule it is made by, and the seed of all chance in it.
+/// A planned call: the index of its grammar rule, and its random seed.
 type Plan = (usize, u64);
 
 fn now_ms() -> u64 {
@@ -80,7 +80,7 @@ impl Bench {
             let there = ask(&**storage)(&call(&[b"KEYS", b"*"]));
             keys.extend(there.items().into_iter().filter_map(|key| key.bytes().map(<[u8]>::to_vec)));
         }
-        // Not compared: what a case has found to differ is told, and would only differ once more here.
+        // Skip the comparison: any difference was already reported by the previous case.
         for call in [due, keys] {
             let now_ms = now_ms();
             for storage in self.storages.iter_mut().filter(|_| call.len() > 1) {
@@ -89,7 +89,7 @@ impl Bench {
         }
     }
 
-    /// Runs a case from nothing. An error tells what differs, and all calls up to there.
+    /// Runs a case on empty storages. An error has the difference and the calls that led to it.
     fn run(&mut self, protocol: Protocol, plans: &[Plan]) -> Result<(), Difference> {
         self.clear();
         let mut calls = Vec::new();
@@ -102,7 +102,7 @@ impl Bench {
     }
 
     fn step(&mut self, protocol: Protocol, call: &Call, seed: u64) -> Result<(), String> {
-        // Redis does not say what these do to members of different scores, and its skip lists do this and that.
+        // Lexical ranges over different scores are unspecified, and Redis's results vary.
         if compare::key_of_lexical_range(call).is_some_and(|key| !self.has_one_score(key)) {
             return Ok(());
         }
@@ -136,7 +136,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Whether all members of a sorted set have the same score; so have those of what is none.
+    /// Whether all members of a sorted set have the same score. True for other types.
     fn has_one_score(&mut self, key: &[u8]) -> bool {
         let Some(value) = self.our_value(key).filter(|value| value.kind == "zset") else { return true };
         value.items.windows(2).all(|pair| pair[0].1 == pair[1].1)
@@ -150,7 +150,7 @@ impl Bench {
         id.is_some_and(|id| id.starts_with(b"184467440737095516"))
     }
 
-    /// What the key of a call for random members holds.
+    /// The elements of the key from which a call picks random members.
     fn held(&mut self, call: &Call) -> Vec<(Vec<u8>, Vec<u8>)> {
         let Some(key) = call.get(1) else { return Vec::new() };
         self.our_value(key).map(|value| value.items).unwrap_or_default()
@@ -160,7 +160,7 @@ impl Bench {
         content::value(&mut ask(&*self.storages[0]), key)
     }
 
-    /// Makes a key of Redis what it is here, after chance has taken different members.
+    /// Copies our value to Redis, after the two sides have removed different random members.
     fn synchronize(&mut self, key: &[u8]) {
         let Some(value) = self.our_value(key) else {
             self.redis2.call(&call(&[b"DEL", key]));
@@ -179,7 +179,7 @@ impl Bench {
         }
     }
 
-    /// Each side restores the other's serialized value, and both have what they had.
+    /// Restores each side's `DUMP` payload on the other, and checks that the value is unchanged.
     fn exchange(&mut self, key: &[u8], ours: &[u8], theirs: &Frame) -> Result<(), String> {
         let restore = |payload: &[u8]| call(&[b"RESTORE", b"restored", b"0", payload]);
         let there = self.redis2.call(&restore(ours));
@@ -200,7 +200,7 @@ impl Bench {
         result
     }
 
-    /// Leaves out every call without which the difference is still there.
+    /// Shrinks a case by removing every call that the difference does not depend on.
     fn shortest(
         &mut self,
         protocol: Protocol,
@@ -240,7 +240,7 @@ fn gives_time_as_id(call: &Call) -> bool {
     call[0].eq_ignore_ascii_case(b"xadd") && call.len() > 1 && call.iter().any(|arg| arg == b"*")
 }
 
-/// Reads of a storage, past the log.
+/// Reads directly from a storage, bypassing the log.
 fn ask(storage: &dyn Storage) -> impl FnMut(&Call) -> Frame {
     |call| frame_of(&storage.read(call, now_ms()).0, Protocol::Resp2)
 }
@@ -270,7 +270,7 @@ impl std::fmt::Display for Difference {
     }
 }
 
-/// Rules that put something there for others to meet.
+/// The rules that create data for other commands to work on.
 fn filling_rules() -> Vec<usize> {
     let fills = |rule: &str| {
         let filling = ["set", "hset", "rpush", "sadd", "zadd", "geoadd", "pfadd", "xadd"];
@@ -279,7 +279,7 @@ fn filling_rules() -> Vec<usize> {
     (0..RULES.len()).filter(|index| fills(RULES[*index])).collect()
 }
 
-/// Rules except those that empty everything; these few would leave nothing to meet.
+/// All rules except the flush commands, which would leave too little data.
 fn other_rules() -> Vec<usize> {
     (0..RULES.len()).filter(|index| !RULES[*index].starts_with("flush")).collect()
 }
@@ -301,8 +301,8 @@ fn cases() -> u32 {
     std::env::var("DIFFERENTIAL_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(CASES)
 }
 
-/// The names of all commands that a rule must be there for: those that Redis 7.0 has. Scripts are compared in
-/// `scripts.rs`, Pub/Sub in `pubsub`; PFSELFTEST takes Redis a second.
+/// The commands that need a rule: the data commands of Redis 7.0. Scripts are compared in `scripts.rs` and Pub/Sub in
+/// `pubsub`. `PFSELFTEST` is skipped because it takes Redis a second.
 fn data_commands() -> HashSet<&'static str> {
     command::all()
         .filter(|spec| !spec.flags.has(Flags::INTERNAL) && !spec.name.starts_with("raft."))
@@ -316,7 +316,7 @@ fn data_commands() -> HashSet<&'static str> {
         .collect()
 }
 
-/// Whether a later Redis than 7.0 has brought it.
+/// Whether the command was added in Redis 7.4 or later.
 fn is_newer(spec: &Spec) -> bool {
     spec.since >= "7.4.0"
 }
@@ -332,7 +332,7 @@ fn every_data_command_has_a_rule_and_every_rule_a_command() {
 }
 
 #[test]
-fn replies_and_content_are_those_of_redis() {
+fn replies_and_data_match_redis() {
     let bench = RefCell::new(Bench::new());
     let config =
         Config { cases: cases(), failure_persistence: None, max_shrink_iters: 4000, ..Config::default() };

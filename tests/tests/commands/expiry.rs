@@ -1,8 +1,7 @@
-//! Expiry: random commands on every storage beside a model of a few lines, under a clock that the test moves; and
-//! real nodes under the real one.
+//! Expiry: random commands on every storage against a small model with a simulated clock, and real nodes in real time.
 //!
-//! A key is gone at its deadline, not a millisecond earlier or later, by the log's time for writes and by the later
-//! of the log's and the reader's for reads; and nothing removes it but the log.
+//! A key expires at exactly its deadline. Writes use the log's clock, and reads the later of the log's and their own.
+//! Only a log entry removes the key.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,7 +28,7 @@ enum Action {
     Set(usize, Option<u64>),
     /// Writes a string and keeps the deadline.
     SetKeepTtl(usize),
-    /// Adds to a hash, which is then or stays without its deadline's change.
+    /// Creates or updates a hash, without changing its deadline.
     Add(usize),
     /// Sets a time to live.
     Expire(usize, i64),
@@ -85,7 +84,7 @@ impl Model {
         self.0.keys().copied().filter(|key| self.alive(key, now).is_none()).collect()
     }
 
-    /// Runs a writing action; the call that does the same.
+    /// Applies a write to the model, and returns the equivalent command.
     fn write(&mut self, action: &Action, start: u64, now: u64) -> Call {
         let text = |number: u64| number.to_string().into_bytes();
         match *action {
@@ -153,7 +152,7 @@ impl Model {
     }
 }
 
-/// Compares all that a reader sees whose clock is at `now`, while the log's stands earlier.
+/// Compares the storage with the model for a reader whose clock, `now`, may be ahead of the log's.
 fn check(storage: &dyn Storage, model: &Model, now: u64) -> Result<(), TestCaseError> {
     for key in KEYS {
         let alive = model.alive(key, now);
@@ -228,7 +227,7 @@ fn read_due_keys_at_a_follower(engine: Engine) {
     let mut at_follower = cluster.connect(follower);
     cluster.link(follower).delay(Duration::from_millis(10));
     let seen: Vec<_> = (0..50).map(|_| read_when_due(&mut at_leader, &mut at_follower)).collect();
-    // Where the machine stands still for a moment, a follower hears of the time a little later.
+    // A brief stall of the machine delays the follower's view of the log's clock.
     let hidden = seen.iter().filter(|seen| **seen == (None, false, -2)).count();
     assert!(hidden >= 45, "{hidden} of 50: {seen:?}");
 }
@@ -239,8 +238,8 @@ fn read_when_due(
     reader: &mut redis::Connection,
 ) -> (Option<String>, bool, i64) {
     let () = redis::cmd("SET").arg("soon").arg("here").arg("PX").arg(5).query(writer).unwrap();
-    // A follower's time is behind the leader's by what it takes to apply a write: an append and its answer, and then
-    // word of the commit, 10 ms each on this link.
+    // A follower's clock lags by the time to replicate a write: the append, its response and the commit notice, 10 ms
+    // each on this link.
     std::thread::sleep(Duration::from_millis(60));
     let mut reads = redis::pipe();
     reads.cmd("GET").arg("soon").cmd("EXISTS").arg("soon").cmd("PTTL").arg("soon");

@@ -1,6 +1,6 @@
-//! Deadlines of hash fields: on every storage beside the one in memory, and on replicas while fields expire.
+//! Hash field expiry: every storage against the in-memory one, and replicas under load.
 //!
-//! What the commands answer is compared with a real Redis 7.4 in `adapter/src/command/hash/deadlines.txt`.
+//! The replies are compared with Redis 7.4 in `adapter/src/command/hash/deadlines.txt`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,7 +20,7 @@ const START: u64 = 1_700_000_000_000;
 /// Random calls.
 const CALLS: usize = 6000;
 
-/// What is called: `K` is a key, `F` a field, `T` a time soon, `N` the number of a few milliseconds.
+/// Command templates: `K` is a key, `F` a field, `T` a timestamp near the present, `N` a few milliseconds.
 const FORMS: &[&str] = &[
     "HSET K F v F w",
     "HSET K F a-value-that-is-longer-than-what-is-kept-beside-a-kiwi",
@@ -65,7 +65,7 @@ fn random_call(chance: &mut SmallRng, now: u64) -> Call {
 }
 
 #[test]
-fn all_storages_answer_alike_while_fields_expire() {
+fn all_storages_agree_while_fields_expire() {
     let mut storages = storage::all();
     let seed = tests::seed::seed();
     let mut chance = SmallRng::seed_from_u64(seed);
@@ -86,7 +86,7 @@ fn all_storages_answer_alike_while_fields_expire() {
     }
 }
 
-/// Sets fields with short lives on all nodes, until it is told to stop.
+/// Writes fields with short TTLs until `stop` is set.
 fn write(port: u16, number: u64, stop: &AtomicBool, done: &AtomicU64) {
     let mut connection = connect(port);
     let mut chance = SmallRng::seed_from_u64(number);
@@ -100,7 +100,7 @@ fn write(port: u16, number: u64, stop: &AtomicBool, done: &AtomicU64) {
         pipe.add_command(words(&format!("HPEXPIRE only{key} {life} FIELDS 1 f")));
         match pipe.query::<()>(&mut connection) {
             Ok(()) => drop(done.fetch_add(1, Ordering::Relaxed)),
-            // Its node is gone, or nobody leads yet.
+            // The node is down, or there is no leader yet.
             Err(_) => {
                 thread::sleep(Duration::from_millis(20));
                 if let Ok(next) = redis::Client::open(format!("redis://127.0.0.1:{port}"))
@@ -145,7 +145,7 @@ fn expire_through_a_failover(engine: Engine) {
     stop.store(true, Ordering::Relaxed);
     writers.into_iter().for_each(|writer| writer.join().unwrap());
 
-    // What has no deadline stays, the rest goes on all nodes; and nothing is left for the log to remove.
+    // Only fields without a TTL remain, on every node.
     for index in 0..3 {
         let mut connection = cluster.connect(index);
         wait_for("fields to expire", || {

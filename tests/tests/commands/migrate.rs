@@ -1,4 +1,4 @@
-//! `MIGRATE` to a real Redis, beside one that does the same; and to targets that fail.
+//! `MIGRATE`: compared with Redis as the source, and against failing targets.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -14,7 +14,7 @@ use tests::engine::Engine;
 use tests::raw::Client;
 use tests::solo::Solo;
 
-/// A call of words; `""` is the empty one, and `target` the target's host and port.
+/// Runs a command line. `""` stands for an empty argument, and `target` for the target's host and port.
 fn call(client: &mut Client, line: &str, port: u16) -> Frame {
     let line = line.replace("target", &format!("127.0.0.1 {port}"));
     client.call(
@@ -57,12 +57,12 @@ const CALLS: &[&str] = &[
     "MIGRATE target",
     "EXISTS z",
     "DBSIZE",
-    // Where AUTH or SELECT fails, Redis sends the key all the same, to the database that was selected before.
+    // If `AUTH` or `SELECT` fails, Redis still sends the key, to the previously selected database.
     "MIGRATE target z 0 1000 REPLACE",
 ];
 
 #[test]
-fn replies_and_what_arrives_are_those_of_redis() {
+fn replies_and_migrated_data_match_redis() {
     let (ours, redis) = (Solo::start(&[]), RedisServer::start_with_port());
     let (mut here, mut there) = (ours.client(), Client::connect(redis.port()));
     here.ask("FLUSHALL");
@@ -82,8 +82,8 @@ fn replies_and_what_arrives_are_those_of_redis() {
     }
 }
 
-/// A target that answers as many commands as it is given answers for, and closes the connection behind the last; it
-/// hangs instead where that is empty. `before` is called for each.
+/// A mock target that sends one of `answers` per command and then closes. An empty answer makes it hang. `before` runs
+/// ahead of each answer.
 fn target(
     answers: &'static [&'static str],
     mut before: impl FnMut(usize) + Send + 'static,
@@ -104,12 +104,12 @@ fn target(
             };
             received.drain(..used);
             before(index);
-            // Who does not like an answer may have gone before the next one.
+            // The node may have disconnected after an earlier reply.
             if stream.write_all(answer.as_bytes()).is_err() {
                 return;
             }
             if answer.is_empty() {
-                // Until the other side has lost its patience.
+                // Hang until the node times out.
                 while matches!(stream.read(&mut buffer), Ok(1..)) {}
             }
         }
@@ -126,15 +126,15 @@ fn nothing_is_removed_that_the_target_has_not_confirmed() {
     let node = Solo::start(&[]);
     let mut client = node.client();
     for (answers, reply, left) in [
-        // It hangs at once, and after the first key.
+        // The target hangs immediately, or after the first key.
         (&[""][..], LOST, ":3"),
         (&["+OK\r\n", "+OK\r\n", ""], LOST, ":2"),
-        // It closes the connection.
+        // The target closes the connection.
         (&["+OK\r\n"], LOST, ":3"),
         (&["+OK\r\n", "+OK\r\n", "+OK\r\n"], LOST, ":1"),
-        // It says what nobody says to RESTORE.
+        // The target sends an invalid reply to `RESTORE`.
         (&["+OK\r\n", "$3\r\nabc\r\n", "+OK\r\n", "+OK\r\n"], LOST, ":3"),
-        // It refuses one of several.
+        // The target rejects one of the keys.
         (
             &["+OK\r\n", "+OK\r\n", "-OOM no\r\n", "+OK\r\n"],
             "-ERR Target instance replied with error: OOM no",
@@ -185,7 +185,7 @@ fn a_key_that_expires_while_it_is_sent_has_not_changed() {
 }
 
 #[test]
-fn a_transaction_and_a_script_cannot_wait_for_a_target() {
+fn migrate_is_rejected_in_transactions_and_scripts() {
     let node = Solo::start(&[]);
     node.client().check(&[
         ("MULTI", "+OK"),
@@ -198,7 +198,7 @@ fn a_transaction_and_a_script_cannot_wait_for_a_target() {
 }
 
 #[test]
-fn a_follower_moves_keys_and_all_nodes_are_without_them() {
+fn migrate_on_a_follower_deletes_the_keys_on_all_nodes() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     let follower = (cluster.leader() + 1) % 3;
     let redis = RedisServer::start_with_port();

@@ -1,4 +1,4 @@
-//! Pipelines that mix reads and writes on three real nodes: what they answer, and what they cost.
+//! Pipelines that mix reads and writes on three nodes: their replies, and their cost in entries and quorum rounds.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use tests::raw::{Client, encode};
 /// Pairs of a `SET` and a `GET` in a pipeline.
 const PAIRS: u64 = 16;
 
-/// Sends commands of words at once, and waits for all replies.
+/// Sends command lines as one pipeline, and returns the replies.
 fn pipeline(client: &mut Client, lines: &[String]) -> Vec<Frame> {
     let encoded = |line: &String| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
     let requests: Vec<u8> = lines.iter().flat_map(encoded).collect();
@@ -89,10 +89,10 @@ fn a_read_in_a_pipeline_sees_exactly_the_writes_before_it_on_every_node() {
     });
 }
 
-/// How often it is measured what a pipeline costs.
+/// The number of measurements per pipeline.
 const TRIES: usize = 3;
 
-/// The last index of the log, and the rounds in which the leader had itself confirmed.
+/// The leader's last log index and its number of ReadIndex rounds.
 fn spent(cluster: &Cluster, leader: usize) -> (u64, u64) {
     let text = http::get(cluster.http(leader), "/metrics").body;
     let metric = |name: &str| {
@@ -103,21 +103,21 @@ fn spent(cluster: &Cluster, leader: usize) -> (u64, u64) {
 }
 
 #[test]
-fn set_and_get_in_turn_cost_one_log_entry_and_no_round() {
+fn alternating_set_and_get_cost_one_log_entry_and_no_quorum_round() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_http();
         cluster.launch_all();
         cluster.wait_for_newest_version();
         let leader = cluster.leader();
-        // Where a read may wait for a Kiwi, each stands behind an entry; without a round there too.
+        // With Kiwi, reads are not inlined, so each pair needs an entry. It still needs no ReadIndex round.
         let in_log = if engine.is_kiwi() { PAIRS } else { 1 };
         for index in [leader, (leader + 1) % 3] {
             let mut client = Client::connect(cluster.nodes[index].port);
             for (level, entries) in [("linearizable", in_log), ("lease", in_log), ("session", PAIRS)] {
                 assert_eq!(client.ask(&format!("RAFT.CONSISTENCY {level}")), "+OK");
-                // The one before has ended by then.
+                // Let the previous pipeline finish.
                 assert!(!client.ask("GET k").starts_with('-'));
-                // Entries of the cluster's own (the addresses of its members) may come between: the least counts.
+                // Internal entries, such as address updates, may intervene, so take the minimum.
                 let least = (0..TRIES).map(|_| {
                     let before = spent(&cluster, leader);
                     let replies = pipeline(&mut client, &in_turn("k"));
@@ -133,14 +133,14 @@ fn set_and_get_in_turn_cost_one_log_entry_and_no_round() {
 }
 
 #[test]
-fn what_only_reads_is_run_where_it_is_answered_and_nowhere_else() {
+fn logged_reads_run_only_on_nodes_that_compute_the_reply() {
     engine::on_each_kiwi(|engine| {
         let settings = [("storage.keep_values", "0"), ("storage.cache_size", "1MiB")];
         let mut cluster = Cluster::prepare(&[engine; 3], &settings);
         cluster.launch_all();
         cluster.wait_for_newest_version();
         let leader = cluster.leader();
-        // Values of the Kiwi that were asked for, from the cache or from itself.
+        // Lookups of Kiwi values, whether cached or not.
         let count = |index: usize, name: &str| cluster.backend(index, name).parse::<u64>().unwrap();
         let asked_for = |index: usize| count(index, "cache_hits") + count(index, "cache_misses");
         assert_eq!(Client::connect(cluster.nodes[leader].port).ask("SET k v"), "+OK");
@@ -167,12 +167,12 @@ fn what_only_reads_is_run_where_it_is_answered_and_nowhere_else() {
     });
 }
 
-/// Writers of one key: what each of them has been told to be done.
+/// The last acknowledged sequence number of each writer.
 #[derive(Default)]
 struct Told([AtomicU64; 3]);
 
 #[test]
-fn what_a_pipeline_reads_behind_its_write_is_its_own_or_newer() {
+fn pipelined_read_sees_its_own_write_or_a_newer_one() {
     engine::on_each(own_or_newer);
 }
 
@@ -187,7 +187,7 @@ fn own_or_newer(engine: Engine) {
                 let mut client = Client::connect(port);
                 let mut number = 0;
                 while Instant::now() < deadline {
-                    // What others were told before this is sent stands before all of it.
+                    // Writes acknowledged before this pipeline is sent must be ordered before it.
                     let others = told.0.each_ref().map(|told| told.load(Ordering::SeqCst));
                     let first = number + 1;
                     number += PAIRS;
@@ -206,7 +206,7 @@ fn own_or_newer(engine: Engine) {
                 }
             });
         }
-        // Commands go on while another node leads.
+        // Transfer leadership while the pipelines run.
         for _ in 0..3 {
             thread::sleep(Duration::from_secs(1));
             let leader = cluster.leader();

@@ -1,7 +1,7 @@
-//! Keyspace notifications: of every writing command, the storages tell what a real Redis tells its subscribers.
+//! Keyspace notifications: for every write command, the storages emit the same events as a real Redis.
 //!
-//! Random calls of all writing commands meet keys that exist, are missing, are of another type, lose their last
-//! element, or have expired. The events of each call are compared, in their order.
+//! Random writes hit keys that exist, are missing, have another type, lose their last element, or have expired. The
+//! events of each call are compared in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -28,15 +28,15 @@ use tokio::runtime::Runtime;
 
 /// Calls that are compared.
 const CALLS: usize = 20_000;
-/// So many follow each other before everything is emptied.
+/// The number of calls between flushes.
 const CALLS_OF_A_CASE: usize = 60;
-/// How far ahead a deadline is that is then waited for, milliseconds.
+/// The TTL of a key that the test lets expire, in milliseconds.
 const SOON: u64 = 5;
 
-/// The number of the database, what has happened, and to which key.
+/// A notification: the database, the event name and the key.
 type Told = (u8, String, Bytes);
 
-/// What `notify-keyspace-events` chooses the classes by.
+/// The event classes, by their `notify-keyspace-events` letter.
 const CLASSES: &[(char, Class)] = &[
     ('g', Class::Generic),
     ('$', Class::String),
@@ -48,10 +48,10 @@ const CLASSES: &[(char, Class)] = &[
     ('x', Class::Expired),
     ('n', Class::New),
 ];
-/// All of them. Without `m`, misses: they come from reads, which are not in the log.
+/// All classes except key misses (`m`), which come from reads outside the log.
 const ALL_CLASSES: &str = "KEAn";
 
-/// Commands that change keys, of which Redis tells nothing.
+/// Write commands for which Redis emits no notification.
 const SILENT: &[&str] = &["flushall", "flushdb", "swapdb", "pfdebug", "xack"];
 
 fn now_ms() -> u64 {
@@ -79,7 +79,7 @@ impl Listener for Ear {
     }
 }
 
-/// A storage, and somebody who listens to it.
+/// A storage with an event listener.
 struct Ours {
     name: &'static str,
     adapter: Box<dyn Adapter>,
@@ -94,7 +94,7 @@ impl Ours {
         Self { name, adapter, ear, index: 0 }
     }
 
-    /// Runs a call as an entry of the log; the reply, and what was told of it with its class.
+    /// Applies a call as a log entry. Returns its reply, and its notifications with their classes.
     fn run(
         &mut self,
         runtime: &Runtime,
@@ -116,7 +116,7 @@ impl Ours {
     }
 }
 
-/// A real Redis that removes what has expired only when a command meets it, and a subscriber to all it tells.
+/// A real Redis with active expiry disabled, and a subscriber to all of its notifications.
 struct Redis {
     caller: Connection,
     subscriber: Connection,
@@ -147,7 +147,7 @@ impl Redis {
             let [b"pmessage", _, channel, content] = parts[..] else { return told };
             let channel = String::from_utf8(channel.to_vec()).unwrap();
             let (place, rest) = channel.split_once("__:").unwrap_or_else(|| panic!("{channel}"));
-            // Each comes twice: under the key, and under the name of the event.
+            // Each event arrives on a keyspace and a keyevent channel. Count only one.
             if let Some(database) = place.strip_prefix("__keyevent@") {
                 told.push((database.parse().unwrap(), rest.to_owned(), Bytes::copy_from_slice(content)));
             }
@@ -159,11 +159,11 @@ struct Bench {
     redis: Redis,
     ours: Vec<Ours>,
     runtime: Runtime,
-    /// The only class that is told now; all if there is none.
+    /// The only enabled event class; `None` enables all.
     only: Option<Class>,
-    /// The calls since everything was emptied, for who must find out what is wrong.
+    /// The calls since the last flush, for failure messages.
     calls: Vec<String>,
-    /// The commands that something was told of.
+    /// The commands that have been covered.
     heard_of: BTreeSet<String>,
     _dir: tempfile::TempDir,
 }
@@ -186,7 +186,7 @@ impl Bench {
         bench
     }
 
-    /// Empties everything. From here on one class is told, or all.
+    /// Flushes all data, and enables one event class or all.
     fn begin(&mut self, only: Option<(char, Class)>) {
         let classes = only.map_or(ALL_CLASSES.to_owned(), |(letter, _)| format!("E{letter}"));
         self.redis.caller.call(&words(&format!("CONFIG SET notify-keyspace-events {classes}")));
@@ -195,7 +195,7 @@ impl Bench {
         self.calls = vec![classes];
     }
 
-    /// Runs a call here and there, and compares what was told.
+    /// Runs a call on both sides, and compares the notifications.
     fn compare(&mut self, database: u8, call: &Call) {
         let mut theirs = Vec::new();
         if replaces_unseen(call) {
@@ -210,7 +210,7 @@ impl Bench {
         let at = now_ms() + SOON;
         let call = words(&format!("PEXPIREAT {key} {at}"));
         let theirs = self.redis.run(database, &call);
-        // On a busy machine it may have come too late.
+        // On a busy machine, the deadline may have passed before Redis got the command.
         let is_late = theirs.iter().any(|(_, event, _)| event == "del");
         self.check(database, &call, theirs, if is_late { at } else { at - 1 });
         while now_ms() <= at {
@@ -225,7 +225,7 @@ impl Bench {
             let is_wanted = |class: &Class| self.only.is_none_or(|only| only == *class);
             let told = told.into_iter().filter(|(class, _)| is_wanted(class)).map(|(_, told)| told);
             let told: Vec<Told> = told.collect();
-            // What a command only looks at, Redis removes as well; here it is removed soon after.
+            // Redis also deletes the expired keys that a command only reads. Here a later log entry does.
             let mut met = theirs.clone();
             met.retain(|theirs| theirs.1 == "expired" && !told.contains(theirs));
             for expired in &met {
@@ -247,8 +247,8 @@ impl Bench {
     }
 }
 
-/// Whether the same was told in the same order. That a key has expired may be told later than by Redis, which looks at
-/// all keys of some commands first; but before anything else of the key.
+/// Whether the events match in order. Redis expires all keys of some commands up front, so our `expired` may come
+/// later, but must precede the other events of its key.
 fn same_order(theirs: &[Told], ours: &[Told]) -> bool {
     let lasting = |told: &[Told]| told.iter().filter(|told| told.1 != "expired").cloned().collect::<Vec<_>>();
     let by_key = |told: &[Told]| {
@@ -288,28 +288,28 @@ fn writing_rules() -> Vec<&'static str> {
     rules.filter(|rule| !rule.starts_with("flush")).collect()
 }
 
-/// Whether Redis removes what a key holds without a look at its deadline. It then says `del` of what has expired, or
-/// nothing; here it is told for what it is.
+/// Whether Redis overwrites the destination without checking its expiry. For an expired key it then emits `del` or
+/// nothing, while we emit `expired`.
 fn replaces_unseen(call: &Call) -> bool {
     let name = call[0].to_ascii_lowercase();
     let others = [&b"bitop"[..], b"georadius", b"georadiusbymember", b"restore-asking", b"sort"];
     name.ends_with(b"store") || others.contains(&&name[..])
 }
 
-/// A look at all keys of a call.
+/// An `EXISTS` of all keys of a call, which makes Redis expire them.
 fn keys_of(call: &Call) -> Call {
     let args: Vec<&[u8]> = call.iter().map(Vec::as_slice).collect();
     let keys = command::lookup(args[0]).map(|spec| spec.key_indices(&args)).unwrap_or_default();
     [b"EXISTS".to_vec()].into_iter().chain(keys.into_iter().map(|key| call[key].clone())).collect()
 }
 
-/// What Redis makes of a call is its own affair where it says nothing of the order of members.
+/// Whether a call is deterministic in Redis. Lexical ranges over different scores are not.
 fn is_settled(call: &Call) -> bool {
     compare::key_of_lexical_range(call).is_none_or(|key| key.starts_with(b"y"))
 }
 
 #[test]
-fn each_writing_command_tells_what_redis_tells() {
+fn notifications_of_every_write_command_match_redis() {
     let mut bench = Bench::new();
     let payloads = make_payloads(&mut RedisServer::start().connect(Protocol::Resp2));
     let seed = tests::seed::seed();
@@ -323,7 +323,7 @@ fn each_writing_command_tells_what_redis_tells() {
         rules.iter().copied().filter(is_untold).collect()
     };
     for number in 0..2 * CALLS {
-        // Those of which nothing was told by chance are then called more often.
+        // In the second phase, favor the commands that have emitted no event yet.
         let left = if number < CALLS { Vec::new() } else { untold(&bench) };
         if number >= CALLS && left.is_empty() {
             break;
@@ -340,7 +340,7 @@ fn each_writing_command_tells_what_redis_tells() {
         let database = u8::from(chance.random_ratio(1, 10));
         bench.compare(database, &call);
         if compare::rule(&call) == Rule::Random && call.len() > 1 {
-            // Others were drawn here than there.
+            // The two sides picked different random members.
             bench.compare(database, &vec![b"DEL".to_vec(), call[1].clone()]);
         }
         if bench.only.is_none() && chance.random_ratio(1, 20) {
@@ -358,7 +358,7 @@ const LIBRARY: &str = "#!lua name=l\nredis.register_function('work', function(ke
                        return redis.call('LPOP', keys[1]) end)";
 
 impl Bench {
-    /// Runs a call here, and others on Redis that tell the same.
+    /// Runs a call on our storages, and expects the events of equivalent calls on Redis.
     fn same(&mut self, here: &[&str], there: &[(u8, &[&str])]) {
         let theirs: Vec<Told> =
             there.iter().flat_map(|(database, call)| self.redis.run(*database, &texts(call))).collect();
@@ -366,7 +366,7 @@ impl Bench {
         self.check(0, &texts(here), theirs, now_ms());
     }
 
-    /// Runs a call that writes nothing of a client's, and tells nothing.
+    /// Runs a call that must succeed without emitting a notification.
     fn hidden(&mut self, call: &[&str]) -> Reply {
         self.hidden_call(&texts(call))
     }
@@ -388,7 +388,7 @@ fn text_of(reply: &Reply) -> String {
 }
 
 #[test]
-fn commands_that_run_others_tell_what_those_do() {
+fn wrapper_commands_emit_the_events_of_their_inner_commands() {
     let mut bench = Bench::new();
     let keys = ["2", "k", "l"];
     let eval = [&["EVAL", SCRIPT][..], &keys].concat();
@@ -408,7 +408,7 @@ fn commands_that_run_others_tell_what_those_do() {
 
     bench.same(&["raft.by", "a number", "0", "SET", "by", "1"], &[(0, &["SET", "by", "1"])]);
 
-    // All storages open it in the same entry: it has one id.
+    // All storages open the session at the same log index, so its id is the same.
     let session = text_of(&bench.hidden(&["RAFT.SESSION", "OPEN"]));
     bench.same(&["RAFT.ONCE", &session, "1", "HSET", "once", "f", "v"], &[(0, &["HSET", "once", "f", "v"])]);
     bench.hidden(&["RAFT.SESSION", "CLOSE", &session]);
@@ -429,11 +429,11 @@ fn commands_that_run_others_tell_what_those_do() {
     bench.hidden(&["raft.adopt", "begin", "1", "1"]);
 
     let rules: BTreeSet<String> = RULES.iter().map(|rule| name_of(rule)).collect();
-    // What is published is no change of a key, users are none of clients, and a user's command tells what it does.
+    // Publishing and ACL changes modify no client key, and `raft.as` emits the events of its inner command.
     // `tests/interop/eviction` checks the notifications of evictions.
     let known = ["raft.expire", "raft.evict", "publish", "spublish", "raft.acl", "raft.as", "raft.source"];
     let others = writers().into_iter().filter(|(name, spec)| {
-        // This Redis has none that came later: see below, and `tests/interop/commands`.
+        // This Redis lacks newer commands. They are covered below and in `tests/interop/commands`.
         !rules.contains(&name[..]) && !known.contains(&&name[..]) && spec.since < "7.4.0"
     });
     let missing: Vec<String> =
@@ -441,9 +441,8 @@ fn commands_that_run_others_tell_what_those_do() {
     assert!(missing.is_empty(), "commands that write, and are not compared: {missing:?}");
 }
 
-/// Calls, at a time in milliseconds from the beginning, and what Redis 7.4 tells of each, or 8.8 of those with `EX` in
-/// their names. `raft.expire` stands where
-/// Redis removes by itself. Redis tells nothing of a field that has expired where `HSET` meets it; here it is told.
+/// A time offset in milliseconds, a command, and the events of Redis 7.4 (8.8 for `HSETEX` and `HGETEX`). `raft.expire`
+/// stands for Redis's active expiry. Unlike Redis, we also emit `hexpired` when `HSET` finds an expired field.
 const OF_FIELDS: &[(u64, &str, &str)] = &[
     (0, "HSET h a 1 b 2 c 3 d 4", "new hset"),
     (0, "HPEXPIRE h 100 FIELDS 2 a b", "hexpire"),
@@ -480,7 +479,7 @@ const OF_FIELDS: &[(u64, &str, &str)] = &[
 ];
 
 #[test]
-fn deadlines_of_fields_tell_what_redis_7_4_tells() {
+fn field_expiry_events_match_redis_7_4() {
     let mut bench = Bench::new();
     let start = now_ms();
     for ours in &mut bench.ours {
@@ -493,7 +492,7 @@ fn deadlines_of_fields_tell_what_redis_7_4_tells() {
 }
 
 #[test]
-fn a_script_that_is_undone_tells_nothing() {
+fn rolled_back_script_emits_no_events() {
     let mut bench = Bench::new();
     let endless = "redis.call('SET', 'k', 1) while true do redis.call('RPUSH', 'l', 1) end";
     let call = texts(&["raft.script", "16 10000 1000000", "EVAL", endless, "0"]);

@@ -1,4 +1,4 @@
-//! RAFT.SESSION and RAFT.ONCE: what is sent again until it is answered is done once, whatever dies meanwhile.
+//! `RAFT.SESSION` and `RAFT.ONCE`: a retried command is applied exactly once, despite node failures.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::raw::Client;
 
 #[test]
-fn a_lost_reply_is_given_again_by_every_node_also_after_failovers_snapshots_and_flushall() {
+fn every_node_returns_the_stored_reply_after_failover_and_flushall() {
     engine::on_each(|engine| {
         let mut cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
         cluster.wait_for_newest_version();
@@ -67,7 +67,7 @@ fn a_lost_reply_is_given_again_by_every_node_also_after_failovers_snapshots_and_
 const NO_SESSION: &str =
     "-NOSESSION there is no such session: it has expired, was closed, or was never opened";
 
-/// Sends a command through one node after the other until it is answered.
+/// Retries a command on each node in turn until it succeeds.
 fn insist(ports: &[u16], at: &mut usize, connection: &mut Connection, command: &redis::Cmd) -> Value {
     loop {
         let result: RedisResult<Value> = command.query(connection);
@@ -84,7 +84,7 @@ fn insist(ports: &[u16], at: &mut usize, connection: &mut Connection, command: &
 }
 
 #[test]
-fn what_is_repeated_until_it_is_answered_is_done_once_through_kills() {
+fn retried_commands_are_applied_once_across_leader_kills() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
     let ports = cluster.ports();

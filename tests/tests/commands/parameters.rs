@@ -1,4 +1,4 @@
-//! `CONFIG` beside a real Redis: which parameters there are, which values they take, and what is said of others.
+//! Compares `CONFIG` with a real Redis: parameter names, accepted values and error messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use tests::solo::Solo;
 /// Parameters that Redis 7.2 no longer has.
 const GONE: &[&str] = &["aof-disable-auto-gc"];
 
-/// Parameters that answer otherwise than Redis to what is tried here, and why.
+/// Parameters that intentionally differ from Redis, with the reason.
 const MEANT: &[(&str, &str)] = &[
     ("activedefrag", "Redis may be built without it"),
     ("appendfsync", "raft.durability is read at startup"),
@@ -46,7 +46,7 @@ const MEANT: &[(&str, &str)] = &[
     ("tcp-keepalive", "it is what it is"),
 ];
 
-/// What is set in turn. No parameter takes all of it.
+/// The values tried for each parameter. No parameter accepts all of them.
 const VALUES: &[&str] = &["nonsense", "-999999999999", "", "3mb", "7", "yes", "1 2"];
 
 type Parameters = BTreeMap<String, String>;
@@ -62,7 +62,7 @@ fn set(client: &mut Client, name: &str, value: &str) -> String {
 }
 
 #[test]
-fn every_parameter_of_redis_is_known_and_takes_what_it_takes_there() {
+fn every_redis_parameter_exists_and_accepts_the_same_values() {
     let (redis, solo) = (RedisServer::start_with_port(), Solo::start(&[]));
     let (mut theirs, mut ours) = (Client::connect(redis.port()), solo.client());
     let (names, known) = (parameters(&mut theirs), parameters(&mut ours));
@@ -73,7 +73,7 @@ fn every_parameter_of_redis_is_known_and_takes_what_it_takes_there() {
             continue;
         };
         if name.starts_with("tls-") || MEANT.iter().any(|(meant, _)| meant == name) {
-            // What is in force can be set all the same, but for what is a secret or a name.
+            // Setting the current value must still succeed, unless the parameter cannot be set at all.
             let same = set(&mut ours, name, here);
             if same != "+OK"
                 && !["-ERR CONFIG SET failed", "can't set"].iter().all(|part| same.contains(part))

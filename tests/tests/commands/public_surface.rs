@@ -1,5 +1,5 @@
-//! The commands that operators know from RedisRaft and Redis Cluster, each with its replies and its errors, on nodes
-//! before, in and after a cluster. What `CLUSTER` shows is in `routing`, arguments that are wrong in `membership`.
+//! The replies and errors of the RedisRaft and Redis Cluster administration commands, before, during and after a node's
+//! membership. `routing` tests the output of `CLUSTER`, and `membership` tests invalid arguments.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -29,7 +29,7 @@ fn ask(connection: &mut redis::Connection, line: &str) -> String {
     }
 }
 
-/// Whether `text` is like `pattern`, in which a star stands for anything.
+/// Whether `text` matches `pattern`, in which `*` matches any text.
 fn is_like(text: &str, pattern: &str) -> bool {
     let mut pieces = pattern.split('*');
     let Some(mut rest) = text.strip_prefix(pieces.next().unwrap()) else { return false };
@@ -63,7 +63,7 @@ fn until(cluster: &Cluster, index: usize, line: &str, pattern: &str) {
 }
 
 #[test]
-fn a_cluster_is_made_looked_at_changed_and_left_with_the_commands_that_operators_know() {
+fn admin_commands_create_inspect_change_and_leave_a_cluster() {
     let mut cluster = Cluster::prepare(&[], &[]);
     for index in 0..4 {
         cluster.add(Engine::Embedded);
@@ -73,7 +73,7 @@ fn a_cluster_is_made_looked_at_changed_and_left_with_the_commands_that_operators
     let raft = |index: usize| format!("127.0.0.1:{}", cluster.nodes[index].raft_port);
     let (first, third) = (raft(0), raft(2));
 
-    // Before there is one.
+    // Before the cluster exists.
     check(
         &cluster,
         0,
@@ -89,7 +89,7 @@ fn a_cluster_is_made_looked_at_changed_and_left_with_the_commands_that_operators
             ("CONFIG GET raft.request-timeout", "[$raft.request-timeout $*]"),
         ],
     );
-    // Nobody is at this address, and nobody says so.
+    // This address never responds, so the join stays in progress.
     let mut joining = cluster.connect(3);
     let joining = std::thread::spawn(move || ask(&mut joining, "RAFT.CLUSTER JOIN 192.0.2.1:7"));
     until(&cluster, 3, "GET k", "-NOCLUSTER No Raft Cluster (joining now)");
@@ -106,10 +106,10 @@ fn a_cluster_is_made_looked_at_changed_and_left_with_the_commands_that_operators
     );
     check(&cluster, 0, &[("RAFT.NODE LIST", "[[$id :1 *$voting $yes *]]")]);
 
-    // It grows: by the node that comes, by a member that lets it in, by Redis Cluster's word.
+    // Grow the cluster with `RAFT.CLUSTER JOIN`, `CLUSTER MEET` and `RAFT.NODE ADD`.
     check(&cluster, 1, &[(&format!("RAFT.CLUSTER JOIN 127.0.0.1:1 {first}"), "+OK")]);
     let meet = format!("CLUSTER MEET 127.0.0.1 {} {}", cluster.nodes[2].port, cluster.nodes[2].raft_port);
-    // One after the other.
+    // Retry until the previous membership change has finished.
     until(&cluster, 0, &meet, "+OK");
     check(&cluster, 2, &[(&format!("RAFT.CLUSTER JOIN {first}"), "+OK")]);
     until(&cluster, 0, "INFO raft", "*raft_num_voting_nodes:3*");
@@ -177,7 +177,7 @@ fn a_cluster_is_made_looked_at_changed_and_left_with_the_commands_that_operators
         assert!(docs.contains(&format!("${name} ")), "{name} in {docs}");
     }
 
-    // It shrinks: by the node that goes, by the others.
+    // Shrink the cluster with `CLUSTER FORGET` and `RAFT.CLUSTER LEAVE`.
     let name = ask(&mut cluster.connect(1), "CLUSTER MYID").split_off(1);
     check(
         &cluster,
@@ -190,7 +190,7 @@ fn a_cluster_is_made_looked_at_changed_and_left_with_the_commands_that_operators
     check(&cluster, 2, &[("RAFT.CLUSTER LEAVE", "+OK")]);
     until(&cluster, 0, "INFO raft", "*raft_num_voting_nodes:1*");
     check(&cluster, 0, &[("GET k", "$v"), ("RAFT.NODE REMOVE 1 FORCE", "-ERR *the last voter*")]);
-    // Who was removed learns of it, and says so.
+    // Removed nodes learn of their removal and reject commands.
     for gone in [1, 2] {
         until(&cluster, gone, "GET k", no_cluster);
         check(&cluster, gone, &[("SET k v", no_cluster)]);
@@ -198,7 +198,7 @@ fn a_cluster_is_made_looked_at_changed_and_left_with_the_commands_that_operators
 }
 
 #[test]
-fn without_a_majority_what_was_not_done_and_what_is_unknown_are_told_apart() {
+fn errors_without_a_majority_distinguish_rejected_from_unknown() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
     check(&cluster, 0, &[("SET k v", "+OK")]);
     let leader = cluster.leader();
@@ -206,7 +206,7 @@ fn without_a_majority_what_was_not_done_and_what_is_unknown_are_told_apart() {
     for index in (0..3).filter(|index| *index != leader) {
         cluster.kill(index);
     }
-    // It leads as far as it knows: what it takes on now may be done yet.
+    // The node still believes that it is the leader, so this write has an unknown outcome.
     assert_eq!(ask(&mut connection, "SET k w"), "-TIMEOUT not committed yet");
     assert_eq!(ask(&mut connection, "GET k"), "-TIMEOUT no quorum for read");
     assert_eq!(ask(&mut connection, "RAFT.READ eventual GET k"), "$v");

@@ -1,4 +1,4 @@
-//! Scripts and functions: beside a real Redis, on every node of a cluster, through failovers, and past their limits.
+//! Scripts and functions: compared with Redis, on every node of a cluster, through failovers, and past their limits.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,9 +19,9 @@ use tests::process::memory;
 use tests::raw::Client;
 use tests::solo::Solo;
 
-/// The scripts that the interpreter is compared by, one a line.
+/// The interpreter's test scripts, one per line.
 const CASES: &str = include_str!("../../../script/tests/cases.lua");
-/// In front of those whose replies are meant to differ from those of Redis 7.0.
+/// The prefixes of cases whose replies intentionally differ from Redis 7.0.
 const MEANT: &[&str] = &["[7.2]", "[tail]", "[quirk]"];
 
 fn args<'a>(words: &[&'a str]) -> Vec<&'a [u8]> {
@@ -54,16 +54,16 @@ fn on_the_wire(protocol: Protocol) {
 }
 
 #[test]
-fn scripts_answer_in_resp2_what_redis_answers() {
+fn script_replies_match_redis_in_resp2() {
     on_the_wire(Protocol::Resp2);
 }
 
 #[test]
-fn scripts_answer_in_resp3_what_redis_answers() {
+fn script_replies_match_redis_in_resp3() {
     on_the_wire(Protocol::Resp3);
 }
 
-/// Ways in which a script passes on what a command has answered.
+/// Scripts that return a command's reply in different ways.
 const WAYS: &[&str] = &[
     "return redis.pcall(unpack(ARGV))",
     "return redis.call(unpack(ARGV))",
@@ -73,30 +73,29 @@ const WAYS: &[&str] = &[
     "return cmsgpack.pack(redis.pcall(unpack(ARGV)))",
 ];
 
-/// Whether Redis may answer a call of the same content otherwise the next time: by its clock, by chance, or in its own
-/// order.
+/// Whether a call's reply is deterministic in Redis: independent of time, randomness and internal order.
 fn is_settled(call: &tests::differential::Call) -> bool {
     compare::rule(call) == Rule::Exact
         && compare::key_of_lexical_range(call).is_none()
         && !["dbsize", "flushall", "flushdb"].iter().any(|name| call[0].eq_ignore_ascii_case(name.as_bytes()))
 }
 
-/// Commands that wait and may do without in scripts, since Redis 7.2.
+/// Blocking commands that scripts may call, without blocking, since Redis 7.2.
 const WAIT_SINCE_7_2: &[&str] = &["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
 
 #[test]
-fn what_commands_answer_comes_through_scripts_as_in_redis() {
+fn command_replies_pass_through_scripts_as_in_redis() {
     let (redis, node) = (RedisServer::start_with_databases(16), Solo::start(&[]));
     let (mut theirs, mut ours) = (redis.connect(Protocol::Resp2), node.client());
     let seed = tests::seed::seed();
     let mut chance = SmallRng::seed_from_u64(seed);
-    // What ends by itself ends at another moment on each side, and streams know the time. PFCOUNT leaves a note in the
-    // value there, which whatever reads it as a string shows.
+    // Expiry and stream ids depend on each side's clock. In Redis, `PFCOUNT` caches its result in the value, which
+    // string commands would expose.
     let timed = |rule: &&&str| {
         let words = ["$ms", "$sec", "$unix", "$payload", "$stream", "swapdb", "pfcount"];
         words.iter().any(|word| rule.contains(word))
     };
-    // Redis 7.0 does not let scripts call them.
+    // Redis 7.0 does not let scripts call blocking commands.
     let is_new = redis.is_7_2();
     let is_there = |rule: &&&str| is_new || !WAIT_SINCE_7_2.contains(&grammar::name(rule));
     let rules: Vec<&&str> = RULES.iter().filter(|rule| !timed(rule)).filter(is_there).collect();
@@ -111,7 +110,7 @@ fn what_commands_answer_comes_through_scripts_as_in_redis() {
         let mut eval: Vec<&[u8]> = vec![b"EVAL", way.as_bytes(), b"0"];
         eval.extend(made.iter().map(|arg| &arg[..]));
         let (there, here) = (theirs.call(&call(&eval)), ours.call(&eval));
-        // Scores are written in fewer digits than by Redis 7.0; what packs them packs other texts.
+        // Redis 7.0 prints scores with more digits, so their encoded forms differ.
         let has_scores = compare::has_scores(&made);
         if has_scores && (way.contains("cjson") || way.contains("cmsgpack")) {
             continue;
@@ -132,7 +131,7 @@ const LIBRARY: &str = "#!lua name=counters\nredis.register_function('up', functi
                        callback=function(keys) return redis.call('GET', keys[1]) end, flags={'no-writes'}}";
 
 #[test]
-fn calls_about_scripts_and_functions_are_answered_as_in_redis() {
+fn script_and_function_commands_match_redis() {
     let (redis, node) = (RedisServer::start_with_databases(16), Solo::start(&[]));
     let (mut theirs, mut ours) = (redis.connect(Protocol::Resp2), node.client());
     let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
@@ -144,7 +143,7 @@ fn calls_about_scripts_and_functions_are_answered_as_in_redis() {
         &["EVAL", "return 1", "1"],
         &["EVAL", "return 1", "-1"],
         &["EVAL", "return", "0", "extra"],
-        // What stands in a set in no order comes in one to a script.
+        // In a script, `SORT` orders a set deterministically even with `BY nosort`.
         &["SADD", "letters", "c", "a", "e", "b", "d"],
         &["EVAL", "return redis.call('SORT', 'letters', 'BY', 'nosort')", "0"],
         &[
@@ -241,7 +240,7 @@ fn calls_about_scripts_and_functions_are_answered_as_in_redis() {
         }
     }
     assert!(differences.is_empty(), "{}:\n{}", differences.len(), differences.join("\n"));
-    // What one has dumped the other restores.
+    // Each side restores the other's `FUNCTION DUMP`.
     for (here, there) in [(true, false), (false, true)] {
         let load = args(&["FUNCTION", "LOAD", LIBRARY]);
         let dump = args(&["FUNCTION", "DUMP"]);
@@ -264,7 +263,7 @@ fn calls_about_scripts_and_functions_are_answered_as_in_redis() {
     }
 }
 
-/// Everything that chance, time and order have a say in.
+/// Scripts that depend on randomness, time or iteration order.
 const SOURCES: &[&str] = &[
     "for i = 1, 50 do redis.call('RPUSH', 'random', math.random(), math.random(1000)) end",
     "math.randomseed(tonumber(ARGV[1])) redis.call('SET', 'seeded', math.random())",
@@ -284,7 +283,7 @@ const SOURCES: &[&str] = &[
 ];
 
 #[test]
-fn chance_time_and_order_are_the_same_on_every_node() {
+fn randomness_time_and_order_are_the_same_on_every_node() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
         cluster.wait_for_newest_version();
@@ -349,7 +348,7 @@ fn scripts_and_libraries_are_on_every_node_after_failovers_snapshots_and_flushal
 }
 
 #[test]
-fn what_is_sent_to_a_debugger_that_there_is_not_is_not_run_for_good() {
+fn scripts_are_rejected_while_debug_mode_is_requested() {
     let node = Solo::start(&[]);
     let mut client = node.client();
     for mode in ["YES", "SYNC"] {
@@ -364,7 +363,7 @@ fn what_is_sent_to_a_debugger_that_there_is_not_is_not_run_for_good() {
     ]);
 }
 
-/// Scripts that would never end, or take all there is, or both.
+/// Scripts that would run forever, exhaust memory, or both.
 const RUNAWAYS: &[&str] = &[
     "while true do end",
     "local t = {} while true do t[#t + 1] = {#t} end",
@@ -391,7 +390,7 @@ const RUNAWAYS: &[&str] = &[
 ];
 
 #[test]
-fn a_runaway_costs_its_caller_an_error_and_nobody_an_election() {
+fn a_runaway_costs_its_caller_an_error_and_causes_no_election() {
     engine::on_each(|engine| {
         let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
         cluster.wait_for_newest_version();
@@ -431,7 +430,7 @@ fn a_runaway_costs_its_caller_an_error_and_nobody_an_election() {
     });
 }
 
-/// Others go on while a script runs that takes as long as one may.
+/// Each acknowledged script is applied exactly once, and atomically.
 #[test]
 fn many_clients_run_the_same_script_and_count_right_through_a_kill() {
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);

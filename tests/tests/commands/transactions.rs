@@ -1,4 +1,4 @@
-//! `MULTI` and `EXEC` on several nodes: whole, contiguous, done once, also when leaders are lost.
+//! `MULTI` and `EXEC` across nodes: transactions are atomic, isolated and applied once, even through failovers.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -40,7 +40,7 @@ fn integers(value: &Value) -> Vec<i64> {
 }
 
 #[test]
-fn a_transaction_is_whole_and_contiguous_on_every_node_and_done_once_when_leaders_are_killed() {
+fn transactions_are_atomic_and_applied_once_across_leader_kills() {
     engine::on_each(transfer);
 }
 
@@ -50,14 +50,14 @@ fn transfer(engine: Engine) {
     let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.port).collect();
     let connect = |node: usize| ask::connect(ports[node % 3]);
     thread::scope(|scope| {
-        // Also when this thread fails: the others are waited for.
+        // Stop the workers even if this thread panics, because the scope joins them.
         let _stops = StopsAll(&stop);
         for number in 0..6 {
             let (told, stop, connect) = (&told, &stop, &connect);
             scope.spawn(move || {
                 let mut connection = connect(number);
                 while !stop.load(Ordering::Relaxed) {
-                    // What a transaction reads is what it and those before it have written.
+                    // A transaction sees its own writes and those of earlier transactions.
                     let commands = ["INCR one", "GET two", "INCR two", "GET one"];
                     match begin(&mut connection, &commands) {
                         Ok(answer) => {
@@ -115,7 +115,7 @@ fn transfer(engine: Engine) {
 }
 
 #[test]
-fn a_transaction_of_which_a_command_was_refused_does_nothing_on_any_node() {
+fn rejected_command_aborts_the_transaction_on_any_node() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     for node in 0..3 {
         let mut connection = cluster.connect(node);
@@ -133,7 +133,7 @@ fn a_transaction_of_which_a_command_was_refused_does_nothing_on_any_node() {
 }
 
 #[test]
-fn an_exec_behind_a_watch_that_failed_does_nothing() {
+fn exec_after_a_failed_watch_aborts() {
     let node = Solo::start(&[("limits.query_buffer_bytes", "64KiB"), ("limits.max_bulk_bytes", "64KiB")]);
     let mut client = node.client();
     let long = "k".repeat(40_000);

@@ -1,7 +1,7 @@
-//! Any bytes through every type, as key, field, member, element and value: what went in comes out, on every node, when
-//! all of it is where it is kept in the end.
+//! Arbitrary bytes round-trip through every type on every node, as keys, fields, members, elements and values.
 //!
-//! On a Kiwi nothing is kept beside it that it can keep, so what comes out has been there.
+//! The checks wait until the storage has settled. With Kiwi, every value that it can hold is read back from Kiwi
+//! itself.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,14 +14,14 @@ use redis::{Connection, FromRedisValue, cmd};
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 
-/// Cases on each row.
+/// The number of cases per engine.
 const CASES: u32 = 40;
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 type Bytes = Vec<u8>;
 
-/// What a key holds.
+/// The value of a key.
 #[derive(Clone, Debug, PartialEq)]
 enum Content {
     Text(Bytes),
@@ -34,11 +34,11 @@ enum Content {
 
 use Content::{Hash, List, Set, Sorted, Text};
 
-/// Keys, and what they hold.
+/// The expected keyspace.
 type Model = BTreeMap<Bytes, Content>;
 
-/// What is hard on a storage: nothing, every byte, what is not UTF-8 and what looks like it, what means something in
-/// patterns and in the protocol, and the lengths at which a value is kept in another way.
+/// Difficult byte strings: empty, every byte value, invalid UTF-8, glob and RESP syntax, and lengths at which the
+/// storage format changes.
 fn bytes() -> impl Strategy<Value = Bytes> {
     let nasty: [&[u8]; 12] = [
         b"",
@@ -85,7 +85,7 @@ fn content() -> impl Strategy<Value = Content> {
     ]
 }
 
-/// Bytes of chance.
+/// Seeded random bytes.
 fn noise(len: usize, seed: u64) -> Bytes {
     let mut bytes = vec![0; len];
     SmallRng::seed_from_u64(seed).fill_bytes(&mut bytes);
@@ -100,7 +100,7 @@ fn ask<T: FromRedisValue>(node: &mut Connection, args: &[&[u8]]) -> T {
     call.query(node).unwrap_or_else(|error| panic!("{}: {error}", args[0].escape_ascii()))
 }
 
-/// Writes what a key is to hold.
+/// Writes `content` to `key`.
 fn write(node: &mut Connection, key: &[u8], content: &Content) {
     let scores: Vec<String>;
     let mut args: Vec<&[u8]> = Vec::new();
@@ -126,7 +126,7 @@ fn write(node: &mut Connection, key: &[u8], content: &Content) {
     ask::<redis::Value>(node, &args);
 }
 
-/// Changes a part of what a key holds: the first of it becomes, or is joined by, other bytes.
+/// Replaces or adds one element, in both the node and the model.
 fn change(node: &mut Connection, key: &[u8], content: &mut Content, bytes: &[u8]) {
     match content {
         Text(value) => {
@@ -159,7 +159,7 @@ fn change(node: &mut Connection, key: &[u8], content: &mut Content, bytes: &[u8]
     }
 }
 
-/// Reads what a key holds, in the form of what it should hold, whole and one by one.
+/// Reads a key as the type of `like`, and checks that element reads agree with the whole value.
 fn read(node: &mut Connection, key: &[u8], like: &Content) -> Content {
     match like {
         Text(_) => Text(ask(node, &[b"GET", key])),
@@ -217,7 +217,7 @@ impl Nodes {
         &mut self.connections[index % 3]
     }
 
-    /// Waits until everything is where it is kept, and compares it.
+    /// Waits until the storages have settled, and compares every node with the model.
     fn check(&mut self, model: &Model) -> Result<(), String> {
         self.cluster.assert_equal_digests();
         self.cluster.settle();
@@ -239,14 +239,14 @@ impl Nodes {
     }
 }
 
-/// Both, no longer than can be read.
+/// Formats both values, truncated to a readable length.
 fn difference(found: &Content, wanted: &Content) -> String {
     let short = |content: &Content| format!("{content:?}").chars().take(2000).collect::<String>();
     format!("  found  {}\n  wanted {}", short(found), short(wanted))
 }
 
 #[test]
-fn any_bytes_come_out_of_every_type_as_they_went_in() {
+fn arbitrary_bytes_round_trip_through_every_type() {
     engine::on_each(|engine| {
         let nodes = RefCell::new((Nodes::start(engine), 0));
         let config = ProptestConfig { cases: CASES, failure_persistence: None, ..ProptestConfig::default() };
@@ -276,7 +276,7 @@ fn any_bytes_come_out_of_every_type_as_they_went_in() {
 }
 
 #[test]
-fn huge_keys_fields_members_elements_and_values_come_out_as_they_went_in() {
+fn huge_keys_fields_members_elements_and_values_round_trip() {
     engine::on_each(|engine| {
         let mut nodes = Nodes::start(engine);
         let sizes = [48 * KIB + 1, 512 * KIB, 512 * KIB + 1, MIB];
@@ -326,7 +326,7 @@ fn parts_of_long_strings_are_read_and_written() {
 }
 
 impl Nodes {
-    /// Waits until everything is where it is kept, and compares a string, whole and in parts.
+    /// Waits until the storages have settled, and compares a string, whole and in ranges.
     fn check_string(&mut self, key: &[u8], value: &[u8]) {
         self.cluster.assert_equal_digests();
         self.cluster.settle();

@@ -1,4 +1,4 @@
-//! `WATCH`, `RAFT.REVISION` and `RAFT.IF`: what depends on a key not having changed, on several nodes.
+//! Optimistic concurrency across nodes: `WATCH`, `RAFT.REVISION` and `RAFT.IF`.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -24,8 +24,8 @@ fn start(engine: Engine) -> Cluster {
     cluster
 }
 
-/// What clients do between each other's commands. A key that is missing when it is watched is never removed again:
-/// there Redis and revisions differ.
+/// The commands that clients interleave. None deletes a key that was missing when it was watched, because revisions
+/// differ from Redis in that case.
 const MOVES: &[&str] = &[
     "WATCH a",
     "WATCH b",
@@ -78,7 +78,7 @@ const MOVES: &[&str] = &[
 ];
 
 #[test]
-fn clients_that_watch_the_same_keys_are_told_what_redis_tells_them() {
+fn interleaved_watches_match_redis() {
     engine::on_each(interleave);
 }
 
@@ -110,7 +110,7 @@ fn words(line: &str) -> Vec<&[u8]> {
 }
 
 #[test]
-fn a_watched_key_that_expires_or_was_missing_and_is_made_and_removed() {
+fn watch_detects_expiry_but_not_a_missing_key_created_and_deleted() {
     let cluster = start(Engine::Embedded);
     let mut watching = Client::connect(cluster.nodes[0].port);
     let mut other = Client::connect(cluster.nodes[1].port);
@@ -129,21 +129,21 @@ fn a_watched_key_that_expires_or_was_missing_and_is_made_and_removed() {
 }
 
 #[test]
-fn a_node_that_is_starting_does_not_say_that_there_are_no_revisions() {
+fn watch_on_a_starting_node_fails_with_a_retryable_error() {
     let mut cluster = start(Engine::Embedded);
     (0..3).for_each(|node| cluster.kill(node));
-    // For about a second it asks the others who they are.
+    // The node spends about a second probing its peers.
     cluster.launch(0);
     let error = ask::<Value>(&mut cluster.connect(0), "WATCH k").unwrap_err();
     assert!(["CLUSTERDOWN", "TIMEOUT"].contains(&error.code().unwrap_or_default()), "{}", text_of(&error));
 }
 
 #[test]
-fn counters_raised_under_watch_or_by_revision_lose_no_step_when_leaders_are_killed() {
+fn optimistic_counters_lose_no_increment_across_leader_kills() {
     engine::on_each(count);
 }
 
-/// One step of a counter: the value that it has now, if it was this client that raised it.
+/// Tries to increment the counter. Returns the new value, or `None` on a conflict.
 type Step = fn(&mut Connection) -> RedisResult<Option<i64>>;
 
 fn step_under_watch(connection: &mut Connection) -> RedisResult<Option<i64>> {

@@ -6,7 +6,7 @@ fn waits(id: u64, waited_ms: u64, keys: &[&'static str]) -> Registration {
     Registration { id, waited_us: waited_ms * 1000, database: 0, kind: Kind::List, keys }
 }
 
-/// All who wait at a node.
+/// An update with a node's full list of blocked clients.
 fn news(process: u64, came: Vec<Registration>) -> News {
     News { term: 0, process, number: 1, is_all: true, came, gone: Vec::new() }
 }
@@ -16,7 +16,7 @@ fn offer(node: Option<NodeId>, process: u64, ids: &[u64]) -> Offer {
 }
 
 #[tokio::test]
-async fn turns_go_to_those_who_have_waited_longest_on_whichever_node() {
+async fn oldest_clients_are_served_first_across_nodes() {
     let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
     assert!(!queue.register(None, news(1, vec![waits(1, 0, &["k"])])), "it does not lead");
     queue.reset(Some(Lead::default()));
@@ -38,7 +38,7 @@ async fn turns_go_to_those_who_have_waited_longest_on_whichever_node() {
 }
 
 #[tokio::test]
-async fn a_new_leader_gives_no_turn_before_it_has_heard_who_has_waited_longer() {
+async fn new_leader_waits_for_registrations_before_offering() {
     let queue = Queue::default();
     queue.reset(Some(Lead { others: vec![2, 3], ..Lead::default() }));
     queue.register(None, news(1, vec![waits(1, 0, &["k"])]));
@@ -48,13 +48,13 @@ async fn a_new_leader_gives_no_turn_before_it_has_heard_who_has_waited_longer() 
     assert!(tokio::time::timeout(GRACE / 5, queue.opened()).await.is_ok());
     let key = DatabaseKey::of_first("k");
     assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 1)), [offer(Some(2), 5, &[1])]);
-    // One that is gone is not waited for any longer.
+    // The wait for a node that is down ends with the grace period.
     queue.reset(Some(Lead { others: vec![4], ..Lead::default() }));
     assert!(tokio::time::timeout(2 * GRACE, queue.opened()).await.is_ok());
 }
 
 #[test]
-fn who_tells_a_node_that_leads_again_before_it_knows_that_itself_tells_it_again() {
+fn update_for_a_future_term_is_rejected_until_reset() {
     let queue = Queue::default();
     let news = |term| News { term, ..news(5, vec![waits(1, 0, &["k"])]) };
     queue.reset(Some(Lead { term: 3, others: vec![2] }));
@@ -65,7 +65,7 @@ fn who_tells_a_node_that_leads_again_before_it_knows_that_itself_tells_it_again(
 }
 
 #[tokio::test]
-async fn who_was_passed_over_at_a_key_because_of_another_one_is_thought_of_again() {
+async fn missed_offer_rechecks_the_other_keys_of_the_client() {
     let (queue, k, l) = (Queue::default(), DatabaseKey::of_first("k"), DatabaseKey::of_first("l"));
     queue.reset(Some(Lead::default()));
     queue.register(None, news(1, vec![waits(1, 0, &["k", "l"])]));
@@ -78,7 +78,7 @@ async fn who_was_passed_over_at_a_key_because_of_another_one_is_thought_of_again
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_answer_is_passed_over_until_it_is_tried_again() {
+async fn unresponsive_node_is_skipped_until_retried() {
     let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
     queue.reset(Some(Lead::default()));
     queue.register(Some(2), news(5, vec![waits(1, 50, &["k"])]));
@@ -89,19 +89,19 @@ async fn a_node_that_does_not_answer_is_passed_over_until_it_is_tried_again() {
     assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), [offer(None, 1, &[1])]);
     queue.try_node_again(Some(2));
     assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), offers);
-    // A node that has something to tell is there.
+    // An update from a node shows that it is responsive.
     queue.settle(&key, &offers[0], None);
     assert!(queue.register(Some(2), News { number: 2, is_all: false, ..news(5, vec![waits(2, 0, &["l"])]) }));
     assert_eq!(queue.next_key().await, key, "who waited there before is thought of");
     assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), offers);
-    // A process that was started anew knows nothing of the clients of the old one.
+    // A restarted node replaces the clients of its previous process.
     queue.register(Some(2), news(6, vec![]));
     queue.settle(&key, &offers[0], Some(&[Turn::Missed]));
     assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 9)), []);
 }
 
 #[tokio::test]
-async fn consumers_have_as_many_turns_as_their_group_has_entries_and_one_if_it_is_gone() {
+async fn consumers_get_offers_for_unread_entries_or_a_deleted_group() {
     let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
     queue.reset(Some(Lead::default()));
     let reads = |id, group| Registration { kind: Kind::Stream, ..waits(id, 100 - id, &["k", group]) };
@@ -114,7 +114,7 @@ async fn consumers_have_as_many_turns_as_their_group_has_entries_and_one_if_it_i
 }
 
 #[test]
-fn a_write_takes_along_who_waits_here_but_nobody_overtakes_another() {
+fn write_claims_local_clients_in_fifo_order() {
     let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
     queue.reset(Some(Lead::default()));
     let here = [(1, 40_000), (2, 30_000), (4, 10_000)];
@@ -124,13 +124,13 @@ fn a_write_takes_along_who_waits_here_but_nobody_overtakes_another() {
     assert_eq!(queue.claim(&key, Kind::List, 1), [1]);
     assert_eq!(queue.claim(&key, Kind::List, 9), [2], "the next one waits at another node");
     queue.settle(&key, &offer(None, 1, &[1, 2]), Some(&[Turn::Missed; 2]));
-    // The first takes what is there already: who came later must not find it in its place.
+    // An existing element is offered to the first client, so a later client must not pop ahead of it.
     assert_eq!(queue.offer(&key, Stock::Elements(Kind::List, 1)), [offer(None, 1, &[1])]);
     assert!(queue.claim(&key, Kind::List, 9).is_empty());
 }
 
 #[tokio::test]
-async fn news_that_arrive_late_or_in_part_make_nobody_forgotten() {
+async fn late_or_partial_updates_lose_no_clients() {
     let (queue, key) = (Queue::default(), DatabaseKey::of_first("k"));
     queue.reset(Some(Lead::default()));
     let came = |id| vec![waits(id, 100 - id, &["k"])];

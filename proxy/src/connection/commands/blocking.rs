@@ -1,4 +1,4 @@
-//! Commands that may wait. The pipeline stands still meanwhile, as in Redis; pushes go on.
+//! Blocking commands. As in Redis, the rest of the pipeline waits, but push messages are still delivered.
 
 use std::time::{Duration, Instant};
 
@@ -18,16 +18,16 @@ use crate::connection::socket::at;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
 
-/// When an XREAD that waits looks again which could not be read for now.
+/// The delay before a blocked `XREAD` retries a failed read.
 const ANOTHER_LOOK: Duration = Duration::from_millis(100);
 /// The shortest and the longest pause between the local reads by which a blocked `XREADGROUP … CLAIM` finds claimable
-/// entries. The longest bounds the delay after `XNACK`, which does not change the key and so wakes nobody.
+/// entries. The longest bounds the delay after `XNACK`, which does not change the key and so wakes no client.
 const CLAIM_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
-/// A pause is at least so many times as long as the read before it.
+/// The minimum ratio of a pause to the duration of the preceding read.
 const CLAIM_PAUSE_FACTOR: u32 = 20;
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Runs a command that waits if there is nothing for it yet.
+    /// Runs a command that blocks if no data is available.
     pub(crate) async fn run_blocking(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         self.counts.add(found);
         self.counts.show_last(&self.caller);
@@ -46,13 +46,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         let (reply, worked) = match self.take_now(found, args, &wait).await? {
             Some(reply) => (reply, began.elapsed()),
-            // Who waits for others is not slow.
+            // Time spent blocked does not count for the slow log.
             None => (self.wait_for_turn(found, args, wait, began).await?, Duration::ZERO),
         };
         if let Reply::Error(text) = &reply
             && text.starts_with("NOPERM ")
         {
-            // Its user has lost a right while it has waited: nothing was called.
+            // The user lost the permission while blocked, so the command did not run.
             self.counts.discard_group();
             self.caller.refresh_user().await?;
             self.caller.not_allowed(&found, args);
@@ -73,7 +73,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    /// The reply, if there is one at once. If none of the keys exists, nothing is written to the log.
+    /// Tries the pop without blocking. If none of the keys exists, nothing is written to the log.
     async fn take_now(&mut self, found: Found, args: &[&[u8]], wait: &Wait) -> Result<Option<Reply>, Closed> {
         let database = self.caller.session.database;
         let user = &self.caller.session.user;
@@ -81,7 +81,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             Ok(in_log) => in_log.by_user(user),
             Err(stop) => return Ok(Some(Reply::from(stop))),
         };
-        // A group that is not there is an error, and no key to wait for.
+        // `XREADGROUP` on a missing key must fail instead of blocking.
         let needs_log = wait.group.is_some();
         if !needs_log && !self.has_any(&wait.keys).await {
             // This node may be behind. Blocking, and the nil that may follow, claim that the keys were empty.
@@ -195,7 +195,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             }
             let has_turn = waiting.has_turn();
             let stand_by = async {
-                // What its own call changes it is told behind the reply.
+                // Hold back invalidations caused by the client's own pop until after its reply.
                 if has_turn {
                     self.socket.stand_by_silently(&mut self.caller).await
                 } else {
@@ -210,13 +210,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     }
                     stood => stood?,
                 },
-                // Who is late has its turn now, and is told when that ends.
+                // Past the deadline, a pop is in flight. Its completion wakes the connection.
                 () = at(deadline.filter(|_| !is_late).into_iter().chain(next_check).min()) => {}
             }
         }
     }
 
-    /// `XREAD`: looks at once, and again whenever a key has changed at this node.
+    /// Blocking `XREAD`: reads now, and again whenever one of its keys changes on this node.
     async fn read_when_there(
         &mut self,
         found: Found,
@@ -224,7 +224,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         mut wait: Wait,
     ) -> Result<Reply, Closed> {
         let (timeout, database) = (wait.timeout, self.caller.session.database);
-        // From here on nothing is missed.
+        // Register before the first read, so that no change is missed.
         let waiting = self.caller.shared.blocked.wait(&self.caller.client, database, wait.clone());
         let first = wait.first_look().into_iter().map(|args| ReadCall { database, args });
         let mut seen =
@@ -270,10 +270,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     .map(|mut replies| replies.pop())
                 {
                     Ok(Some(Reply::Null | Reply::NullArray) | None) => {}
-                    // It may become a stream again.
+                    // The key may become a stream again.
                     Ok(Some(error)) if wait.keys.len() == 1 && error == Reply::from(WRONG_TYPE) => {}
                     Ok(Some(reply)) => return Ok(reply),
-                    // Nobody leads now, say: that is no reason to wait no longer.
+                    // Stay blocked through transient errors, such as an election.
                     Err(_) => look_again = Some(Instant::now() + ANOTHER_LOOK),
                 }
             }

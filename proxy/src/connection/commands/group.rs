@@ -1,7 +1,7 @@
-//! A group: commands of a pipeline that run together.
+//! Batches consecutive commands of a pipeline into a group.
 //!
-//! Writes are one proposal, with the short reads between them ([`riding`]). Reads behind the last
-//! write wait for one read barrier ([`Store::barrier`](store::Store::barrier)), and look at this node's storage.
+//! The writes form one proposal, with the short reads between them inlined ([`riding`]). Reads after the last write
+//! share one read barrier ([`Store::barrier`](store::Store::barrier)) and run on this node's storage.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -23,30 +23,30 @@ use crate::resp::Requests;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
 
-/// Bytes at which what goes through the log is closed, so that a pipeline of large values is not in memory twice.
+/// An entry is proposed once it reaches this size, so that a pipeline of large values is not in memory twice.
 const ENTRY_BYTES: usize = 1024 * 1024;
 
-/// Reads between two writes that ride at most. More hold up others for longer than another entry does.
+/// The maximum number of reads inlined between two writes. More would delay other clients longer than an extra entry.
 const MOST_RIDING: usize = 64;
 
-/// Reads that are begun at once, where reads wait.
+/// The number of concurrent reads, for a storage whose reads wait for another process.
 const READS_AT_ONCE: usize = 64;
 
-/// Commands that run together: what goes through the log, then reads of one level.
+/// Commands that run together: one log entry, then reads at one consistency level.
 pub(crate) struct Group<'a> {
     /// The pipeline.
     requests: &'a Requests,
     /// Writes, and the reads between them.
     entry: CommandBuffer,
-    /// The request with the first of them.
+    /// The index of the first request in `entry`.
     first: usize,
-    /// Bytes of the replies to the reads in it, about.
+    /// The estimated reply size of the inlined reads.
     reply_bytes: usize,
-    /// A write in it may make a large value of few bytes.
+    /// Whether a write in `entry` may create a large value from short arguments.
     grows: bool,
-    /// The reads behind it.
+    /// The reads that follow `entry`.
     reads: Vec<ReadCall>,
-    /// Their level.
+    /// The consistency level of `reads`.
     consistency: Consistency,
 }
 
@@ -66,7 +66,7 @@ impl<'a> Group<'a> {
         self.grows |= riding::grows(spec);
     }
 
-    /// Whether the reads may ride, as far as that can be told without a look at what they read.
+    /// Whether the pending reads may be inlined, before their reply sizes are checked.
     fn may_ride(&self) -> bool {
         !self.entry.is_empty()
             && self.reads.len() <= MOST_RIDING
@@ -75,23 +75,22 @@ impl<'a> Group<'a> {
     }
 }
 
-/// Where a reading command stands in the pipeline.
+/// A read command and its position in the pipeline.
 #[derive(Clone, Copy)]
 pub(crate) struct ReadCall {
-    /// What the client has called.
     pub(crate) found: Found,
-    /// How it may stand in a log entry.
+    /// Whether the read can be inlined in a log entry.
     pub(crate) rides: Rides,
     /// The index of the request.
     pub(crate) request: usize,
-    /// The arguments of the request before the command: what names the level.
+    /// The number of leading `RAFT.READ` arguments to skip.
     pub(crate) before: usize,
-    /// The connection is to hear of changes to its keys.
+    /// Whether `CLIENT TRACKING` records its keys.
     pub(crate) tracks: bool,
 }
 
 impl ReadCall {
-    /// To be kept while other things happen.
+    /// Owned arguments, for an asynchronous read.
     fn args(self, requests: &Requests) -> Vec<Bytes> {
         let mut args = requests.shared_args(self.request);
         args.drain(..self.before);
@@ -103,19 +102,19 @@ impl ReadCall {
     }
 }
 
-/// How far the removal of due keys that a group of reads has met is. While it is done or was not needed, a read's
-/// answer is what the log says; a read that met due keys which could not be removed answers why.
+/// The state of deleting the expired keys that a group of reads found. Replies must agree with the log, so a read fails
+/// if its expired keys could not be deleted.
 enum Removal {
-    /// No read has met one.
+    /// No read has found an expired key.
     None,
-    /// The log has removed them. Reads go by the log's time from here on: it may have decided otherwise.
+    /// The deletion was applied. Later reads use the log's clock, by which the keys may not have expired.
     Done,
     /// The log could not be written.
     Failed(Reply),
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Adds a write to the group, or to a new one if reads stand at the end of it that do not ride.
+    /// Adds a write to the group. If the group ends in reads that cannot be inlined, runs it first.
     pub(crate) async fn add_write(
         &mut self,
         group: &mut Group<'_>,
@@ -151,7 +150,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    /// Adds a read to the group, if the reads in that are of this level, or to a new one.
+    /// Adds a read to the group. If the group has reads at another consistency level, runs it first.
     pub(crate) async fn add_read(
         &mut self,
         group: &mut Group<'_>,
@@ -169,14 +168,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    /// Puts the reads at the end of the group into its entry, if they may ride and there is room for them and the
-    /// write behind them; whether it did. One that does not ride keeps those beside it from riding: they share a
-    /// barrier.
+    /// Inlines the group's trailing reads in its entry if all are eligible and fit, along with the next write. Returns
+    /// whether it did. If any read needs a barrier, the others share it.
     async fn ride(&mut self, group: &mut Group<'_>, write_bytes: usize) -> bool {
         let shared = Arc::clone(&self.caller.shared);
         let adapter = shared.handle.adapter();
-        // Where the storage waits for another process, an entry would wait for each value that is not in memory, and
-        // with it everybody's entries behind it. There a connection waits for its own reads alone.
+        // With an external storage, each cache miss would stall this entry and all later ones. Outside the log, only
+        // this connection waits.
         if adapter.reads_wait() || !group.may_ride() {
             return false;
         }
@@ -231,8 +229,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         requests: &Requests,
     ) -> Result<(), Closed> {
         let (count, began) = (entry.count() as usize, Instant::now());
-        // A read that rides is answered as the writes around it are, also if their outcome is unknown: by a look at
-        // the storage afterwards it could see those behind it.
+        // Inlined reads share the error of the proposal, even for an unknown outcome. Running them locally afterwards
+        // could expose later writes of the pipeline.
         let replies = self
             .store
             .propose(&mut self.caller, entry, None)
@@ -294,7 +292,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 removal = store::expire(&shared.handle, &keys)
                     .await
                     .map_or_else(Removal::Failed, |()| Removal::Done);
-                // The table has forgotten what was removed.
+                // The deletion has dropped these keys from the tracking table.
                 self.remember(&calls[position..], requests);
                 outcome = match &removal {
                     Removal::Done => self.read(*call, requests, 0).await,
@@ -313,7 +311,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 _ => self.put(&outcome.reply).await?,
             }
         }
-        // They have seen no more than this.
+        // An upper bound on the log index that these reads observed.
         self.caller.session.saw(self.caller.shared.handle.seen_upto());
         let took = began.elapsed();
         self.caller.shared.stats.read(took);
@@ -322,7 +320,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    /// Has the connection hear of changes to what it is about to read here, if it wants to.
+    /// Registers the keys of tracked reads for invalidation, before they are read.
     fn remember(&self, calls: &[ReadCall], requests: &Requests) {
         for call in calls.iter().filter(|call| call.tracks) {
             let args: Vec<&[u8]> = requests.args(call.request).collect();

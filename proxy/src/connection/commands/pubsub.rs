@@ -1,9 +1,9 @@
 //! Pub/Sub on a connection.
 //!
-//! A client is told what was published, and to what it is subscribed, whatever CLIENT REPLY says. The messages of a
-//! channel stand between the confirmations of its beginning and its end, and never behind the latter.
+//! Messages and subscription confirmations are sent regardless of `CLIENT REPLY`. A channel's messages always arrive
+//! between its subscribe and unsubscribe confirmations.
 //!
-//! `PUBLISH` does not wait for other members before the next `PUBLISH` of its pipeline begins.
+//! Pipelined `PUBLISH` commands overlap: one does not wait for other members before the next starts.
 
 use std::time::Instant;
 
@@ -20,12 +20,12 @@ use crate::resp::Protocol;
 use crate::resp::lookup::Found;
 use crate::session::Session;
 
-/// Messages of a pipeline that are on their way at once.
+/// The maximum number of messages in flight per pipeline.
 const AT_ONCE: usize = 1024;
 
 const TOO_MANY: Reply = Reply::error("ERR the connection's subscriptions are larger than query_buffer_bytes");
 
-/// What a connection may call while it is subscribed to something, in RESP2: there messages look like replies.
+/// The commands allowed for a RESP2 subscriber, which cannot tell messages from replies.
 const ALLOWED: &[&str] = &[
     "ping",
     "psubscribe",
@@ -76,7 +76,7 @@ pub(crate) fn publishes(spec: &Spec) -> bool {
     matches!(spec.name, "publish" | "spublish")
 }
 
-/// What a command changes of the subscriptions: their kind, and whether they begin.
+/// The kind of subscription that a command changes, and whether it subscribes.
 fn change_of(spec: &Spec) -> Option<(Kind, bool)> {
     Some(match spec.name {
         "subscribe" => (Kind::Channel, true),
@@ -89,7 +89,7 @@ fn change_of(spec: &Spec) -> Option<(Kind, bool)> {
     })
 }
 
-/// Whether a subscriber may not call this.
+/// Whether the command is forbidden because the client is a RESP2 subscriber.
 pub(crate) fn is_barred(session: &Session, found: &Found) -> bool {
     session.subscribed.is_some()
         && session.protocol == Protocol::Resp2
@@ -97,7 +97,7 @@ pub(crate) fn is_barred(session: &Session, found: &Found) -> bool {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Runs a command of Pub/Sub.
+    /// Runs a Pub/Sub command.
     pub(crate) async fn run_pubsub(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         debug_assert!(found.spec.group == Commands::PubSub, "another command");
         if publishes(found.spec) {
@@ -115,7 +115,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    /// Runs a command that changes the subscriptions. Answers the confirmations; nothing if it is another command.
+    /// Runs a subscribe or unsubscribe command and returns its confirmations. Returns `None` for other commands.
     pub(super) async fn change_subscriptions(&mut self, found: Found, args: &[&[u8]]) -> Option<Vec<Reply>> {
         let (kind, begins) = change_of(found.spec)?;
         self.counts.add(found);
@@ -123,7 +123,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let confirmations =
             if begins { self.subscribe(kind, names).await } else { self.unsubscribe(kind, names) };
         self.store.has_resubscribed = !self.caller.session.is_sentinel;
-        // Whoever sees it in CLIENT LIST may count on it.
+        // Show the command in `CLIENT LIST` only after it has taken effect.
         self.counts.show_last(&self.caller);
         self.counts.end_group(&self.caller, began.elapsed());
         Some(confirmations)
@@ -152,7 +152,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let none = || Box::new(Subscribed::new(&self.caller.shared.pubsub.here, &self.caller.client));
         let confirmations = subscribed.get_or_insert_with(none).remove(kind, names);
         self.caller.session.subscribed = subscribed.filter(|subscribed| !subscribed.is_empty());
-        // What was published before.
+        // Earlier messages must precede the confirmations.
         self.socket.deliver_all(&self.caller);
         confirmations
     }
@@ -168,7 +168,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let none = || Published { began: Instant::now(), receivers: Vec::new() };
         let published = self.publisher.pending.get_or_insert_with(none);
         published.receivers.push(receivers);
-        // A subscriber has its own messages behind each reply.
+        // A subscriber receives its own message right after each reply.
         if published.receivers.len() == AT_ONCE
             || self.caller.session.skip
             || self.caller.session.subscribed.is_some()
@@ -178,7 +178,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    /// Answers to how many clients the messages went that were published last.
+    /// Replies to the pending `PUBLISH` commands with their receiver counts.
     pub(crate) async fn answer_published(&mut self) -> Result<(), Closed> {
         let Some(Published { began, receivers }) = self.publisher.pending.take() else { return Ok(()) };
         let mut counts = Vec::with_capacity(receivers.len());

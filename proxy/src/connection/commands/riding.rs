@@ -1,24 +1,21 @@
-//! Reads that ride: a read between two writes of a pipeline stands in the log entry of both, so that it costs none of
-//! its own and does not cut the writes into two entries.
+//! Inline reads: a read between two pipelined writes goes into their log entry, instead of splitting it in two.
 //!
-//! Its reply is made where the entry is applied, behind the writes before it and before those behind it, so it is
-//! linearizable. What it costs instead is that it is in every replica's log, that the node which answers runs it while
-//! nobody else's entry is applied, and that its reply is in memory with those of the whole entry. So only reads ride
-//! that touch little and answer little ([`MOST_REPLY_BYTES`]): those that are fast by their flags. How large a value is
-//! that `GET` and its kin answer, a look at this node's storage tells. It may have grown by the time of the entry; that
-//! costs time, nothing else: also replies of hundreds of megabytes come out of an entry (`adapter::command::ReadRoom`).
+//! The read runs in order when the entry is applied, so it is linearizable. In return, it takes space in every
+//! replica's log, delays the apply loop on the replying node, and has its reply buffered with those of the whole entry.
+//! So only commands flagged as fast, with small replies ([`MOST_REPLY_BYTES`]), are inlined. The reply size of `GET`
+//! and similar commands is estimated from local storage. A value that grows before the entry is applied only costs
+//! time: an entry can return hundreds of megabytes (`adapter::command::ReadRoom`).
 
 use adapter::command::Flags;
 use adapter::{Adapter, Reply, Spec};
 use bytes::Bytes;
 
-/// What a read that rides may answer: 64 MiB for an entry full of them, of which `raft.max_batch_commands` allows
-/// 4,096 if nothing else is set.
+/// The largest reply of an inline read: 64 MiB per entry at the default `raft.max_batch_commands` of 4,096.
 pub(super) const MOST_REPLY_BYTES: usize = 16 * 1024;
-/// About what a number, or anything else that is no value, takes in a reply.
+/// The estimated size of a reply element that is not a stored value, such as an integer.
 const SMALL_REPLY: usize = 32;
 
-/// Writes that can make a large value of few bytes: what a look said before the entry is not true behind them.
+/// Writes that can create a large value from short arguments, which invalidates earlier size estimates.
 const GROWING: &[&str] = &[
     "bitfield",
     "bitop",
@@ -36,21 +33,20 @@ const GROWING: &[&str] = &[
     "swapdb",
 ];
 
-/// How a reading command may ride.
+/// Whether a read can be inlined, and how to estimate its reply size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rides {
-    /// Not at all: it may take long, or answer more than can be known before.
+    /// Never inlined: it may be slow, or its reply size is unpredictable.
     No,
-    /// It answers numbers and the like, at most one for each argument.
+    /// Returns at most one small scalar per argument.
     Small,
-    /// It answers the strings at all its keys.
+    /// Returns the string values of its keys.
     Strings,
-    /// It answers fields of the hash at its key.
+    /// Returns fields of one hash.
     Fields,
 }
 
 impl Rides {
-    /// How this command does.
     pub(crate) fn of(spec: &Spec) -> Self {
         match spec.name {
             _ if !spec.flags.has(Flags::FAST) || spec.flags.has(Flags::SLOW) => Self::No,
@@ -61,12 +57,12 @@ impl Rides {
         }
     }
 
-    /// Whether it may ride in an entry in which a write may have made a large value.
+    /// Whether the read may be inlined after a write that may have created a large value.
     pub(super) fn may_follow_growth(self) -> bool {
         self == Self::Small
     }
 
-    /// About how many bytes the reply will have; none if they are too many, or the command does not ride.
+    /// The estimated reply size, or `None` if it is too large or the read cannot be inlined.
     pub(super) async fn reply_bytes(
         self,
         adapter: &dyn Adapter,
@@ -94,7 +90,7 @@ impl Rides {
     }
 }
 
-/// The length of a field's value. What has none, as what is of another type, is answered in few bytes.
+/// The length of a field's value; 0 if it is missing or the key has another type.
 async fn field_len(adapter: &dyn Adapter, database: u8, key: &[u8], field: &[u8]) -> u64 {
     let call = [b"HSTRLEN", key, field].map(Bytes::copy_from_slice).into();
     match adapter.read(database, call, 0).await.reply {
@@ -103,7 +99,7 @@ async fn field_len(adapter: &dyn Adapter, database: u8, key: &[u8], field: &[u8]
     }
 }
 
-/// Whether a write can make a large value of few bytes.
+/// Whether a write can create a large value from short arguments.
 pub(super) fn grows(spec: &Spec) -> bool {
     GROWING.contains(&spec.name)
 }
@@ -115,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_rides_is_fast_and_what_grows_is_a_write() {
+    fn only_fast_reads_are_inlined_and_growing_commands_are_writes() {
         let rides =
             |name: &str| Rides::of(command::lookup(name.as_bytes()).unwrap_or_else(|| panic!("{name}")));
         for name in ["exists", "ttl", "strlen", "hlen", "sismember", "zscore", "llen", "getbit", "type"] {

@@ -1,4 +1,4 @@
-//! A long pipeline of reads gives up the worker thread between slices.
+//! A long pipeline of reads yields the worker thread between slices.
 //!
 //! Short reads run inline, but a thousand of them take long, and heartbeats share the workers. Yielding alone is not
 //! enough: a heartbeat would wait for one slice of every such connection. So only a few of them are runnable at a time.
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
 const SLICE: Duration = Duration::from_micros(500);
-/// Reads between two looks at the clock.
+/// The number of reads between clock checks.
 const READS_PER_CHECK: u32 = 4;
 
 /// The connections that have used up a slice and wait for the next.

@@ -1,14 +1,14 @@
-//! `MULTI` to `EXEC`: what is queued, and how it runs.
+//! Queues and runs transactions (`MULTI` to `EXEC`).
 //!
-//! The commands for the storage, reads among them, are one proposal: they are in one log entry, next to each other, and
-//! nobody sees a part of what they do. Where all of them read, they read one view at the connection's level, and the log has
-//! no entry of them. What the proxy answers itself runs behind them; none of it looks at data. An error
-//! of a command undoes nothing, as in Redis. If the outcome of the proposal is unknown, `EXEC` says so.
+//! The storage commands, including reads, form one proposal and are applied atomically. A read-only transaction skips
+//! the log and reads one consistent view at the connection's consistency level. Commands that the proxy handles itself
+//! run afterwards; none of them reads data. As in Redis, an error rolls nothing back. If the outcome of the proposal is
+//! unknown, `EXEC` reports that.
 //!
-//! `WATCH` notes the revisions of keys as this node has them, at the connection's level. What the client reads from here
-//! on is not older. `EXEC` compares them where its commands take effect: in the log, or in the view that it reads.
+//! `WATCH` reads the revisions of its keys on this node, at the connection's level, so later reads are at least as
+//! recent. `EXEC` compares them where its commands run: in the log entry, or in the view that it reads.
 //!
-//! `RAFT.ONCE id sequence EXEC` runs what was queued once, however often it is queued and sent.
+//! `RAFT.ONCE id sequence EXEC` applies the transaction only once, however often the client retries it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -47,7 +47,7 @@ const NO_SHARD_CHANNELS: Reply = Reply::error("ERR SSUBSCRIBE isn't allowed for 
 const UNQUEUED: &[&str] = &["migrate", "psync", "raft.read", "save", "shutdown", "sync"];
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
-    /// Takes a command behind `MULTI`.
+    /// Handles a command after `MULTI`.
     pub(crate) async fn queue(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         self.counts.set_last(Some(found));
         match (found.parent, found.spec.name) {
@@ -119,7 +119,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    /// `EXEC`, as it was called with `args`; `once` are the arguments before it in a `RAFT.ONCE`.
+    /// Runs `EXEC`. `once` is the `RAFT.ONCE id sequence` prefix, or empty.
     async fn exec(&mut self, exec: Found, args: &[&[u8]], once: &[Bytes]) -> Result<(), Closed> {
         let Some(mut transaction) = self.caller.session.transaction.take() else { return Ok(()) };
         let watched = std::mem::take(&mut self.caller.session.watched);
@@ -138,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.counts.add(exec);
         self.counts.show_last(&self.caller);
         let began = Instant::now();
-        // What reads only may be done as often as it is sent.
+        // A read-only transaction is safe to repeat, so it ignores `once`.
         let answered = if transaction.writes {
             let answered = self.propose_watched(&mut transaction, &watched.keys, once).await;
             self.caller.shared.stats.wrote(began.elapsed());
@@ -192,14 +192,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
         self.put_exec(count, replies).await?;
         if is_early && transaction.authors.iter().flatten().any(|author| author.tracks) {
-            // Whoever unsubscribes is first sent what has come, also that a key has changed whose value stands here.
+            // Unsubscribing flushes pending pushes, so an invalidation may have overtaken a value in this reply.
             self.caller.shared.tracking.doubt(&self.caller.client);
         }
         Ok(())
     }
 
-    /// Notes which commands for the storage the user may not call any more. They are refused in the log, where all of them
-    /// go then.
+    /// Records ACL denials if the user's permissions changed after queueing. The transaction then goes through the log,
+    /// which rejects the denied commands.
     fn note_what_is_denied(&self, exec: Found, transaction: &mut Transaction) {
         if !transaction.has_other_rights() || transaction.data.is_empty() {
             return;
@@ -214,7 +214,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    /// Shows to who watches what was done, and the `EXEC` behind it.
+    /// Sends the executed commands, then `EXEC`, to `MONITOR` clients.
     fn show_transaction(&self, transaction: &Transaction, exec: &[&[u8]]) {
         let monitors = &self.caller.shared.monitors;
         if monitors.watch() {
@@ -227,8 +227,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    /// Puts the reply to `EXEC`. A command that subscribes to several channels is confirmed as often, and as in Redis
-    /// the header counts it once.
+    /// Writes the reply to `EXEC`. A subscribe command has one confirmation per channel but, as in Redis, counts once
+    /// in the array header.
     async fn put_exec(&mut self, count: usize, replies: Vec<Reply>) -> Result<(), Closed> {
         if replies.len() == count {
             return self.put(&Reply::Array(replies)).await;
@@ -242,7 +242,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    /// Runs the commands that say which of the others' reads are tracked, before any of those.
+    /// Runs the queued tracking commands first, because they determine which reads are tracked.
     async fn say_what_is_tracked(&mut self, queued: &[Queued]) -> Vec<Reply> {
         let mut replies = Vec::new();
         for command in queued {
@@ -256,7 +256,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         replies
     }
 
-    /// `WATCH`: the revision of each key, unless it is watched already.
+    /// `WATCH`: records the revision of each key that is not already watched.
     pub(crate) async fn watch(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
         self.counts.add(found);
         self.counts.show_last(&self.caller);
@@ -273,7 +273,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     async fn note_revisions(&mut self, keys: &[&[u8]]) -> Result<(), Reply> {
-        // Revisions came with databases.
+        // Revisions and multiple databases require the same cluster version.
         databases::learn_version(&self.caller.shared, WITH_REVISIONS).await.map_err(|error| error.reply())?;
         if !databases::has_several(&self.caller.shared) {
             return Err(Reply::from(revision::NONE_KEPT));
@@ -298,7 +298,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    /// Has commands done if what was watched has not changed; none if it has.
+    /// Proposes the transaction. Returns `None` if a watched key has changed.
     async fn propose_watched(
         &mut self,
         transaction: &mut Transaction,
@@ -322,7 +322,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         }
     }
 
-    /// The replies to reads of one view, if what was watched has not changed in it; none if it has.
+    /// Runs a read-only transaction on one view. Returns `None` if a watched key has changed.
     async fn read_watched(
         &mut self,
         transaction: &Transaction,
@@ -344,12 +344,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 }
 
-/// Commands of this connection's own that cannot be read back, which no client can bring about.
+/// The reply if the queued commands cannot be decoded. No client input can cause that.
 fn unreadable(error: StorageError) -> Reply {
     Reply::from(Stop::Storage(error))
 }
 
-/// `RAFT.REVISION` of keys in their order: one call for each of their databases.
+/// Builds one `RAFT.REVISION` call per database, preserving the order of the keys.
 fn revision_calls<'a>(keys: impl Iterator<Item = &'a DatabaseKey>) -> Vec<ReadCall> {
     let mut calls: Vec<ReadCall> = Vec::new();
     for DatabaseKey { database, key } in keys {
@@ -363,7 +363,7 @@ fn revision_calls<'a>(keys: impl Iterator<Item = &'a DatabaseKey>) -> Vec<ReadCa
     calls
 }
 
-/// The numbers in answers of `RAFT.REVISION`, or the first error.
+/// Extracts the revisions from `RAFT.REVISION` replies, or returns the first error.
 fn revisions_of(answers: Vec<Reply>) -> Result<Vec<u64>, Reply> {
     let number = |reply| match reply {
         Reply::Integer(revision) => u64::try_from(revision).unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! One wait of a connection: for input, for room to write, or for somebody who wants it closed.
+//! Waits until a connection has input, has drained its output, or is woken by another task.
 
 use std::future::{Future, poll_fn};
 use std::io::{self, ErrorKind, IoSlice};
@@ -19,31 +19,30 @@ pub(crate) enum Event {
     Input,
     /// The client has closed its side.
     End,
-    /// What was to be sent is down to the bound.
+    /// The pending output has dropped to the requested size.
     Sent,
-    /// Somebody has asked the connection for something.
+    /// Another task has woken the connection.
     Asked,
 }
 
-/// How a client takes what it is sent.
+/// Tracks the progress of a slow reader.
 #[derive(Debug, Default)]
 pub(super) struct Sending {
-    /// It has not taken all, the last time.
+    /// Whether the last write filled the socket.
     stuck: bool,
-    /// When a client that had not taken all took something.
     taken: Option<Instant>,
 }
 
 impl Sending {
-    /// When the client last took some of what it was slow to take.
+    /// When a client with a full socket last accepted data.
     pub(super) fn taken(&self) -> Option<Instant> {
         self.taken
     }
 }
 
-/// Sends what there is to send and, if `input` is given, reads at the same time: a client may send all of a long
-/// pipeline before it reads the first reply. Where there is more to be sent than `unsent` bytes, it answers once
-/// there is not; without `input` also where there is not now.
+/// Sends pending output and, if `input` is given, reads concurrently: a client may send all of a long pipeline before
+/// it reads the first reply. Returns `Sent` when the output drops to `unsent` bytes. If it already is that small,
+/// returns at once only without `input`.
 pub(super) async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     mut input: Option<&mut RequestParser>,
@@ -100,11 +99,11 @@ fn poll_send<S: AsyncWrite + Unpin>(
             }
         }
     }
-    // What is encrypted may not have left yet; when it can, the task is woken. A plain socket keeps nothing back.
+    // TLS may still buffer data; flushing registers a wakeup for it. A plain socket buffers nothing.
     if let Poll::Ready(flushed) = Pin::new(stream).poll_flush(cx) {
         flushed?;
     }
-    // Who takes everything at once needs no look at the clock.
+    // Skip the clock for clients that keep up.
     if (was_stuck || sending.stuck) && output.len() < before {
         sending.taken = Some(Instant::now());
     }

@@ -32,7 +32,7 @@ impl From<&Requests> for Running {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
-    /// Counts what the connection holds now. `stalled`: the client reads none of its replies.
+    /// Reports the connection's memory usage. `stalled` means that the client is not reading its replies.
     pub(crate) fn count_memory(&mut self, caller: &Caller, stalled: bool) {
         let (reply, reply_capacity) = self.output.open_bytes();
         let (pieces, piece_bytes) = self.output.pieces();

@@ -32,7 +32,7 @@ pub(super) use waiting::at;
 /// A larger reply of many elements is encoded off the worker thread, which heartbeats need.
 const SLOW_REPLY_BYTES: usize = 1024 * 1024;
 
-/// See the module.
+/// A client's stream, with its request parser, output buffer and listener slot.
 pub(crate) struct Socket<S> {
     pub(super) stream: S,
     parser: RequestParser,
@@ -77,7 +77,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         self.parser.parse(limits, most, requests)
     }
 
-    /// Frees the input buffer as far as it is unused.
+    /// Frees unused input buffer space.
     pub(super) fn release_input(&mut self) {
         self.parser.rest();
     }
@@ -95,7 +95,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         Ok(())
     }
 
-    /// Notes that they have run.
+    /// Marks the pipeline as finished, and returns its output statistics.
     pub(super) fn end_pipeline(&mut self) -> Written {
         self.running = None;
         std::mem::take(&mut self.written)
@@ -112,7 +112,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         self.put_verbatim(caller, retryable.as_ref().unwrap_or(reply)).await
     }
 
-    /// The same, regardless of `listen.failure_replies`.
+    /// Like `put`, but ignores `listen.failure_replies`.
     pub(super) async fn put_verbatim(&mut self, caller: &Caller, reply: &Reply) -> Result<(), Closed> {
         if !caller.session.answers() {
             return Ok(());

@@ -10,10 +10,10 @@ use crate::connection::closed::Closed;
 
 /// How long a connection in a reserved slot may take to send its first command.
 const RESERVED_FIRST: Duration = Duration::from_secs(1);
-/// How long it may be idle, since there are few such slots.
+/// The idle timeout in a reserved slot, since there are few of them.
 const RESERVED_IDLE: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// A connection's listener slot, and whether the listener may still revoke it.
 pub(crate) struct Seat {
     slot: Arc<Slot>,
     /// The client has sent a command.
@@ -37,7 +37,7 @@ impl Seat {
         self.is_reserved() && !self.has_spoken
     }
 
-    /// Secures the slot if the client qualifies by now.
+    /// Makes the slot irrevocable once the client has sent a command and authenticated.
     pub(crate) fn prove(&mut self, caller: &Caller) -> Result<(), Closed> {
         if self.is_proven || !self.has_spoken || caller.must_authenticate() {
             return Ok(());
@@ -51,7 +51,7 @@ impl Seat {
         (!self.is_proven).then(|| Arc::clone(&self.slot))
     }
 
-    /// When an unproven connection is closed even if its slot is not needed.
+    /// The deadline for authenticating, or for the first command in a reserved slot.
     pub(super) fn proof_deadline(&self, caller: &Caller) -> Option<Instant> {
         let patience = caller.shared.config.load().limits.handshake_timeout;
         let for_password = (caller.must_authenticate() && !patience.is_zero()).then_some(patience);

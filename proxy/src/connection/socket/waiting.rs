@@ -55,14 +55,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         }
     }
 
-    /// One wait while a command is blocked. Pushes are sent, and input is read up to `query_buffer_bytes`. Beyond that,
+    /// Waits once during a blocked command. Pushes are sent, and input is read up to `query_buffer_bytes`. Beyond that,
     /// a disconnect is noticed late.
     pub(crate) async fn stand_by(&mut self, caller: &mut Caller) -> Result<(), Closed> {
         self.deliver(caller);
         self.stand_by_silently(caller).await
     }
 
-    /// The same without pushes, because the reply must come first.
+    /// Like `stand_by`, but holds back pushes, because the reply must come first.
     pub(crate) async fn stand_by_silently(&mut self, caller: &mut Caller) -> Result<(), Closed> {
         if caller.client.directive() != Directive::Serve {
             return Err(Closed::Asked);
@@ -103,8 +103,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         Ok(exchange::send_now(&mut self.stream, &mut self.output, &mut self.sending).await?)
     }
 
-    /// One wait, which fails if the client is idle for too long. Reading replies counts as activity. A client that reads
-    /// nothing of a large output is counted as stalled.
+    /// Waits for one event, and fails on the idle timeout. Reading replies counts as activity. A client that reads
+    /// nothing of a large output is marked as stalled.
     async fn exchange(&mut self, caller: &Caller, reads: bool, unsent: usize) -> Result<Event, Closed> {
         let idle = Some(self.seat.idle_timeout(caller)).filter(|idle| !idle.is_zero());
         let mut stall = Some(STALLED).filter(|_| self.output.len() > LARGE);
@@ -136,7 +136,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         }
     }
 
-    /// One wait, without a timeout. Input is read if `reads`.
+    /// Waits for one event, without a timeout. Reads input if `reads` is set.
     pub(crate) fn exchange_once(
         &mut self,
         client: &Client,

@@ -1,4 +1,4 @@
-//! DEBUG, as far as suites and people use it and it has a meaning here.
+//! The `DEBUG` subcommands that test suites and operators use and that apply to this server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use crate::resp::errors::RespError;
 
 /// The longest sleep.
 const LONGEST: Duration = Duration::from_secs(3600);
-/// Keys of one log entry.
+/// The number of keys that `DEBUG POPULATE` writes per log entry.
 const KEYS_AT_ONCE: i64 = 1000;
 /// The longest value that POPULATE makes.
 const LONGEST_VALUE: i64 = 1 << 20;
-/// What stands in a payload of DUMP beside the value: its type, the version and the checksum.
+/// The overhead of a `DUMP` payload: type, version and checksum.
 const ENVELOPE: usize = 11;
 
 const BAD_PROTOCOL: Stop = Stop::text(
@@ -35,7 +35,7 @@ const BAD_PROTOCOL: Stop = Stop::text(
 const NO_REPLICATION: Stop =
     Stop::text("ERR the replication id belongs to the cluster and cannot be changed");
 
-/// Tunes what is not here; suites go on when they are told that it is done.
+/// Subcommands that tune Redis internals. They reply `OK` so that test suites can continue.
 const WITHOUT_EFFECT: &[&str] = &["pause-cron", "quicklist-packed-threshold", "replybuffer", "dict-resizing"];
 
 /// `DEBUG subcommand …`
@@ -78,7 +78,7 @@ pub(super) async fn run(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Re
     }
 }
 
-/// All clients of this node wait meanwhile. What is no number is 0, as in Redis.
+/// `DEBUG SLEEP`: pauses all clients of this node. An invalid number counts as 0, as in Redis.
 async fn stand_still(context: &Context<'_>, seconds: &[u8]) -> Reply {
     let seconds = std::str::from_utf8(seconds).ok().and_then(|text| text.parse().ok()).unwrap_or(0.0);
     let lasts = Duration::try_from_secs_f64(seconds).unwrap_or_default().min(LONGEST);
@@ -89,7 +89,7 @@ async fn stand_still(context: &Context<'_>, seconds: &[u8]) -> Reply {
     Reply::OK
 }
 
-/// What a reading command answers at the connection's level.
+/// Runs a read at the connection's consistency level.
 async fn read(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let handle = &context.shared.handle;
     let barrier = handle.read_barrier(context.session.consistency, context.session.seen);
@@ -98,7 +98,7 @@ async fn read(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(handle.adapter().read(context.session.database, args, handle.now_ms()).await.reply)
 }
 
-/// The value of a key as DUMP writes it, without its envelope; none if there is no such key.
+/// A key's `DUMP` payload without the version and checksum, or `None` if the key is missing.
 async fn dump(context: &Context<'_>, key: &[u8]) -> Outcome<Option<Bytes>> {
     match read(context, &[b"DUMP", key]).await? {
         Reply::Bulk(payload) => Ok(Some(payload.slice(..payload.len().saturating_sub(ENVELOPE - 1)))),
@@ -126,7 +126,7 @@ async fn object(context: &Context<'_>, key: &[u8]) -> Outcome<Reply> {
     ))
 }
 
-/// `DEBUG POPULATE count [prefix] [size]`: keys that are there stay as they are.
+/// `DEBUG POPULATE count [prefix] [size]`: existing keys are left unchanged.
 async fn populate(context: &Context<'_>, count: &[u8], rest: &[&[u8]]) -> Outcome<Reply> {
     const NEGATIVE: &str = "ERR value is out of range, must be positive";
     let count = arg::int_at_least(count, 0, NEGATIVE)?;

@@ -1,4 +1,4 @@
-//! The texts of the HELP subcommands, in Redis's words for what exists here.
+//! The `HELP` texts of the diagnostic commands, in Redis's wording.
 
 /// `SLOWLOG HELP`
 pub(super) const SLOWLOG: &[&str] = &[

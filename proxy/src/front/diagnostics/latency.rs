@@ -1,4 +1,4 @@
-//! LATENCY: events that took long, and how long each command takes.
+//! `LATENCY`: latency spikes and per-command histograms.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ use crate::front::help::reply;
 use crate::metrics::histogram::Counts;
 use crate::metrics::latency::{Latency, Samples};
 
-/// The rows of a graph, and the marks that are told apart in each.
+/// The height of a graph. Each row has one level per character in `MARKS`.
 const ROWS: u64 = 4;
 const MARKS: [char; 3] = ['_', 'o', '#'];
 
@@ -58,7 +58,7 @@ fn latest((name, samples): &(&'static str, Samples)) -> Option<Reply> {
     Some(Reply::Array([Reply::bulk(name.as_bytes())].into_iter().chain(numbers).collect()))
 }
 
-/// How long calls took, of the commands that are named, or of all; of a container, its subcommands.
+/// Latency histograms of the named commands, or of all. A container command selects its subcommands.
 fn histograms(context: &Context<'_>, names: &[&[u8]]) -> Reply {
     let is_named = |known: &str| {
         let container = known.split('|').next().unwrap_or_default();
@@ -76,7 +76,7 @@ fn histograms(context: &Context<'_>, names: &[&[u8]]) -> Reply {
     Reply::Map(told.collect())
 }
 
-/// How many calls took no longer than each bound, in microseconds, where that is more than at the bound before.
+/// Cumulative call counts by upper bound in microseconds. Empty buckets are omitted.
 fn cumulated(calls: &Counts) -> Vec<(Reply, Reply)> {
     let last = calls.bounds.last().copied().unwrap_or(0.0);
     let bounds = calls.bounds.iter().copied().chain([2.0 * last]);
@@ -126,7 +126,7 @@ fn age(seconds: u64) -> String {
     }
 }
 
-/// What an event hints at.
+/// The `LATENCY DOCTOR` advice for an event.
 fn advice(event: &str) -> &'static str {
     match event {
         "command" => "SLOWLOG GET shows the calls; LATENCY HISTOGRAM how long each command takes.",
@@ -138,7 +138,7 @@ fn advice(event: &str) -> &'static str {
     }
 }
 
-/// A report for people.
+/// The text of `LATENCY DOCTOR`.
 fn report(threshold: u64, events: &[(&'static str, Samples)]) -> String {
     if threshold == 0 {
         return "Latency monitoring is disabled on this node. Enable it with \"CONFIG SET latency-monitor-threshold \
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_added_up_where_there_are_more() {
+    fn histogram_is_cumulative_and_omits_empty_buckets() {
         let calls =
             Counts { bounds: &[0.000_001, 0.000_002, 0.000_004], buckets: vec![1, 0, 2, 3], sum: 0.0 };
         let pairs = [(1, 1), (4, 3), (8, 6)].map(|(bound, count)| (Reply::count(bound), Reply::count(count)));

@@ -1,4 +1,4 @@
-//! MEMORY, but for `MEMORY USAGE`, which is a command on data.
+//! The `MEMORY` subcommands, except `MEMORY USAGE`, which the storage runs.
 
 use adapter::Reply;
 use adapter::error::Outcome;
@@ -14,7 +14,7 @@ pub(super) async fn run(context: &Context<'_>, name: &str) -> Outcome<Reply> {
         "stats" => stats(context).await,
         "doctor" => Reply::Verbatim(report(&Memory::now(context.shared)).into()),
         "malloc-stats" => Reply::bulk(b"Stats not supported for the current allocator"),
-        // The allocator gives back by itself what is free.
+        // `MEMORY PURGE` has nothing to do: the allocator releases free memory itself.
         _ => Reply::OK,
     })
 }
@@ -40,7 +40,7 @@ async fn stats(context: &Context<'_>) -> Reply {
         ("dataset.bytes", Reply::count(memory.dataset())),
         ("dataset.percentage", Reply::Double(memory.dataset_percent())),
         ("peak.percentage", Reply::Double(percent(memory.used, memory.peak))),
-        // The allocator does not say what of it is in use: the kernel's number stands for all three.
+        // The allocator has no statistics, so all three fields report the kernel's figure.
         ("allocator.allocated", Reply::count(memory.used)),
         ("allocator.active", Reply::count(memory.used)),
         ("allocator.resident", Reply::count(memory.used)),
@@ -56,7 +56,7 @@ async fn stats(context: &Context<'_>) -> Reply {
     Reply::Map(numbers.iter().map(|(name, value)| (Reply::bulk(name.as_bytes()), value.clone())).collect())
 }
 
-/// A report for people.
+/// The text of `MEMORY DOCTOR`.
 fn report(memory: &Memory) -> String {
     format!(
         "This process uses {}, with a peak of {}. Clients hold {}. The rest is buffers and caches of the storage and \

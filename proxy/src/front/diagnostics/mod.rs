@@ -1,10 +1,10 @@
-//! Commands that look at the server, and those by which operators and suites tell it to save, to stop or to hand over.
+//! Commands that inspect the server, take snapshots, transfer leadership or shut down.
 //!
 //! | module | commands |
 //! |---|---|
 //! | [`slow_log`], [`latency`], [`memory`] | SLOWLOG, LATENCY, MEMORY |
 //! | [`saving`] | SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE |
-//! | [`role`] | ROLE, FAILOVER, RAFT.TIMEOUT_NOW, and what only replicas of Redis say |
+//! | [`role`] | ROLE, FAILOVER, RAFT.TIMEOUT_NOW |
 //! | [`replicaof`] | REPLICAOF, RAFT.FOLLOW |
 //! | [`shutdown`] | SHUTDOWN |
 //! | [`debug`], [`raft_debug`] | DEBUG, RAFT.DEBUG |
@@ -38,7 +38,7 @@ const NO_MODULES: Stop = Stop::text(
     "ERR modules cannot be loaded: all nodes would have to run the same modules, which cannot be guaranteed",
 );
 
-/// Runs a command; `None` is no reply, of who is about to stop.
+/// Runs a command. `None` means that no reply is sent, as for `SHUTDOWN`.
 pub(super) async fn run(context: &mut Context<'_>, found: Found, args: &[&[u8]]) -> Outcome<Option<Reply>> {
     let answered = match (found.parent.map(|parent| parent.name), found.spec.name) {
         (Some("slowlog"), name) => slow_log::run(context, name, args),
@@ -82,7 +82,7 @@ fn monitor(context: &Context<'_>) -> Reply {
     Reply::OK
 }
 
-/// Refuses who may not debug.
+/// Rejects the client unless `listen.debug_commands` allows it.
 fn allow_debugging(context: &Context<'_>, name: &str) -> Outcome<()> {
     let is_allowed = match context.shared.config.load().listen.debug_commands {
         DebugCommands::No => false,

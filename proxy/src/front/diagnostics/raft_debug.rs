@@ -1,4 +1,4 @@
-//! RAFT.DEBUG: what RedisRaft's own suite asks of a node.
+//! `RAFT.DEBUG`: the subcommands that RedisRaft's test suite uses.
 
 use adapter::command::{self, Handler, arg};
 use adapter::error::Outcome;
@@ -33,7 +33,7 @@ pub(super) async fn run(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Re
     }
 }
 
-/// Runs a command on what this node has, whatever its age.
+/// Runs a read on this node's data, however stale.
 async fn exec(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let spec = command::resolve(args)?;
     if spec.name == "debug" {

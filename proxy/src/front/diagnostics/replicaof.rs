@@ -15,7 +15,7 @@ use crate::shared::Shared;
 const NOT_YET: Stop = Stop::text(
     "ERR REPLICAOF needs cluster version 5 or later: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
 );
-/// The leader keeps two threads and a connection for each.
+/// The leader keeps two threads and a connection for each source.
 const MAX_SOURCES: usize = 256;
 const MAX_HOST_BYTES: usize = 255;
 
@@ -108,7 +108,7 @@ async fn take_over(shared: &Shared) -> Outcome<Reply> {
     Ok(Reply::OK)
 }
 
-/// Returns once this node has applied it, so that the next `INFO` shows it.
+/// Commits `op` and waits until this node has applied it, so that the next `INFO` shows it.
 async fn commit(shared: &Shared, op: Op) -> Outcome<()> {
     let committed =
         shared.handle.propose(op.command(&Steps::default())).await.map_err(|error| error.stop())?;

@@ -1,5 +1,5 @@
-//! What a client of Redis is told of replication, and what it may change of it. To such a client every node is a master
-//! without replicas; who leads is the cluster's own affair. A node without a majority is a replica whose link is down.
+//! `ROLE`, `FAILOVER`, and the replication state shown to Redis clients. Every node appears as a master without
+//! replicas, whichever is the Raft leader. A node without a majority appears as a replica whose link is down.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
@@ -15,7 +15,7 @@ const NO_REPLICAS: Stop = Stop::text("ERR FAILOVER requires connected replicas."
 const BAD_TIMEOUT: Stop = Stop::text("ERR FAILOVER timeout must be greater than 0");
 const NO_TARGET: Stop = Stop::text("ERR FAILOVER target HOST and PORT is not a replica.");
 
-/// Names the history that the offsets are places in: the cluster's log. Stand-alone it is another one after each start.
+/// The replication id, which identifies the cluster's log. A standalone node gets a new one at each start.
 pub(in crate::front) fn replication_id(shared: &Shared) -> String {
     match &*shared.handle.status().cluster_id {
         "" => shared.run_id.clone(),
@@ -23,7 +23,7 @@ pub(in crate::front) fn replication_id(shared: &Shared) -> String {
     }
 }
 
-/// How far the node is in that history. A node without a cluster replicates nothing: 0, as of a lone Redis.
+/// The replication offset: the applied log index, or 0 on a standalone node, like Redis without replicas.
 pub(in crate::front) fn replication_offset(shared: &Shared) -> u64 {
     let status = shared.handle.status();
     if status.role == Role::Standalone { 0 } else { status.applied }
@@ -43,7 +43,7 @@ pub(super) fn role(context: &Context<'_>) -> Reply {
     Reply::Array(vec![Reply::bulk(b"master"), offset, Reply::Array(Vec::new())])
 }
 
-/// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`: another node leads.
+/// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`: transfers leadership.
 pub(super) async fn fail_over(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let (mut target, mut rest) = (None, &args[1..]);
     loop {
@@ -86,7 +86,7 @@ pub(super) async fn fail_over(context: &Context<'_>, args: &[&[u8]]) -> Outcome<
     Ok(Reply::OK)
 }
 
-/// `RAFT.TIMEOUT_NOW`: this node leads.
+/// `RAFT.TIMEOUT_NOW`: transfers leadership to this node.
 pub(super) async fn lead(context: &Context<'_>) -> Outcome<Reply> {
     let handle = &context.shared.handle;
     handle.transfer_leadership(Some(handle.status().id)).await.map_err(|error| error.stop())?;

@@ -1,5 +1,5 @@
-//! SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE. What is on disk is on disk before a write is answered; what these make is a
-//! snapshot of all data, behind which the log can be given up. Stand-alone there is no log, and the storage is flushed.
+//! `SAVE`, `BGSAVE`, `BGREWRITEAOF` and `LASTSAVE`. Durability does not depend on them: they create a snapshot, which
+//! lets the log be purged. A standalone node has no log, and flushes its storage instead.
 
 use adapter::clock::unix_time;
 use adapter::command::{arg, text};
@@ -14,17 +14,17 @@ const IN_PROGRESS: Stop = Stop::text("ERR Background save already in progress");
 const NOT_SAVED: Stop =
     Stop::text("ERR no snapshot was created: the node is not in a cluster, or see its log for the cause");
 
-/// What is known of snapshots.
+/// Snapshot statistics.
 pub(in crate::front) struct Saves {
-    /// When the newest one was made or came, Unix seconds; if there is none, when the server was started.
+    /// When the latest snapshot was created or received, in Unix seconds. Defaults to the server's start time.
     pub(in crate::front) at: u64,
-    /// How many this process has made.
+    /// The number of snapshots that this process has created.
     pub(in crate::front) made: u64,
-    /// How long the last of them took, if there is one.
+    /// How long the last snapshot took.
     pub(in crate::front) last_seconds: Option<u64>,
-    /// The index of the one that is being made.
+    /// The log index of the snapshot in progress.
     pub(in crate::front) making: Option<u64>,
-    /// Changes of keys since the newest one.
+    /// The number of key changes since the latest snapshot.
     pub(in crate::front) unsaved: u64,
 }
 
@@ -45,7 +45,7 @@ impl Saves {
     }
 }
 
-/// `SAVE`: answers when it is done.
+/// `SAVE`: replies when the snapshot is complete.
 pub(in crate::front) async fn save(context: &Context<'_>) -> Outcome<Reply> {
     if context.shared.handle.save().await { Ok(Reply::OK) } else { Err(NOT_SAVED) }
 }

@@ -1,5 +1,5 @@
-//! SHUTDOWN: the process ends as if it had been sent SIGTERM: it hands leadership over, and its clients finish what they
-//! have begun. Nothing that was answered is lost, whatever the options say.
+//! `SHUTDOWN`: exits as on SIGTERM, after transferring leadership and draining clients. No acknowledged write is lost,
+//! whatever the options.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;

@@ -1,4 +1,4 @@
-//! SLOWLOG: the commands that clients have waited for longest, lately.
+//! `SLOWLOG`: recent slow commands.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
@@ -9,7 +9,7 @@ use crate::front::context::Context;
 use crate::front::help::reply;
 use crate::stats::slow_log::Entry;
 
-/// Entries that are answered if the call does not say how many.
+/// The default count of `SLOWLOG GET`.
 const SHOWN: usize = 10;
 const BAD_COUNT: Stop = Stop::text("ERR count should be greater than or equal to -1");
 

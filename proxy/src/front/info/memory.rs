@@ -1,5 +1,4 @@
-//! The memory of the process. The allocator does not say how much of it is in use, so the kernel's numbers stand for
-//! both: what is used and what is resident are the same.
+//! `INFO memory`. The allocator has no usage statistics, so used memory is reported as the resident size.
 
 use conf::MemoryBound;
 
@@ -7,13 +6,13 @@ use super::lines;
 use crate::metrics::resident_now_and_most;
 use crate::shared::Shared;
 
-/// What is known of it.
+/// The memory usage of the process, in bytes.
 pub(in crate::front) struct Memory {
-    /// All of it.
+    /// The resident size.
     pub(in crate::front) used: u64,
-    /// The most that there was.
+    /// The peak resident size.
     pub(in crate::front) peak: u64,
-    /// When the server was made, before it had clients or read any data.
+    /// The resident size at startup, before any client connected or data was read.
     pub(in crate::front) startup: u64,
     /// Requests and unsent replies of clients.
     pub(in crate::front) clients: u64,
@@ -26,23 +25,23 @@ impl Memory {
         Self { used, peak, startup, clients: shared.clients.memory.total() as u64 }
     }
 
-    /// What is no data.
+    /// Memory that does not hold data.
     pub(in crate::front) fn overhead(&self) -> u64 {
         (self.startup + self.clients).min(self.used)
     }
 
-    /// What is left for data: buffers and caches of the storage and of the log.
+    /// Memory attributed to data: the buffers and caches of the storage and the log.
     pub(in crate::front) fn dataset(&self) -> u64 {
         self.used - self.overhead()
     }
 
-    /// How many percent data is of what has come since the start.
+    /// The dataset as a percentage of the growth since startup.
     pub(in crate::front) fn dataset_percent(&self) -> f64 {
         percent(self.dataset(), self.used - self.startup)
     }
 }
 
-/// How many percent a part is of a whole.
+/// `part` as a percentage of `whole`, or 0 if `whole` is 0.
 pub(in crate::front) fn percent(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 * 100.0 / whole as f64 }
 }
@@ -90,7 +89,7 @@ pub(super) fn write(shared: &Shared, scripts: i64, text: &mut String) {
     );
 }
 
-/// Bytes for people, as Redis writes them: `1.37M`.
+/// Formats a byte count as Redis does: `1.37M`.
 pub(in crate::front) fn human(bytes: u64) -> String {
     let mut value = bytes as f64;
     for unit in ["B", "K", "M", "G"] {

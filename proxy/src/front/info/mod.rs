@@ -32,7 +32,7 @@ use crate::shared::Shared;
 
 pub(super) use memory::{Memory, human, percent};
 
-/// The sections, in the order in which they are written, and whether they are shown to who names none.
+/// The sections in output order, and whether each is shown by default.
 const SECTIONS: [(&str, bool); 17] = [
     ("server", true),
     ("clients", true),
@@ -53,7 +53,7 @@ const SECTIONS: [(&str, bool); 17] = [
     ("keyspace", true),
 ];
 
-/// Those of `listen.sentinel`.
+/// The sections for clients of `listen.sentinel`.
 const SENTINEL_SECTIONS: [(&str, bool); 5] =
     [("server", true), ("clients", true), ("stats", true), ("cpu", true), ("sentinel", true)];
 
@@ -143,7 +143,7 @@ pub(crate) async fn write_node_section(shared: &Shared, section: &str, text: &mu
     }
 }
 
-/// Not in `replication`, where Sentinels and clients would take them for servers to fail over to.
+/// Lists stock replicas. In the `replication` section, Sentinels and clients would take them for failover targets.
 fn replicas(shared: &Shared, text: &mut String) {
     let replicas = shared.replicas.all();
     lines(text, &[("connected_replicas", &replicas.len())]);
@@ -179,7 +179,7 @@ fn backup(shared: &Shared, text: &mut String) {
     );
 }
 
-/// Whether this node cannot serve yet: clients that look here before they send anything wait.
+/// Whether this node cannot serve yet. Clients with a ready check wait while `INFO` reports loading.
 fn is_starting(shared: &Shared) -> bool {
     shared.handle.status().role == Role::Starting
 }
@@ -190,21 +190,20 @@ pub(crate) async fn is_loading(shared: &Shared) -> bool {
     State::from_reply(&read.reply).is_some()
 }
 
-/// The databases that clients can have and that have keys, each with its number, its keys, and how many of them have a
-/// deadline.
+/// The number, key count and expiring key count of each non-empty client database.
 pub(super) async fn databases(shared: &Shared) -> Vec<[i64; 3]> {
     let mut databases = all_databases(shared).await;
     databases.retain(|[number, ..]| *number < i64::from(MOST_DATABASES));
     databases
 }
 
-/// How many scripts there are. What they are is not looked at: it may be in another process, which does not answer.
+/// The number of cached scripts. Their bodies are not read, because an external storage may be unresponsive.
 async fn scripts(shared: &Shared) -> i64 {
     let own = all_databases(shared).await.into_iter().find(|[number, ..]| *number == i64::from(SCRIPTS));
     own.map_or(0, |[_, keys, _]| keys)
 }
 
-/// The same of all databases. Without a read barrier: this describes the node, also when it has no leader.
+/// Like `databases`, but includes internal ones. There is no read barrier, so that `INFO` works without a leader.
 async fn all_databases(shared: &Shared) -> Vec<[i64; 3]> {
     let read = shared.handle.adapter().read(0, vec![Bytes::from_static(b"raft.keyspace")], 0).await;
     let Reply::Array(databases) = read.reply else { return Vec::new() };

@@ -1,4 +1,4 @@
-//! What is on disk: Redis's RDB file is the newest snapshot here, and its append-only file is the Raft log.
+//! `INFO persistence`. The RDB fields describe the latest snapshot, and the AOF fields the Raft log.
 
 use super::lines;
 use crate::front::diagnostics::saving::Saves;

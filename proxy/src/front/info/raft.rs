@@ -60,7 +60,7 @@ pub(super) async fn write(shared: &Shared, text: &mut String) {
     }
 }
 
-/// What RedisRaft says of its log and its snapshots, from the numbers behind the metrics.
+/// Writes RedisRaft's log and snapshot fields, from the metrics.
 fn write_log(shared: &Shared, status: &NodeStatus, text: &mut String) {
     shared.handle.publish_metrics();
     let registry = metrics::registry();
@@ -90,11 +90,11 @@ fn write_log(shared: &Shared, status: &NodeStatus, text: &mut String) {
     );
 }
 
-/// `raft_node<id>`: address and port are those that the membership says, `resp` is where clients connect, as the
-/// node itself says.
+/// Writes a `raft_node<id>` line. The address and port come from the membership; `resp` is the client address that the
+/// member itself reports.
 ///
-/// `last_conn_secs`, `conn_errors` and `conn_oks` are of connections from this node to that one, as RedisRaft counts
-/// them; this node has none to itself.
+/// As in RedisRaft, `last_conn_secs`, `conn_errors` and `conn_oks` describe connections from this node to that member.
+/// A node has none to itself.
 fn node(member: &MemberStatus, health: Option<&MemberHealth>, text: &mut String) {
     let (address, port) = member.raft.rsplit_once(':').unwrap_or((&member.raft, "0"));
     let (state, resp) =

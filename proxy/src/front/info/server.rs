@@ -1,4 +1,4 @@
-//! The sections about the process, its clients, and its place among others.
+//! The `server`, `clients`, `replication` and `cpu` sections of `INFO`.
 
 use adapter::clock::unix_time;
 use nix::sys::resource::{Usage, UsageWho, getrusage};
@@ -9,7 +9,7 @@ use crate::front::diagnostics::role;
 use crate::front::handshake::REDIS_VERSION;
 use crate::shared::Shared;
 
-/// The clock by which Redis's objects age: seconds, as far as 24 bits hold them.
+/// The mask of Redis's LRU clock, which counts seconds in 24 bits.
 const LRU_CLOCK: u64 = (1 << 24) - 1;
 
 pub(super) fn server(shared: &Shared, mode: &str, text: &mut String) {
@@ -74,8 +74,8 @@ pub(super) fn clients(shared: &Shared, text: &mut String) {
     );
 }
 
-/// Every node takes writes: to a client of Redis it is a master without replicas. The offset is the index of the last
-/// entry of the log that it has applied, and the log is what Redis calls the backlog.
+/// A node with a majority accepts writes, so it appears as a master without replicas. The offset is its applied index,
+/// and the backlog fields describe the Raft log.
 pub(super) fn replication(shared: &Shared, text: &mut String) {
     let status = shared.handle.status();
     let kept = status.last_log.saturating_sub(status.purged);

@@ -1,4 +1,4 @@
-//! What was counted since the start, or since `CONFIG RESETSTAT`.
+//! The statistics sections of `INFO`. Counters run from startup or the last `CONFIG RESETSTAT`.
 
 use std::fmt::Write as _;
 

@@ -1,18 +1,17 @@
-//! `MIGRATE`: keys go from here to another server that speaks the Redis protocol.
+//! `MIGRATE`: moves keys to another Redis-protocol server.
 //!
-//! Each key is read with its revision, restored there, and removed here once the target has confirmed it. The removal is
-//! in the log and has the revision with it: a key that was changed meanwhile stays. So a value is always on one of both
-//! sides, whatever happens:
+//! Each key is read with its revision, restored on the target, and deleted here once the target has confirmed. The
+//! deletion goes through the log and is conditional on the revision, so a key that changed in the meantime stays. A
+//! value therefore always exists on at least one side:
 //!
-//! | what happens | here | at the target |
+//! | Failure | Key on the source | Key on the target |
 //! |---|---|---|
-//! | it refuses a key | stays | as it was |
-//! | it dies, hangs or its answer is lost | stays | may have it |
-//! | the key is changed here meanwhile | stays | has the value from before: `TRYAGAIN` |
-//! | this node dies, or the outcome of the removal is unknown | stays, or is removed | has it |
+//! | the target rejects the key | kept | unchanged |
+//! | the target crashes or hangs, or its reply is lost | kept | may exist |
+//! | the key changes during the transfer | kept | has the old value (`TRYAGAIN`) |
+//! | this node crashes, or the outcome of the deletion is unknown | kept or deleted | exists |
 //!
-//! There is one value in memory at a time, or a few small ones: no more than [`BATCH_BYTES`] are under way before their
-//! answers are waited for.
+//! To bound memory, sending pauses for the target's replies once [`BATCH_BYTES`] are in flight.
 
 mod request;
 mod target;
@@ -31,9 +30,9 @@ use super::context::Context;
 use super::in_log::InLog;
 use crate::resp::errors::RespError;
 
-/// Bytes of values at which the answers of the target are waited for.
+/// A batch ends once its values reach this size.
 const BATCH_BYTES: usize = 1024 * 1024;
-/// Keys at which they are, too.
+/// The maximum number of keys in a batch.
 const BATCH_KEYS: usize = 256;
 
 const CHANGED: Stop = Stop::text(
@@ -46,7 +45,7 @@ const KILLED: Stop = Stop::text("IOERR the connection was closed during the tran
 pub(super) async fn migrate(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let request = Request::parse(args)?;
     let handle = &context.shared.handle;
-    // What the client has been told is seen, wherever it was written.
+    // Include every acknowledged write, whichever node received it.
     handle
         .read_barrier(Consistency::Linearizable, context.session.seen)
         .await
@@ -67,26 +66,26 @@ pub(super) async fn migrate(context: &mut Context<'_>, args: &[&[u8]]) -> Outcom
     done.unwrap_or(Err(KILLED))
 }
 
-/// A key as it was read here.
+/// A dumped key.
 struct Read {
     sent: Sent,
-    /// Milliseconds that it has left; 0 for ever.
+    /// The remaining TTL in milliseconds; 0 for none.
     ttl: i64,
     value: Bytes,
 }
 
-/// What is remembered of a key that the target has not answered yet.
+/// A key that the target has not acknowledged yet.
 struct Sent {
     key: Bytes,
     revision: Bytes,
-    /// When it expires, Unix milliseconds.
+    /// The expiry time, in Unix milliseconds.
     deadline: Option<u64>,
 }
 
 struct Migration<'a, 'c> {
     context: &'a Context<'c>,
     request: &'a Request<'a>,
-    /// The connection, once there is something to be sent.
+    /// Opened when the first key is sent.
     target: Option<Target>,
     /// Keys that the target has not answered yet.
     sent: Vec<Sent>,
@@ -95,7 +94,7 @@ struct Migration<'a, 'c> {
     refused: Option<String>,
     /// A key was changed here after it had been read.
     has_changed: bool,
-    /// The entry of the log that removed the last keys here.
+    /// The log index of the latest deletion.
     written: u64,
 }
 
@@ -106,7 +105,7 @@ impl Migration<'_, '_> {
             if let Some(read) = self.read(key).await?
                 && let Err(stop) = self.send(read).await
             {
-                // It may have confirmed others before.
+                // The target may have confirmed earlier keys, which must still be deleted here.
                 self.settle().await?;
                 return Err(stop);
             }
@@ -123,7 +122,7 @@ impl Migration<'_, '_> {
         }
     }
 
-    /// Reads a key, all of it at one moment; none if it is not there.
+    /// Atomically reads a key's revision, TTL and dump. Returns `None` if the key is missing.
     async fn read(&self, key: &[u8]) -> Outcome<Option<Read>> {
         let (shared, database) = (self.context.shared, self.context.session.database);
         let key = Bytes::copy_from_slice(key);
@@ -140,7 +139,7 @@ impl Migration<'_, '_> {
             return Ok(None);
         };
         let Some(Reply::Integer(revision)) = revisions.first() else { return Ok(None) };
-        // 0 is for ever to RESTORE, and -1 to PTTL.
+        // "No expiry" is -1 for `PTTL`, but 0 for `RESTORE`.
         let ttl = if *ttl < 0 { 0 } else { (*ttl).max(1) };
         let deadline = (ttl > 0).then(|| now_ms.saturating_add_signed(ttl));
         let sent = Sent { key, revision: revision.to_string().into(), deadline };
@@ -165,7 +164,7 @@ impl Migration<'_, '_> {
         Ok(())
     }
 
-    /// Waits for the answers of the target, and removes here what it has confirmed.
+    /// Waits for the target's replies, and deletes the keys that it has confirmed.
     async fn settle(&mut self) -> Outcome<()> {
         let Some(target) = &mut self.target else { return Ok(()) };
         let (mut confirmed, mut lost) = (Vec::new(), Ok(()));
@@ -173,7 +172,7 @@ impl Migration<'_, '_> {
             match target.answer().await {
                 Ok(Answer::Done) => confirmed.push(sent),
                 Ok(Answer::Refused(error)) => drop(self.refused.get_or_insert(error)),
-                // What was confirmed before is still to be removed.
+                // Keys confirmed before the error must still be deleted.
                 Err(stop) => {
                     lost = Err(stop);
                     break;
@@ -187,7 +186,7 @@ impl Migration<'_, '_> {
         lost
     }
 
-    /// Removes keys here that have the revisions with which they were read.
+    /// Deletes the keys whose revisions have not changed since they were read.
     async fn remove(&mut self, keys: &[Sent]) -> Outcome<()> {
         let handle = &self.context.shared.handle;
         let in_log = InLog::of_read(self.context.session.database);
@@ -201,7 +200,7 @@ impl Migration<'_, '_> {
         for (reply, key) in committed.replies.into_iter().zip(keys) {
             match reply {
                 Reply::Error(text) => return Err(Stop::Error(text)),
-                // What has expired here expires there, too.
+                // Expiry does not count as a change: the key expires on the target too.
                 Reply::Null => self.has_changed |= key.deadline.is_none_or(|deadline| now_ms < deadline),
                 _ => {}
             }

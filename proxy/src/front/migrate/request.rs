@@ -1,4 +1,4 @@
-//! What a `MIGRATE` asks for.
+//! Parses the arguments of `MIGRATE`.
 
 use std::time::Duration;
 
@@ -10,33 +10,31 @@ use adapter::error::Outcome;
 const KEY_AND_KEYS: Stop =
     Stop::text("ERR When using MIGRATE KEYS option, the key argument must be set to the empty string");
 
-/// If none is given.
+/// Used when the timeout is zero or negative.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
-/// No target is waited for any longer: it may be gone, and nobody looks at the client meanwhile.
+/// The cap on the timeout. The target may be dead, and a client disconnect goes unnoticed during the wait.
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// See the module.
+/// The arguments of `MIGRATE`.
 pub(super) struct Request<'a> {
     /// The name or the address of the target.
     pub(super) host: &'a [u8],
-    /// Its port.
     pub(super) port: &'a [u8],
-    /// The database there.
+    /// The database on the target.
     pub(super) database: i64,
-    /// How long the target may take each time that it is waited for.
+    /// The timeout of each I/O operation.
     pub(super) timeout: Duration,
-    /// The keys stay here.
+    /// `COPY`: keep the source keys.
     pub(super) copy: bool,
-    /// Keys that are there are replaced.
+    /// `REPLACE`: overwrite existing keys on the target.
     pub(super) replace: bool,
-    /// What `AUTH` is to be given; nothing if nobody has to authenticate.
+    /// The arguments for `AUTH`; empty to skip authentication.
     pub(super) credentials: Vec<&'a [u8]>,
-    /// The keys.
     pub(super) keys: Vec<&'a [u8]>,
 }
 
 impl<'a> Request<'a> {
-    /// Reads a call, in Redis's order.
+    /// Parses a command, and reports errors in the same order as Redis.
     pub(super) fn parse(args: &[&'a [u8]]) -> Outcome<Self> {
         let [_, host, port, key, database, timeout, options @ ..] = args else {
             return Err(text::wrong_arity("migrate"));

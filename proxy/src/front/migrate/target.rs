@@ -1,7 +1,7 @@
-//! The server that keys are sent to.
+//! The connection to the target of `MIGRATE`.
 //!
-//! It may be anybody: an operator has named it. So of its answers only their first line is looked at, and no more than
-//! [`LONGEST_LINE`] of that. To everything that is sent here, a line is the answer.
+//! The target is untrusted. Every command sent to it has a single-line reply, so only one line of at most
+//! [`LONGEST_LINE`] bytes is read per command.
 
 use std::io;
 use std::time::Duration;
@@ -22,21 +22,21 @@ const NOT_CONNECTED: Stop = Stop::text("IOERR error or timeout connecting to the
 const NOT_SENT: Stop = Stop::text("IOERR error or timeout writing to target instance");
 const NOT_ANSWERED: Stop = Stop::text("IOERR error or timeout reading to target instance");
 
-/// Bytes of an answer.
+/// The maximum length of a reply, including its type byte and CRLF.
 const LONGEST_LINE: u64 = 1024;
 
 /// A connection to the target.
 pub(super) struct Target {
     stream: BufReader<TcpStream>,
-    /// How long each step may take.
+    /// The timeout of each read and write.
     patience: Duration,
 }
 
-/// What the target says to a command.
+/// The target's reply to a command.
 pub(super) enum Answer {
-    /// It is done.
+    /// A status reply.
     Done,
-    /// An error, without the mark in front of it.
+    /// An error, without its leading `-`.
     Refused(String),
 }
 
@@ -48,7 +48,7 @@ impl Target {
         let connecting = TcpStream::connect((&*host, port.ok_or(NOT_SENT)?));
         let stream = match timeout(request.timeout, connecting).await {
             Ok(Ok(stream)) => stream,
-            // Redis learns of it when it begins to write.
+            // Redis reports a refused connection as a write error.
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => return Err(NOT_SENT),
             _ => return Err(NOT_CONNECTED),
         };
@@ -61,7 +61,7 @@ impl Target {
         Ok(target)
     }
 
-    /// Sends a command that has to be done before anything else makes sense.
+    /// Sends a setup command, and fails unless the target accepts it.
     async fn call(&mut self, args: &[&[u8]]) -> Outcome<()> {
         self.send(args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect()).await?;
         match self.answer().await? {
@@ -72,7 +72,7 @@ impl Target {
         }
     }
 
-    /// Sends a command: an array of strings, as a reply of them is. Large ones are not copied.
+    /// Sends a command. It has the same encoding as an array reply, so large arguments are not copied.
     pub(super) async fn send(&mut self, args: Vec<Bytes>) -> Outcome<()> {
         let mut output = Output::default();
         encode(&Reply::bulks(args), Protocol::Resp2, &mut output);
@@ -88,7 +88,7 @@ impl Target {
         Ok(())
     }
 
-    /// Waits for the answer to the first command that has none yet.
+    /// Reads the reply to the oldest outstanding command.
     pub(super) async fn answer(&mut self) -> Outcome<Answer> {
         let mut line = Vec::new();
         let mut limited = (&mut self.stream).take(LONGEST_LINE);

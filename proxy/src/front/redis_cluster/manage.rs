@@ -1,5 +1,5 @@
-//! CLUSTER MEET, FORGET, REPLICATE, FAILOVER, RESET: Redis Cluster's words for changes of the membership and of the
-//! leader. Slots stay where they are: all of them are everywhere.
+//! `CLUSTER MEET`, `FORGET`, `REPLICATE`, `FAILOVER` and `RESET`, mapped to Raft membership and leadership changes.
+//! Slots never move, because every node has all of them.
 
 use adapter::command::{arg, text};
 use adapter::error::Outcome;
@@ -10,7 +10,7 @@ use super::map::{ClusterNode, Map};
 use crate::front::context::Context;
 use crate::front::nodes::failed;
 
-/// How far Redis puts the port for nodes behind the one for clients, if nobody says where it is.
+/// Redis's default offset from the client port to the cluster bus port.
 const BUS_PORT_OFFSET: i64 = 10_000;
 
 /// Finds a node by its name.
@@ -22,7 +22,7 @@ fn unknown(name: &[u8]) -> Stop {
     Stop::say(format!("ERR Unknown node {}", text::shown(name)))
 }
 
-/// Checks what can be checked before anybody is asked.
+/// Validates the arguments before any peer is contacted.
 pub(super) fn check(name: &str, args: &[&[u8]]) -> Outcome<()> {
     match name {
         "meet" => bus_address(args).map(|_| ()),
@@ -56,7 +56,7 @@ pub(super) async fn run(context: &Context<'_>, map: &Map, name: &str, args: &[&[
     }
 }
 
-/// `CLUSTER MEET ip port [bus-port]`: the node there joins. Answers where its port for nodes is.
+/// Parses `CLUSTER MEET ip port [bus-port]` into the other node's Raft address.
 fn bus_address(args: &[&[u8]]) -> Outcome<String> {
     let (host, rest) = (args[2], &args[3..]);
     let invalid =
@@ -84,7 +84,7 @@ fn wrong_number(sub: &[u8]) -> Stop {
     ))
 }
 
-/// A node that waits for a cluster joins that of the node it meets; a member lets the node it meets in.
+/// A node without a cluster joins the other node's cluster. A member adds the other node to its own.
 async fn meet(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     let (handle, raft) = (&context.shared.handle, bus_address(args)?);
     if handle.status().cluster_id.is_empty() {
@@ -102,14 +102,14 @@ async fn forget(context: &Context<'_>, id: u64, name: &[u8]) -> Outcome<Reply> {
     let change = Change::Remove { id, force: false };
     match context.shared.handle.change_membership(change).await {
         Ok(_) => Ok(Reply::OK),
-        // Others have forgotten it a moment ago.
+        // The node was removed concurrently.
         Err(ChangeError::NoSuchNode) => Err(unknown(name)),
         Err(error) => Err(failed(error)),
     }
 }
 
-/// `CLUSTER FAILOVER [FORCE | TAKEOVER]`: this node leads in the end. Nobody leads without a majority, so to take
-/// over is no more than to insist: it waits for somebody to hand leadership over, if nobody leads right now.
+/// `CLUSTER FAILOVER [FORCE | TAKEOVER]`: transfers leadership to this node. The options cannot bypass the majority;
+/// they only make the command wait for a leader instead of failing without one.
 async fn failover(context: &Context<'_>, map: &Map, insists: bool) -> Outcome<Reply> {
     if !map.is_led && !insists {
         return Err(Stop::text("ERR Master is down or failed, please use CLUSTER FAILOVER FORCE"));
@@ -118,7 +118,7 @@ async fn failover(context: &Context<'_>, map: &Map, insists: bool) -> Outcome<Re
     Ok(Reply::OK)
 }
 
-/// `CLUSTER REPLICATE node`: everybody follows the leader already.
+/// `CLUSTER REPLICATE node`: a no-op for the leader, which every node already follows.
 fn replicate(map: &Map, name: &[u8]) -> Outcome<Reply> {
     let node = find(map, name)?;
     if node.id == map.me {
@@ -130,7 +130,7 @@ fn replicate(map: &Map, name: &[u8]) -> Outcome<Reply> {
     }
 }
 
-/// `CLUSTER RESET [HARD | SOFT]`: a node does not forget its cluster while it holds a vote in it.
+/// `CLUSTER RESET [HARD | SOFT]`: always rejected, because a voter must not forget its Raft state.
 pub(super) fn reset(args: &[&[u8]]) -> Outcome<Reply> {
     match args {
         [_, _] => {}

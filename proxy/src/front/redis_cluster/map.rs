@@ -1,5 +1,5 @@
-//! The cluster as clients of Redis Cluster see it: one shard with all slots, the leader as its master, everybody else
-//! as replicas.
+//! The topology shown to Redis Cluster clients: one shard with all slots, the leader as its master, and the other
+//! members as replicas.
 
 use std::net::SocketAddr;
 
@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::front::context::Context;
 
-/// Where a node is reached, as Redis writes it: IPv6 addresses have no brackets.
+/// A node's address in Redis's format: IPv6 addresses have no brackets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::front) struct HostPort {
     /// A name or an address; empty if it is not known.
@@ -27,40 +27,40 @@ impl HostPort {
         Self { host: host.to_owned(), port: port.parse().unwrap_or(0) }
     }
 
-    /// Whether the host is a name, which Redis shows apart.
+    /// Whether the host is a DNS name, which Redis reports in a separate field.
     pub(in crate::front) fn is_named(&self) -> bool {
         !self.host.is_empty() && self.host.parse::<std::net::IpAddr>().is_err()
     }
 }
 
-/// A node.
+/// A member, as shown to Redis Cluster and Sentinel clients.
 #[derive(Clone, Debug)]
 pub(in crate::front) struct ClusterNode {
-    /// Its id in the Raft cluster.
+    /// The Raft node id.
     pub(in crate::front) id: NodeId,
-    /// Its name among clients: 40 hexadecimal digits.
+    /// The Redis Cluster node id: 40 hexadecimal digits.
     pub(in crate::front) name: String,
-    /// Where clients reach it.
+    /// The client address.
     pub(in crate::front) place: HostPort,
-    /// The port for nodes.
+    /// The Raft port.
     pub(in crate::front) bus_port: u16,
-    /// Whether it answers now.
+    /// Whether the node is reachable.
     pub(in crate::front) is_up: bool,
-    /// How far it has applied the log.
+    /// The node's applied log index.
     pub(in crate::front) applied: u64,
-    /// When a connection to it was last opened from here.
+    /// When this node last opened a connection to the member.
     pub(in crate::front) connected_ms: u64,
 }
 
-/// What is known of the cluster.
+/// This node's view of the cluster topology.
 #[derive(Debug)]
 pub(super) struct Map {
     /// This node.
     pub(super) me: NodeId,
-    /// Who has the slots: who leads or, while that is nobody or somebody who does not answer, this node, which takes
-    /// commands on for whoever will lead. A node without a majority names a peer. None before there is a cluster.
+    /// The owner of the slots: the leader or, if none is reachable, this node, which forwards commands to the next
+    /// leader. A node without a majority names a peer. `None` until there is a cluster.
     pub(super) master: Option<NodeId>,
-    /// Whether somebody leads.
+    /// Whether there is a reachable leader.
     pub(super) is_led: bool,
     /// Whether commands are served, at the latest after an election.
     pub(super) is_ok: bool,
@@ -73,7 +73,7 @@ pub(super) struct Map {
 }
 
 impl Map {
-    /// Looks around. A node that does not answer costs a quarter of a second.
+    /// Queries all members. An unresponsive node delays this by a quarter of a second.
     pub(super) async fn look(context: &Context<'_>) -> Self {
         let handle = &context.shared.handle;
         let (status, members) = (handle.status(), handle.glance().await);
@@ -86,10 +86,10 @@ impl Map {
             .filter_map(|member| member.node.as_ref())
             .filter(|node| has_majority && node.role == Role::Leader)
             .max_by_key(|node| node.term);
-        // One that is not in its cluster yet, or no more, takes nothing on.
+        // A node that has not joined yet, or was removed, cannot forward commands.
         let is_member =
             !status.cluster_id.is_empty() && !matches!(status.role, Role::Starting | Role::Removed);
-        // The majority, if there is one, is among the silent voters. A client that asks again may be given another.
+        // Any majority includes unreachable voters. Pick one at random, so that a retry may get another.
         let elsewhere = silent.choose(&mut rand::rng()).filter(|_| !has_majority).map(|member| member.id);
         let master = leader.map(|leader| leader.id).or(elsewhere).unwrap_or(status.id);
         let epoch = leader.map_or(status.term, |leader| leader.term);
@@ -118,7 +118,7 @@ impl Map {
         }
     }
 
-    /// Finds a node by its name among clients.
+    /// Finds a node by its Redis Cluster node id.
     pub(super) fn find(&self, name: &[u8]) -> Option<&ClusterNode> {
         self.nodes.iter().find(|node| node.name.as_bytes() == name)
     }
@@ -135,14 +135,14 @@ impl Map {
     }
 }
 
-/// What clients are told of a member.
+/// Describes a member for clients.
 pub(in crate::front) fn entry(
     cluster: &str,
     member: &MemberStatus,
     me: NodeId,
     local: SocketAddr,
 ) -> ClusterNode {
-    // Who answers says it best; the membership may not have heard yet.
+    // Prefer the address that the node itself reports; the membership may be outdated.
     let told = member.node.as_ref().map_or("", |node| &node.resp);
     let mut place = HostPort::read(if told.is_empty() { &member.resp } else { told });
     if is_everywhere(&place) {
@@ -162,12 +162,12 @@ pub(in crate::front) fn entry(
     }
 }
 
-/// `0.0.0.0`: where a node listens, and nobody reaches it.
+/// Whether the host is a wildcard address such as `0.0.0.0`, which clients cannot connect to.
 fn is_everywhere(place: &HostPort) -> bool {
     place.host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// The name of a thing in a cluster, always the same: 40 hexadecimal digits.
+/// Derives a stable id of 40 hexadecimal digits from a cluster id and a label.
 pub(in crate::front) fn name(cluster: &str, thing: &str) -> String {
     let text = format!("{cluster}/{thing}");
     format!("{:032x}{:08x}", xxh3_128(text.as_bytes()), xxh3_64(text.as_bytes()) as u32)
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_read_as_redis_writes_them() {
+    fn addresses_are_parsed_into_the_redis_format() {
         let place = |host: &str, port| HostPort { host: host.to_owned(), port };
         assert_eq!(HostPort::read("node1.example:6400"), place("node1.example", 6400));
         assert_eq!(HostPort::read("[::1]:6400"), place("::1", 6400));
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn names_have_40_digits_and_stay() {
+    fn names_are_stable_and_have_40_digits() {
         assert_eq!(name("c", "1"), name("c", "1"));
         assert_ne!(name("c", "1"), name("c", "2"));
         assert_ne!(name("c", "1"), name("d", "1"));
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_listens_everywhere_is_where_its_client_found_it() {
+    fn wildcard_address_is_replaced_by_the_local_address_of_the_connection() {
         let member = MemberStatus {
             id: 1,
             voter: true,

@@ -1,9 +1,9 @@
-//! CLUSTER: what clients of Redis Cluster ask for, and what its operators are used to.
+//! `CLUSTER`: compatibility with Redis Cluster clients and tools.
 //!
-//! | module | what it says |
+//! | Module | Contents |
 //! |---|---|
 //! | [`map`] | the cluster as such clients see it |
-//! | [`show`] | the map in the forms that they read |
+//! | [`show`] | the reply formats of the topology |
 //! | [`manage`] | CLUSTER MEET, FORGET, REPLICATE, FAILOVER, RESET |
 
 mod manage;
@@ -23,13 +23,13 @@ use super::help;
 use map::Map;
 pub(super) use map::name;
 
-/// What stand-alone nodes answer to commands of Redis Cluster.
+/// A standalone node's reply to Redis Cluster commands.
 pub(super) const DISABLED: Stop = Stop::text("ERR This instance has cluster support disabled");
 const NO_MAP: Stop = Stop::text("LOADING this node is not in its cluster");
 const INVALID_SLOT: Stop = Stop::text("ERR Invalid slot");
 const INVALID_SLOT_OR_COUNT: Stop = Stop::text("ERR Invalid slot or number of keys");
 
-/// `ASKING`: no slot is ever on its way from one node to another, so there is nothing to be asked for.
+/// `ASKING`: slots never migrate, so this only marks the client as cluster-aware.
 pub(super) fn asking(context: &mut Context<'_>) -> Outcome<Reply> {
     if !context.shared.shows_cluster() {
         return Err(DISABLED);
@@ -53,7 +53,7 @@ pub(super) async fn run(context: &mut Context<'_>, name: &str, args: &[&[u8]]) -
         "getkeysinslot" => get_keys(context, args).await,
         "myid" => Ok(own_name(context, |id| id.to_string())),
         "myshardid" => Ok(own_name(context, |_| "shard".to_owned())),
-        // The membership is on disk before it is in force.
+        // Membership changes are persisted before they take effect.
         "saveconfig" => Ok(Reply::OK),
         "reset" => manage::reset(args),
         _ => with_map(context, name, args).await,
@@ -79,7 +79,7 @@ async fn with_map(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<
             id if Some(id) == map.master => Ok(show::replicas(&map)),
             _ => Err(Stop::text("ERR The specified node is not a master")),
         },
-        // This node's own view: it is the only one that it can answer for.
+        // Failure reports are not gossiped, so only this node's view counts.
         "count-failure-reports" => {
             manage::find(&map, args[2]).map(|node| Reply::Integer(i64::from(!node.is_up)))
         }
@@ -110,7 +110,7 @@ async fn get_keys(context: &Context<'_>, args: &[&[u8]]) -> Outcome<Reply> {
     Ok(look_into(context, &[args[2], args[3]]).await)
 }
 
-/// What this node has in a slot now, as in Redis: without a read barrier.
+/// Reads a slot's keys from local storage, without a read barrier.
 async fn look_into(context: &Context<'_>, args: &[&[u8]]) -> Reply {
     let mut call = vec![Bytes::from_static(slot::LOOK.as_bytes())];
     call.extend(args.iter().map(|arg| Bytes::copy_from_slice(arg)));

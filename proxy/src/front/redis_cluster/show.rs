@@ -1,4 +1,4 @@
-//! The cluster's map in the forms that clients and people read: CLUSTER INFO, NODES, REPLICAS, SLOTS, SHARDS, LINKS.
+//! Formats the topology for `CLUSTER INFO`, `NODES`, `REPLICAS`, `SLOTS`, `SHARDS` and `LINKS`.
 
 use std::fmt::Write as _;
 
@@ -80,7 +80,7 @@ fn line(map: &Map, node: &ClusterNode) -> String {
     text
 }
 
-/// `CLUSTER SLOTS`: one range, with everybody who serves it, the master first.
+/// `CLUSTER SLOTS`: one range with all serving nodes, the master first.
 pub(super) fn slots(map: &Map) -> Reply {
     let mut range = vec![Reply::Integer(0), Reply::Integer(i64::from(SLOTS - 1))];
     range.extend(map.serving().map(|node| {
@@ -123,7 +123,7 @@ fn shard_node(map: &Map, node: &ClusterNode) -> Reply {
     Reply::Map(fields)
 }
 
-/// `CLUSTER LINKS`: the links from this node to its peers. What peers open to this node is theirs to tell.
+/// `CLUSTER LINKS`: this node's outbound links. Inbound links are reported by the peers that opened them.
 pub(super) fn links(map: &Map) -> Reply {
     let peers = map.nodes.iter().filter(|node| node.id != map.me && node.is_up);
     Reply::Array(

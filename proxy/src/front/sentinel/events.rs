@@ -23,14 +23,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const DELAY: Duration = Duration::from_millis(500);
 
 struct Event {
-    /// Clients that connect later are not told: they have the new state already.
+    /// Clients that connect after this time skip the event, because they already have the new state.
     at: Instant,
     of_listener: bool,
     channel: Bytes,
     message: Bytes,
 }
 
-/// What this node has told its Sentinel clients.
+/// The topology last announced to Sentinel clients, and the events still to publish.
 #[derive(Default)]
 pub(crate) struct Sentinel(Mutex<State>);
 

@@ -48,7 +48,7 @@ pub(crate) fn offers(found: &Found) -> bool {
     OFFERED.contains(&found.parent.unwrap_or(found.spec).name)
 }
 
-/// What peers are told of `listen.sentinel`: `host:port`, `:port` for the host of `advertise.resp`, or nothing.
+/// The Sentinel address advertised to peers: `host:port`, `:port` for the host of `advertise.resp`, or empty.
 pub(crate) fn listener_address(config: &ClusterConfig) -> String {
     let address =
         |bound: SocketAddr| config.advertise.sentinel.clone().unwrap_or_else(|| format!(":{}", bound.port()));

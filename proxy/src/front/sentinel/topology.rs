@@ -9,7 +9,7 @@ use raft::types::NodeId;
 use crate::front::redis_cluster::map::{ClusterNode, entry};
 use crate::shared::Shared;
 
-/// See the module.
+/// The members and the leader, from this node's local state.
 #[derive(Clone, Debug)]
 pub(super) struct Topology {
     pub(super) me: NodeId,

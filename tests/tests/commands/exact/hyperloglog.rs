@@ -11,13 +11,13 @@ const KEYS: usize = 4;
 const CALLS: usize = 400;
 
 #[test]
-fn values_and_counts_are_those_of_redis_in_both_forms() {
+fn sparse_and_dense_values_and_counts_match_redis() {
     let mut bench = Bench::new();
     let seed = tests::seed::seed();
     let mut chance = SmallRng::seed_from_u64(seed);
     for number in 0..CALLS {
         let key = format!("e{}", chance.random_range(0..KEYS));
-        // Few at first, so that the sparse form is seen at each length; more and more later.
+        // Batches start small, to cover the sparse encoding at each length, and then grow.
         let most = 1 << (number * 11 / CALLS);
         let mut call = words(&format!("PFADD {key}"));
         call.extend((0..chance.random_range(0..=most)).map(|_| {
@@ -27,7 +27,7 @@ fn values_and_counts_are_those_of_redis_in_both_forms() {
         bench.same(&call);
         bench.same(&words(&format!("GET {key}")));
         if chance.random_ratio(1, 4) {
-            // On a copy: Redis writes into the value what it has counted.
+            // Count a copy, because Redis caches the cardinality in the value.
             bench.same(&words(&format!("COPY {key} copy REPLACE")));
             bench.same(&words("PFCOUNT copy"));
             bench.same(&words("PFCOUNT e0 e1 e2 none"));

@@ -1,5 +1,5 @@
-//! Values and replies that must be those of Redis to the last byte and the last digit: HyperLogLogs, places and the
-//! order of small collections, in numbers in which random calls of all commands never meet them.
+//! Values and replies that must match Redis exactly: HyperLogLogs, geo commands and the order of small collections, at
+//! sizes that the random differential test never reaches.
 
 mod hyperloglog;
 mod order;
@@ -29,7 +29,7 @@ impl Bench {
         Self { redis, ours: storage::on(Engine::Embedded), _server: server }
     }
 
-    /// What both answer to a call, ours first.
+    /// The replies of both sides, ours first.
     fn ask(&mut self, call: &Call) -> (Frame, Frame) {
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
         let reply: Reply = self.ours.apply(call, now_ms, 1);
@@ -42,7 +42,7 @@ impl Bench {
     }
 }
 
-/// A call from its words.
+/// Splits a command line into arguments.
 fn words(line: &str) -> Call {
     line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
 }

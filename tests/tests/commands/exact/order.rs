@@ -1,4 +1,4 @@
-//! The order of small hashes and sets, up to the limits at which Redis gives it up.
+//! The element order of small hashes and sets, up to the size at which Redis switches to a hash table.
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};

@@ -1,4 +1,4 @@
-//! Places all over the earth and close to each other, and searches of every size among them.
+//! Geo searches of all sizes, over both worldwide and clustered points.
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -15,7 +15,7 @@ const MEMBERS: usize = 500;
 const CALLS: usize = 3000;
 
 impl Bench {
-    /// Whether Redis writes numbers as 7.2 does. Before, it wrote 17 digits of each, and found a few other distances.
+    /// Whether Redis is 7.2 or later. Older versions print 17 digits, and compute a few distances differently.
     fn is_redis_7_2(&mut self) -> bool {
         let info = self.redis.call(&words("INFO server"));
         let (Frame::Verbatim(text) | Frame::Bulk(text)) = info else { panic!("{info:?}") };
@@ -26,7 +26,7 @@ impl Bench {
     }
 }
 
-/// The first things in which two replies differ. Distances that were stored may do so in the last of 17 digits.
+/// The first difference between two replies. Stored distances may differ in their last digits.
 fn difference(ours: &Frame, theirs: &Frame) -> Option<String> {
     let number = |text: &str| text.parse::<f64>().unwrap();
     match (ours, theirs) {
@@ -42,7 +42,7 @@ fn difference(ours: &Frame, theirs: &Frame) -> Option<String> {
     }
 }
 
-/// Somewhere; half of all are near to each other.
+/// Random coordinates. Half of them lie in one small region.
 fn place(chance: &mut SmallRng) -> String {
     let (longitude, latitude) = if chance.random() {
         (chance.random_range(13.0..16.0), chance.random_range(36.0..39.0))
@@ -69,7 +69,7 @@ fn search(chance: &mut SmallRng) -> String {
 }
 
 #[test]
-fn searches_find_what_redis_finds_in_its_order_and_with_its_digits() {
+fn geo_searches_match_redis_in_order_and_precision() {
     let mut bench = Bench::new();
     let seed = tests::seed::seed();
     let mut chance = SmallRng::seed_from_u64(seed);

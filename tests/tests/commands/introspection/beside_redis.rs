@@ -1,4 +1,4 @@
-//! Names and forms beside those of a real Redis. What differs on purpose is in [`NOT_HERE`].
+//! Compares field names and reply formats with a real Redis. Intentional omissions are in [`NOT_HERE`].
 
 use std::collections::BTreeSet;
 
@@ -8,12 +8,12 @@ use tests::differential::server::{Connection, RedisServer};
 use tests::raw::Client;
 use tests::solo::Solo;
 
-/// Names in Redis's INFO for which there is nothing here that would be true.
+/// Fields of Redis's `INFO` that have no meaningful value here.
 const NOT_HERE: &[&str] = &[
     // How Redis was compiled.
     "atomicvar_api",
     "gcc_version",
-    // The allocator does not tell.
+    // The allocator has no such statistics.
     "allocator_active",
     "allocator_allocated",
     "allocator_frag_bytes",
@@ -23,8 +23,8 @@ const NOT_HERE: &[&str] = &[
     "allocator_rss_ratio",
     "rss_overhead_bytes",
     "rss_overhead_ratio",
-    // Each thread has an interpreter; what it has compiled is given up and made again. Libraries may be in a Kiwi, which
-    // INFO does not wait for.
+    // Interpreters are per thread, and their compiled scripts are transient. Libraries may be stored in Kiwi, which
+    // `INFO` does not wait for.
     "number_of_functions",
     "number_of_libraries",
     "used_memory_functions",
@@ -37,7 +37,7 @@ const NOT_HERE: &[&str] = &[
     "used_memory_vm_functions",
     "used_memory_vm_total",
     "used_memory_vm_total_human",
-    // There is no main thread, and no payload is looked at twice.
+    // There is no main thread, and no separate payload sanitization.
     "dump_payload_sanitizations",
     "expire_cycle_cpu_milliseconds",
     "io_threaded_reads_processed",
@@ -50,7 +50,7 @@ const NOT_HERE: &[&str] = &[
     "used_cpu_user_main_thread",
 ];
 
-/// The names of lines that are there whatever was called.
+/// The `INFO` field names that do not depend on the workload.
 fn names(info: &Frame) -> BTreeSet<String> {
     let text = String::from_utf8_lossy(info.bytes().unwrap()).into_owned();
     let names = text.lines().filter_map(|line| line.split_once(':')).map(|(name, _)| name.to_owned());
@@ -62,7 +62,7 @@ fn names(info: &Frame) -> BTreeSet<String> {
     names.filter(is_fixed).collect()
 }
 
-/// Both sides.
+/// A Redis server and a node, with a connection to each.
 struct Pair {
     _redis: RedisServer,
     _node: Solo,
@@ -78,7 +78,7 @@ impl Pair {
         ours.call(&[b"HELLO", protocol.number().to_string().as_bytes()]);
         ours.ask("FLUSHALL");
         let mut pair = Self { theirs, ours, _redis: redis, _node: node };
-        // However slow the machine is.
+        // Keep the slow log empty even on a slow machine.
         pair.ask("CONFIG SET slowlog-log-slower-than 1000000000");
         pair.ask("SLOWLOG RESET");
         pair
@@ -92,7 +92,7 @@ impl Pair {
 }
 
 #[test]
-fn info_has_every_name_that_redis_has_and_that_can_be_known_here() {
+fn info_has_every_applicable_redis_field() {
     let mut pair = Pair::start(Protocol::Resp2);
     let (theirs, ours) = pair.ask("INFO everything");
     let (theirs, ours) = (names(&theirs), names(&ours));
@@ -125,7 +125,7 @@ fn sections_are_chosen_as_in_redis() {
             titles.filter(|title| !["# Raft", "# Storage"].contains(&&**title)).collect()
         };
         let (theirs, ours) = pair.ask(line);
-        // Redis leaves out the list of modules where there is none but for INFO modules.
+        // Without modules, Redis shows this section only for `INFO modules`.
         let (mut theirs, mut ours) = (titles(&theirs), titles(&ours));
         theirs.remove("# Modules");
         ours.remove("# Modules");
@@ -133,7 +133,7 @@ fn sections_are_chosen_as_in_redis() {
     }
 }
 
-/// Calls that must be answered alike.
+/// Commands whose replies must be identical.
 const SAME: &[&str] = &[
     "SLOWLOG GET -2",
     "SLOWLOG GET x",
@@ -225,7 +225,7 @@ const SAME: &[&str] = &[
     "EXEC",
 ];
 
-/// Calls whose answers are of the same types.
+/// Commands whose replies must have the same RESP types.
 const ALIKE: &[&str] = &[
     "LASTSAVE",
     "MEMORY USAGE a",
@@ -240,11 +240,11 @@ const ALIKE: &[&str] = &[
     "LATENCY HISTOGRAM lastsave",
 ];
 
-/// The types of a frame and of all inside of it.
+/// The type of a frame and, recursively, of its first element.
 fn shape(frame: &Frame) -> String {
     let name = format!("{:?}", std::mem::discriminant(frame));
     match frame {
-        // How many buckets there are, and arguments, depends on the call.
+        // The numbers of buckets and arguments vary.
         Frame::Array(items) | Frame::Set(items) => {
             items.first().map_or(name.clone(), |first| name + &shape(first))
         }
@@ -257,7 +257,7 @@ fn shape(frame: &Frame) -> String {
 }
 
 #[test]
-fn replies_are_those_of_redis_or_have_their_form() {
+fn replies_match_redis_in_value_or_type() {
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
         let mut pair = Pair::start(protocol);
         for line in SAME {

@@ -1,4 +1,4 @@
-//! What the nodes of a cluster say of themselves, and of each other.
+//! Introspection commands on the nodes of a cluster.
 
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
@@ -8,7 +8,7 @@ use tests::raw::Client;
 use super::{info, number, of_command};
 
 #[test]
-fn nodes_say_the_same_of_the_log_and_each_counts_the_scripts_of_its_own_clients() {
+fn nodes_agree_on_the_log_and_count_only_their_own_clients_scripts() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     cluster.wait_for_newest_version();
     let leader = cluster.leader();
@@ -18,12 +18,12 @@ fn nodes_say_the_same_of_the_log_and_each_counts_the_scripts_of_its_own_clients(
         clients[follower].call(&[b"EVAL", b"return redis.call('INCR', 'n')", b"0"]);
     }
     cluster.settle();
-    // The follower applies the last of them a moment after its client was answered.
+    // The follower may apply the last script just after its client gets the reply.
     wait_for("the follower's calls", || of_command(&mut clients[follower], "incr", "calls") == 20);
     for other in (0..3).filter(|index| *index != follower) {
         assert!(!clients[other].ask("INFO commandstats").contains("cmdstat_incr"), "node {}", other + 1);
     }
-    // Nothing is written any more, but for what the leader does by itself.
+    // Only the leader's internal entries can still be appended.
     wait_for("equal offsets", || {
         let offsets: Vec<_> = clients.iter_mut().map(|client| info(client, "master_repl_offset")).collect();
         offsets.iter().all(|offset| *offset == offsets[0])
@@ -36,7 +36,7 @@ fn nodes_say_the_same_of_the_log_and_each_counts_the_scripts_of_its_own_clients(
         assert_eq!(info(client, "raft_current_index"), info(client, "raft_last_log_index"));
     }
 
-    // A snapshot holds all changes, and is counted where it is made.
+    // A snapshot resets the unsaved changes, and is counted on the node that creates it.
     let client = &mut clients[follower];
     assert!(number(client, "rdb_changes_since_last_save") >= 20);
     let before = number(client, "raft_snapshots_created");
@@ -47,7 +47,7 @@ fn nodes_say_the_same_of_the_log_and_each_counts_the_scripts_of_its_own_clients(
 }
 
 #[test]
-fn leadership_is_handed_over_with_the_words_of_redis_and_of_redis_raft() {
+fn failover_and_timeout_now_transfer_leadership() {
     let cluster = Cluster::start(&[Engine::Embedded; 3]);
     let leader = cluster.leader();
     let (next, last) = ((leader + 1) % 3, (leader + 2) % 3);

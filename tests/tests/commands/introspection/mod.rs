@@ -1,4 +1,4 @@
-//! What a node says of itself: in the forms of a real Redis, and true.
+//! Introspection commands: their formats match Redis, and their values are accurate.
 
 mod beside_redis;
 mod cluster;
@@ -7,7 +7,7 @@ mod truth;
 
 use tests::raw::Client;
 
-/// What INFO says under a name.
+/// The value of an `INFO` field.
 fn info(client: &mut Client, name: &str) -> String {
     let info = client.ask("INFO everything");
     let found = info.split("\\r\\n").find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -19,7 +19,7 @@ fn number(client: &mut Client, name: &str) -> u64 {
     info(client, name).parse().unwrap()
 }
 
-/// A number in the line of a command: `calls`, `failed_calls`.
+/// A field of a command's `cmdstat_` line, such as `calls`.
 fn of_command(client: &mut Client, command: &str, field: &str) -> u64 {
     let line = info(client, &format!("cmdstat_{command}"));
     let found = line.split(',').find_map(|part| part.strip_prefix(field)?.strip_prefix('='));

@@ -1,4 +1,4 @@
-//! `MONITOR`: the same lines as from a real Redis, and nobody who does not read them takes memory for ever.
+//! `MONITOR`: its output matches Redis, and a monitor that does not read cannot exhaust memory.
 
 use std::io::Write;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tests::differential::server::RedisServer;
 use tests::raw::{Client, encode};
 use tests::solo::Solo;
 
-/// What is sent, each at once; `|` stands between the words of a call, as they have blanks.
+/// The pipelines to send. `|` separates arguments, because some contain spaces.
 const PIPELINES: &[&[&str]] = &[
     &["SET|a|1", "GET|a", "INCR|a", "GET"],
     &["GET|a", "HGET|a|f", "NOSUCH", "ECHO|a \"b\"\n\u{7}\u{e9}"],
@@ -24,7 +24,7 @@ const PIPELINES: &[&[&str]] = &[
     &["SUBSCRIBE|news", "UNSUBSCRIBE|news"],
 ];
 
-/// What a monitor is shown of these, without times and addresses.
+/// The monitor's output for `PIPELINES`, without timestamps and addresses.
 fn shown(port: u16) -> Vec<String> {
     let (mut monitor, mut speaker) = (Client::connect(port), Client::connect(port));
     assert_eq!(monitor.ask("MONITOR"), "+OK");
@@ -51,7 +51,7 @@ fn shown(port: u16) -> Vec<String> {
 }
 
 #[test]
-fn a_monitor_sees_what_that_of_redis_sees_of_pipelines_transactions_and_scripts() {
+fn monitor_output_matches_redis_for_pipelines_transactions_and_scripts() {
     let (redis, node) = (RedisServer::start_with_port(), Solo::start(&[]));
     let (theirs, ours) = (shown(redis.port()), shown(node.port));
     assert_eq!(ours, theirs);

@@ -1,4 +1,4 @@
-//! What one node counts is what was done.
+//! A node's statistics reflect the commands that it ran.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -32,7 +32,7 @@ fn commands_are_counted_with_those_that_scripts_call_and_those_that_fail() {
         assert_eq!(of_command(&mut client, command, field), count, "{command} {field}");
     }
     assert!(of_command(&mut client, "incr", "usec") > 0);
-    // The client's, and the script's.
+    // One error from the client's `LPUSH`, and one from the script's.
     assert_eq!(info(&mut client, "errorstat_WRONGTYPE"), "count=2");
     assert_eq!(info(&mut client, "errorstat_ERR"), "count=1");
     assert_eq!((number(&mut client, "keyspace_hits"), number(&mut client, "keyspace_misses")), (2, 1));
@@ -56,7 +56,7 @@ fn changes_are_counted_until_they_are_saved_and_expired_keys_too() {
         client.ask(line);
     }
     wait_for("a key to expire", || number(&mut client, "expired_keys") == 1);
-    // Its removal is one more.
+    // Three writes and one expiration.
     assert_eq!(number(&mut client, "rdb_changes_since_last_save"), 4);
     client.ask("SAVE");
     assert_eq!(number(&mut client, "rdb_changes_since_last_save"), 0);
@@ -66,7 +66,7 @@ fn changes_are_counted_until_they_are_saved_and_expired_keys_too() {
 }
 
 #[test]
-fn a_bit_that_is_written_as_it_was_is_no_change() {
+fn rewriting_a_bit_with_its_value_counts_as_no_change() {
     let node = Solo::start(&[]);
     let mut client = node.client();
     client.ask("SAVE");
@@ -79,7 +79,7 @@ fn a_bit_that_is_written_as_it_was_is_no_change() {
 }
 
 #[test]
-fn what_is_freed_in_the_background_is_counted() {
+fn lazily_freed_keys_are_counted() {
     let node = Solo::start(&[]);
     let mut client = node.client();
     let members: Vec<String> = (0..1000).map(|member| format!("m{member}")).collect();
@@ -98,7 +98,7 @@ fn what_is_freed_in_the_background_is_counted() {
 }
 
 #[test]
-fn rates_are_there_while_somebody_works_and_gone_a_while_later() {
+fn rates_rise_under_load_and_fall_when_idle() {
     let node = Solo::start(&[]);
     let mut client = node.client();
     for _ in 0..300 {
@@ -113,7 +113,7 @@ fn rates_are_there_while_somebody_works_and_gone_a_while_later() {
 }
 
 #[test]
-fn what_takes_long_is_in_the_slow_log_and_among_the_events() {
+fn slow_command_appears_in_slowlog_and_latency_events() {
     let node = Solo::start(&[("log.slow_command_us", "30000"), ("log.latency_threshold_ms", "30")]);
     let mut client = node.client();
     client.ask("CLIENT SETNAME me");
@@ -142,7 +142,7 @@ fn what_takes_long_is_in_the_slow_log_and_among_the_events() {
 }
 
 #[test]
-fn a_node_stops_when_it_is_told_to_and_debugs_only_where_it_may() {
+fn shutdown_exits_and_debug_can_be_disabled() {
     let mut node = Solo::start(&[("listen.debug_commands", "no")]);
     let refused = node.client().ask("DEBUG SLEEP 0");
     assert!(refused.starts_with("-ERR DEBUG command not allowed."), "{refused}");

@@ -9,7 +9,7 @@ use tests::differential::server::{self, RedisServer};
 use tests::raw;
 use tests::solo::Solo;
 
-/// A connection to one of the two.
+/// A connection to the node or to Redis.
 trait Wire {
     fn send(&mut self, args: &[&[u8]]);
     fn receive(&mut self) -> Frame;
@@ -18,7 +18,7 @@ trait Wire {
         self.send(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
     }
 
-    /// What has come until the server has read everything that was sent.
+    /// Sends a marker `PING`, and returns the frames that arrive before its reply.
     fn heard(&mut self, mark: &str) -> Vec<Frame> {
         self.send(&[b"PING", mark.as_bytes()]);
         let is_mark = |frame: &Frame| {
@@ -47,7 +47,7 @@ impl Wire for server::Connection {
     }
 }
 
-/// The connections that a script speaks on; the last one is never subscribed to anything.
+/// The number of connections per side. The last one never subscribes.
 const CONNECTIONS: usize = 4;
 
 /// Both sides, with the same connections.
@@ -73,13 +73,13 @@ impl Pair {
         Self { is_7_2: redis.is_7_2(), theirs, ours: ours.collect(), _redis: redis, _node: node }
     }
 
-    /// Says lines on a connection of each side, all at once, and compares what every connection hears.
+    /// Sends commands on one connection of each side, and compares the frames that every connection receives.
     fn step(&mut self, speaker: usize, lines: &[&str]) -> Result<(), String> {
         for line in lines {
             self.theirs[speaker].say(line);
             self.ours[speaker].say(line);
         }
-        // The speaker first: when it has its replies, the others have been sent their messages.
+        // Read the sender first: once it has its replies, the messages to the others have been sent.
         let listeners = (0..CONNECTIONS).filter(|index| *index != speaker);
         for index in [speaker].into_iter().chain(listeners) {
             let theirs = self.theirs[index].heard("the end");
@@ -95,7 +95,7 @@ impl Pair {
     }
 }
 
-/// Puts what a connection has published to itself behind the reply to that, as it is since Redis 7.2.
+/// Moves a publisher's own messages after its `PUBLISH` reply, which is the order since Redis 7.2.
 fn behind_their_replies(frames: Vec<Frame>) -> Vec<Frame> {
     let is_message = |frame: &Frame| matches!(frame, Frame::Push(items) if items[0].bytes().is_some_and(|word| word.ends_with(b"message")));
     let (mut ordered, mut messages) = (Vec::new(), Vec::new());
@@ -115,8 +115,7 @@ fn behind_their_replies(frames: Vec<Frame>) -> Vec<Frame> {
     ordered
 }
 
-/// Puts in order what Redis has in the order of a hash table: the channels that are left, and the patterns that
-/// match.
+/// Sorts the frames that Redis emits in hash table order: unsubscribe confirmations and pattern matches.
 fn orderly(frames: Vec<Frame>) -> Vec<String> {
     let word = |frame: &Frame| frame.items().first().and_then(|word| word.bytes()).map(<[u8]>::to_vec);
     let has_no_order = |word: &[u8]| word.ends_with(b"unsubscribe") || word == b"pmessage";
@@ -139,7 +138,7 @@ fn orderly(frames: Vec<Frame>) -> Vec<String> {
 }
 
 #[test]
-fn subscribers_of_every_kind_hear_what_those_of_redis_hear() {
+fn all_subscription_kinds_match_redis() {
     let mut pair = Pair::start();
     for (speaker, lines) in [
         (0, &["SUBSCRIBE news sport", "PSUBSCRIBE n* *s", "SSUBSCRIBE news"][..]),
@@ -157,7 +156,7 @@ fn subscribers_of_every_kind_hear_what_those_of_redis_hear() {
     }
 }
 
-/// A line of chance. Who is subscribed does not publish in a transaction: Redis 7.0 breaks the reply of `EXEC` there.
+/// A random command. Subscribers do not publish in transactions, because Redis 7.0 corrupts the `EXEC` reply then.
 fn line(chance: &mut SmallRng, speaker: usize) -> String {
     let channel = ["a", "b", "ab", ""].choose(chance).copied().unwrap_or_default();
     let pattern = ["a*", "*b", "*", "[ab]", "?"].choose(chance).copied().unwrap_or_default();
@@ -184,7 +183,7 @@ fn line(chance: &mut SmallRng, speaker: usize) -> String {
 }
 
 #[test]
-fn whatever_is_said_in_whatever_order_all_hear_the_same_as_with_redis() {
+fn random_command_sequences_match_redis() {
     let seed = tests::seed::seed();
     let mut chance = SmallRng::seed_from_u64(seed);
     let mut pair = Pair::start();

@@ -1,4 +1,4 @@
-//! Over all nodes: who hears what, how often, in which order, and who waits for whom.
+//! Pub/Sub across nodes: delivery, order, receiver counts, and unresponsive members.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ fn nodes() -> (Cluster, Vec<u16>) {
 }
 
 #[test]
-fn subscribers_on_every_node_hear_every_publisher_once_and_in_order() {
+fn subscribers_on_every_node_receive_messages_once_and_in_order() {
     let (_cluster, ports) = nodes();
     let mut subscribers: Vec<Client> = ports.iter().map(|port| subscriber(*port, "news")).collect();
     thread::scope(|scope| {
@@ -55,7 +55,7 @@ fn subscribers_on_every_node_hear_every_publisher_once_and_in_order() {
 }
 
 #[test]
-fn who_is_subscribed_is_reached_from_everywhere_and_counted_everywhere() {
+fn subscribers_are_reached_and_counted_from_every_node() {
     let (_cluster, ports) = nodes();
     let mut publishers: Vec<Client> = ports.iter().map(|port| Client::connect(*port)).collect();
     for round in 0..300 {
@@ -85,7 +85,7 @@ fn who_is_subscribed_is_reached_from_everywhere_and_counted_everywhere() {
 }
 
 #[test]
-fn what_a_transaction_or_a_script_publishes_is_heard_once_on_every_node() {
+fn transaction_and_script_messages_are_delivered_once_on_every_node() {
     let (cluster, ports) = nodes();
     let mut subscribers: Vec<Client> = ports.iter().map(|port| subscriber(*port, "log")).collect();
     for (index, port) in ports.iter().enumerate() {
@@ -100,7 +100,7 @@ fn what_a_transaction_or_a_script_publishes_is_heard_once_on_every_node() {
         let text = format!("script{index}");
         let eval = [&b"EVAL"[..], script.as_bytes(), b"1", b"log", text.as_bytes()];
         assert_eq!(format!("{:?}", client.call(&eval)), format!(":{}", index + 1));
-        // It is undone, and so is what it has published.
+        // The script is rolled back, including its message.
         let fails = "redis.call('publish',KEYS[1],'undone') while true do end";
         assert!(format!("{:?}", client.call(&[b"EVAL", fails.as_bytes(), b"1", b"log"])).starts_with('-'));
     }
@@ -115,7 +115,7 @@ fn what_a_transaction_or_a_script_publishes_is_heard_once_on_every_node() {
 }
 
 #[test]
-fn a_member_that_hangs_holds_up_nobody_and_is_counted_again_when_it_answers() {
+fn hung_member_does_not_block_publishers_and_counts_again_after_recovery() {
     let (cluster, ports) = nodes();
     let hangs = (cluster.leader() + 1) % 3;
     let mut subscribers: Vec<Client> = ports.iter().map(|port| subscriber(*port, "c")).collect();
@@ -138,7 +138,7 @@ fn a_member_that_hangs_holds_up_nobody_and_is_counted_again_when_it_answers() {
         let heard: Vec<String> =
             std::iter::from_fn(|| Some(message(client)).filter(|text| text != "last")).collect();
         let count = |text: &str| heard.iter().filter(|heard| *heard == text).count();
-        // The one that hung may have lost some, and has none twice or out of order.
+        // The paused node may have lost messages, but has no duplicates or reordering.
         let (first, more) = (count("first"), count("more"));
         assert!(
             if index == hangs { first <= 1 && more <= 100 } else { (first, more) == (1, 100) },
@@ -151,7 +151,7 @@ fn a_member_that_hangs_holds_up_nobody_and_is_counted_again_when_it_answers() {
 }
 
 #[test]
-fn a_member_that_was_killed_tells_new_subscribers_only_what_is_new() {
+fn restarted_member_does_not_replay_old_messages() {
     let (mut cluster, ports) = nodes();
     let killed = (cluster.leader() + 1) % 3;
     let mut publisher = Client::connect(ports[(killed + 1) % 3]);
@@ -172,10 +172,10 @@ fn a_member_that_was_killed_tells_new_subscribers_only_what_is_new() {
         assert_eq!(publisher.ask("PUBLISH c old"), ":0");
     }
     cluster.launch(killed);
-    // As soon as it takes commands at all.
+    // Subscribe as soon as the node accepts commands.
     drop(cluster.connect(killed));
     let mut client = subscriber(ports[killed], "c");
-    // It is counted again once it has answered.
+    // The node's subscribers count again once it has responded to the publisher's node.
     wait_for("it to be counted", || publisher.ask("PUBLISH c new") == ":1");
     publish(&mut publisher, "newer");
     assert_eq!(message(&mut client), "new");

@@ -1,4 +1,4 @@
-//! Pub/Sub: beside a real Redis, over all nodes, and with subscribers who do not read.
+//! Pub/Sub: compared with a real Redis, across nodes, and with slow subscribers.
 
 mod beside_redis;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Subscribers who do not read, and many who wait.
+//! Subscribers that do not read, and large numbers of idle ones.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::{message, subscriber};
 const MIB: u64 = 1 << 20;
 
 #[test]
-fn a_subscriber_who_does_not_read_is_closed_at_its_limit_and_others_see_nothing_of_it() {
+fn stalled_subscriber_is_closed_at_the_hard_limit_without_affecting_others() {
     let node = Solo::start(&[("limits.client_output", "pubsub 8mb 0 0")]);
     let (mut publisher, mut reader) = (node.client(), subscriber(node.port, "c"));
     let stalled = subscriber(node.port, "c");
@@ -26,7 +26,7 @@ fn a_subscriber_who_does_not_read_is_closed_at_its_limit_and_others_see_nothing_
             closed_at = Some(sent);
         }
     }
-    // 8 MiB, and what the kernel takes for it.
+    // The 8 MiB limit, plus the kernel's socket buffers.
     let closed_at = closed_at.expect("it is closed");
     assert!((128..512).contains(&closed_at), "closed after {closed_at} messages of 64 KiB");
     assert!(is_closed(&stalled, Duration::from_secs(10)));
@@ -36,7 +36,7 @@ fn a_subscriber_who_does_not_read_is_closed_at_its_limit_and_others_see_nothing_
 }
 
 #[test]
-fn at_the_soft_limit_a_subscriber_is_closed_after_its_seconds_though_nothing_more_comes() {
+fn soft_limit_closes_a_subscriber_without_further_messages() {
     let node = Solo::start(&[("limits.client_output", "pubsub 0 1mb 1")]);
     let (mut publisher, stalled) = (node.client(), subscriber(node.port, "c"));
     let text = vec![b'x'; 1 << 20];
@@ -54,7 +54,7 @@ fn at_the_soft_limit_a_subscriber_is_closed_after_its_seconds_though_nothing_mor
 }
 
 #[test]
-fn ten_thousand_subscribers_take_little_memory_and_no_time_while_nothing_is_said() {
+fn ten_thousand_idle_subscribers_use_little_memory_and_no_cpu() {
     const CLIENTS: usize = 10_000;
     let node = Solo::start(&[("limits.max_clients", "10100")]);
     let before = node.memory("VmRSS");

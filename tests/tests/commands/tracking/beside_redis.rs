@@ -1,4 +1,4 @@
-//! Who is told what by `CLIENT TRACKING`, as a real Redis tells it.
+//! Compares the invalidations of `CLIENT TRACKING` with a real Redis.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -7,7 +7,7 @@ use tests::differential::server::RedisServer;
 use tests::solo::Solo;
 use tests::talk::Talk;
 
-/// Conversations, each with new connections and no data.
+/// Scenarios, each starting with new connections and no data.
 const CONVERSATIONS: &[&[&str]] = &[
     // Without options.
     &[
@@ -49,9 +49,9 @@ const CONVERSATIONS: &[&[&str]] = &[
         "a: CLIENT TRACKING ON",
         "b: SET x 6",
     ],
-    // What was read before it was off and on again is told.
+    // Keys stay tracked when tracking is turned off and on again.
     &["a: CLIENT TRACKING ON", "a: GET x", "a: CLIENT TRACKING OFF", "a: CLIENT TRACKING ON", "b: SET x 1"],
-    // Reads of a connection that begins to broadcast are forgotten; RESET ends all of it.
+    // Switching to `BCAST` drops earlier reads, and `RESET` turns tracking off.
     &[
         "a: CLIENT TRACKING ON",
         "a: GET x",
@@ -62,7 +62,7 @@ const CONVERSATIONS: &[&[&str]] = &[
         "b: SET x 1 | SET y 1",
         "a: CLIENT TRACKINGINFO",
     ],
-    // Reads between writes, and its own writes.
+    // Reads between writes, and the client's own writes.
     &[
         "a: CLIENT TRACKING ON",
         "a: SET x 1 | GET x | SET y 1 | GET y | SET z 1",
@@ -93,7 +93,7 @@ const CONVERSATIONS: &[&[&str]] = &[
         "a: MULTI | GET y | CLIENT TRACKING ON | GET x | SET z 1 | EXEC",
         "b: SET x 1 | SET y 1",
     ],
-    // Scripts that read what they declare. Redis 7.0 remembers that in any case, Redis 7.2 what they read.
+    // Scripts that read their declared keys. Redis 7.0 tracks the declared keys, and Redis 7.2 the keys that are read.
     &[
         "a: CLIENT TRACKING ON",
         "a: EVAL 'return redis.call(\"MGET\", KEYS[1], KEYS[2])' 2 x y",
@@ -193,7 +193,7 @@ const CONVERSATIONS: &[&[&str]] = &[
         "b: SET user:1 a",
         "b: RENAME user:1 user:2",
     ],
-    // Another connection is told, until it goes.
+    // `REDIRECT`, until the target disconnects.
     &[
         "r: PING",
         "a: CLIENT TRACKING ON REDIRECT {r}",
@@ -217,7 +217,7 @@ const CONVERSATIONS: &[&[&str]] = &[
         "a: GET x",
         "b: SET x 1",
     ],
-    // A subscriber is told in the older protocol too.
+    // A RESP2 redirect target receives invalidations while it is subscribed.
     &[
         "s: HELLO 2",
         "a: CLIENT TRACKING ON REDIRECT {s}",
@@ -233,7 +233,7 @@ const CONVERSATIONS: &[&[&str]] = &[
         "s: UNSUBSCRIBE",
         "b: SET x 2",
     ],
-    // In the older protocol nothing can be said.
+    // RESP2 without a redirect gets no invalidations.
     &[
         "a: HELLO 2 | CLIENT TRACKING ON | GET x",
         "b: SET x 1",
@@ -243,7 +243,7 @@ const CONVERSATIONS: &[&[&str]] = &[
         "a: HELLO 2",
         "b: SET y 1",
     ],
-    // Everything goes.
+    // Flushes.
     &[
         "a: CLIENT TRACKING ON",
         "c: CLIENT TRACKING ON BCAST PREFIX x",
@@ -256,7 +256,7 @@ const CONVERSATIONS: &[&[&str]] = &[
         "b: FLUSHDB",
         "b: SELECT 1 | SET x 1 | SET y 1 | FLUSHDB",
     ],
-    // What contradicts itself or what was before.
+    // Invalid and conflicting options.
     &[
         "a: CLIENT TRACKING",
         "a: CLIENT TRACKING maybe",
@@ -303,7 +303,7 @@ impl Both {
         Self { redis: RedisServer::start_with_port(), ours: Solo::start(&[]) }
     }
 
-    /// Plays steps on both sides with new connections; the first difference.
+    /// Runs the steps on both sides with new connections. Returns the first difference.
     fn play(&self, steps: &[impl AsRef<str>]) -> Option<String> {
         let (mut theirs, mut ours) = (Talk::with(self.redis.port()), Talk::with(self.ours.port));
         for talk in [&mut theirs, &mut ours] {
@@ -321,13 +321,13 @@ impl Both {
 }
 
 #[test]
-fn connections_are_told_what_redis_tells_them() {
+fn invalidations_match_redis() {
     let both = Both::start();
     let differences: Vec<String> = CONVERSATIONS.iter().filter_map(|steps| both.play(steps)).collect();
     assert!(differences.is_empty(), "{}", differences.join("\n\n"));
 }
 
-/// What `a`, `b` and `c` do in any order. NOLOOP is not among it: there Redis forgets what it should not.
+/// Commands for random scenarios. `NOLOOP` is excluded, because with it Redis drops keys that should stay tracked.
 const MOVES: &[&str] = &[
     "CLIENT TRACKING ON",
     "CLIENT TRACKING ON",
@@ -396,7 +396,7 @@ const MOVES: &[&str] = &[
 ];
 
 #[test]
-fn any_order_of_commands_tells_what_redis_tells() {
+fn random_command_sequences_invalidate_as_in_redis() {
     const CASES: u64 = 150;
     let both = Both::start();
     for seed in 0..CASES {
@@ -413,14 +413,14 @@ fn any_order_of_commands_tells_what_redis_tells() {
 }
 
 #[test]
-fn a_key_that_expires_is_told_without_anybody_asking_for_it() {
+fn expired_key_is_invalidated_without_being_accessed() {
     let both = Both::start();
     for port in [both.redis.port(), both.ours.port] {
         let mut talk = Talk::with(port);
         talk.play("a: CLIENT TRACKING ON");
         talk.play("b: CLIENT TRACKING ON BCAST");
         for round in 0..3 {
-            // It is tracked only if it is read before it expires.
+            // The key is tracked only if it is read before it expires.
             talk.play("a: SET x 1 PX 1000");
             talk.play("a: GET x");
             assert_eq!(format!("{:?}", talk.hear("a")), ">[\"invalidate\", [\"x\"]]", "{round}");
@@ -430,7 +430,7 @@ fn a_key_that_expires_is_told_without_anybody_asking_for_it() {
 }
 
 #[test]
-fn lists_and_counts_say_who_tracks_what() {
+fn tracking_statistics_and_client_flags_match_redis() {
     let both = Both::start();
     let steps =
         ["a: CLIENT TRACKING ON", "r: PING", "b: CLIENT TRACKING ON REDIRECT {r}", "a: MGET x y", "b: GET x"];
@@ -438,7 +438,7 @@ fn lists_and_counts_say_who_tracks_what() {
     assert_eq!(both.play(&[&steps[..], &more].concat()), None);
     let said = |port: u16| {
         let mut talk = Talk::with(port);
-        // Redis remembers those who have gone.
+        // Redis keeps the table entries of closed connections until a flush.
         talk.play("d: FLUSHALL");
         steps.iter().chain(&more).for_each(|step| drop(talk.play(step)));
         let info = talk.play("d: INFO everything").concat();

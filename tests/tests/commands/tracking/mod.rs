@@ -1,4 +1,4 @@
-//! Client-side caching: beside a real Redis, on several nodes, and under everything at once.
+//! Client-side caching: compared with a real Redis, across nodes, and under concurrent writes.
 
 mod beside_redis;
 mod moments;

@@ -1,4 +1,4 @@
-//! When a client hears that a key has changed.
+//! The timing of invalidation messages.
 
 use tests::raw::Client;
 use tests::solo::Solo;
@@ -11,7 +11,7 @@ fn tracks(node: &Solo) -> Client {
 }
 
 #[test]
-fn who_has_waited_for_an_element_hears_of_its_own_change_behind_the_reply() {
+fn blocked_client_gets_its_own_invalidation_after_the_reply() {
     let node = Solo::start(&[]);
     let (mut waits, mut other) = (tracks(&node), node.client());
     for round in 0..20 {
@@ -25,7 +25,7 @@ fn who_has_waited_for_an_element_hears_of_its_own_change_behind_the_reply() {
 }
 
 #[test]
-fn keys_that_do_not_fit_any_more_are_told_as_soon_as_the_bound_is_lowered() {
+fn lowering_the_table_limit_invalidates_evicted_keys() {
     let node = Solo::start(&[]);
     let (mut client, mut other) = (tracks(&node), node.client());
     for number in 0..250 {

@@ -1,4 +1,4 @@
-//! Clients of one node hear of what is written on others, and never keep a value that has changed.
+//! Writes on any node invalidate the caches of clients on all nodes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ fn start(engine: Engine) -> Cluster {
 }
 
 #[test]
-fn what_is_written_on_one_node_is_told_on_another_however_it_was_read() {
+fn write_on_one_node_invalidates_every_kind_of_read_on_another() {
     engine::on_each(|engine| {
         let cluster = start(engine);
         let leader = cluster.leader();
@@ -59,7 +59,7 @@ fn what_is_written_on_one_node_is_told_on_another_however_it_was_read() {
 
 const KEYS: [&str; 6] = ["k0", "k1", "k2", "k3", "k4", "k5"];
 
-/// A client that keeps what it has read until it is told that it has changed, as libraries do.
+/// A client that caches values until they are invalidated, as client libraries do.
 struct Cache {
     client: Client,
     kept: BTreeMap<&'static str, i64>,
@@ -74,7 +74,7 @@ impl Cache {
         Self { client, kept: BTreeMap::new(), told: 0 }
     }
 
-    /// The next reply. What is pushed before it is done at once.
+    /// Returns the next reply, and applies any invalidations that precede it.
     fn reply(&mut self) -> Frame {
         loop {
             let push = match self.client.receive() {
@@ -93,7 +93,7 @@ impl Cache {
         }
     }
 
-    /// Reads a key in one of the ways there are, and keeps what it was.
+    /// Reads a key by the method that `way` selects, and caches the value.
     fn read(&mut self, key: &'static str, way: u32) {
         let own = format!("own:{key}");
         let script = "return redis.call('GET', KEYS[1])";
@@ -120,7 +120,7 @@ impl Cache {
         self.kept.insert(key, text.map_or(0, |text| text.parse().unwrap()));
     }
 
-    /// Hears whatever was sent until now.
+    /// Processes all invalidations sent so far.
     fn hear_all(&mut self) {
         for _ in 0..2 {
             self.client.send(&[b"PING"]);
@@ -129,7 +129,7 @@ impl Cache {
     }
 }
 
-/// What all keys are now, and a token behind the last write.
+/// The current values of all keys, and a session token that covers the last write.
 fn truth(connection: &mut Connection) -> (BTreeMap<&'static str, i64>, u64) {
     let read = |key| (key, ask::<Option<i64>>(connection, &format!("GET {key}")).unwrap().unwrap_or(0));
     let kept = KEYS.map(read);
@@ -137,7 +137,7 @@ fn truth(connection: &mut Connection) -> (BTreeMap<&'static str, i64>, u64) {
 }
 
 #[test]
-fn nobody_keeps_a_value_that_has_changed_while_all_nodes_write() {
+fn no_cache_stays_stale_while_all_nodes_write() {
     const ROUNDS: usize = 12;
     const WAYS: u32 = 7;
     engine::on_each(|engine| {
@@ -193,12 +193,12 @@ fn nobody_keeps_a_value_that_has_changed_while_all_nodes_write() {
 }
 
 #[test]
-fn whoever_is_at_a_node_that_takes_a_snapshot_hears_that_anything_may_have_changed() {
+fn installing_a_snapshot_invalidates_all_keys() {
     engine::on_each(|engine| {
         let settings = [
             ("raft.snapshot_log_bytes", "64KiB"),
             ("raft.keep_entries", "0"),
-            // It has no leader for a while.
+            // The isolated node has no leader for a while.
             ("raft.request_timeout", "1s"),
         ];
         let cluster = Cluster::start_linked(&[engine; 3], &settings);

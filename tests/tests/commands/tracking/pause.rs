@@ -1,4 +1,4 @@
-//! `CLIENT PAUSE`: beside a real Redis.
+//! Compares `CLIENT PAUSE` with a real Redis.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use tests::differential::server::RedisServer;
 use tests::raw::Client;
 use tests::solo::Solo;
 
-/// How many clients a server says are waiting.
+/// The server's `blocked_clients`.
 fn waiting(client: &mut Client) -> u64 {
     let info = client.ask("INFO clients");
     let found = info.split("\\r\\n").find_map(|line| line.strip_prefix("blocked_clients:"));
@@ -22,7 +22,7 @@ fn on_both(check: impl Fn(u16)) {
 }
 
 #[test]
-fn what_writes_waits_until_the_pause_is_ended_and_runs_in_its_order() {
+fn paused_writes_run_in_order_after_unpause() {
     on_both(|port| {
         let [mut control, mut one, mut other, mut gone] = [(); 4].map(|()| Client::connect(port));
         control.check(&[
@@ -58,7 +58,7 @@ const UNKNOWN: &str = "-ERR unknown command 'NONSENSE', with args beginning with
 const ARITY: &str = "-ERR wrong number of arguments for 'set' command";
 
 #[test]
-fn a_script_that_says_it_writes_nothing_does_not_wait_while_writes_do() {
+fn no_writes_script_runs_during_a_write_pause() {
     const LIBRARY: &[u8] = b"#!lua name=l\n\
         redis.register_function{function_name='reads', callback=function() return 1 end, flags={'no-writes'}} \
         redis.register_function('writes', function() return 1 end)";
@@ -68,7 +68,7 @@ fn a_script_that_says_it_writes_nothing_does_not_wait_while_writes_do() {
         control.call(&[b"FUNCTION", b"LOAD", b"REPLACE", LIBRARY]);
         let sha = control.call(&[b"SCRIPT", b"LOAD", READS]);
         let sha = format!("{sha:?}").trim_matches('"').to_owned();
-        // What is queued must be before the pause, for a write waits already where it is queued.
+        // Queue these before the pause, because a paused write blocks even when it is only queued.
         other.check(&[("MULTI", "+OK"), ("FCALL reads 0", "+QUEUED"), ("FCALL writes 0", "+QUEUED")]);
         control.check(&[("CLIENT PAUSE 100000 WRITE", "+OK"), ("MULTI", "+OK")]);
         control.call(&[b"EVAL", READS, b"0"]);
@@ -84,7 +84,7 @@ fn a_script_that_says_it_writes_nothing_does_not_wait_while_writes_do() {
 }
 
 #[test]
-fn everybody_waits_for_the_end_of_a_whole_pause() {
+fn pause_all_delays_every_command() {
     on_both(|port| {
         let [mut control, mut one] = [(); 2].map(|()| Client::connect(port));
         let begun = Instant::now();
