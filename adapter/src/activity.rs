@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The counts for one run of log entries, excluding scripts that were rolled back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Sum {
+pub(crate) struct ActivityCounts {
     /// Changes to client keys. Each write or removal of a value or element counts as one.
     pub(crate) changes: u64,
     /// Keys that were found to have expired, and removed or replaced.
@@ -64,7 +64,7 @@ impl Activity {
         self.saved.fetch_max(changes, Relaxed);
     }
 
-    pub(crate) fn add(&self, done: Sum) {
+    pub(crate) fn add(&self, done: ActivityCounts) {
         if done.changes > 0 {
             self.changes.fetch_add(done.changes, Relaxed);
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 
 /// The extension of temporary files. The directory's owner removes leftovers at startup.
-pub const UNFINISHED: &str = "tmp";
+pub const TEMP_EXTENSION: &str = "tmp";
 
 /// Replaces the file at `path` atomically and durably. A crash leaves either the old or the new content.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -23,7 +23,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
 pub fn unfinished(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
-    name.push(UNFINISHED);
+    name.push(TEMP_EXTENSION);
     PathBuf::from(name)
 }
 
@@ -116,3 +116,7 @@ impl Write for LargeFile {
         self.file.flush()
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::TEMP_EXTENSION as UNFINISHED;

@@ -5,11 +5,11 @@
 
 use bytes::Bytes;
 
-use crate::keyspace::MOST_DATABASES;
+use crate::keyspace::MAX_DATABASES;
 use crate::reserved::RESERVED;
 
 /// Consecutive changes of one collection share a command, up to this many arguments.
-const MOST_ARGUMENTS: usize = 1024;
+const MAX_ARGUMENTS: usize = 1024;
 /// Runs the command in its arguments, and ignores an error. A replica discards a whole transaction if it does not know
 /// one of its commands.
 const GUARD: &[u8] = b"redis.pcall(unpack(ARGV))";
@@ -155,7 +155,7 @@ impl Effects {
         }
         let open = &self.open;
         let is_same = self.state.database == Some(database) && open.name == name && open.key == key;
-        if !is_same || !(1..MOST_ARGUMENTS).contains(&open.count) {
+        if !is_same || !(1..MAX_ARGUMENTS).contains(&open.count) {
             self.select(database);
             self.open.name = name;
             key.clone_into(&mut self.open.key);
@@ -264,7 +264,7 @@ pub(crate) fn unix_ms(log_ms: u64, clock_offset: i64) -> u64 {
 
 /// Whether a key belongs to clients.
 pub(crate) fn is_visible(database: u8, key: &[u8]) -> bool {
-    database < MOST_DATABASES && !key.starts_with(RESERVED)
+    database < MAX_DATABASES && !key.starts_with(RESERVED)
 }
 
 fn size(arguments: &[&[u8]]) -> usize {

@@ -12,7 +12,7 @@ use crate::keyspace_events::KeyspaceEvents;
 pub use crate::member::Member;
 pub use crate::memory_bound::MemoryBound;
 use crate::output_limits::OutputLimits;
-use crate::redis_parameters::Remembered;
+use crate::redis_parameters::InertParameters;
 use crate::tls::Tls;
 
 /// Everything a node needs to know to start.
@@ -379,7 +379,7 @@ pub struct Limits {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Redis {
     /// Stored values of Redis parameters that have no effect here.
-    pub parameters: Remembered,
+    pub parameters: InertParameters,
 }
 
 /// The format of log lines.

@@ -14,7 +14,7 @@
 //! | [`loaded`], [`origin`] | the loaded values and their origins |
 //! | [`error`], [`suggestion`] | errors, and suggestions for misspelt names |
 //! | [`check`] | cross-option validation and security warnings |
-//! | [`slips`] | values that are valid but probably not what was meant |
+//! | [`lints`] | values that are valid but probably not what was meant |
 //! | [`text_file`], [`syntax`] | how a file is read |
 //! | [`mod@reference`] | the reference page, made from the table |
 //! | [`variables`] | environment variables that look like options but match none |
@@ -34,6 +34,7 @@ pub mod error;
 pub mod eviction;
 pub mod expected;
 pub mod keyspace_events;
+pub mod lints;
 pub mod live;
 pub mod load;
 pub mod loaded;
@@ -45,7 +46,6 @@ pub mod output_limits;
 pub mod redis_parameters;
 pub mod reference;
 pub mod rewrite;
-pub mod slips;
 pub mod source;
 mod suggestion;
 mod syntax;
@@ -64,3 +64,7 @@ pub use load::load;
 pub use loaded::Loaded;
 pub use output_limits::{OutputLimit, OutputLimits};
 pub use tls::{CertificateUser, ClientAuth, Tls, TlsMode, TlsVersion};
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::lints as slips;

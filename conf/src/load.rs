@@ -10,7 +10,7 @@ use crate::loaded::Loaded;
 use crate::options::{self, ConfigOption, Form, OPTIONS, SECTIONS};
 use crate::origin::Origin;
 use crate::suggestion::unknown;
-use crate::{check, slips, syntax};
+use crate::{check, lints, syntax};
 
 /// Loads and checks a configuration.
 ///
@@ -30,7 +30,7 @@ pub fn load(
         let name = option.variable();
         match variable(&name) {
             // A template that expands an unset variable must not turn authentication off.
-            Some(text) if text.is_empty() && slips::GUARDS.contains(&&*option.name()) => {
+            Some(text) if text.is_empty() && lints::AUTH_OPTIONS.contains(&&*option.name()) => {
                 let warning = format!("{}: is empty and is ignored", Origin::Variable(name));
                 loaded.warnings.insert(option.name(), warning);
             }

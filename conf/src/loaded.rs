@@ -8,9 +8,9 @@ use crate::change::{Changes, take_over};
 use crate::config::ClusterConfig;
 use crate::error::ConfigError;
 use crate::expected::Expected;
+use crate::lints;
 use crate::options::{ConfigOption, OPTIONS, by_name};
 use crate::origin::Origin;
-use crate::slips;
 
 /// A checked configuration with the origin of each value.
 #[derive(Clone, Debug)]
@@ -19,9 +19,9 @@ pub struct Loaded {
     pub config: ClusterConfig,
     file: Option<PathBuf>,
     origins: HashMap<String, Origin>,
-    /// See [`slips::warnings`]; by option name.
+    /// See [`lints::warnings`]; by option name.
     pub(crate) warnings: BTreeMap<String, String>,
-    /// The [`slips::objections`] that the values alone do not show.
+    /// The [`lints::objections`] that the values alone do not show.
     pub(crate) objections: Vec<ConfigError>,
 }
 
@@ -48,7 +48,7 @@ impl Loaded {
 
     /// Changes a value while the node runs.
     pub fn change(&mut self, option: &ConfigOption, text: &str) -> Result<(), Expected> {
-        if slips::is_ambiguous_removal(option, text) {
+        if lints::is_ambiguous_removal(option, text) {
             return Err("a duration with a unit, such as \"30m\" or \"1h\"".into());
         }
         self.assign(option, text, Origin::Command)
@@ -62,7 +62,7 @@ impl Loaded {
     /// Keeps a reload from removing the password or the secret by omission. One from `CONFIG SET` is carried over into
     /// `newer`. One that is gone from the file is an error, since the file may be truncated.
     pub fn keep_secrets(&self, newer: &mut Self) -> Result<(), ConfigError> {
-        for option in slips::GUARDS.into_iter().filter_map(by_name).filter(|option| option.live) {
+        for option in lints::AUTH_OPTIONS.into_iter().filter_map(by_name).filter(|option| option.live) {
             let (name, value) = (option.name(), (option.get)(&self.config));
             if value.is_empty() || *newer.origin(&name) != Origin::Default {
                 continue;
@@ -106,7 +106,7 @@ impl Loaded {
         origin: Origin,
     ) -> Result<(), ConfigError> {
         self.assign(option, text, origin.clone()).map_err(|wanted| {
-            let found = match slips::invisible_character(text) {
+            let found = match lints::invisible_character(text) {
                 _ if !option.secret => format!(", not {text:?}"),
                 Some(cause) => format!(", but it {cause}"),
                 None => String::new(),
@@ -116,8 +116,8 @@ impl Loaded {
     }
 
     fn assign(&mut self, option: &ConfigOption, text: &str, origin: Origin) -> Result<(), Expected> {
-        let warning = slips::warning(option, text, &origin, &(option.get)(&self.config));
-        let text = if slips::is_ambiguous_removal(option, text) { "0" } else { text };
+        let warning = lints::warning(option, text, &origin, &(option.get)(&self.config));
+        let text = if lints::is_ambiguous_removal(option, text) { "0" } else { text };
         (option.set)(&mut self.config, text)?;
         self.warnings.remove(&option.name());
         self.warnings.extend(warning.map(|warning| (option.name(), warning)));

@@ -11,7 +11,7 @@ use crate::consistency::Consistency;
 use crate::eviction::EvictionPolicy;
 use crate::expected::Expected;
 use crate::keyspace_events::KeyspaceEvents;
-use crate::redis_parameters::Remembered;
+use crate::redis_parameters::InertParameters;
 use crate::tls::{CERTIFICATE_USERS, CLIENT_AUTHS, MODES, VERSIONS};
 use crate::value;
 
@@ -613,7 +613,7 @@ pub static OPTIONS: &[ConfigOption] = &[
     live!("redis" "parameters", "name=value", "Redis parameters without an equivalent option", List,
         "Values that were set with CONFIG SET and that CONFIG GET returns under their Redis names. They have no effect.",
         |c| c.redis.parameters.to_string(),
-        |c, t| put(&mut c.redis.parameters, Remembered::parse(t))),
+        |c, t| put(&mut c.redis.parameters, InertParameters::parse(t))),
     live!("log" "level", "levels", "error, warn, info; also by target, as in info,openraft=warn", Text,
         "The log level.",
         |c| c.log.level.clone(),

@@ -39,14 +39,14 @@ pub fn integer(text: &str, range: RangeInclusive<i64>) -> Result<i64, Expected> 
     value.ok_or_else(|| format!("a whole number from {} to {}", range.start(), range.end()).into())
 }
 
-const MOST_PERCENTILES: usize = 10;
+const MAX_PERCENTILES: usize = 10;
 
 /// Reads percentiles such as `50 99 99.9`.
 pub fn percentiles(text: &str) -> Result<Vec<f64>, Expected> {
     let read = |word: &str| word.parse::<f64>().ok().filter(|value| (0.0..=100.0).contains(value));
     let values: Option<Vec<f64>> = text.split_whitespace().map(read).collect();
     values
-        .filter(|values| values.len() <= MOST_PERCENTILES)
+        .filter(|values| values.len() <= MAX_PERCENTILES)
         .ok_or_else(|| "up to 10 numbers from 0 to 100, as in \"50 99 99.9\"".into())
 }
 

@@ -30,7 +30,7 @@ use adapter::snapshot::{self, Header, SnapshotReader, SnapshotWriter};
 use adapter::{Reply, Stop};
 use bytes::Bytes;
 use raft::network::fuzz::Node;
-use raft_proxy::pubsub::{Heard, Subscriptions};
+use raft_proxy::pubsub::{PeerSequences, Subscriptions};
 use raft_proxy::resp::{ProtocolError, RequestLimits, RequestParser, Requests};
 
 pub use files::{aof, manifest, rdb_file};
@@ -123,7 +123,7 @@ pub fn batch(bytes: &[u8]) {
     let Ok(batch) = Batch::decode(Bytes::copy_from_slice(bytes)) else { return };
     // Inspecting any decoded batch must not panic.
     assert!(!format!("{:?}", batch.form()).is_empty());
-    if batch.form() != adapter::batch::Form::Commands {
+    if batch.form() != adapter::batch::BatchKind::Commands {
         return;
     }
     let (mut commands, mut args, mut again) = (batch.commands(), Vec::new(), CommandBuffer::default());
@@ -241,7 +241,7 @@ fn values() -> Vec<Vec<&'static [u8]>> {
 
 /// A peer's Pub/Sub request is processed only once.
 pub fn pubsub(bytes: &[u8]) {
-    let (heard, subscriptions) = (Heard::default(), Subscriptions::default());
+    let (heard, subscriptions) = (PeerSequences::default(), Subscriptions::default());
     let answer = heard.answer(&subscriptions, 1, bytes);
     assert!(answer.len() <= 32 + 10 * bytes.len(), "nobody is subscribed to anything");
     assert!(heard.answer(&subscriptions, 1, bytes).is_empty(), "twice");

@@ -8,7 +8,7 @@
 //! | [`session`] | the state that a client's own commands change |
 //! | [`shared`] | the subsystems that all connections use |
 //! | [`resp`] | the Redis protocol: requests, command lookup, replies and errors |
-//! | [`front`] | the commands that the proxy answers itself: `HELLO`, `CLIENT`, `CONFIG`, `INFO` and others |
+//! | [`local_commands`] | the commands that the proxy answers itself: `HELLO`, `CLIENT`, `CONFIG`, `INFO` and others |
 //! | [`clients`] | the registry of connections, their memory, and `CLIENT PAUSE` |
 //! | [`users`] | ACL users and protected mode |
 //! | [`pubsub`] | messages to subscribers on all nodes, and keyspace notifications |
@@ -41,8 +41,8 @@ mod config;
 pub mod connection;
 mod eviction;
 mod follow;
-pub mod front;
 pub mod http;
+pub mod local_commands;
 pub mod metrics;
 pub mod pubsub;
 mod replicas;
@@ -61,3 +61,7 @@ pub use config::{reload, sources};
 pub use pubsub::storage_events;
 pub use resources::descriptors;
 pub use server::Server;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::local_commands as front;

@@ -12,10 +12,10 @@ use tokio::sync::Notify;
 use crate::host;
 
 /// The time allowed for a graceful exit, which a hung disk could block forever.
-const PATIENCE: Duration = Duration::from_secs(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 static REASON: OnceLock<String> = OnceLock::new();
-static BELL: Notify = Notify::const_new();
+static FAILED: Notify = Notify::const_new();
 
 /// Reports a fatal error. The task waiting in [`failed`] exits the process; if it has not done so after ten seconds,
 /// the process is aborted. Only the first reason is kept.
@@ -26,9 +26,9 @@ pub fn fail(reason: impl Into<String>) {
     if REASON.set(reason.into()).is_err() {
         return;
     }
-    BELL.notify_waiters();
+    FAILED.notify_waiters();
     thread::spawn(|| {
-        thread::sleep(PATIENCE);
+        thread::sleep(EXIT_TIMEOUT);
         std::process::abort();
     });
 }
@@ -41,7 +41,7 @@ pub fn has_failed() -> bool {
 /// Waits for a fatal error and returns its reason.
 pub async fn failed() -> &'static str {
     loop {
-        let rung = BELL.notified();
+        let rung = FAILED.notified();
         if let Some(reason) = REASON.get() {
             return reason;
         }

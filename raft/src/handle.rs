@@ -10,14 +10,14 @@ use conf::Consistency;
 
 use crate::apply::checkpoint::DigestError;
 use crate::apply::committed::{Committed, LateReplies};
-use crate::backup::{Backups, Begun, TakeError};
+use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::disk_space::Room;
 pub use crate::error::{ProposeError, ReadError};
 use crate::health::HealthView;
 pub use crate::membership::change::{Change, ChangeError};
 use crate::network::proxies::{Proxies, Unanswered};
 use crate::report::status::{MemberStatus, NodeStatus};
-use crate::state_machine::Mark;
+use crate::state_machine::AppliedMetadata;
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
@@ -123,7 +123,7 @@ pub trait Service: Send + Sync + 'static {
     /// The digest of the content at exactly `index`. Waits for that index up to the request timeout.
     fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>>;
     /// Starts a snapshot that includes every write acknowledged before the call.
-    fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>>;
+    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>>;
     /// The backup snapshots that are being read.
     fn backups(&self) -> &Backups;
     /// Changes the membership and waits for completion; an addition completes when the node is a learner. Returns the
@@ -154,7 +154,7 @@ impl Handle {
 
     /// The ids of all nodes that were ever members, as far as this node has applied the log.
     pub fn used_ids(&self) -> Vec<NodeId> {
-        let mark = Mark::of(&self.adapter().applied().position);
+        let mark = AppliedMetadata::of(&self.adapter().applied().position);
         mark.map_or_else(|_| Vec::new(), |mark| mark.used.into_iter().collect())
     }
 }

@@ -81,3 +81,7 @@ pub use report::{logger, observer, status};
 pub use standalone::Standalone;
 pub use task::boxed;
 pub use types::TypeConfig;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::checkpoint as freezer;

@@ -19,14 +19,14 @@ use tokio::sync::watch;
 
 use crate::TypeConfig;
 use crate::apply::awaited::Awaited;
-use crate::consensus::{Means, RaftConsensus};
+use crate::consensus::{ConsensusDeps, RaftConsensus};
 use crate::election::leadership::Leadership;
 use crate::election::state::Elections;
 use crate::log_store::{LogStore, Options};
 use crate::network::credentials::Credentials;
 use crate::network::peers::Peers;
 use crate::read::lease::Lease;
-use crate::state_machine::{Keeper, KiwiStateMachine, Progress};
+use crate::state_machine::{KiwiStateMachine, Progress, SnapshotStore};
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Peer, Raft, Vote};
 
@@ -76,7 +76,7 @@ pub(crate) struct SilentPeersLeader {
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
     pub(crate) adapter: Arc<dyn Adapter>,
-    pub(crate) keeper: Keeper,
+    pub(crate) keeper: SnapshotStore,
     pub(crate) awaited: Arc<Awaited>,
     pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) elections: Arc<Elections>,
@@ -122,7 +122,7 @@ impl SilentPeersLeader {
     }
 
     pub(crate) fn consensus(&self) -> RaftConsensus {
-        let means = Means {
+        let means = ConsensusDeps {
             raft: self.raft.clone(),
             adapter: Arc::clone(&self.adapter),
             busy: Arc::default(),

@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::apply::applying::Applying;
 use crate::apply::checkpoint::{Checkpointer, DigestError};
 use crate::apply::committed::Committed;
-use crate::backup::{Backups, Begun, TakeError};
+use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::dedup::Ticket;
 use crate::disk_space::{self, DiskSpace, Room};
 use crate::failure;
@@ -32,7 +32,7 @@ use crate::proposer::{Consensus, Outcome, Proposer, Route};
 use crate::report::status::{MemberStatus, NodeStatus};
 use crate::state_machine::note_saved;
 use crate::task::boxed::Boxed;
-use crate::time::beat::beat;
+use crate::time::aligned_tick::beat;
 use crate::time::log_clock::LogClock;
 use crate::types::NodeId;
 use crate::version;
@@ -78,7 +78,7 @@ impl Standalone {
         ];
         let started = Instant::now();
         let (backups, tasks) = (Backups::new(&config.load().node.data_dir), Mutex::new(tasks));
-        Handle::new(Arc::new(Alone {
+        Handle::new(Arc::new(StandaloneService {
             id,
             config,
             started,
@@ -169,7 +169,7 @@ impl Consensus for Direct {
     }
 }
 
-struct Alone {
+struct StandaloneService {
     id: NodeId,
     config: Live,
     started: Instant,
@@ -185,7 +185,7 @@ struct Alone {
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
-impl Service for Alone {
+impl Service for StandaloneService {
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
         Box::pin(self.proposer.propose(commands))
     }
@@ -342,7 +342,7 @@ impl Service for Alone {
         Box::pin(self.checkpointer.digest_at(index, self.config.load().raft.request_timeout))
     }
 
-    fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>> {
+    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
         // Writes are acknowledged after they are applied, so the snapshot includes all of them.
         Box::pin(async { self.backups.begin(self.checkpointer.snapshot().await?, Origin::anywhere()) })
     }

@@ -95,17 +95,17 @@ impl From<Peer> for StoredPeer {
 /// An unknown member attribute, written by a newer release.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a member has the attribute {0:?}, which this binary does not support")]
-pub struct UnknownWord(String);
+pub struct UnknownAttribute(String);
 
 impl TryFrom<StoredPeer> for Peer {
-    type Error = UnknownWord;
+    type Error = UnknownAttribute;
 
-    fn try_from(StoredPeer { raft, resp }: StoredPeer) -> Result<Self, UnknownWord> {
+    fn try_from(StoredPeer { raft, resp }: StoredPeer) -> Result<Self, UnknownAttribute> {
         let mut words = resp.split(' ');
         let resp = words.next().unwrap_or_default().to_owned();
         let mut peer = Self { raft, resp, ..Self::default() };
         for word in words {
-            let unknown = || UnknownWord(word.to_owned());
+            let unknown = || UnknownAttribute(word.to_owned());
             match word.split_once('=') {
                 None if word == "learner" => peer.target = TargetRole::Learner,
                 None if word == "gone" => peer.target = TargetRole::Gone,
@@ -148,6 +148,10 @@ impl Drop for SnapshotFile {
         }
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{TargetRole as Wish, UnknownAttribute as UnknownWord};
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]

@@ -22,7 +22,7 @@
 pub const FIRST: u16 = 1;
 
 /// From this version on, commands that are too large for one log entry are proposed in chunks.
-pub(crate) const WITH_PIECES: u16 = 2;
+pub(crate) const WITH_CHUNKS: u16 = 2;
 
 /// From this version on, keys have revisions.
 pub const WITH_REVISIONS: u16 = 3;

@@ -7,9 +7,9 @@ use crate::args::{Args, Text, as_number, as_text, one, to_number};
 use crate::convert::{command_error, error_table, to_lua};
 use crate::host::HOST;
 use crate::library::{BAD_NAME, is_name};
-use crate::run::{Death, Registered};
+use crate::run::{Registered, Termination};
 use crate::script::sha1_hex;
-use crate::{Flags, LogLevel, Prices, Reply, number};
+use crate::{CostModel, Flags, LogLevel, Reply, number};
 
 type Results = mlua::Result<MultiValue>;
 /// The name and the arguments of a command.
@@ -43,11 +43,11 @@ impl Api {
 }
 
 /// The same cluster version selects both the cost model and the API.
-impl From<Prices> for Api {
-    fn from(prices: Prices) -> Self {
+impl From<CostModel> for Api {
+    fn from(prices: CostModel) -> Self {
         match prices {
-            Prices::Legacy => Self::Legacy,
-            Prices::Current => Self::Current,
+            CostModel::Legacy => Self::Legacy,
+            CostModel::Current => Self::Current,
         }
     }
 }
@@ -132,7 +132,7 @@ fn run_command(args: &Args<'_>) -> mlua::Result<Result<Value, Table>> {
     let (reply, work) = HOST.with(|host| (host.call(&slices), host.work()));
     args.run.charge(work)?;
     match reply {
-        Err(crate::Aborted) => Err(args.run.kill(Death::Aborted)),
+        Err(crate::Aborted) => Err(args.run.kill(Termination::Aborted)),
         Ok(Reply::Error(text)) => Ok(Err(command_error(args.lua, text.as_bytes())?)),
         Ok(reply) => Ok(Ok(to_lua(args.lua, args.run, reply)?)),
     }

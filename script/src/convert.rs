@@ -169,7 +169,7 @@ enum Open {
 }
 
 /// The first step of converting a value: a complete reply, or a table to descend into.
-enum Begun {
+enum ValueStart {
     Whole(Reply),
     Open(Open),
 }
@@ -182,12 +182,12 @@ pub(crate) fn to_reply(lua: &Lua, run: &Run, value: &Value) -> mlua::Result<Repl
     let mut size = 0;
     loop {
         let mut whole = match begun {
-            Begun::Whole(reply) => {
+            ValueStart::Whole(reply) => {
                 size += size_of::<Reply>() + reply.size();
                 run.check_fits(size)?;
                 Some(reply)
             }
-            Begun::Open(table) => {
+            ValueStart::Open(table) => {
                 size += size_of::<Reply>();
                 open.push(table);
                 None
@@ -247,12 +247,12 @@ impl Open {
     }
 }
 
-fn begin(run: &Run, value: &Value, depth: usize) -> mlua::Result<Begun> {
+fn begin(run: &Run, value: &Value, depth: usize) -> mlua::Result<ValueStart> {
     run.charge(VALUE)?;
     if depth > MAX_DEPTH {
-        return Ok(Begun::Whole(Reply::error("ERR reached lua stack limit")));
+        return Ok(ValueStart::Whole(Reply::error("ERR reached lua stack limit")));
     }
-    Ok(Begun::Whole(match value {
+    Ok(ValueStart::Whole(match value {
         Value::String(text) => {
             run.check_size(text.as_bytes().len())?;
             Reply::bulk(&text.as_bytes())
@@ -266,35 +266,35 @@ fn begin(run: &Run, value: &Value, depth: usize) -> mlua::Result<Begun> {
     }))
 }
 
-fn begin_table(run: &Run, table: &Table) -> mlua::Result<Begun> {
+fn begin_table(run: &Run, table: &Table) -> mlua::Result<ValueStart> {
     run.charge(TABLE)?;
     if let Value::String(text) = table.raw_get("err")? {
-        return Ok(Begun::Whole(error_reply(&text.as_bytes())));
+        return Ok(ValueStart::Whole(error_reply(&text.as_bytes())));
     }
     if let Value::String(text) = table.raw_get("ok")? {
-        return Ok(Begun::Whole(Reply::Status(line(until_nul(&text.as_bytes())))));
+        return Ok(ValueStart::Whole(Reply::Status(line(until_nul(&text.as_bytes())))));
     }
     if let Some(n) = as_number(&table.raw_get("double")?) {
-        return Ok(Begun::Whole(Reply::Double(n)));
+        return Ok(ValueStart::Whole(Reply::Double(n)));
     }
     if let Value::String(text) = table.raw_get("big_number")? {
         let digits = line(&text.as_bytes()).into_owned();
-        return Ok(Begun::Whole(Reply::BigNumber(digits.into_bytes().into())));
+        return Ok(ValueStart::Whole(Reply::BigNumber(digits.into_bytes().into())));
     }
     if let Value::Table(parts) = table.raw_get("verbatim_string")?
         && let (Value::String(_), Value::String(text)) = (parts.raw_get("format")?, parts.raw_get("string")?)
     {
-        return Ok(Begun::Whole(Reply::Verbatim(text.as_bytes().to_vec().into())));
+        return Ok(ValueStart::Whole(Reply::Verbatim(text.as_bytes().to_vec().into())));
     }
     if let Value::Table(entries) = table.raw_get("map")? {
         let keys = ordered(run, &entries)?.into_iter();
-        return Ok(Begun::Open(Open::Map { table: entries, keys, value: None, flat: Vec::new() }));
+        return Ok(ValueStart::Open(Open::Map { table: entries, keys, value: None, flat: Vec::new() }));
     }
     if let Value::Table(members) = table.raw_get("set")? {
         let keys = ordered(run, &members)?.into_iter();
-        return Ok(Begun::Open(Open::Set { keys, items: Vec::new() }));
+        return Ok(ValueStart::Open(Open::Set { keys, items: Vec::new() }));
     }
-    Ok(Begun::Open(Open::List { table: table.clone(), items: Vec::new() }))
+    Ok(ValueStart::Open(Open::List { table: table.clone(), items: Vec::new() }))
 }
 
 /// A table key copied out of Lua, because Rust can hold only a few thousand handles to Lua values.

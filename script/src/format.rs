@@ -3,7 +3,7 @@
 use mlua::MultiValue;
 
 use crate::args::Args;
-use crate::{number, planted};
+use crate::{fault_injection, number};
 
 /// Flags, width and precision of one conversion.
 #[derive(Default)]
@@ -173,7 +173,7 @@ fn float(spec: &Spec, conversion: u8, n: f64, into: &mut Vec<u8>) {
     };
     let text = if conversion.is_ascii_uppercase() { text.to_uppercase() } else { text };
     let mut text = text.into_bytes();
-    planted::differ(&mut text);
+    fault_injection::differ(&mut text);
     let prefix = sign(spec, n.is_sign_negative());
     pad(spec, prefix.as_bytes(), &text, spec.zero && n.is_finite(), into);
 }

@@ -8,10 +8,10 @@ use mlua::{Function as Chunk, Table, Value};
 use crate::bytecode;
 use crate::convert::{error_reply, raised_reply, to_reply};
 use crate::host::HOST;
-use crate::run::{Death, Registered};
+use crate::run::{Registered, Termination};
 use crate::sandbox::{Sandbox, compile};
 use crate::{
-    Aborted, Api, Function, Host, Library, Limit, Limits, LogLevel, Prices, Reply, Script, meters, random,
+    Aborted, Api, CostModel, Function, Host, Library, Limit, Limits, LogLevel, Reply, Script, meters, random,
 };
 
 /// Limits of the compiled code cache: entries and source bytes. Lua interns strings, so cached constants reduce what a
@@ -31,7 +31,7 @@ pub enum Failed {
     /// The host aborted the run.
     #[error("the run was given up")]
     Aborted,
-    /// The script does not fit the warm state. The caller must roll it back and retry with [`Room::Fresh`].
+    /// The script does not fit the warm state. The caller must roll it back and retry with [`StateKind::Fresh`].
     #[error("the script needs more memory than the warm state gives")]
     NeedsRoom,
     /// Lua itself failed. The caller must roll the script back.
@@ -48,7 +48,7 @@ impl Failed {
 
 /// Which Lua state a script runs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Room {
+pub enum StateKind {
     /// The state that is reused across scripts: fast, but with a small memory allowance.
     Warm,
     /// A state made for this run alone, with all the memory of [`Limits`].
@@ -58,13 +58,13 @@ pub enum Room {
 /// Runs scripts one at a time. It is not `Send`, so each worker thread has its own.
 pub struct Interpreter {
     limits: Limits,
-    /// A warm state for each of the [`Prices`], once it is needed.
+    /// A warm state for each of the [`CostModel`], once it is needed.
     warm: [Option<Warm>; 2],
 }
 
 struct Warm {
     sandbox: Sandbox,
-    chunks: HashMap<[u8; 40], Kept>,
+    chunks: HashMap<[u8; 40], CachedCode>,
     /// Bytes of the sources of the chunks.
     sources: usize,
     uses: u64,
@@ -72,7 +72,7 @@ struct Warm {
 }
 
 /// A compiled chunk.
-struct Kept {
+struct CachedCode {
     code: Code,
     source: usize,
     /// The value of `Warm::uses` at the last use, for LRU eviction.
@@ -129,7 +129,7 @@ impl Interpreter {
         script: &Script,
         keys: &[&[u8]],
         args: &[&[u8]],
-        room: Room,
+        room: StateKind,
         host: &mut dyn Host,
     ) -> Result<Reply, Failed> {
         self.run(&Called::Script(script), keys, args, room, host)
@@ -143,7 +143,7 @@ impl Interpreter {
         function: &[u8],
         keys: &[&[u8]],
         args: &[&[u8]],
-        room: Room,
+        room: StateKind,
         host: &mut dyn Host,
     ) -> Result<Reply, Failed> {
         self.run(&Called::Function(library, function), keys, args, room, host)
@@ -187,18 +187,18 @@ impl Interpreter {
         called: &Called<'_>,
         keys: &[&[u8]],
         args: &[&[u8]],
-        room: Room,
+        room: StateKind,
         host: &mut dyn Host,
     ) -> Result<Reply, Failed> {
         let given: usize = keys.iter().chain(args).map(|text| text.len()).sum();
         let limits = self.limits;
         match room {
             // These depend on the request alone, so that they are the same on every node.
-            Room::Warm if called.source().len() > limits.source || given > limits.room / 4 => {
+            StateKind::Warm if called.source().len() > limits.source || given > limits.room / 4 => {
                 Err(Failed::NeedsRoom)
             }
-            Room::Warm => self.warm()?.run(called, keys, args, &limits, false, host),
-            Room::Fresh => Warm::new(limits.prices)?.run(called, keys, args, &limits, true, host),
+            StateKind::Warm => self.warm()?.run(called, keys, args, &limits, false, host),
+            StateKind::Fresh => Warm::new(limits.prices)?.run(called, keys, args, &limits, true, host),
         }
     }
 }
@@ -253,11 +253,11 @@ impl Code {
 }
 
 impl Warm {
-    fn new(prices: Prices) -> Result<Self, Failed> {
+    fn new(prices: CostModel) -> Result<Self, Failed> {
         Self::with_api(prices, prices.into())
     }
 
-    fn with_api(prices: Prices, api: Api) -> Result<Self, Failed> {
+    fn with_api(prices: CostModel, api: Api) -> Result<Self, Failed> {
         let sandbox = Sandbox::new(prices, api)?;
         let live = sandbox.lua.used_memory();
         Ok(Self { sandbox, chunks: HashMap::new(), sources: 0, uses: 0, live })
@@ -272,13 +272,13 @@ impl Warm {
         }
         let chunk = self.compile(called, limits)?;
         let code = match limits.prices {
-            Prices::Legacy => Code::Chunk(chunk),
-            Prices::Current => self.prepare(called, &chunk)?,
+            CostModel::Legacy => Code::Chunk(chunk),
+            CostModel::Current => self.prepare(called, &chunk)?,
         };
         let source = called.source().len();
         self.make_space(source);
         self.sources += source;
-        self.chunks.insert(*called.sha(), Kept { code: code.clone(), source, used: self.uses });
+        self.chunks.insert(*called.sha(), CachedCode { code: code.clone(), source, used: self.uses });
         Ok(code)
     }
 
@@ -405,11 +405,11 @@ impl Warm {
     }
 }
 
-fn failed(death: Death) -> Failed {
+fn failed(death: Termination) -> Failed {
     match death {
-        Death::Over(limit) => Failed::OverLimit(limit),
-        Death::NeedsRoom => Failed::NeedsRoom,
-        Death::Aborted => Failed::Aborted,
+        Termination::Over(limit) => Failed::OverLimit(limit),
+        Termination::NeedsRoom => Failed::NeedsRoom,
+        Termination::Aborted => Failed::Aborted,
     }
 }
 

@@ -19,6 +19,7 @@ mod args;
 mod bits;
 mod bytecode;
 mod convert;
+mod fault_injection;
 mod format;
 mod host;
 mod interpreter;
@@ -30,7 +31,6 @@ mod msgpack;
 mod number;
 mod pack;
 mod pattern;
-mod planted;
 mod random;
 mod reply;
 mod run;
@@ -41,8 +41,12 @@ mod text;
 
 pub use api::Api;
 pub use host::{Aborted, Host, LogLevel};
-pub use interpreter::{Failed, Interpreter, Room};
+pub use interpreter::{Failed, Interpreter, StateKind};
 pub use library::{Function, Library};
-pub use limits::{Limit, Limits, Prices};
+pub use limits::{CostModel, Limit, Limits};
 pub use reply::Reply;
 pub use script::{Flags, Script};
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{CostModel as Prices, StateKind as Room};

@@ -13,12 +13,12 @@ pub struct Limits {
     /// reduce what other scripts allocate, and must stay small relative to `memory`.
     pub source: usize,
     /// The cost model.
-    pub prices: Prices,
+    pub prices: CostModel,
 }
 
 /// The cost model. A log entry must be replayed with the one under which it was proposed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Prices {
+pub enum CostModel {
     /// Every instruction costs more in proportion to the longest string or list seen so far.
     ///
     /// The count includes the size of Lua's heap, so this sandbox must keep allocating exactly what it does now.
@@ -35,14 +35,14 @@ impl Limits {
         memory: 64 << 20,
         room: 2 << 20,
         source: 64 << 10,
-        prices: Prices::Legacy,
+        prices: CostModel::Legacy,
     };
 }
 
 impl Default for Limits {
     /// Enough for about a second of Redis's time.
     fn default() -> Self {
-        Self { instructions: 400_000_000, prices: Prices::Current, ..Self::LOAD }
+        Self { instructions: 400_000_000, prices: CostModel::Current, ..Self::LOAD }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Charges for long strings and long lists where they are used, under [`Prices::Current`](crate::Prices::Current).
+//! Charges for long strings and long lists where they are used, under [`CostModel::Current`](crate::CostModel::Current).
 //!
 //! Scripts are [instrumented](crate::bytecode) to call these functions. They find them in their environment: a table
 //! that behaves like `_G`, but that no script can refer to.

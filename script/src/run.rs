@@ -7,7 +7,7 @@ use mlua::{Function, Lua, Table, Value};
 
 use crate::json::Config;
 use crate::meters::Meters;
-use crate::{Limit, Limits, Prices};
+use crate::{CostModel, Limit, Limits};
 
 /// VM instructions between checks of the limits.
 pub(crate) const TICK: u64 = 1000;
@@ -40,7 +40,7 @@ const METATABLE: u64 = 100;
 const MAX_RESERVED: usize = 1 << 14;
 
 /// The limit on bytes passed to commands and `redis.log`, as a multiple of the memory limit.
-const MOST_SENT: usize = 4;
+const MAX_SENT_FACTOR: usize = 4;
 
 /// The limit on nested calls from native code into Lua. Lua's own limit neither spans coroutines nor accounts for the
 /// size of Rust's frames.
@@ -48,7 +48,7 @@ const MAX_NESTING: u32 = 120;
 
 /// Why a run was terminated. Scripts cannot catch this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Death {
+pub(crate) enum Termination {
     Over(Limit),
     NeedsRoom,
     Aborted,
@@ -70,7 +70,7 @@ pub(crate) struct Registered {
 /// The state of one run, shared by the callbacks of one Lua state.
 #[derive(Default)]
 pub(crate) struct Run {
-    prices: Prices,
+    prices: CostModel,
     /// Not set under legacy prices.
     pub(crate) meters: OnceCell<Meters>,
     has_long_string: Cell<bool>,
@@ -80,7 +80,7 @@ pub(crate) struct Run {
     structure: Cell<usize>,
     used: Cell<u64>,
     limit: Cell<u64>,
-    dead: Cell<Option<Death>>,
+    dead: Cell<Option<Termination>>,
     pub(crate) thrown: RefCell<Option<Value>>,
     /// Whether replies are seen with RESP3's types.
     pub(crate) resp3: Cell<bool>,
@@ -110,12 +110,12 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn new(prices: Prices) -> Self {
+    pub(crate) fn new(prices: CostModel) -> Self {
         Self { prices, ..Self::default() }
     }
 
     pub(crate) fn is_legacy(&self) -> bool {
-        self.prices == Prices::Legacy
+        self.prices == CostModel::Legacy
     }
 
     /// Starts a run. `base`: bytes that Lua uses now.
@@ -141,7 +141,7 @@ impl Run {
         self.longest.set(0);
         self.nesting.set(0);
         self.sent.set(0);
-        self.most_sent.set(MOST_SENT * limits.memory);
+        self.most_sent.set(MAX_SENT_FACTOR * limits.memory);
         self.set_has_long_string(false)
     }
 
@@ -171,7 +171,7 @@ impl Run {
         self.base.get() + self.memory.get()
     }
 
-    pub(crate) fn dead(&self) -> Option<Death> {
+    pub(crate) fn dead(&self) -> Option<Termination> {
         self.dead.get()
     }
 
@@ -181,7 +181,7 @@ impl Run {
     }
 
     /// Terminates the run. The first reason is kept.
-    pub(crate) fn kill(&self, death: Death) -> mlua::Error {
+    pub(crate) fn kill(&self, death: Termination) -> mlua::Error {
         if self.dead.get().is_none() {
             self.dead.set(Some(death));
         }
@@ -190,7 +190,7 @@ impl Run {
 
     /// Terminates the run for lack of memory. In the warm state, this requests a retry in a fresh one.
     pub(crate) fn out_of_memory(&self) -> mlua::Error {
-        self.kill(if self.fresh.get() { Death::Over(Limit::Memory) } else { Death::NeedsRoom })
+        self.kill(if self.fresh.get() { Termination::Over(Limit::Memory) } else { Termination::NeedsRoom })
     }
 
     /// Charges instructions, and terminates the run if that exceeds its limit.
@@ -201,7 +201,7 @@ impl Run {
         let used = self.used.get().saturating_add(instructions);
         self.used.set(used);
         if used > self.limit.get() {
-            return Err(self.kill(Death::Over(Limit::Instructions)));
+            return Err(self.kill(Termination::Over(Limit::Instructions)));
         }
         Ok(())
     }
@@ -285,7 +285,7 @@ impl Run {
         self.charge_bytes(bytes)?;
         let sent = self.sent.get().saturating_add(bytes);
         self.sent.set(sent);
-        if sent > self.most_sent.get() { Err(self.kill(Death::Over(Limit::Memory))) } else { Ok(()) }
+        if sent > self.most_sent.get() { Err(self.kill(Termination::Over(Limit::Memory))) } else { Ok(()) }
     }
 
     /// Reserves `weight` units of native stack for a callback into Lua. Returns false if too few are left.

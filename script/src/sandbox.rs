@@ -12,7 +12,7 @@ use crate::args::{Args, one, type_name};
 use crate::bytecode::Chunk;
 use crate::meters::{self, Meters};
 use crate::run::{PRELUDE, Run, TICK, without_prelude};
-use crate::{Api, Prices, api, bits, convert, json, msgpack, pack, random, tables, text};
+use crate::{Api, CostModel, api, bits, convert, json, msgpack, pack, random, tables, text};
 
 /// A library function.
 pub(crate) type Native = fn(&Args<'_>) -> mlua::Result<MultiValue>;
@@ -43,7 +43,7 @@ const STOCK_STRING: &[&str] = &["char", "len"];
 const STOCK_COROUTINE: &[&str] = &["running", "status", "yield"];
 
 impl Sandbox {
-    pub(crate) fn new(prices: Prices, api: Api) -> mlua::Result<Self> {
+    pub(crate) fn new(prices: CostModel, api: Api) -> mlua::Result<Self> {
         let libraries = StdLib::STRING | StdLib::TABLE | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new().catch_rust_panics(true))?;
         lua.gc_stop();
@@ -83,7 +83,7 @@ impl Sandbox {
 /// The native stack weight of a library function that calls back into the script. A coroutine weighs 1.
 const GUARDED: u32 = 4;
 /// Lua's message for excessive nesting.
-const DEEP: &str = "C stack overflow";
+const C_STACK_OVERFLOW: &str = "C stack overflow";
 
 struct Builder {
     lua: Lua,
@@ -157,12 +157,9 @@ impl Builder {
         let caught = self.lua.create_function(move |lua, value: Value| run.caught(lua, value))?;
         native.raw_set("caught", caught)?;
         let run = self.run.clone();
-        let enter =
-            self.lua.create_function(
-                move |lua, ()| {
-                    if run.enter(1) { Ok(()) } else { Err(run.raise_text(lua, DEEP)) }
-                },
-            )?;
+        let enter = self.lua.create_function(move |lua, ()| {
+            if run.enter(1) { Ok(()) } else { Err(run.raise_text(lua, C_STACK_OVERFLOW)) }
+        })?;
         native.raw_set("enter", enter)?;
         let run = self.run.clone();
         let leave = self.lua.create_function(move |_, ()| {
@@ -298,7 +295,7 @@ impl Builder {
             }
             let arguments: MultiValue = results.into_iter().skip(1).collect();
             if !run.enter(GUARDED) {
-                return Err(args.fail(DEEP));
+                return Err(args.fail(C_STACK_OVERFLOW));
             }
             let called = inner.call(arguments);
             run.leave(GUARDED);

@@ -28,7 +28,7 @@ pub(crate) const VOTERS: usize = 5;
 /// One machine is spare, for membership changes.
 pub(crate) const MACHINES: usize = VOTERS + 1;
 /// The default timeout for waits, in simulated time.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a condition is checked.
 const POLL: Duration = Duration::from_millis(20);
 /// How often the alarms are checked.
@@ -137,14 +137,14 @@ impl World {
         what: &str,
         mut look: impl FnMut(&mut Self) -> Result<Option<T>>,
     ) -> Result<T> {
-        let deadline = self.trace.now() + PATIENCE;
+        let deadline = self.trace.now() + WAIT_TIMEOUT;
         while self.trace.now() < deadline {
             if let Some(found) = look(self)? {
                 return Ok(found);
             }
             self.sleep(POLL)?;
         }
-        Err(Failure::Broken(format!("waited {PATIENCE:?} for {what}")))
+        Err(Failure::Broken(format!("waited {WAIT_TIMEOUT:?} for {what}")))
     }
 
     /// Starts a task among the clients.

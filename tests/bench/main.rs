@@ -31,14 +31,14 @@ use tokio::task::JoinSet;
 use crate::counts::Tracer;
 use crate::data::Data;
 use crate::operation::Operation;
-use crate::others::{Others, Watch};
+use crate::others::{ExternalLoad, Watch};
 use crate::report::Sample;
 use crate::systems::{System, Systems, Target};
 
 /// Time under load before counting starts.
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Additional warm-up time per connection.
-const CONNECTS: Duration = Duration::from_micros(300);
+const WARM_UP_PER_CONNECTION: Duration = Duration::from_micros(300);
 
 #[derive(Parser)]
 #[command(about = "Measures commands beside Redis and etcd, and on Kiwi beside Kiwi")]
@@ -117,7 +117,7 @@ fn main() -> ExitCode {
         counts::print(systems.all(), &loads(&options), time);
         return ExitCode::SUCCESS;
     }
-    let mut others = Others::default();
+    let mut others = ExternalLoad::default();
     let mut report = report::Report::default();
     for round in 0..options.rounds.unwrap_or(3) {
         for load in loads(&options) {
@@ -175,7 +175,7 @@ fn measure(system: &System, load: Load, time: Duration, traced: bool) -> Sample 
                 subscribers.spawn(resp::listen(resp::subscribe(port).await));
             }
         }
-        let start = Instant::now() + WARM_UP + CONNECTS * load.clients as u32;
+        let start = Instant::now() + WARM_UP + WARM_UP_PER_CONNECTION * load.clients as u32;
         let end = start + time;
         let clients: Vec<_> = (0..load.clients)
             .map(|client| match system.target {

@@ -10,7 +10,7 @@ const QUIET: f64 = 0.1;
 
 /// The total time of all cores, and the part that went to unrelated processes or to hypervisor steal time.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Others {
+pub(crate) struct ExternalLoad {
     seconds: f64,
     taken: f64,
 }
@@ -33,15 +33,15 @@ impl Watch {
     }
 
     /// Returns the unrelated CPU use since `begin`.
-    pub(crate) fn end(&self, systems: &[System]) -> Others {
+    pub(crate) fn end(&self, systems: &[System]) -> ExternalLoad {
         let cores = std::thread::available_parallelism().unwrap().get() as f64;
         let seconds = self.began.elapsed().as_secs_f64() * cores;
         let known = systems::idle_seconds() - self.idle + own_seconds(systems) - self.own;
-        Others { seconds, taken: (seconds - known).max(0.0) }
+        ExternalLoad { seconds, taken: (seconds - known).max(0.0) }
     }
 }
 
-impl Others {
+impl ExternalLoad {
     pub(crate) fn add(&mut self, more: Self) {
         self.seconds += more.seconds;
         self.taken += more.taken;

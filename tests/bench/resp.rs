@@ -104,7 +104,7 @@ pub(crate) async fn client(
 }
 
 /// How long the consumer is left blocked before the push.
-const WAITS: Duration = Duration::from_millis(2);
+const BLOCK_TIME: Duration = Duration::from_millis(2);
 
 /// Pushes list elements or stream entries to a blocked consumer until `end`. Returns the microseconds from push to
 /// delivery for each push after `start`.
@@ -139,7 +139,7 @@ pub(crate) async fn hand_over(
     };
     loop {
         consumer.write_all(&pop).await.unwrap();
-        tokio::time::sleep(WAITS).await;
+        tokio::time::sleep(BLOCK_TIME).await;
         let sent = Instant::now();
         if sent >= end {
             return times;

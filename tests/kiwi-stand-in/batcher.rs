@@ -26,12 +26,12 @@ const FULL: usize = 100;
 /// The capacity of the command queue.
 const QUEUE: usize = 10_000;
 /// The maximum delay before a command runs despite its error reply.
-const LATEST: Duration = Duration::from_millis(500);
+const MAX_LATE_DELAY: Duration = Duration::from_millis(500);
 /// The maximum number of times that a timed-out command runs.
 const REPEATS: u32 = 3;
 
 /// The duration that Kiwi reports in a command timeout error.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REPORTED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A queued storage command.
 struct Request {
@@ -101,7 +101,7 @@ impl Batcher {
     fn time_out(&self, args: Vec<Bytes>) -> Reply {
         let name = String::from_utf8_lossy(&args[0]).into_owned();
         self.run_later(vec![args], rand::rng().random_range(1..=REPEATS));
-        let time = PATIENCE - Duration::from_nanos(rand::rng().random_range(1..1000));
+        let time = REPORTED_TIMEOUT - Duration::from_nanos(rand::rng().random_range(1..1000));
         Reply::Error(format!("ERR {name} command timeout after {time:?}").into())
     }
 
@@ -111,7 +111,7 @@ impl Batcher {
         tokio::spawn(async move {
             for args in commands {
                 for _ in 0..times {
-                    let after = rand::rng().random_range(Duration::ZERO..LATEST);
+                    let after = rand::rng().random_range(Duration::ZERO..MAX_LATE_DELAY);
                     sleep(after).await;
                     batcher.run(args.clone()).await;
                 }

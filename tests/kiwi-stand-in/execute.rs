@@ -6,12 +6,12 @@ use adapter::command::{self, Flags};
 use adapter::error::{Outcome, Stop};
 use adapter::{Reply, Spec};
 
-use crate::bend;
 use crate::constants;
 use crate::costs;
 use crate::fault::{Fault, Faults};
 use crate::lossy;
 use crate::options::Settings;
+use crate::quirk;
 use crate::server;
 use crate::slot;
 use crate::store::Store;
@@ -31,7 +31,7 @@ pub(crate) fn execute(store: &mut Store, settings: &Settings, args: &[&[u8]]) ->
     if let Err(error) = store.commit() {
         server::fail(&error);
     }
-    let reply = result.unwrap_or_else(|stop| Reply::Error(worded(stop, &settings.faults, args)));
+    let reply = result.unwrap_or_else(|stop| Reply::Error(error_text(stop, &settings.faults, args)));
     if settings.faults.has(Fault::LossyReplies) && lossy::is_lossy(args[0]) {
         lossy::corrupt(reply)
     } else {
@@ -60,7 +60,7 @@ fn dispatch(store: &mut Store, settings: &Settings, args: &[&[u8]]) -> Outcome<R
     if faults.has(Fault::Instances) {
         slot::check_instances(spec.name, &keys, store.instances())?;
     }
-    match bend::of(spec.name) {
+    match quirk::of(spec.name) {
         Some(bend) if bend.faults.iter().any(|fault| faults.has(*fault)) => (bend.run)(store, args),
         _ => store.run(args),
     }
@@ -84,7 +84,7 @@ fn unknown(faults: &Faults, args: &[&[u8]]) -> Stop {
 }
 
 /// Formats an error as Kiwi does.
-fn worded(stop: Stop, faults: &Faults, args: &[&[u8]]) -> Cow<'static, str> {
+fn error_text(stop: Stop, faults: &Faults, args: &[&[u8]]) -> Cow<'static, str> {
     let Reply::Error(text) = Reply::from(stop) else { return "ERR".into() };
     if !faults.has(Fault::ErrorTexts) {
         return text;

@@ -18,14 +18,13 @@
 //! | [`costs`] | the work that Kiwi would have done |
 //! | [`surface`] | the supported commands and their arities |
 //! | [`constants`] | INFO and CONFIG GET |
-//! | [`bend`] | commands that behave differently than in Redis |
+//! | [`quirk`] | commands that behave differently than in Redis |
 //! | [`slot`] | restrictions on multi-key commands |
 //! | [`lossy`] | lossy UTF-8 conversion of replies |
 //! | [`store`] | the data and each command's writes |
 //! | [`journal`] | persistence and simulated power cuts |
 
 mod batcher;
-mod bend;
 mod connection;
 mod constants;
 mod costs;
@@ -34,6 +33,7 @@ mod fault;
 mod journal;
 mod lossy;
 mod options;
+mod quirk;
 mod refused;
 mod request;
 mod server;

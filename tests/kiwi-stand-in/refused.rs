@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 /// The capacity of the queue.
-const KEPT: usize = 1000;
+const MAX_QUEUED: usize = 1000;
 /// The number of queued writes replayed after each successful command.
-const AT_ONCE: usize = 10;
+const REPLAYS_PER_SUCCESS: usize = 10;
 
 /// The queue of rejected writes, and the end time of the outage.
 #[derive(Debug)]
@@ -36,14 +36,14 @@ impl Refused {
 
     /// Queues a write, unless the queue is full.
     pub(crate) fn keep(&mut self, args: Vec<Bytes>) {
-        if self.writes.len() < KEPT {
+        if self.writes.len() < MAX_QUEUED {
             self.writes.push_back((Instant::now(), args));
         }
     }
 
     /// Dequeues the writes to replay after a successful command, oldest first.
     pub(crate) fn take(&mut self) -> Vec<Vec<Bytes>> {
-        let count = self.writes.len().min(AT_ONCE);
+        let count = self.writes.len().min(REPLAYS_PER_SUCCESS);
         let taken = self.writes.drain(..count);
         taken.filter(|(since, _)| since.elapsed() < self.keep_for).map(|(_, args)| args).collect()
     }

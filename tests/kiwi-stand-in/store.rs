@@ -8,18 +8,18 @@ use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use adapter::command;
-use adapter::command::random::{Chance, fresh_seed};
+use adapter::command::random::{SeededRng, fresh_seed};
 use adapter::error::Outcome;
 use adapter::keyspace::{Kind, Meta};
 use adapter::memory::MemoryKeyspace;
 use adapter::{Batch, CommandBuffer, Keyspace, KeyspaceMut, Reply, Spec};
 use bytes::Bytes;
 
-use crate::bend::{Cursors, MemberCursors};
 use crate::costs::Costs;
 use crate::fault::{Fault, Faults};
 use crate::journal::Journal;
 use crate::options::Settings;
+use crate::quirk::{Cursors, MemberCursors};
 
 /// The maximum number of expired keys removed per command. The rest stay hidden.
 const REAP: usize = 64;
@@ -87,7 +87,7 @@ impl Store {
     pub(crate) fn run(&mut self, args: &[&[u8]]) -> Outcome<Reply> {
         // A part is replayed on its own.
         let part = self.done.last().map_or(0, CommandBuffer::count);
-        let reply = command::write(&mut self.keyspace, args, Chance::call_seed(self.seed, part))?;
+        let reply = command::write(&mut self.keyspace, args, SeededRng::call_seed(self.seed, part))?;
         // Discard the list of expired keys that reads encountered; nothing depends on their removal.
         self.keyspace.take_hidden();
         if let Some(spec) = command::lookup(args[0]).filter(|spec| spec.handler.may_write()) {
@@ -178,7 +178,7 @@ fn replay(keyspace: &mut MemoryKeyspace, batch: &Batch) -> io::Result<()> {
     let (mut commands, mut args, mut index) = (batch.commands(), Vec::new(), 0);
     while commands.next_into(&mut args).map_err(invalid)? {
         // Only commands that succeeded were journaled.
-        let _ = command::write(keyspace, &args, Chance::call_seed(batch.seed(), index));
+        let _ = command::write(keyspace, &args, SeededRng::call_seed(batch.seed(), index));
         index += 1;
     }
     keyspace.take_hidden();

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use redis::{Connection, FromRedisValue, RedisError, RedisResult};
 
-use crate::cluster::PATIENCE;
+use crate::cluster::WAIT_TIMEOUT;
 
 /// Connects to a loopback port, retrying until the server responds.
 pub fn connect(port: u16) -> Connection {
     let client = redis::Client::open(format!("redis://127.0.0.1:{port}/")).unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         match client.get_connection() {
             Ok(connection) => return connection,
@@ -43,7 +43,7 @@ pub fn text_of(error: &RedisError) -> String {
 
 /// Polls until the condition holds. Panics on timeout.
 pub fn wait_for(what: &str, mut is: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !is() {
         assert!(Instant::now() < deadline, "in vain waited for: {what}");
         sleep(Duration::from_millis(20));

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tls::client::{Client, Encrypted};
 use tls::issue::{Authority, Issued};
 
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, WAIT_TIMEOUT};
 use crate::raw;
 
 /// The common name of the CA.
@@ -101,7 +101,7 @@ impl Certificates {
     pub fn connect(&self, port: u16, name: Option<&str>) -> Encrypted {
         let address = format!("127.0.0.1:{port}");
         let stream = TcpStream::connect(&address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
         self.client(name).encrypt(stream, &address).unwrap()
     }

@@ -25,7 +25,7 @@ use crate::{ports, process};
 /// The secret of the tests' clusters.
 pub const SECRET: &str = "a-secret-of-the-tests";
 /// The default timeout for waits in tests.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The `raft-proxy` binary: `RAFT_PROXY_BIN`, or the one beside the tests.
 pub fn binary() -> PathBuf {
@@ -317,7 +317,7 @@ impl Cluster {
     /// Waits for a node to exit. Returns its exit code, or `None` if a signal killed it.
     pub fn wait_for_end(&mut self, index: usize) -> Option<i32> {
         let mut child = self.nodes[index].child.take().expect("the node runs");
-        process::wait_for_end(&mut child, PATIENCE, || format!("node {}\n{}", index + 1, self.log(index)))
+        process::wait_for_end(&mut child, WAIT_TIMEOUT, || format!("node {}\n{}", index + 1, self.log(index)))
             .code()
     }
 
@@ -328,7 +328,7 @@ impl Cluster {
 
     /// A connection to a node, retried until it answers.
     pub fn connect(&self, index: usize) -> redis::Connection {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             match try_connect(&self.nodes[index]) {
                 Ok(connection) => return connection,
@@ -355,7 +355,7 @@ impl Cluster {
 
     /// Waits until all running nodes agree on a running leader. Returns its index.
     pub fn leader(&self) -> usize {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let statuses: Vec<NodeStatus> =
                 (0..self.nodes.len()).filter(|i| self.runs(*i)).filter_map(|i| self.status(i)).collect();
@@ -381,7 +381,7 @@ impl Cluster {
 
     /// Waits until a node's storage health detail contains `text`.
     pub fn wait_for_storage(&self, index: usize, text: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let detail = self.status(index).map(|status| status.storage.detail);
             if detail.as_ref().is_some_and(|detail| detail.contains(text)) {
@@ -394,7 +394,7 @@ impl Cluster {
 
     /// Waits until all running nodes have applied the same index, and checks that their content is equal.
     pub fn assert_equal_digests(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let digests: Vec<(u64, String)> =
                 (0..self.nodes.len()).filter(|i| self.runs(*i)).map(|i| self.digest(i)).collect();
@@ -437,14 +437,14 @@ impl Cluster {
                 let is_there = storage.ok && storage.detail.contains("; 0 changes");
                 is_there || !self.nodes[index].engine.is_kiwi()
             };
-            let (mut deadline, mut fewest) = (Instant::now() + PATIENCE, u64::MAX);
+            let (mut deadline, mut fewest) = (Instant::now() + WAIT_TIMEOUT, u64::MAX);
             loop {
                 let status = self.status(index);
                 // A large backlog may take as long as it keeps shrinking.
                 if status.is_some() && self.nodes[index].engine.is_kiwi() {
                     let pending = self.backend(index, "pending_changes").parse().unwrap();
                     if (1..fewest).contains(&pending) {
-                        (deadline, fewest) = (Instant::now() + PATIENCE, pending);
+                        (deadline, fewest) = (Instant::now() + WAIT_TIMEOUT, pending);
                     }
                 }
                 if status
@@ -475,7 +475,7 @@ fn try_connect(node: &Node) -> redis::RedisResult<redis::Connection> {
     let password = password.map_or_else(String::new, |(_, password)| format!(":{password}@"));
     let client = redis::Client::open(format!("redis://{password}{}:{}/", node.host, node.port))?;
     let connection = client.get_connection_with_timeout(Duration::from_secs(2))?;
-    connection.set_read_timeout(Some(PATIENCE))?;
+    connection.set_read_timeout(Some(WAIT_TIMEOUT))?;
     Ok(connection)
 }
 

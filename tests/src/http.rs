@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 /// The read timeout, longer than any response takes.
-const PATIENCE: Duration = Duration::from_secs(40);
+const READ_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// An HTTP response.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ fn try_call(
     body: &str,
 ) -> std::io::Result<Answer> {
     let stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(READ_TIMEOUT))?;
     call_over(stream, address, (method, path), headers, body)
 }
 

@@ -12,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::cluster::{PATIENCE, beside_tests};
+use crate::cluster::{WAIT_TIMEOUT, beside_tests};
 use crate::engine::Engine;
 use crate::ports;
 use crate::raw::Client;
@@ -66,7 +66,7 @@ impl Kiwi {
     /// Starts the process and waits until it listens.
     pub fn launch(&mut self) {
         self.spawn();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
             assert!(Instant::now() < deadline, "{} does not listen\n{}", self.engine, self.log());
             sleep(Duration::from_millis(5));

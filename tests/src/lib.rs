@@ -19,12 +19,12 @@
 //! | [`ports`] | free ports |
 //! | [`power`] | power cuts: nodes lose their unsynced writes |
 //! | [`process`] | process exit and resource usage |
-//! | [`promises`] | readers that check the guarantees of each consistency level |
+//! | [`consistency_workload`] | readers that check the guarantees of each consistency level |
 //! | [`raw`] | a minimal RESP client |
 //! | [`seed`] | the seed of random tests |
 //! | [`solo`] | a single node, optionally with resource limits |
 //! | [`stock`] | unmodified Redis and Valkey servers |
-//! | [`stops_all`] | a guard that stops a test's clients |
+//! | [`stop_guard`] | a guard that stops a test's clients |
 //! | [`talk`] | scripted exchanges over several connections |
 
 pub mod ask;
@@ -32,6 +32,7 @@ pub mod broken;
 pub mod certificates;
 pub mod clock_shim;
 pub mod cluster;
+pub mod consistency_workload;
 pub mod contents;
 pub mod differential;
 pub mod disk_fault;
@@ -49,11 +50,10 @@ pub mod node;
 pub mod ports;
 pub mod power;
 pub mod process;
-pub mod promises;
 pub mod raw;
 pub mod seed;
 mod shim;
 pub mod solo;
 pub mod stock;
-pub mod stops_all;
+pub mod stop_guard;
 pub mod talk;

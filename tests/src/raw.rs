@@ -4,11 +4,11 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crate::cluster::PATIENCE;
+use crate::cluster::WAIT_TIMEOUT;
 use crate::differential::resp::{Frame, decode};
 
 /// How long to wait before concluding that no reply is coming.
-const HANGS: Duration = Duration::from_millis(300);
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A transport for a connection.
 pub trait Wire: Read + Write {}
@@ -25,7 +25,7 @@ impl Client {
     /// Connects to a port on loopback.
     pub fn connect(port: u16) -> Self {
         let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
         Self::over(stream)
     }
@@ -39,9 +39,9 @@ impl Client {
 
     /// Whether the server stays silent for a short while.
     pub fn hangs(&mut self) -> bool {
-        self.stream.set_read_timeout(Some(HANGS)).unwrap();
+        self.stream.set_read_timeout(Some(SILENCE_TIMEOUT)).unwrap();
         let read = self.stream.read(&mut [0; 1]);
-        self.stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        self.stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         read.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut))
     }
 }

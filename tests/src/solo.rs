@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::cluster::{PATIENCE, binary};
+use crate::cluster::{WAIT_TIMEOUT, binary};
 use crate::raw;
 use crate::{ports, process};
 
@@ -95,7 +95,7 @@ impl Solo {
 
     /// Waits until the node accepts a write.
     pub fn wait(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let ready = |port: u16| -> redis::RedisResult<()> {
             let client = redis::Client::open(format!("redis://127.0.0.1:{port}/"))?;
             let mut connection = client.get_connection_with_timeout(Duration::from_secs(1))?;
@@ -111,7 +111,7 @@ impl Solo {
     /// Waits for the process to exit.
     pub fn wait_for_exit(&mut self) -> ExitStatus {
         let mut child = self.child.take().unwrap();
-        process::wait_for_end(&mut child, PATIENCE, || self.log())
+        process::wait_for_end(&mut child, WAIT_TIMEOUT, || self.log())
     }
 
     /// Opens a raw RESP connection.
@@ -205,6 +205,6 @@ pub fn is_closed(client: &raw::Client, patience: Duration) -> bool {
             Err(_) => break true,
         }
     };
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     closed
 }

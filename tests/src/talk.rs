@@ -11,7 +11,7 @@ use crate::differential::resp::Frame;
 use crate::raw::{Client, encode};
 
 /// The connections to a server, by their names.
-pub struct Talk {
+pub struct StepRunner {
     port: u16,
     peers: BTreeMap<String, Peer>,
     /// The client ids of all current and past connections, keyed by `{name}`.
@@ -23,7 +23,7 @@ struct Peer {
     is_in_transaction: bool,
 }
 
-impl Talk {
+impl StepRunner {
     /// Creates a runner for the server on `port`. Connections open on first use.
     pub fn with(port: u16) -> Self {
         Self { port, peers: BTreeMap::new(), ids: BTreeMap::new() }

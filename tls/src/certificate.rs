@@ -17,14 +17,14 @@ const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 
 /// The certificate fields that a node uses.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Facts {
+pub(crate) struct CertificateInfo {
     validity: Validity,
     pub(crate) is_version_1: bool,
     /// The node ID from a URI SAN that ends in `/node/ID`, such as a SPIFFE ID, if there is one.
     pub(crate) node: Option<u64>,
 }
 
-impl Facts {
+impl CertificateInfo {
     /// Parses a certificate. Returns `None` if it is malformed.
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let certificate = Certificate::from_der(certificate).ok()?.tbs_certificate;

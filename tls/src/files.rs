@@ -12,7 +12,7 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
-use crate::certificate::Facts;
+use crate::certificate::CertificateInfo;
 
 /// The permission bits for users other than the owner and group.
 const OTHERS: u32 = 0o007;
@@ -57,7 +57,7 @@ pub(crate) fn identity(
     key_file: &Path,
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), TlsError> {
     let (chain, key) = (chain(cert_file)?, key(key_file)?);
-    if chain.first().and_then(Facts::of).is_some_and(|facts| facts.is_version_1) {
+    if chain.first().and_then(CertificateInfo::of).is_some_and(|facts| facts.is_version_1) {
         return Err(wrong(cert_file, VERSION_1));
     }
     match CertifiedKey::from_der(chain.clone(), key.clone_key(), &aws_lc_rs::default_provider()) {

@@ -4,13 +4,13 @@ use conf::CertificateUser;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-use crate::certificate::{Facts, users};
+use crate::certificate::{CertificateInfo, users};
 use crate::issue::Authority;
 
 /// Parses every field of a DER certificate that a node uses. Returns the number of user names and node IDs found.
 pub fn read(certificate: &[u8]) -> usize {
     let certificate = CertificateDer::from(certificate);
-    let node = Facts::of(&certificate).and_then(|facts| facts.node);
+    let node = CertificateInfo::of(&certificate).and_then(|facts| facts.node);
     let names = [CertificateUser::CommonName, CertificateUser::Uri].map(|by| users(&certificate, by).len());
     names.iter().sum::<usize>() + usize::from(node.is_some())
 }

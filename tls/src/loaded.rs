@@ -13,7 +13,7 @@ use rustls::{
     CertificateError, ClientConfig, Error, RootCertStore, ServerConfig, SupportedProtocolVersion, version,
 };
 
-use crate::certificate::Facts;
+use crate::certificate::CertificateInfo;
 use crate::files::{self, TlsError};
 use crate::peer::{AnyName, name_of};
 
@@ -22,7 +22,7 @@ pub(crate) struct Loaded {
     pub(crate) server: Arc<ServerConfig>,
     /// For connections to other nodes. `None` if there is no CA to verify them with.
     pub(crate) client: Option<Arc<ClientConfig>>,
-    pub(crate) facts: Option<Facts>,
+    pub(crate) facts: Option<CertificateInfo>,
     chain: Vec<CertificateDer<'static>>,
     servers: Option<Arc<AnyName>>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
@@ -64,7 +64,14 @@ impl Loaded {
             }
             None => None,
         };
-        Ok(Self { server, client, facts: chain.first().and_then(Facts::of), chain, servers, clients })
+        Ok(Self {
+            server,
+            client,
+            facts: chain.first().and_then(CertificateInfo::of),
+            chain,
+            servers,
+            clients,
+        })
     }
 
     /// Why the certificate is not valid now, if it is not.

@@ -11,7 +11,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
-use crate::certificate::Facts;
+use crate::certificate::CertificateInfo;
 
 /// The server name that a certificate for `host:port` must have.
 pub(crate) fn name_of(address: &str) -> Result<ServerName<'static>, InvalidDnsNameError> {
@@ -36,7 +36,7 @@ impl ServerCertVerifier for AnyName {
             // The name is checked last, so all other checks have passed. A node ID can replace the name.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if Facts::of(certificate).is_some_and(|facts| facts.node.is_some()) => {
+            )) if CertificateInfo::of(certificate).is_some_and(|facts| facts.node.is_some()) => {
                 Ok(ServerCertVerified::assertion())
             }
             verified => verified,

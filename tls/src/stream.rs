@@ -18,13 +18,13 @@ use tokio::task::unconstrained;
 use tokio::time::{Timeout, timeout};
 use tokio_rustls::{Accept, TlsAcceptor, TlsStream, client};
 
-use crate::certificate::{self, Facts};
+use crate::certificate::{self, CertificateInfo};
 use crate::refused;
 
 /// The type of the record that a handshake begins with.
 const HANDSHAKE: u8 = 0x16;
 /// The handshake timeout, from the first byte. A stalled handshake holds memory and a connection slot until then.
-const PATIENCE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A plaintext or TLS connection.
 pub struct Stream(State);
@@ -85,7 +85,7 @@ impl Stream {
     /// The node ID in the peer's certificate. `None` if there is no certificate or it has no node ID.
     pub fn node(&self) -> Option<u64> {
         let State::Encrypted(stream) = &self.0 else { return None };
-        Facts::of(stream.get_ref().1.peer_certificates()?.first()?)?.node
+        CertificateInfo::of(stream.get_ref().1.peer_certificates()?.first()?)?.node
     }
 
     /// The user names that the peer's certificate may map to. `None` before the handshake or without a certificate.
@@ -128,7 +128,11 @@ impl Stream {
                         (1, [HANDSHAKE]) => {
                             // A failed handshake consumes the socket, so get the address now.
                             let address = new.peer_addr().ok();
-                            State::Accepting(Box::pin(timeout(PATIENCE, acceptor.accept(new))), port, address)
+                            State::Accepting(
+                                Box::pin(timeout(HANDSHAKE_TIMEOUT, acceptor.accept(new))),
+                                port,
+                                address,
+                            )
                         }
                         (1, _) if !*takes_plain => {
                             self.0 = State::Failed;

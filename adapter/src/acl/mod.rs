@@ -119,7 +119,7 @@ impl User {
     pub fn parse(name: &[u8], description: &[u8]) -> Outcome<Self> {
         let words: Vec<&[u8]> = description.split(|byte| *byte == b' ').collect();
         let mut user = Self::new(name);
-        user.set_again(&words)?;
+        user.apply_stored(&words)?;
         Ok(user)
     }
 

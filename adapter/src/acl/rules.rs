@@ -8,11 +8,11 @@ use crate::error::{Outcome, Stop, StorageError};
 const HASH_DIGITS: usize = 64;
 
 /// Applies a permission rule to a selector.
-type Apply = fn(&mut Selector, &[u8]) -> Result<(), Refused>;
+type Apply = fn(&mut Selector, &[u8]) -> Result<(), RuleError>;
 
 /// Why a rule is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum RuleError {
     Syntax,
     /// An unknown command or category.
     Unknown,
@@ -23,7 +23,7 @@ pub(super) enum Refused {
     FirstOfSubcommand,
 }
 
-impl Refused {
+impl RuleError {
     /// The error message that Redis uses.
     fn text(self) -> &'static str {
         match self {
@@ -94,16 +94,16 @@ impl User {
     }
 
     /// Applies stored rules, as produced by [`User::description`].
-    pub(super) fn set_again(&mut self, rules: &[&[u8]]) -> Outcome<()> {
+    pub(super) fn apply_stored(&mut self, rules: &[&[u8]]) -> Outcome<()> {
         for rule in merged(rules)? {
-            self.set_one(&rule, Selector::set_again).map_err(|refused| {
+            self.set_one(&rule, Selector::apply_stored).map_err(|refused| {
                 Stop::Storage(StorageError::Corrupt(format!("a rule of a user: {}", refused.text())))
             })?;
         }
         Ok(())
     }
 
-    fn set_one(&mut self, rule: &[u8], apply: Apply) -> Result<(), Refused> {
+    fn set_one(&mut self, rule: &[u8], apply: Apply) -> Result<(), RuleError> {
         let is = |word: &str| rule.eq_ignore_ascii_case(word.as_bytes());
         match rule {
             [] => {}
@@ -125,7 +125,7 @@ impl User {
             [b'<' | b'!', ..] => {
                 let hash = hash_in(rule)?;
                 let at = self.passwords.iter().position(|known| *known == hash);
-                self.passwords.remove(at.ok_or(Refused::NoSuchPassword)?);
+                self.passwords.remove(at.ok_or(RuleError::NoSuchPassword)?);
             }
             [b'(', inner @ .., b')'] => {
                 let mut selector = Selector::default();
@@ -140,15 +140,15 @@ impl User {
 }
 
 /// The hash of the password in `>password`, `<password`, `#hash` or `!hash`.
-fn hash_in(rule: &[u8]) -> Result<String, Refused> {
-    let (sign, text) = rule.split_first().ok_or(Refused::Syntax)?;
+fn hash_in(rule: &[u8]) -> Result<String, RuleError> {
+    let (sign, text) = rule.split_first().ok_or(RuleError::Syntax)?;
     if matches!(sign, b'>' | b'<') {
         return Ok(hash(text));
     }
     let is_digit = |byte: &u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(byte);
     match std::str::from_utf8(text) {
         Ok(digits) if text.len() == HASH_DIGITS && text.iter().all(is_digit) => Ok(digits.to_owned()),
-        _ => Err(Refused::NotAHash),
+        _ => Err(RuleError::NotAHash),
     }
 }
 

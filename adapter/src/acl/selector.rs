@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::commands::Set;
-use super::rules::{Refused, has_space};
+use super::rules::{RuleError, has_space};
 use crate::Reply;
 use crate::command::spec::CATEGORIES;
 use crate::command::{Named, Spec, by_full_name, glob};
@@ -94,7 +94,7 @@ impl Selector {
     }
 
     /// Applies one rule.
-    pub(super) fn set(&mut self, rule: &[u8]) -> Result<(), Refused> {
+    pub(super) fn set(&mut self, rule: &[u8]) -> Result<(), RuleError> {
         let is = |word: &str| rule.eq_ignore_ascii_case(word.as_bytes());
         match rule {
             _ if is("allkeys") || is("~*") => (self.has_all_keys, self.keys) = (true, Vec::new()),
@@ -106,10 +106,10 @@ impl Selector {
             [b'~' | b'%', ..] => return self.add_keys(rule),
             [b'&', pattern @ ..] => {
                 if self.has_all_channels {
-                    return Err(Refused::AllChannels);
+                    return Err(RuleError::AllChannels);
                 }
                 if has_space(pattern) {
-                    return Err(Refused::Syntax);
+                    return Err(RuleError::Syntax);
                 }
                 if !self.channels.iter().any(|known| known == pattern) {
                     self.channels.push(Bytes::copy_from_slice(pattern));
@@ -117,26 +117,26 @@ impl Selector {
             }
             [sign @ (b'+' | b'-'), b'@', category @ ..] => {
                 let is_named = |known: &&&str| known.as_bytes()[1..].eq_ignore_ascii_case(category);
-                let category = CATEGORIES.iter().find(is_named).ok_or(Refused::Unknown)?;
+                let category = CATEGORIES.iter().find(is_named).ok_or(RuleError::Unknown)?;
                 self.allowed.put_category(category, *sign == b'+');
                 self.note_rule(*sign == b'+', (*category).to_owned());
             }
             [b'+', name @ ..] => return self.allow(name),
             [b'-', name @ ..] => {
-                let named = by_full_name(name).ok_or(Refused::Unknown)?;
+                let named = by_full_name(name).ok_or(RuleError::Unknown)?;
                 self.put(named, false);
                 self.note_rule(false, named.0.name_under(named.1));
             }
-            _ => return Err(Refused::Syntax),
+            _ => return Err(RuleError::Syntax),
         }
         Ok(())
     }
 
     /// Applies a rule that was accepted earlier. A rule for a command that only newer nodes know is preserved, but has
     /// no effect on this node.
-    pub(super) fn set_again(&mut self, rule: &[u8]) -> Result<(), Refused> {
+    pub(super) fn apply_stored(&mut self, rule: &[u8]) -> Result<(), RuleError> {
         match (self.set(rule), rule) {
-            (Err(Refused::Unknown), [sign, name @ ..]) => {
+            (Err(RuleError::Unknown), [sign, name @ ..]) => {
                 self.note_rule(*sign == b'+', String::from_utf8_lossy(name).into_owned());
                 Ok(())
             }
@@ -152,26 +152,26 @@ impl Selector {
     }
 
     /// `~pattern`, `%R~pattern`, `%W~pattern`, `%RW~pattern`
-    fn add_keys(&mut self, rule: &[u8]) -> Result<(), Refused> {
+    fn add_keys(&mut self, rule: &[u8]) -> Result<(), RuleError> {
         if self.has_all_keys {
-            return Err(Refused::AllKeys);
+            return Err(RuleError::AllKeys);
         }
         let (access, pattern) = match rule {
             [b'~', pattern @ ..] => (Access::BOTH, pattern),
             [_, rest @ ..] => {
-                let end = rest.iter().position(|byte| *byte == b'~').ok_or(Refused::Syntax)?;
+                let end = rest.iter().position(|byte| *byte == b'~').ok_or(RuleError::Syntax)?;
                 let access = match rest[..end].to_ascii_uppercase().as_slice() {
                     b"R" => Access { reads: true, writes: false },
                     b"W" => Access { reads: false, writes: true },
                     b"RW" | b"WR" => Access::BOTH,
-                    _ => return Err(Refused::Syntax),
+                    _ => return Err(RuleError::Syntax),
                 };
                 (access, &rest[end + 1..])
             }
-            [] => return Err(Refused::Syntax),
+            [] => return Err(RuleError::Syntax),
         };
         if has_space(pattern) {
-            return Err(Refused::Syntax);
+            return Err(RuleError::Syntax);
         }
         match self.keys.iter_mut().find(|known| known.pattern == pattern) {
             Some(known) => {
@@ -184,20 +184,20 @@ impl Selector {
     }
 
     /// `+command`, `+command|subcommand`, `+command|first-argument`
-    fn allow(&mut self, name: &[u8]) -> Result<(), Refused> {
+    fn allow(&mut self, name: &[u8]) -> Result<(), RuleError> {
         let Some(bar) = name.iter().rposition(|byte| *byte == b'|') else {
-            let named = by_full_name(name).ok_or(Refused::Unknown)?;
+            let named = by_full_name(name).ok_or(RuleError::Unknown)?;
             self.put(named, true);
             self.note_rule(true, named.0.name_under(named.1));
             return Ok(());
         };
-        let (spec, parent) = by_full_name(&name[..bar]).ok_or(Refused::Unknown)?;
+        let (spec, parent) = by_full_name(&name[..bar]).ok_or(RuleError::Unknown)?;
         let first = &name[bar + 1..];
         if parent.is_some() {
-            return Err(Refused::FirstOfSubcommand);
+            return Err(RuleError::FirstOfSubcommand);
         }
         if first.is_empty() {
-            return Err(Refused::Syntax);
+            return Err(RuleError::Syntax);
         }
         if spec.subcommands.is_empty() {
             let known = self.first_args.entry(spec.name).or_default();
@@ -205,9 +205,9 @@ impl Selector {
                 known.push(first.to_ascii_lowercase());
             }
         } else {
-            self.put(by_full_name(name).ok_or(Refused::Unknown)?, true);
+            self.put(by_full_name(name).ok_or(RuleError::Unknown)?, true);
         }
-        let rule = std::str::from_utf8(name).map_err(|_| Refused::Syntax)?;
+        let rule = std::str::from_utf8(name).map_err(|_| RuleError::Syntax)?;
         self.note_rule(true, rule.to_ascii_lowercase());
         Ok(())
     }

@@ -11,7 +11,7 @@ pub use self::manifest::{Manifest, ManifestError};
 use crate::command::arg::{MAX_STRING, parse_i64};
 
 /// The maximum size of a length line: a type byte, 20 digits and CRLF.
-const LONGEST_LINE: u64 = 23;
+const MAX_LINE_BYTES: u64 = 23;
 
 /// Why the commands of an AOF cannot be read. A position is that of the start of the command.
 #[derive(Debug, thiserror::Error)]
@@ -93,9 +93,9 @@ impl<R: BufRead> Commands<R> {
     /// Reads a line with the type byte `mark` and a number in `least..=most`.
     fn length(&mut self, mark: u8, least: u64, most: u64) -> Result<u64, Error> {
         self.line.clear();
-        let read = self.reader.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut self.line)? as u64;
+        let read = self.reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut self.line)? as u64;
         self.position += read;
-        let is_cut = read < LONGEST_LINE && !self.line.ends_with(b"\n");
+        let is_cut = read < MAX_LINE_BYTES && !self.line.ends_with(b"\n");
         if is_cut && self.line.first().is_none_or(|first| *first == mark) {
             return Err(Error::Truncated(self.start));
         }

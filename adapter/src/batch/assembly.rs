@@ -3,10 +3,10 @@
 use bytes::{BufMut, BytesMut};
 
 use super::head::Head;
-use super::{Batch, COMMANDS, Commands, Form, HEADER, put_header};
+use super::{Batch, BatchKind, COMMANDS, Commands, HEADER, put_header};
 
 /// Arguments of at least this many bytes are reported as they arrive.
-const LONG: usize = 1 << 20;
+const LONG_ARGUMENT_BYTES: usize = 1 << 20;
 
 /// The chunks of an upload received so far.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Assembly {
     /// Returns the commands as one batch, with the time, seed and count of the upload's final entry `last`. Returns
     /// `None` if a chunk is missing.
     pub fn finish(mut self, last: &Batch) -> Option<Batch> {
-        let is_whole = matches!(last.form(), Form::Last { upload, total }
+        let is_whole = matches!(last.form(), BatchKind::Last { upload, total }
             if upload == self.upload && total == self.total && self.raw.len() as u64 == HEADER as u64 + total);
         if !is_whole {
             return None;
@@ -165,6 +165,6 @@ impl Scan {
         let (place, length) = (self.at, number as usize);
         self.arguments -= 1;
         self.at += length;
-        Some((length >= LONG).then_some(Long { place, length, told: 0 }))
+        Some((length >= LONG_ARGUMENT_BYTES).then_some(Long { place, length, told: 0 }))
     }
 }

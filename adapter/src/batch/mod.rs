@@ -229,20 +229,20 @@ impl Batch {
     }
 
     /// The kind of batch.
-    pub fn form(&self) -> Form<'_> {
+    pub fn form(&self) -> BatchKind<'_> {
         let number = |at: usize| (&self.raw[at..]).get_u64_le();
         match self.raw[0] {
-            PIECE => Form::Piece {
+            PIECE => BatchKind::Piece {
                 upload: self.seed(),
                 total: number(HEADER),
                 offset: number(HEADER + 8),
                 bytes: &self.raw[PIECE_HEADER..],
             },
             // `decode` has checked that it fits.
-            RAISE => Form::Raise { version: u16::try_from(self.seed()).unwrap_or(u16::MAX) },
-            LAST => Form::Last { upload: number(HEADER), total: number(HEADER + 8) },
-            WRAPPED => Form::Wrapped,
-            _ => Form::Commands,
+            RAISE => BatchKind::Raise { version: u16::try_from(self.seed()).unwrap_or(u16::MAX) },
+            LAST => BatchKind::Last { upload: number(HEADER), total: number(HEADER + 8) },
+            WRAPPED => BatchKind::Wrapped,
+            _ => BatchKind::Commands,
         }
     }
 
@@ -309,7 +309,7 @@ impl Batch {
 
 /// The kind of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form<'a> {
+pub enum BatchKind<'a> {
     /// Commands, to be run.
     Commands,
     /// A chunk of an upload.
@@ -398,6 +398,10 @@ fn malformed(reason: &str) -> StorageError {
     StorageError::Malformed { what: "batch", reason: reason.to_owned() }
 }
 
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::BatchKind as Form;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -460,16 +464,18 @@ mod tests {
         for (number, piece) in pieces.iter().enumerate() {
             let piece = Batch::piece(42, total, number as u64 * 300, piece);
             let decoded = Batch::decode(piece.raw().clone()).unwrap();
-            let Form::Piece { upload, total, offset, bytes } = decoded.form() else { panic!("{decoded:?}") };
+            let BatchKind::Piece { upload, total, offset, bytes } = decoded.form() else {
+                panic!("{decoded:?}")
+            };
             assert!(decoded.commands().next_into(&mut Vec::new()).is_err(), "a piece is no commands");
             assert!(assembly.get_or_insert_with(|| Assembly::new(upload, total)).add(offset, bytes));
         }
         let last = Batch::decode(Batch::last(7, 9, 2, 42, total).raw().clone()).unwrap();
-        assert_eq!(last.form(), Form::Last { upload: 42, total });
+        assert_eq!(last.form(), BatchKind::Last { upload: 42, total });
         let whole = assembly.unwrap().finish(&last).unwrap();
         assert_eq!(whole.raw(), Batch::new(7, 9, [&group]).raw());
         assert_eq!(whole.upload(), Some(42));
-        assert_eq!(whole.form(), Form::Commands);
+        assert_eq!(whole.form(), BatchKind::Commands);
     }
 
     #[test]
@@ -487,7 +493,7 @@ mod tests {
     fn a_version_raise_round_trips_and_has_no_commands() {
         let raise = Batch::raise(7);
         let read = Batch::decode(raise.raw().clone()).unwrap();
-        assert_eq!((read.form(), read.count()), (Form::Raise { version: 7 }, 0));
+        assert_eq!((read.form(), read.count()), (BatchKind::Raise { version: 7 }, 0));
         assert!(!read.commands().next_into(&mut Vec::new()).unwrap());
         for length in 0..raise.raw().len() {
             assert!(Batch::decode(raise.raw().slice(..length)).is_err(), "cut at {length}");

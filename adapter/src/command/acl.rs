@@ -14,10 +14,10 @@
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::by::BY;
+use super::attribution::BY;
 use super::reworded::{PERMISSIONS_CHANGED, USER_DELETED};
 use super::scripting::SCRIPT;
-use super::{Call, Flags, Group, Keys, ReadRoom, Spec, in_database, resolve, run_in_entry};
+use super::{Call, Flags, Group, Keys, ReadBudget, Spec, in_database, resolve, run_in_entry};
 use crate::Reply;
 use crate::acl::User;
 use crate::command::number::format_u64;
@@ -42,8 +42,8 @@ const DIGITS: usize = 16;
 const MALFORMED: Stop = Stop::text("ERR malformed raft.acl");
 
 const G: Group = Group::Server;
-const LOOK: Flags = Flags::NOSCRIPT.or(Flags::LOADING).or(Flags::STALE);
-const MANAGE: Flags = LOOK.or(Flags::ADMIN);
+const INSPECT: Flags = Flags::NOSCRIPT.or(Flags::LOADING).or(Flags::STALE);
+const MANAGE: Flags = INSPECT.or(Flags::ADMIN);
 const OF_USERS: &str = "O(N). Where N is the number of configured users.";
 const EVERYWHERE: &str = "request_policy:all_nodes response_policy:all_succeeded";
 
@@ -79,7 +79,7 @@ pub(super) static COMMANDS: &[Spec] = &[
 ];
 
 static ACL: &[Spec] = &[
-    Spec::front("cat", -2, G, LOOK)
+    Spec::front("cat", -2, G, INSPECT)
         .with(
             Flags::NONE,
             "6.0.0",
@@ -105,7 +105,7 @@ static ACL: &[Spec] = &[
             "Simulates the execution of a command by a user, without executing the command.",
         )
         .syntax("username command [arg...]"),
-    Spec::front("genpass", -2, G, LOOK)
+    Spec::front("genpass", -2, G, INSPECT)
         .with(
             Flags::NONE,
             "6.0.0",
@@ -180,7 +180,7 @@ static ACL: &[Spec] = &[
             ("7.0.0", "Added selectors and key based permissions."),
         ]),
     Spec::front("users", 2, G, MANAGE).with(Flags::NONE, "6.0.0", OF_USERS, "Lists all ACL users."),
-    Spec::front("whoami", 2, G, LOOK).with(
+    Spec::front("whoami", 2, G, INSPECT).with(
         Flags::NONE,
         "6.0.0",
         "O(1)",
@@ -290,7 +290,7 @@ fn keys_of_as(args: &[&[u8]]) -> Vec<usize> {
     keys.into_iter().map(|index| index + 3).collect()
 }
 
-fn run_as(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
+fn run_as(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     let (name, rights, inner) = (call.arg(1), call.arg(2), call.from(3));
     let (key, version) = ([USER, name].concat(), keyspace.cluster_version());
     let record = in_database(keyspace, USERS, || keyspace.string(&key))?.ok_or(USER_DELETED.at(version))?;
@@ -324,7 +324,7 @@ mod tests {
 
     fn run(keyspace: &mut MemoryKeyspace, args: &[Bytes]) -> Outcome<Reply> {
         let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadRoom::default())
+        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadBudget::default())
     }
 
     fn user(name: &str, rules: &str) -> User {

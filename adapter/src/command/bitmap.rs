@@ -6,14 +6,14 @@
 //! | [`count`] | BITCOUNT and BITPOS |
 //! | [`op`] | BITOP |
 //! | [`field`] | BITFIELD: integers of any width at any offset |
-//! | [`pieces`] | reading a string range in chunks |
+//! | [`chunks`] | reading a string range in chunks |
 
 mod bit;
+mod chunks;
 mod count;
 mod field;
 mod integer;
 mod op;
-mod pieces;
 
 pub(super) use op::is_recent_operation;
 

@@ -300,13 +300,13 @@ fn scored<'a>(key: &Bytes, pairs: impl IntoIterator<Item = (&'a Reply, &'a Reply
 
 /// Parses a timeout in fractional seconds, rounded up to milliseconds as in Redis. 0 means no timeout.
 fn timeout(text: &[u8]) -> Outcome<Option<Duration>> {
-    const MOST_MS: f64 = (i64::MAX / 2) as f64;
+    const MAX_MS: f64 = (i64::MAX / 2) as f64;
     let seconds = parse_f64(text).ok_or(Stop::text("ERR timeout is not a float or out of range"))?;
     let milliseconds = (seconds * 1000.0).ceil();
     if milliseconds < 0.0 {
         return Err(Stop::text("ERR timeout is negative"));
     }
-    if milliseconds > MOST_MS {
+    if milliseconds > MAX_MS {
         return Err(Stop::text("ERR timeout is out of range"));
     }
     Ok((milliseconds > 0.0).then(|| Duration::from_millis(milliseconds as u64)))

@@ -23,7 +23,7 @@ pub static COMMANDS: &[Spec] = &[
             "A container for Redis Cluster commands.",
         )
     },
-    Spec::read(slot::LOOK, -2, Group::Cluster, slot::look).keys(Keys::None).with(
+    Spec::read(slot::SLOT_KEYS, -2, Group::Cluster, slot::look).keys(Keys::None).with(
         Flags::SLOW.or(Flags::INTERNAL),
         "7.2.0",
         "O(N) where N is the number of keys",

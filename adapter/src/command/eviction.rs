@@ -13,7 +13,7 @@ use super::{Call, Flags, Group, Keys, Spec, adoption, in_database, text};
 use crate::batch::CommandBuffer;
 use crate::error::Outcome;
 use crate::events::Class;
-use crate::keyspace::{DatabaseKey, DatabaseSize, Flow, Keyspace, KeyspaceMut, MOST_DATABASES, Meta, Point};
+use crate::keyspace::{DatabaseKey, DatabaseSize, Flow, Keyspace, KeyspaceMut, MAX_DATABASES, Meta, Point};
 use crate::{RESERVED, Reply};
 
 /// The cluster version from which keys may be evicted.
@@ -121,7 +121,7 @@ fn sample(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let (pool, count) = (pool.ok_or(text::SYNTAX)?, call.int(2)?.unsigned_abs());
     let in_pool = |size: &DatabaseSize| if pool == Pool::All { size.keys } else { size.deadlines };
     let mut sizes = keyspace.database_sizes()?;
-    sizes.retain(|size| size.database < MOST_DATABASES && in_pool(size) > 0);
+    sizes.retain(|size| size.database < MAX_DATABASES && in_pool(size) > 0);
     let total: u64 = sizes.iter().map(in_pool).sum();
     let mut sample = Sample::default();
     if pool != Pool::FirstToExpire {
@@ -156,7 +156,7 @@ struct Sample {
 
 impl Sample {
     fn offer(&mut self, pool: Pool, database: u8, key: &[u8], meta: &Meta) {
-        let is_of_clients = database < MOST_DATABASES && !key.starts_with(RESERVED);
+        let is_of_clients = database < MAX_DATABASES && !key.starts_with(RESERVED);
         if is_of_clients && (pool == Pool::All || meta.deadline.is_some()) {
             self.bytes += key.len();
             self.keys.push((DatabaseKey { database, key: Bytes::copy_from_slice(key) }, *meta));

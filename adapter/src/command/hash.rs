@@ -16,7 +16,7 @@ mod field;
 mod named;
 mod whole;
 
-pub(crate) use expire::LAST_DEADLINE;
+pub(crate) use expire::MAX_FIELD_DEADLINE;
 pub(super) use expire::has_recent_conditions;
 
 use crate::command::{Flags, Group, Spec};

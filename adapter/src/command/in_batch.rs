@@ -5,8 +5,8 @@
 //! data.
 
 use super::effects::recorded;
-use super::random::Chance;
-use super::{Handler, ReadRoom, Spec, by, nested_call, resolve, run_resolved, scripting};
+use super::random::SeededRng;
+use super::{Handler, ReadBudget, Spec, attribution, nested_call, resolve, run_resolved, scripting};
 use crate::Reply;
 use crate::batch::Batch;
 use crate::effect_hash::{BatchHash, Hashed};
@@ -15,12 +15,12 @@ use crate::keyspace::{KeyspaceMut, Order};
 
 /// The read budgets of a batch.
 #[derive(Default)]
-struct Rooms {
+struct ReadBudgets {
     /// The budget of read-only commands.
-    replies: ReadRoom,
+    replies: ReadBudget,
     /// The budget of all other commands. It can affect what they write, so it must be independent of the reads that
     /// only one node executes.
-    others: ReadRoom,
+    others: ReadBudget,
 }
 
 /// Runs the commands of a batch and returns their replies, or no replies if it is silent. A command that returns an
@@ -61,13 +61,13 @@ fn run_commands(
     // The count is not validated yet, but every command takes at least one byte.
     let most = if batch.is_silent() { 0 } else { (batch.count() as usize).min(batch.raw().len()) };
     let mut replies = Vec::with_capacity(most);
-    let (mut commands, mut args, mut rooms) = (batch.commands(), Vec::new(), Rooms::default());
+    let (mut commands, mut args, mut rooms) = (batch.commands(), Vec::new(), ReadBudgets::default());
     keyspace.set_order(Order::at_version(batch.version()));
     keyspace.set_cluster_version(batch.version());
     let mut number = 0;
     let mut hash = keyspace.gathered().hashes.is_some().then(BatchHash::default);
     while commands.next_into(&mut args)? {
-        let seed = Chance::call_seed(batch.seed(), number);
+        let seed = SeededRng::call_seed(batch.seed(), number);
         number += 1;
         let reply = match resolve(&args) {
             Ok(spec) if batch.is_silent() && only_reads(spec) => continue,
@@ -99,7 +99,7 @@ fn called_name(spec: &Spec, args: &[&[u8]]) -> &'static str {
     if !matches!(spec.handler, Handler::Nested(_)) {
         return spec.name;
     }
-    let inner = match by::called(args) {
+    let inner = match attribution::called(args) {
         inner if inner.len() < args.len() => inner,
         [_, _terms, inner @ ..] if spec.name == scripting::SCRIPT => inner,
         _ => match nested_call(spec, args) {

@@ -10,7 +10,7 @@ const STALE: Flags = Flags::LOADING.or(Flags::STALE);
 const ADMIN: Flags = Flags::ADMIN.or(Flags::DANGEROUS);
 const MANAGE: Flags = ADMIN.or(Flags::NOSCRIPT);
 /// The flags of administrative commands that also work while data is loading.
-const LOOK: Flags = MANAGE.or(STALE);
+const MANAGE_ANY_TIME: Flags = MANAGE.or(STALE);
 const CONTAINER: &str = "Depends on subcommand.";
 const HELP: &str = "Returns helpful text about the different subcommands.";
 const SAVE_COST: &str = "O(N) where N is the total number of keys in all databases";
@@ -32,7 +32,8 @@ pub static COMMANDS: &[Spec] = &[
         .syntax("[SCHEDULE@3.2.2]")
         .history(&[("3.2.2", "Added the `SCHEDULE` option.")])
         .flags(Flags::NO_ASYNC_LOADING),
-    server("debug", -2, LOOK, "1.0.0", CONTAINER, "A container for debugging commands.").for_servers(),
+    server("debug", -2, MANAGE_ANY_TIME, "1.0.0", CONTAINER, "A container for debugging commands.")
+        .for_servers(),
     server(
         "failover",
         -1,
@@ -73,14 +74,21 @@ pub static COMMANDS: &[Spec] = &[
         subcommands: MODULE,
         ..server("module", -2, NONE, "4.0.0", CONTAINER, "A container for module commands.")
     },
-    server("monitor", 1, LOOK, "1.0.0", "", "Listens for all requests received by the server in real-time."),
+    server(
+        "monitor",
+        1,
+        MANAGE_ANY_TIME,
+        "1.0.0",
+        "",
+        "Listens for all requests received by the server in real-time.",
+    ),
     server("psync", -3, MANAGE, "2.8.0", "", "An internal command used in replication.")
         .syntax("replicationid offset")
         .flags(Flags::NO_ASYNC_LOADING.or(Flags::NO_MULTI)),
     server(
         "replconf",
         -1,
-        LOOK,
+        MANAGE_ANY_TIME,
         "3.0.0",
         "O(1)",
         "An internal command for configuring the replication stream.",
@@ -111,7 +119,7 @@ pub static COMMANDS: &[Spec] = &[
     server(
         "shutdown",
         -1,
-        LOOK,
+        MANAGE_ANY_TIME,
         "1.0.0",
         SHUTDOWN_COST,
         "Synchronously saves the database(s) to disk and shuts down the Redis server.",
@@ -140,7 +148,7 @@ pub static COMMANDS: &[Spec] = &[
     server(
         "raft.debug",
         -2,
-        LOOK,
+        MANAGE_ANY_TIME,
         "7.2.0",
         CONTAINER,
         "A container for commands that RedisRaft's suite uses.",
@@ -159,28 +167,49 @@ pub static COMMANDS: &[Spec] = &[
 
 /// The subcommands of `LATENCY`.
 static LATENCY: &[Spec] = &[
-    server("doctor", 2, LOOK, "2.8.13", "O(1)", "Returns a human-readable latency analysis report.")
-        .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
-    server("graph", 3, LOOK, "2.8.13", "O(1)", "Returns a latency graph for an event.")
+    server(
+        "doctor",
+        2,
+        MANAGE_ANY_TIME,
+        "2.8.13",
+        "O(1)",
+        "Returns a human-readable latency analysis report.",
+    )
+    .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
+    server("graph", 3, MANAGE_ANY_TIME, "2.8.13", "O(1)", "Returns a latency graph for an event.")
         .syntax("event")
         .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
     server("help", 2, STALE, "2.8.13", "O(1)", HELP),
     server(
         "histogram",
         -2,
-        LOOK,
+        MANAGE_ANY_TIME,
         "7.0.0",
         "O(N) where N is the number of commands with latency information being retrieved.",
         "Returns the cumulative distribution of latencies of a subset or all commands.",
     )
     .syntax("[command...]")
     .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
-    server("history", 3, LOOK, "2.8.13", "O(1)", "Returns timestamp-latency samples for an event.")
-        .syntax("event")
-        .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
-    server("latest", 2, LOOK, "2.8.13", "O(1)", "Returns the latest latency samples for all events.")
-        .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
-    server("reset", -2, LOOK, "2.8.13", "O(1)", "Resets the latency data for one or more events.")
+    server(
+        "history",
+        3,
+        MANAGE_ANY_TIME,
+        "2.8.13",
+        "O(1)",
+        "Returns timestamp-latency samples for an event.",
+    )
+    .syntax("event")
+    .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
+    server(
+        "latest",
+        2,
+        MANAGE_ANY_TIME,
+        "2.8.13",
+        "O(1)",
+        "Returns the latest latency samples for all events.",
+    )
+    .tips("nondeterministic_output request_policy:all_nodes response_policy:special"),
+    server("reset", -2, MANAGE_ANY_TIME, "2.8.13", "O(1)", "Resets the latency data for one or more events.")
         .syntax("[event...]")
         .tips("request_policy:all_nodes response_policy:agg_sum"),
 ];

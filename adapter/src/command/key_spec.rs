@@ -8,7 +8,7 @@ use crate::command::string::is_comparison;
 use crate::command::{Flags, Handler, Keys, Spec};
 
 /// The maximum number of key specifications per command.
-pub(super) const MOST: usize = 3;
+pub(super) const MAX_KEY_SPECS: usize = 3;
 
 /// A key specification as declared in the command table.
 #[derive(Clone, Copy, Debug)]
@@ -16,12 +16,12 @@ pub struct KeyUse {
     /// The Redis key flags, such as `RO access`, `RW delete` or `OW update`.
     does: &'static str,
     notes: &'static str,
-    place: Place,
+    place: KeyPosition,
 }
 
 /// The position of the keys of a [`KeyUse`].
 #[derive(Clone, Copy, Debug)]
-enum Place {
+enum KeyPosition {
     /// The next of the command's [`Keys`]. The last `Next` declaration covers all remaining keys.
     Next,
     /// Index `first` and the `last` arguments after it. A negative `last` counts from the end.
@@ -37,7 +37,7 @@ enum Place {
 }
 
 impl KeyUse {
-    const fn new(does: &'static str, place: Place) -> Self {
+    const fn new(does: &'static str, place: KeyPosition) -> Self {
         Self { does, notes: "", place }
     }
 }
@@ -94,37 +94,37 @@ impl Spec {
     /// Declares the flags of the command's next keys. The default is `RO access` for reads and `RW access update` for
     /// writes. With several declarations, each but the last covers one key.
     pub const fn key(self, does: &'static str) -> Self {
-        self.key_use(KeyUse::new(does, Place::Next))
+        self.key_use(KeyUse::new(does, KeyPosition::Next))
     }
 
     /// Declares flags for arguments that are not among the command's [`Keys`], such as shard channels.
     pub const fn key_at(self, first: i16, last: i16, does: &'static str) -> Self {
-        self.key_use(KeyUse::new(does, Place::At { first, last }))
+        self.key_use(KeyUse::new(does, KeyPosition::At { first, last }))
     }
 
     /// Declares flags for the key after the keyword `word`, which is searched for from index `from`.
     pub const fn key_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
-        self.key_use(KeyUse::new(does, Place::Behind { word, from }))
+        self.key_use(KeyUse::new(does, KeyPosition::Behind { word, from }))
     }
 
     /// Declares flags for all arguments after the keyword `word`.
     pub const fn all_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
-        self.key_use(KeyUse::new(does, Place::AllBehind { word, from }))
+        self.key_use(KeyUse::new(does, KeyPosition::AllBehind { word, from }))
     }
 
     /// Declares flags for the first half of the arguments after the keyword `word`, as in XREAD.
     pub const fn keys_behind(self, word: &'static str, from: i16, does: &'static str) -> Self {
-        self.key_use(KeyUse::new(does, Place::HalfBehind { word, from }))
+        self.key_use(KeyUse::new(does, KeyPosition::HalfBehind { word, from }))
     }
 
     /// Declares flags for keys whose positions cannot be specified.
     pub const fn key_somewhere(self, does: &'static str) -> Self {
-        self.key_use(KeyUse::new(does, Place::Unknown))
+        self.key_use(KeyUse::new(does, KeyPosition::Unknown))
     }
 
     /// Adds notes to the most recently declared key specification.
     pub const fn note(mut self, notes: &'static str) -> Self {
-        let mut index = MOST;
+        let mut index = MAX_KEY_SPECS;
         while index > 0 {
             index -= 1;
             if let Some(last) = self.key_uses[index] {
@@ -135,7 +135,7 @@ impl Spec {
         self
     }
 
-    /// Adds a declaration. More than [`MOST`] fail at compile time.
+    /// Adds a declaration. More than [`MAX_KEY_SPECS`] fail at compile time.
     const fn key_use(mut self, declared: KeyUse) -> Self {
         let mut index = 0;
         while self.key_uses[index].is_some() {
@@ -148,29 +148,29 @@ impl Spec {
     /// Redis's key specifications of the command.
     pub fn key_specs(&self) -> Vec<KeySpec> {
         let usual = if self.flags.has(Flags::WRITE) { "RW access update" } else { "RO access" };
-        let usual = KeyUse::new(usual, Place::Next);
+        let usual = KeyUse::new(usual, KeyPosition::Next);
         let is_usual = self.key_uses[0].is_none() && !matches!(self.keys, Keys::None);
         let uses = is_usual.then_some(&usual).into_iter().chain(self.key_uses.iter().flatten());
-        let of_keys: i16 = uses.clone().map(|each| i16::from(matches!(each.place, Place::Next))).sum();
+        let of_keys: i16 = uses.clone().map(|each| i16::from(matches!(each.place, KeyPosition::Next))).sum();
         let mut before = 0;
         let specs = uses.map(|KeyUse { does, notes, place }| {
             let one = FindKeys::Range { last: 0, step: 1, limit: 0 };
             let (begin, find) = match *place {
-                Place::Next => {
+                KeyPosition::Next => {
                     before += 1;
                     self.place_of_next(before - 1, before == of_keys)
                 }
-                Place::At { first, last } => {
+                KeyPosition::At { first, last } => {
                     (BeginSearch::Index(first), FindKeys::Range { last, step: 1, limit: 0 })
                 }
-                Place::Behind { word, from } => (BeginSearch::Keyword(word, from), one),
-                Place::AllBehind { word, from } => {
+                KeyPosition::Behind { word, from } => (BeginSearch::Keyword(word, from), one),
+                KeyPosition::AllBehind { word, from } => {
                     (BeginSearch::Keyword(word, from), FindKeys::Range { last: -1, step: 1, limit: 0 })
                 }
-                Place::HalfBehind { word, from } => {
+                KeyPosition::HalfBehind { word, from } => {
                     (BeginSearch::Keyword(word, from), FindKeys::Range { last: -1, step: 1, limit: 2 })
                 }
-                Place::Unknown => UNKNOWN,
+                KeyPosition::Unknown => UNKNOWN,
             };
             KeySpec { flags: does, notes, begin, find }
         });

@@ -2,7 +2,7 @@
 //!
 //! A command qualifies only if it depends on nothing but its arguments and a few keys, and not on time or randomness.
 
-use super::{Call, Handler, by, nested_call, resolve};
+use super::{Call, Handler, attribution, nested_call, resolve};
 use crate::Reply;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind, Meta};
@@ -48,7 +48,7 @@ fn cost(args: &[&[u8]]) -> Option<Cost> {
 
 /// Unwraps a logged command from wrappers such as `RAFT.ONCE`.
 pub(crate) fn innermost<'a, 'b>(args: &'a [&'b [u8]]) -> Option<&'a [&'b [u8]]> {
-    let mut args = by::called(args);
+    let mut args = attribution::called(args);
     while args.first()?.get(..5).is_some_and(|prefix| prefix.eq_ignore_ascii_case(b"raft.")) {
         (_, args) = nested_call(resolve(args).ok()?, args).ok()??;
     }

@@ -6,9 +6,9 @@
 pub mod acl;
 pub mod adoption;
 pub mod arg;
+pub mod attribution;
 pub mod bitmap;
 pub mod blocking;
-pub mod by;
 pub mod cluster;
 pub(crate) mod effects;
 pub(crate) mod effort;
@@ -98,7 +98,7 @@ pub static GROUPS: &[&[Spec]] = &[
     once::COMMANDS,
     pubsub::COMMANDS,
     scripting::COMMANDS,
-    by::COMMANDS,
+    attribution::COMMANDS,
     eviction::COMMANDS,
 ];
 
@@ -106,7 +106,7 @@ static BY_NAME: LazyLock<HashMap<&'static [u8], &'static Spec, BytesHash>> =
     LazyLock::new(|| all().map(|spec| (spec.name.as_bytes(), spec)).collect());
 
 /// The longest name that the table may hold.
-const LONGEST_NAME: usize = 32;
+const MAX_NAME_LEN: usize = 32;
 
 /// All commands, internal ones included.
 pub fn all() -> impl Iterator<Item = &'static Spec> {
@@ -114,7 +114,7 @@ pub fn all() -> impl Iterator<Item = &'static Spec> {
 }
 
 /// The addresses of the specs of all `RAFT.*` commands and their subcommands.
-static OWN: LazyLock<HashSet<usize>> = LazyLock::new(|| {
+static RAFT_SPECS: LazyLock<HashSet<usize>> = LazyLock::new(|| {
     let own = all().filter(|spec| spec.name.starts_with("raft."));
     own.flat_map(|spec| std::iter::once(spec).chain(spec.subcommands))
         .map(|spec| ptr::from_ref(spec).addr())
@@ -123,12 +123,12 @@ static OWN: LazyLock<HashSet<usize>> = LazyLock::new(|| {
 
 /// Whether a command is a `RAFT.*` extension, which Redis does not have.
 fn is_own(spec: &Spec) -> bool {
-    OWN.contains(&ptr::from_ref(spec).addr())
+    RAFT_SPECS.contains(&ptr::from_ref(spec).addr())
 }
 
 /// Looks up a command by name, ignoring case. This includes internal commands, which the proxy rejects from clients.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    let mut lower = [0; LONGEST_NAME];
+    let mut lower = [0; MAX_NAME_LEN];
     let lower = lower.get_mut(..name.len())?;
     lower.copy_from_slice(name);
     lower.make_ascii_lowercase();
@@ -266,19 +266,19 @@ pub(crate) fn read_resolved(
 
 /// The maximum total size of the read replies in one log entry or transaction. All of them are held in memory before
 /// the first is sent.
-const MOST_READ_BYTES: usize = 512 << 20;
+const MAX_READ_BYTES: usize = 512 << 20;
 
 /// The remaining byte budget for the read replies of one log entry or transaction.
 #[derive(Debug)]
-pub struct ReadRoom(usize);
+pub struct ReadBudget(usize);
 
-impl Default for ReadRoom {
+impl Default for ReadBudget {
     fn default() -> Self {
-        Self(MOST_READ_BYTES)
+        Self(MAX_READ_BYTES)
     }
 }
 
-impl ReadRoom {
+impl ReadBudget {
     /// Charges a reply to the budget and returns it, or fails if it does not fit.
     pub fn take(&mut self, reply: Reply) -> Outcome<Reply> {
         self.fill(reply.size())?;
@@ -299,7 +299,7 @@ pub fn run_in_entry(
     database: Option<u8>,
     args: &[&[u8]],
     seed: u64,
-    room: &mut ReadRoom,
+    room: &mut ReadBudget,
 ) -> Outcome<Reply> {
     run_resolved(keyspace, database, resolve(args)?, args, seed, room)
 }
@@ -314,7 +314,7 @@ fn run_resolved(
     spec: &Spec,
     args: &[&[u8]],
     seed: u64,
-    room: &mut ReadRoom,
+    room: &mut ReadBudget,
 ) -> Outcome<Reply> {
     if database.is_none() {
         check_databases(spec.name, args, 1)?;
@@ -329,7 +329,7 @@ fn run_resolved(
 
 /// Runs a read or write command.
 pub fn write(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
-    run(keyspace, resolve(args)?, args, seed, &mut ReadRoom::default())
+    run(keyspace, resolve(args)?, args, seed, &mut ReadBudget::default())
 }
 
 /// Runs a write command, and emits the keyspace event that its spec declares, if any.
@@ -356,7 +356,7 @@ fn run(
     spec: &Spec,
     args: &[&[u8]],
     seed: u64,
-    room: &mut ReadRoom,
+    room: &mut ReadBudget,
 ) -> Outcome<Reply> {
     if !matches!(spec.handler, Handler::Front) {
         admit(keyspace, spec)?;
@@ -374,3 +374,7 @@ fn run(
         }
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{Handler as Run, ReadBudget as ReadRoom, attribution as by};

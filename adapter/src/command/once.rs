@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::arg::{is, parse_i64};
 use super::reworded::{INVALID_SEQUENCE, INVALID_SESSION_TTL, OUTSIDE_LOG, TOO_MANY_SESSIONS};
-use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadRoom, Spec, resolve, run_in_entry, text};
+use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, resolve, run_in_entry, text};
 use crate::Reply;
-use crate::command::random::Chance;
+use crate::command::random::SeededRng;
 use crate::error::{Outcome, Stop, StorageError};
 use crate::keyspace::{Keyspace, KeyspaceMut, SESSIONS};
 
@@ -29,15 +29,15 @@ const INNER: usize = 3;
 /// The default idle TTL of a session, in seconds.
 const TTL: u64 = 60 * 60;
 /// The maximum TTL of a session, in seconds: 30 days.
-const LONGEST_TTL: u64 = 30 * 24 * 60 * 60;
-/// The maximum number of sessions. With [`MOST_REPLY_BYTES`], it bounds the size of all stored replies.
-const MOST: u64 = 10_000;
+const MAX_TTL: u64 = 30 * 24 * 60 * 60;
+/// The maximum number of sessions. With [`MAX_REPLY_BYTES`], it bounds the size of all stored replies.
+const MAX_SESSIONS: u64 = 10_000;
 /// Larger replies are not kept.
-const MOST_REPLY_BYTES: usize = 64 * 1024;
+const MAX_REPLY_BYTES: usize = 64 * 1024;
 
 const NO_SESSION: Stop =
     Stop::text("NOSESSION there is no such session: it has expired, was closed, or was never opened");
-const BEHIND: Stop =
+const STALE_SEQUENCE: Stop =
     Stop::text("ERR sequence number is behind the last one of its session, whose reply alone is kept");
 const NOT_DATA: Stop = Stop::text("ERR RAFT.ONCE runs only data commands, scripts and EXEC");
 
@@ -88,20 +88,20 @@ struct Session {
     /// The sequence number of the last write; 0 before the first.
     sequence: u64,
     /// The reply to the last write.
-    reply: Kept,
+    reply: StoredReply,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-enum Kept {
+enum StoredReply {
     Whole(Reply),
     /// The size in bytes of a reply that was too large to store.
     TooLarge(u64),
 }
 
-impl Kept {
+impl StoredReply {
     fn of(reply: &Reply) -> Self {
         let size = reply.size();
-        if size <= MOST_REPLY_BYTES { Self::Whole(reply.clone()) } else { Self::TooLarge(size as u64) }
+        if size <= MAX_REPLY_BYTES { Self::Whole(reply.clone()) } else { Self::TooLarge(size as u64) }
     }
 
     fn again(self) -> Outcome<Reply> {
@@ -131,7 +131,7 @@ impl Session {
 }
 
 /// Runs `work` with the session database selected.
-fn among_sessions<T>(
+fn in_session_database<T>(
     keyspace: &mut dyn KeyspaceMut,
     work: impl FnOnce(&mut dyn KeyspaceMut) -> Outcome<T>,
 ) -> Outcome<T> {
@@ -147,18 +147,18 @@ fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let version = keyspace.cluster_version();
     let ttl = match call.from(2) {
         [] => TTL,
-        [ttl] => number(ttl)
-            .filter(|ttl| (1..=LONGEST_TTL).contains(ttl))
-            .ok_or(INVALID_SESSION_TTL.at(version))?,
+        [ttl] => {
+            number(ttl).filter(|ttl| (1..=MAX_TTL).contains(ttl)).ok_or(INVALID_SESSION_TTL.at(version))?
+        }
         _ => return Err(text::SYNTAX),
     };
-    among_sessions(keyspace, |keyspace| {
-        if keyspace.key_count()? >= MOST {
+    in_session_database(keyspace, |keyspace| {
+        if keyspace.key_count()? >= MAX_SESSIONS {
             return Err(TOO_MANY_SESSIONS.at(version));
         }
         // 64 random bits make collisions and guessing impractical.
-        let id = format!("{:016x}", Chance::call_seed(call.seed, 0));
-        let session = Session { ttl_ms: ttl * 1000, sequence: 0, reply: Kept::Whole(Reply::Null) };
+        let id = format!("{:016x}", SeededRng::call_seed(call.seed, 0));
+        let session = Session { ttl_ms: ttl * 1000, sequence: 0, reply: StoredReply::Whole(Reply::Null) };
         session.write(keyspace, id.as_bytes())?;
         Ok(Reply::Bulk(id.into()))
     })
@@ -166,7 +166,7 @@ fn open(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
 
 /// `RAFT.SESSION CLOSE id`
 fn close(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let was_there = among_sessions(keyspace, |keyspace| keyspace.remove(call.arg(2)))?;
+    let was_there = in_session_database(keyspace, |keyspace| keyspace.remove(call.arg(2)))?;
     Ok(Reply::Integer(was_there.into()))
 }
 
@@ -203,15 +203,15 @@ fn keys_of_once(args: &[&[u8]]) -> Vec<usize> {
     keys.into_iter().map(|index| INNER + index).collect()
 }
 
-fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
+fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     let (id, sequence, inner) =
         (call.arg(1), sequence(call.arg(2), keyspace.cluster_version())?, call.from(INNER));
-    let mut session = among_sessions(keyspace, |keyspace| Session::read(keyspace, id))?;
+    let mut session = in_session_database(keyspace, |keyspace| Session::read(keyspace, id))?;
     if sequence < session.sequence {
-        return Err(BEHIND);
+        return Err(STALE_SEQUENCE);
     }
     if sequence == session.sequence {
-        among_sessions(keyspace, |keyspace| session.write(keyspace, id))?;
+        in_session_database(keyspace, |keyspace| session.write(keyspace, id))?;
         return room.take(session.reply.again()?);
     }
     let database = keyspace.selected();
@@ -225,9 +225,9 @@ fn run_once(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom
     };
     // Reads are safe to repeat, so they do not advance the sequence number.
     if !reads {
-        (session.sequence, session.reply) = (sequence, Kept::of(&reply));
+        (session.sequence, session.reply) = (sequence, StoredReply::of(&reply));
     }
-    among_sessions(keyspace, |keyspace| session.write(keyspace, id))?;
+    in_session_database(keyspace, |keyspace| session.write(keyspace, id))?;
     Ok(reply)
 }
 
@@ -239,7 +239,7 @@ mod tests {
 
     fn run(keyspace: &mut MemoryKeyspace, line: &str) -> Outcome<Reply> {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadRoom::default())
+        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadBudget::default())
     }
 
     fn opened(ttl: &str) -> (MemoryKeyspace, String) {

@@ -78,7 +78,7 @@ pub(super) static COMMANDS: &[Spec] = &[
 
 /// The subcommands of `PUBSUB`.
 static PUBSUB: &[Spec] = &[
-    looks("channels", -2, "2.8.0", "Returns the active channels.")
+    inspects("channels", -2, "2.8.0", "Returns the active channels.")
         .costs(
             "O(N) where N is the number of active channels, and assuming constant time pattern \
              matching (relatively short channels and patterns)",
@@ -90,17 +90,17 @@ static PUBSUB: &[Spec] = &[
         "O(1)",
         "Returns helpful text about the different subcommands.",
     ),
-    looks("numpat", 2, "2.8.0", "Returns a count of unique pattern subscriptions.").costs("O(1)"),
-    looks("numsub", -2, "2.8.0", "Returns a count of subscribers to channels.")
+    inspects("numpat", 2, "2.8.0", "Returns a count of unique pattern subscriptions.").costs("O(1)"),
+    inspects("numsub", -2, "2.8.0", "Returns a count of subscribers to channels.")
         .costs("O(N) for the NUMSUB subcommand, where N is the number of requested channels")
         .syntax("[channel...]"),
-    looks("shardchannels", -2, "7.0.0", "Returns the active shard channels.")
+    inspects("shardchannels", -2, "7.0.0", "Returns the active shard channels.")
         .costs(
             "O(N) where N is the number of active shard channels, and assuming constant time pattern \
              matching (relatively short shard channels).",
         )
         .syntax("[pattern]"),
-    looks("shardnumsub", -2, "7.0.0", "Returns the count of subscribers of shard channels.")
+    inspects("shardnumsub", -2, "7.0.0", "Returns the count of subscribers of shard channels.")
         .costs("O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard channels")
         .syntax("[shardchannel...]"),
 ];
@@ -114,7 +114,7 @@ const fn subscribes(name: &'static str, arity: i16, since: &'static str, summary
     )
 }
 
-const fn looks(name: &'static str, arity: i16, since: &'static str, summary: &'static str) -> Spec {
+const fn inspects(name: &'static str, arity: i16, since: &'static str, summary: &'static str) -> Spec {
     Spec::front(name, arity, G, ANY_TIME).with(
         NONE,
         since,

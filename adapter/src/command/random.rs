@@ -13,7 +13,7 @@ use crate::keyspace::{Flow, Point, gather};
 /// The seeded random number generator of one command. Its output is part of the log format: changing the generator
 /// would change how existing logs replay.
 #[derive(Debug)]
-pub struct Chance(SplitMix);
+pub struct SeededRng(SplitMix);
 
 #[derive(Debug)]
 struct SplitMix(u64);
@@ -29,7 +29,7 @@ impl SplitMix {
     }
 }
 
-impl Chance {
+impl SeededRng {
     /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self(SplitMix(seed))
@@ -74,7 +74,7 @@ pub const MAX_PICKS: u64 = 1 << 20;
 const WALK_RATIO: u64 = 3;
 
 /// The average seeks per requested element after which a distinct pick falls back to a full scan.
-const PATIENCE: u64 = 4;
+const MAX_SEEKS_PER_PICK: u64 = 4;
 
 /// A callback that receives each name (key, field or member) and its position in hash order.
 pub type NameVisitor<'v> = dyn FnMut(Point, &[u8]) -> Flow + 'v;
@@ -85,7 +85,7 @@ pub type Visit<'v> = dyn FnMut(Point, &mut NameVisitor<'_>) -> Outcome<()> + 'v;
 
 /// Picks one element, or `None` if the collection is empty. The choice is uniform up to [`WINDOW`] elements, and nearly
 /// uniform beyond.
-pub fn pick_one(chance: &mut Chance, visit: &mut Visit<'_>) -> Outcome<Option<Bytes>> {
+pub fn pick_one(chance: &mut SeededRng, visit: &mut Visit<'_>) -> Outcome<Option<Bytes>> {
     let mut chance = chance.fork();
     let start = chance.point();
     let mut window = Window { chance, seen: 0, chosen: None };
@@ -98,7 +98,7 @@ pub fn pick_one(chance: &mut Chance, visit: &mut Visit<'_>) -> Outcome<Option<By
 
 /// Reservoir sampling (Vitter) of one element from up to [`WINDOW`].
 struct Window {
-    chance: Chance,
+    chance: SeededRng,
     seen: u64,
     chosen: Option<Bytes>,
 }
@@ -115,7 +115,7 @@ impl Window {
 
 /// Picks `count` different elements of a collection of `len`, in random order; all of them if it has fewer.
 pub fn pick_distinct(
-    chance: &mut Chance,
+    chance: &mut SeededRng,
     len: u64,
     count: u64,
     visit: &mut Visit<'_>,
@@ -124,7 +124,7 @@ pub fn pick_distinct(
         return pick_by_walk(chance, count, visit);
     }
     let (mut seen, mut picked) = (HashSet::new(), Vec::new());
-    let mut patience = count.saturating_mul(PATIENCE);
+    let mut patience = count.saturating_mul(MAX_SEEKS_PER_PICK);
     while (picked.len() as u64) < count {
         let missing = count - picked.len() as u64;
         let Some(left) = patience.checked_sub(missing) else { return pick_by_walk(chance, count, visit) };
@@ -140,7 +140,7 @@ pub fn pick_distinct(
 
 /// Picks `count` elements with replacement from a collection of `len`.
 pub fn pick_with_repeats(
-    chance: &mut Chance,
+    chance: &mut SeededRng,
     len: u64,
     count: u64,
     visit: &mut Visit<'_>,
@@ -160,7 +160,7 @@ pub fn pick_with_repeats(
 }
 
 /// Reads the whole collection and picks `count` elements with a partial Fisher-Yates shuffle.
-fn pick_by_walk(chance: &mut Chance, count: u64, visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
+fn pick_by_walk(chance: &mut SeededRng, count: u64, visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
     let mut names = collect(visit)?;
     let count = usize::try_from(count).unwrap_or(usize::MAX).min(names.len());
     for index in 0..count {
@@ -179,6 +179,10 @@ fn collect(visit: &mut Visit<'_>) -> Outcome<Vec<Bytes>> {
     })?;
     Ok(names)
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::SeededRng as Chance;
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test's panic is its failure")]
@@ -205,7 +209,7 @@ mod tests {
 
     #[test]
     fn an_empty_collection_yields_no_picks() {
-        let (mut chance, mut visit) = (Chance::new(1), visiting(&[]));
+        let (mut chance, mut visit) = (SeededRng::new(1), visiting(&[]));
         assert_eq!(pick_one(&mut chance, &mut visit).unwrap(), None);
         assert!(pick_distinct(&mut chance, 0, 3, &mut visit).unwrap().is_empty());
         assert!(pick_with_repeats(&mut chance, 0, 3, &mut visit).unwrap().is_empty());
@@ -216,7 +220,7 @@ mod tests {
         for len in [1, 2, 31, 32, 33, 1000] {
             let names = collection(len);
             for count in [1, 2, 10, 300, 999, 1000, 5000] {
-                let mut chance = Chance::new(u64::from(len) * count);
+                let mut chance = SeededRng::new(u64::from(len) * count);
                 let picked = pick_distinct(&mut chance, len.into(), count, &mut visiting(&names)).unwrap();
                 assert_eq!(picked.len() as u64, count.min(len.into()), "{count} of {len}");
                 assert_eq!(picked.iter().collect::<HashSet<_>>().len(), picked.len());
@@ -228,10 +232,11 @@ mod tests {
     fn picks_with_repeats_return_the_requested_count_up_to_a_limit() {
         let names = collection(100);
         for count in [1, 20, 500] {
-            let picked = pick_with_repeats(&mut Chance::new(7), 100, count, &mut visiting(&names)).unwrap();
+            let picked =
+                pick_with_repeats(&mut SeededRng::new(7), 100, count, &mut visiting(&names)).unwrap();
             assert_eq!(picked.len() as u64, count);
         }
-        let too_many = pick_with_repeats(&mut Chance::new(7), 100, MAX_PICKS + 1, &mut visiting(&names));
+        let too_many = pick_with_repeats(&mut SeededRng::new(7), 100, MAX_PICKS + 1, &mut visiting(&names));
         assert!(matches!(too_many, Err(Stop::Error(_))));
     }
 
@@ -239,7 +244,7 @@ mod tests {
     fn every_element_is_picked_and_none_far_too_often() {
         for len in [3, 32, 200] {
             let names = collection(len);
-            let mut chance = Chance::new(42);
+            let mut chance = SeededRng::new(42);
             let mut times = std::collections::HashMap::new();
             for _ in 0..len * 400 {
                 let name = pick_one(&mut chance, &mut visiting(&names)).unwrap().unwrap();
@@ -253,7 +258,7 @@ mod tests {
     #[test]
     fn the_picks_for_a_seed_never_change() {
         let names = collection(100);
-        let picked = pick_distinct(&mut Chance::new(1), 100, 4, &mut visiting(&names)).unwrap();
+        let picked = pick_distinct(&mut SeededRng::new(1), 100, 4, &mut visiting(&names)).unwrap();
         assert_eq!(picked, ["member:74", "member:64", "member:14", "member:35"].map(Bytes::from));
     }
 
@@ -262,14 +267,14 @@ mod tests {
         let names = collection(1000);
         let mut starts = Vec::new();
         let mut visit = visiting(&names);
-        pick_distinct(&mut Chance::new(5), 1000, 3, &mut |from, each| {
+        pick_distinct(&mut SeededRng::new(5), 1000, 3, &mut |from, each| {
             starts.push(from);
             visit(from, each)
         })
         .unwrap();
         starts.retain(|from| *from != Point(0));
         let mut needs = Vec::new();
-        let stopped = pick_distinct(&mut Chance::new(5), 1000, 3, &mut |from, _| {
+        let stopped = pick_distinct(&mut SeededRng::new(5), 1000, 3, &mut |from, _| {
             needs.push(from);
             Err(Stop::Pending)
         });

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use super::arg::{is, parse_i64};
-use super::hash::LAST_DEADLINE;
+use super::hash::MAX_FIELD_DEADLINE;
 use super::number::format_u64;
 use super::stream;
 
@@ -26,8 +26,8 @@ pub fn translate(mut args: Vec<Bytes>) -> Option<Vec<Bytes>> {
 
 /// Valkey accepts any expiry time for a field. Here, as in Redis, the maximum is in the year 4199.
 fn clamp(deadline: &mut Bytes) {
-    if parse_i64(deadline).is_some_and(|deadline| deadline > LAST_DEADLINE.cast_signed()) {
-        *deadline = format_u64(LAST_DEADLINE);
+    if parse_i64(deadline).is_some_and(|deadline| deadline > MAX_FIELD_DEADLINE.cast_signed()) {
+        *deadline = format_u64(MAX_FIELD_DEADLINE);
     }
 }
 

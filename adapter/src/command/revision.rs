@@ -16,11 +16,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::reworded::{INVALID_REVISION, NOT_A_DATA_COMMAND};
-use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadRoom, Spec, resolve, run_in_entry, text};
+use super::{Call, Flags, Group, Handler, InnerCall, Keys, ReadBudget, Spec, resolve, run_in_entry, text};
 use crate::Reply;
 use crate::batch::CommandBuffer;
 use crate::command::number::format_u64;
-use crate::command::random::Chance;
+use crate::command::random::SeededRng;
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
 
@@ -34,7 +34,7 @@ pub(super) const IF: &str = "raft.if";
 const THEN: &[u8] = b"then";
 
 /// The error for a cluster version that does not support revisions.
-pub const NONE_KEPT: Stop = Stop::text(
+pub const NO_REVISIONS: Stop = Stop::text(
     "ERR the cluster keeps no revisions of keys yet: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
 );
 const MALFORMED: Stop = Stop::text("ERR malformed raft.exec");
@@ -131,11 +131,11 @@ pub(super) fn call_of_if<'a, 'b>(args: &'a [&'b [u8]], version: u16) -> Outcome<
     if is_allowed { Ok((spec, inner)) } else { Err(NOT_A_DATA_COMMAND.at(version)) }
 }
 
-fn run_if(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
+fn run_if(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     let database = keyspace.selected();
     let (_, inner) = call_of_if(call.args, keyspace.cluster_version())?;
     if !keyspace.keeps_revisions() {
-        return Err(NONE_KEPT);
+        return Err(NO_REVISIONS);
     }
     if hold(keyspace, &split_if(call.args, database).0)? {
         // Every cluster version with revisions also supports multiple databases.
@@ -167,9 +167,9 @@ pub fn exec(
     Ok(one)
 }
 
-fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
+fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
     if !keyspace.keeps_revisions() {
-        return Err(NONE_KEPT);
+        return Err(NO_REVISIONS);
     }
     let (conditions, mut rest) = conditions_of_exec(call.args).ok_or(MALFORMED)?;
     if !hold(keyspace, &conditions)? {
@@ -181,7 +181,7 @@ fn run_exec(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom
         let count = number(count).filter(|count| *count > 0).and_then(|count| usize::try_from(count).ok());
         let split = count.and_then(|count| tail.split_at_checked(count)).ok_or(MALFORMED)?;
         rest = split.1;
-        let seed = Chance::call_seed(call.seed, replies.len() as u32);
+        let seed = SeededRng::call_seed(call.seed, replies.len() as u32);
         replies.push(match run_in_entry(keyspace, Some(database), split.0, seed, room) {
             Ok(reply) => reply,
             Err(Stop::Storage(error)) => return Err(Stop::Storage(error)),
@@ -207,6 +207,10 @@ fn conditions_of_exec<'a, 'b>(args: &'a [&'b [u8]]) -> Option<(Vec<Condition<'b>
     Some((conditions, rest))
 }
 
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::NO_REVISIONS as NONE_KEPT;
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
@@ -215,7 +219,7 @@ mod tests {
 
     fn run(keyspace: &mut MemoryKeyspace, line: &str) -> Outcome<Reply> {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadRoom::default())
+        run_in_entry(keyspace, Some(0), &args, 1, &mut ReadBudget::default())
     }
 
     fn keyspace() -> MemoryKeyspace {

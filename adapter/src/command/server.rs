@@ -15,9 +15,9 @@ const QUICK: Flags = Flags::LOADING.or(Flags::STALE).or(Flags::FAST);
 /// As [`QUICK`], and not for scripts.
 const SESSION: Flags = QUICK.or(Flags::NOSCRIPT).or(Flags::ALLOW_BUSY);
 /// Subcommands that inspect the server: allowed at any time, but not in scripts.
-const LOOK: Flags = Flags::NOSCRIPT.or(Flags::LOADING).or(Flags::STALE);
-/// As [`LOOK`], for administrators.
-const MANAGE: Flags = LOOK.or(Flags::ADMIN).or(Flags::DANGEROUS);
+const INSPECT: Flags = Flags::NOSCRIPT.or(Flags::LOADING).or(Flags::STALE);
+/// As [`INSPECT`], for administrators.
+const MANAGE: Flags = INSPECT.or(Flags::ADMIN).or(Flags::DANGEROUS);
 /// Subcommands about the command table.
 const TABLE: Flags = Flags::LOADING.or(Flags::STALE);
 
@@ -75,7 +75,7 @@ pub static COMMANDS: &[Spec] = &[
         "O(N), when N is the number of queued commands",
         "Discards a transaction.",
     ),
-    Spec::front("exec", 1, Group::Transactions, LOOK.or(Flags::SKIP_SLOWLOG)).with(
+    Spec::front("exec", 1, Group::Transactions, INSPECT.or(Flags::SKIP_SLOWLOG)).with(
         Flags::NONE,
         "1.2.0",
         "Depends on commands in the transaction",
@@ -290,7 +290,7 @@ static RAFT_NODE: &[Spec] = &[
         "O(1)",
         "Returns helpful text about the different subcommands.",
     ),
-    Spec::front("list", 2, Group::Cluster, LOOK).with(
+    Spec::front("list", 2, Group::Cluster, INSPECT).with(
         Flags::NONE,
         "7.2.0",
         "O(N) where N is the number of nodes",
@@ -335,22 +335,22 @@ static CLIENT: &[Spec] = &[
     connection(
         "caching",
         3,
-        LOOK,
+        INSPECT,
         "6.0.0",
         "Instructs the server whether to track the keys in the next request.",
     )
     .syntax("mode(YES | NO)"),
-    connection("getname", 2, LOOK, "2.6.9", "Returns the name of the connection."),
+    connection("getname", 2, INSPECT, "2.6.9", "Returns the name of the connection."),
     connection(
         "getredir",
         2,
-        LOOK,
+        INSPECT,
         "6.0.0",
         "Returns the client ID to which the connection's tracking notifications are redirected.",
     ),
     connection("help", 2, TABLE, "5.0.0", "Returns helpful text about the different subcommands."),
-    connection("id", 2, LOOK, "5.0.0", "Returns the unique client ID of the connection."),
-    connection("info", 2, LOOK, "6.2.0", "Returns information about the connection.")
+    connection("id", 2, INSPECT, "5.0.0", "Returns the unique client ID of the connection."),
+    connection("info", 2, INSPECT, "6.2.0", "Returns information about the connection.")
         .tips("nondeterministic_output"),
     connection("kill", -3, MANAGE, "2.4.0", "Terminates open connections.")
         .costs("O(N) where N is the number of client connections")
@@ -392,7 +392,7 @@ static CLIENT: &[Spec] = &[
     connection(
         "no-touch",
         3,
-        LOOK,
+        INSPECT,
         "7.2.0",
         "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.",
     )
@@ -400,18 +400,18 @@ static CLIENT: &[Spec] = &[
     connection("pause", -3, MANAGE, "3.0.0", "Suspends commands processing.")
         .syntax("timeout:integer [mode(WRITE | ALL)@6.2.0]")
         .history(&[("6.2.0", "`CLIENT PAUSE WRITE` mode added along with the `mode` option.")]),
-    connection("reply", 3, LOOK, "3.2.0", "Instructs the server whether to reply to commands.")
+    connection("reply", 3, INSPECT, "3.2.0", "Instructs the server whether to reply to commands.")
         .syntax("action(ON | OFF | SKIP)"),
-    connection("setinfo", 4, LOOK, "7.2.0", "Sets information specific to the client or connection.")
+    connection("setinfo", 4, INSPECT, "7.2.0", "Sets information specific to the client or connection.")
         .syntax("attr(LIB-NAME libname | LIB-VER libver)")
         .tips("request_policy:all_nodes response_policy:all_succeeded"),
-    connection("setname", 3, LOOK, "2.6.9", "Sets the connection name.")
+    connection("setname", 3, INSPECT, "2.6.9", "Sets the connection name.")
         .syntax("connection-name")
         .tips("request_policy:all_nodes response_policy:all_succeeded"),
     connection(
         "tracking",
         -3,
-        LOOK,
+        INSPECT,
         "6.0.0",
         "Controls server-assisted client-side caching for the connection.",
     )
@@ -423,7 +423,7 @@ static CLIENT: &[Spec] = &[
     connection(
         "trackinginfo",
         2,
-        LOOK,
+        INSPECT,
         "6.2.0",
         "Returns information about server-assisted client-side caching for the connection.",
     ),

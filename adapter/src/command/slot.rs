@@ -9,7 +9,7 @@ use crate::keyspace::{Flow, Keyspace, Point};
 pub const SLOTS: u16 = 16384;
 
 /// The internal command that counts or lists the keys of a slot.
-pub const LOOK: &str = "raft.slot";
+pub const SLOT_KEYS: &str = "raft.slot";
 
 /// The slot of a key: the CRC16 of its non-empty hash tag (`{…}`) or else of the whole key, modulo 16384.
 pub fn of(key: &[u8]) -> u16 {
@@ -35,6 +35,10 @@ pub(super) fn look(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     }
     Ok(if most.is_some() { Reply::Array(keys) } else { Reply::count(count) })
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::SLOT_KEYS as LOOK;
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use crate::Reply;
 use crate::command::key_spec::{self, KeyUse};
 use crate::command::syntax::{self, Argument};
-use crate::command::{Call, ReadRoom};
+use crate::command::{Call, ReadBudget};
 use crate::error::Outcome;
 use crate::events::Class;
 use crate::keyspace::{Keyspace, KeyspaceMut};
@@ -38,7 +38,7 @@ pub struct Spec {
     /// The arguments, in the notation that [`syntax`] parses.
     pub syntax: &'static str,
     /// Key specifications that differ from the default.
-    pub(super) key_uses: [Option<KeyUse>; key_spec::MOST],
+    pub(super) key_uses: [Option<KeyUse>; key_spec::MAX_KEY_SPECS],
     /// Redis's command tips for clients and proxies, separated by spaces.
     pub tips: &'static str,
     /// The change history: pairs of version and description.
@@ -59,7 +59,7 @@ pub enum Handler {
     /// May write; goes through the log.
     Write(fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>),
     /// Runs other commands; goes through the log. The replies of nested reads share one size budget.
-    Nested(fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadRoom) -> Outcome<Reply>),
+    Nested(fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadBudget) -> Outcome<Reply>),
     /// Served by the proxy: connection, server and cluster commands, and containers of subcommands.
     Front,
 }
@@ -312,7 +312,7 @@ impl Spec {
         name: &'static str,
         arity: i16,
         group: Group,
-        run: fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadRoom) -> Outcome<Reply>,
+        run: fn(&mut dyn KeyspaceMut, &Call<'_>, &mut ReadBudget) -> Outcome<Reply>,
     ) -> Self {
         Self::new(name, arity, Flags::WRITE, Keys::ONE, group, Handler::Nested(run))
     }
@@ -344,7 +344,7 @@ impl Spec {
             version: 1,
             subcommands: &[],
             syntax: "",
-            key_uses: [None; key_spec::MOST],
+            key_uses: [None; key_spec::MAX_KEY_SPECS],
             tips: "",
             history: &[],
             deprecated: None,
@@ -506,3 +506,7 @@ impl Spec {
         }
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::Handler as Run;

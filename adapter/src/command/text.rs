@@ -26,18 +26,19 @@ pub const OUT_OF_MEMORY: Stop = Stop::text("OOM command not allowed when used me
 pub const NAN_OR_INFINITY: Stop = Stop::text("ERR increment would produce NaN or Infinity");
 
 /// How much of the arguments the error for an unknown command repeats, in bytes.
-const SHOWN: usize = 128;
+const MAX_QUOTED_BYTES: usize = 128;
 
 /// No such command.
 pub fn unknown_command(args: &[&[u8]]) -> Stop {
     let (name, rest) = args.split_first().map_or((&b""[..], args), |(name, rest)| (*name, rest));
-    let mut text = format!("ERR unknown command '{}', with args beginning with: ", beginning(name, SHOWN));
+    let mut text =
+        format!("ERR unknown command '{}', with args beginning with: ", beginning(name, MAX_QUOTED_BYTES));
     let mut used = 0;
     for arg in rest {
-        if used >= SHOWN {
+        if used >= MAX_QUOTED_BYTES {
             break;
         }
-        let piece = format!("'{}' ", beginning(arg, SHOWN - used));
+        let piece = format!("'{}' ", beginning(arg, MAX_QUOTED_BYTES - used));
         used += piece.len();
         text.push_str(&piece);
     }
@@ -48,7 +49,7 @@ pub fn unknown_command(args: &[&[u8]]) -> Stop {
 pub fn unknown_subcommand(command: &str, sub: &[u8]) -> Stop {
     Stop::say(one_line(format!(
         "ERR unknown subcommand '{}'. Try {} HELP.",
-        beginning(sub, SHOWN),
+        beginning(sub, MAX_QUOTED_BYTES),
         command.to_ascii_uppercase()
     )))
 }
@@ -68,7 +69,7 @@ pub fn wrong_arity(name: &str) -> Stop {
 
 /// A client's argument, truncated and put on one line for an error message.
 pub fn shown(bytes: &[u8]) -> String {
-    one_line(beginning(bytes, SHOWN))
+    one_line(beginning(bytes, MAX_QUOTED_BYTES))
 }
 
 fn beginning(bytes: &[u8], most: usize) -> String {

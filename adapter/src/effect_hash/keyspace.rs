@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Reply;
 use crate::error::Outcome;
-use crate::events::{Class, Gathered};
+use crate::events::{Class, EventBuffer};
 use crate::keyspace::forward::{forward, forward_reads};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FieldMeta, FieldMetaVisitor,
@@ -13,7 +13,7 @@ use crate::keyspace::{
     Order, PairVisitor, Point, RecordVisitor, Replay, ScoreStart, ScoreVisitor,
 };
 
-/// Adds each successful write to [`Gathered::hash`]. It is generic, so that it costs no second virtual call.
+/// Adds each successful write to [`EventBuffer::hash`]. It is generic, so that it costs no second virtual call.
 pub(crate) struct Hashed<'k, K> {
     pub(crate) inner: &'k mut K,
 }
@@ -81,7 +81,7 @@ impl<K: KeyspaceMut> KeyspaceMut for Hashed<'_, K> {
         fn set_revision(revision: u64) -> ();
         fn set_order(order: Order) -> ();
         fn set_cluster_version(version: u16) -> ();
-        fn gathered() -> &mut Gathered;
+        fn gathered() -> &mut EventBuffer;
         fn notify(class: Class, name: &'static str, key: &[u8]) -> ();
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
         fn publish(channel: &[u8], message: &[u8], sharded: bool) -> ();

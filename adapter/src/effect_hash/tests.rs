@@ -1,14 +1,16 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use super::BatchHash;
-use crate::command::scripting::{SCRIPT, Terms};
+use crate::command::scripting::{SCRIPT, ScriptContext};
 use crate::embedded::EmbeddedAdapter;
 use crate::memory::MemoryAdapter;
 use crate::{Adapter, Batch, CommandBuffer, Position, Run};
 
 fn batch(lines: &[&str]) -> Batch {
-    let (mut commands, terms) =
-        (CommandBuffer::default(), Terms { instructions: 100_000, ..Terms::default() }.encode());
+    let (mut commands, terms) = (
+        CommandBuffer::default(),
+        ScriptContext { instructions: 100_000, ..ScriptContext::default() }.encode(),
+    );
     for line in lines {
         let wrapper = if line.starts_with("EVAL") { vec![SCRIPT.as_bytes(), &terms] } else { Vec::new() };
         commands.push_in(Some(0), &[wrapper, line.split(' ').map(str::as_bytes).collect()].concat());

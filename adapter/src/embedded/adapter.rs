@@ -22,19 +22,19 @@ use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::error::{OpenError, storage, unless_disk_full};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::keyspace::view::{Pace, View};
+use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::offload::dirty_log::DirtySet;
 use crate::embedded::offload::evict::{EVICTIONS_PER_BATCH, FlushedValue};
 use crate::embedded::offload::flush_batch::FlushBatch;
 use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
-use crate::embedded::reads::{lent, run_read, run_reads};
+use crate::embedded::reads::{borrow_args, run_read, run_reads};
 use crate::embedded::reclaim::Reclaimer;
 use crate::embedded::recount::Recounter;
 use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
 use crate::embedded::speculation::{self, Speculator};
-use crate::embedded::sweep::{Sweeper, Turn, sweep_some};
+use crate::embedded::sweep::{SweepStatus, Sweeper, sweep_some};
 use crate::embedded::upkeep::{Host, Upkeep};
 use crate::embedded::writer::Writer;
 use crate::error::{Stop, StorageError};
@@ -48,7 +48,7 @@ use crate::snapshot::{Digest, DigestBuilder, SnapshotReader, Version, load_into}
 const SMALL_RUN_COMMANDS: u64 = 2048;
 const SMALL_RUN_BYTES: usize = 512 * 1024;
 /// The storage is flushed after applying for this long, which bounds the replay after a crash.
-const MOST_REPLAY: Duration = Duration::from_secs(2);
+const MAX_REPLAY_TIME: Duration = Duration::from_secs(2);
 
 /// Keys and values in RocksDB.
 pub struct EmbeddedAdapter {
@@ -95,7 +95,7 @@ impl EmbeddedAdapter {
     fn open_with(dir: &Path, setup: Setup) -> Result<Self, OpenError> {
         let (data_dir, generation) = DataDir::open(dir, setup)?;
         let Generation { number, store } = generation;
-        let following = storage(following::stored(&View::short(&store, 0, Pace::Unhurried)));
+        let following = storage(following::stored(&View::short(&store, 0, ViewBudget::Unhurried)));
         store.set_following(following.map_err(OpenError::Storage)?);
         let writer = Mutex::new(Writer::new(data_dir, number));
         let (store, writer) = (Arc::new(ArcSwap::from_pointee(store)), Arc::new(writer));
@@ -161,7 +161,7 @@ impl EmbeddedAdapter {
         let (is_cleared, left) = (txn.source.is_cleared(), txn.source.offered.left().to_vec());
         let mut gathered = std::mem::take(&mut txn.source.gathered);
         txn.commit(run.position.clone()).inspect_err(|_| writer.abandon(&store, next_version))?;
-        self.listeners.tell_effects(&mut gathered, run.position.index);
+        self.listeners.deliver_effects(&mut gathered, run.position.index);
         self.listeners.tell(&gathered);
         failpoint::reached("apply-committed");
         if has_dropped {
@@ -173,7 +173,7 @@ impl EmbeddedAdapter {
             writer.drop_staging(&store)?;
         }
         writer.applying += began.elapsed();
-        if writer.applying >= MOST_REPLAY {
+        if writer.applying >= MAX_REPLAY_TIME {
             writer.applying = Duration::ZERO;
             store.request_flush();
         }
@@ -189,7 +189,7 @@ impl EmbeddedAdapter {
         self.sweeper.start(move |progress, is_running| {
             let _writer = writer.lock().unwrap_or_else(PoisonError::into_inner);
             let turn = sweep_some(&store.load_full(), progress)?;
-            if turn == Turn::Last {
+            if turn == SweepStatus::Last {
                 // Cleared under the writer lock, before another run can flush a database.
                 is_running.store(false, Ordering::Release);
             }
@@ -300,7 +300,7 @@ impl EmbeddedAdapter {
         old.remove_when_closed();
         let mut gathered = self.listeners.begin();
         gathered.replaced();
-        self.listeners.tell_effects(&mut gathered, applied.position.index);
+        self.listeners.deliver_effects(&mut gathered, applied.position.index);
         self.listeners.tell(&gathered);
         Ok(applied)
     }
@@ -402,7 +402,7 @@ impl Adapter for EmbeddedAdapter {
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
-        slow_reads::read(|attempt| self.read_lent(database, &lent(&args), now_ms, attempt)).await
+        slow_reads::read(|attempt| self.read_lent(database, &borrow_args(&args), now_ms, attempt)).await
     }
 
     fn read_now(&self, database: u8, args: &[&[u8]], now_ms: u64) -> Option<ReadOutcome> {
@@ -416,7 +416,7 @@ impl Adapter for EmbeddedAdapter {
 
     async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
         let store = self.store.load_full();
-        blocking(|| storage(View::short(&store, now_ms, Pace::Unhurried).due_keys(now_ms, limit)))
+        blocking(|| storage(View::short(&store, now_ms, ViewBudget::Unhurried).due_keys(now_ms, limit)))
     }
 
     async fn flush_ahead(&self) -> Result<(), StorageError> {

@@ -36,7 +36,7 @@ impl DataDir {
         data_dir.remove_leftovers(current)?;
         if current > 0 {
             let store = Store::open(&data_dir.path(current), &data_dir.setup);
-            let store = store.map_err(|error| error.of_the_whole(&data_dir.root))?;
+            let store = store.map_err(|error| error.for_data_dir(&data_dir.root))?;
             return Ok((data_dir, Generation { number: current, store }));
         }
         let generation = data_dir.create_next(current)?;

@@ -70,7 +70,7 @@ impl OpenError {
 
     /// Attributes corruption to the whole data directory, which is unusable without its current generation. The reason
     /// still names the file.
-    pub(crate) fn of_the_whole(self, root: &Path) -> Self {
+    pub(crate) fn for_data_dir(self, root: &Path) -> Self {
         match self {
             Self::Damaged { reason, .. } => Self::Damaged { dir: root.to_owned(), reason },
             other => other,

@@ -7,20 +7,20 @@ use crate::Reply;
 use crate::adapter::{ReadCall, ReadOutcome};
 use crate::command::effort::computes_long;
 use crate::command::random::fresh_seed;
-use crate::command::{self, Flags, Group, ReadRoom};
+use crate::command::{self, Flags, Group, ReadBudget};
 use crate::embedded::adapter::blocking;
 use crate::embedded::db::store::Store;
-use crate::embedded::keyspace::view::{Pace, View};
+use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::slow_reads::Attempt;
 use crate::error::Stop;
 use crate::keyspace::Keyspace;
 
 /// Up to this many commands are first tried with commits pinned, instead of on a snapshot.
-const FEW: usize = 64;
+const MAX_PINNED_READS: usize = 64;
 
 /// Borrows the arguments as slices.
-pub(crate) fn lent(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
+pub(crate) fn borrow_args(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn run_read(
         };
         if single {
             let read = || {
-                let view = View::short(store, now_ms, Pace::Brief).with(remote).of(database);
+                let view = View::short(store, now_ms, ViewBudget::Brief).with(remote).of(database);
                 match command::read_resolved(&view, spec, args, seed) {
                     Err(Stop::Pending) => None,
                     result => Some(outcome(&view, result)),
@@ -97,11 +97,11 @@ pub(crate) fn run_reads(
 ) -> Option<Vec<ReadOutcome>> {
     let now_ms = now_ms.max(store.now_ms());
     // A few short commands need no snapshot, so the buffer is not drained and they work even on a full disk.
-    if remote.is_none() && calls.len() <= FEW {
+    if remote.is_none() && calls.len() <= MAX_PINNED_READS {
         let view = View::light(store, now_ms);
         let outcomes = if view.is_single() {
             drop(view);
-            blocking(|| run_all(&View::short(store, now_ms, Pace::Brief), calls, || false))
+            blocking(|| run_all(&View::short(store, now_ms, ViewBudget::Brief), calls, || false))
         } else {
             run_all(&view, calls, || false)
         };
@@ -119,11 +119,12 @@ pub(crate) fn run_reads(
 
 /// Runs all calls on one view. Returns `None` if a call cannot complete on it and `goes_on` returns false.
 fn run_all(view: &View<'_>, calls: &[ReadCall], goes_on: impl Fn() -> bool) -> Option<Vec<ReadOutcome>> {
-    let mut room = ReadRoom::default();
+    let mut room = ReadBudget::default();
     let mut outcomes = Vec::with_capacity(calls.len());
     for call in calls {
         view.select(call.database);
-        let result = command::read(view, &lent(&call.args), fresh_seed()).and_then(|reply| room.take(reply));
+        let result =
+            command::read(view, &borrow_args(&call.args), fresh_seed()).and_then(|reply| room.take(reply));
         if matches!(result, Err(Stop::Pending)) && !goes_on() {
             return None;
         }

@@ -8,18 +8,18 @@ use crate::embedded::background::Background;
 use crate::embedded::db::store::Store;
 
 /// The pause after a compaction, as a multiple of its duration.
-const REST: u32 = 10;
+const PAUSE_FACTOR: u32 = 10;
 
 /// Runs full compactions on a background thread, on demand.
 #[derive(Default)]
 pub(crate) struct Reclaimer {
     thread: Background,
-    last: Arc<Mutex<Last>>,
+    last: Arc<Mutex<LastCompaction>>,
 }
 
 /// The state of the latest compaction.
 #[derive(Default)]
-struct Last {
+struct LastCompaction {
     is_running: bool,
     /// The applied index at its start. Compacting again at the same index would gain nothing.
     index: Option<u64>,
@@ -38,25 +38,25 @@ impl Reclaimer {
             if last.is_running || rests || last.index == Some(index) {
                 return;
             }
-            *last = Last { is_running: true, index: Some(index), rests_until: None };
+            *last = LastCompaction { is_running: true, index: Some(index), rests_until: None };
         }
         let last = Arc::clone(&self.last);
         let work = move |is_stopping: &AtomicBool| {
             let began = Instant::now();
-            if let Err(error) = store.merge_files(|| is_stopping.load(Ordering::Acquire)) {
+            if let Err(error) = store.compact_all(|| is_stopping.load(Ordering::Acquire)) {
                 tracing::warn!(%error, "cannot reclaim the space of deleted data for now");
             }
             let took = began.elapsed().max(Duration::from_millis(1));
             let mut last = lock(&last);
-            (last.is_running, last.rests_until) = (false, Instant::now().checked_add(took * REST));
+            (last.is_running, last.rests_until) = (false, Instant::now().checked_add(took * PAUSE_FACTOR));
         };
         if let Err(error) = self.thread.run("reclaim", work) {
             tracing::warn!(%error, "cannot start the thread that reclaims disk space");
-            *lock(&self.last) = Last::default();
+            *lock(&self.last) = LastCompaction::default();
         }
     }
 }
 
-fn lock(last: &Mutex<Last>) -> MutexGuard<'_, Last> {
+fn lock(last: &Mutex<LastCompaction>) -> MutexGuard<'_, LastCompaction> {
     last.lock().unwrap_or_else(PoisonError::into_inner)
 }

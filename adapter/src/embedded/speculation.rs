@@ -21,7 +21,7 @@ use crate::embedded::db::store::Store;
 use crate::embedded::db::write_set::WriteSet;
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::txn::speculative::{Speculated, Speculation};
-use crate::embedded::keyspace::view::{Pace, View};
+use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::embedded::staging::Staging;
 use crate::error::{Outcome, Stop, StorageError};
 use crate::keyspace::{Keyspace, KeyspaceMut, Order};
@@ -29,7 +29,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Order};
 /// Versions that are reserved for the content of one command.
 const VERSIONS: u64 = 4;
 /// The maximum number of speculated commands per upload.
-const MOST_COMMANDS: usize = 16;
+const MAX_COMMANDS: usize = 16;
 
 /// A long command, copied out of its upload.
 struct Job {
@@ -54,7 +54,7 @@ fn visit_long(store: &Store, mut commands: Commands<'_>, mut visit: impl FnMut(u
     while let Ok(true) = commands.next_into(&mut args) {
         let Some(call) = long::candidate(&args).filter(|_| store.is_extended()) else { continue };
         let database = commands.database().unwrap_or(0);
-        let view = || View::short(store, store.now_ms(), Pace::Unhurried).of(database);
+        let view = || View::short(store, store.now_ms(), ViewBudget::Unhurried).of(database);
         if matches!(long::is_long(&view(), call), Ok(true)) {
             visit(database, call);
         }
@@ -78,7 +78,7 @@ impl Speculator {
     ) -> Result<Option<(Self, Speculating)>, StorageError> {
         let mut jobs = Vec::new();
         visit_long(&store, upload.commands(), |database, args| {
-            if jobs.len() < MOST_COMMANDS {
+            if jobs.len() < MAX_COMMANDS {
                 let mut command = CommandBuffer::default();
                 command.push_in(Some(database), args);
                 jobs.push(Job { place: upload.place_of(args[0]), command, versions: 0..0, effects_limit });

@@ -44,7 +44,7 @@ struct Staged {
 
 /// The fully staged arguments of a batch, which its commands can claim.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Offered {
+pub(crate) struct StagedArguments {
     /// The address and the length of each argument, and its version.
     arguments: Vec<(usize, usize, u64)>,
     /// The staged versions that are still unclaimed.
@@ -112,13 +112,13 @@ impl Staging {
     }
 
     /// The staged arguments that the commands of the upload's batch can claim.
-    pub(crate) fn offer(&self, batch: &Batch) -> Offered {
+    pub(crate) fn offer(&self, batch: &Batch) -> StagedArguments {
         let whole = self.arguments.iter().filter(|staged| staged.written == staged.length);
         let offered = whole.filter_map(|staged| {
             let argument = batch.raw().get(staged.place..)?.get(..staged.length)?;
             Some((argument.as_ptr().addr(), argument.len(), staged.version))
         });
-        Offered { arguments: offered.collect(), versions: self.versions.clone() }
+        StagedArguments { arguments: offered.collect(), versions: self.versions.clone() }
     }
 
     /// Finishes an upload after its commit by deleting the unclaimed versions in `left`.
@@ -169,7 +169,7 @@ impl Staged {
     }
 }
 
-impl Offered {
+impl StagedArguments {
     /// Claims the version of a staged argument, identified by address and length. Each can be claimed once.
     pub(crate) fn take(&mut self, argument: &[u8]) -> Option<u64> {
         let (address, length) = (argument.as_ptr().addr(), argument.len());

@@ -16,11 +16,11 @@ use crate::embedded::keyspace::txn::Txn;
 use crate::error::StorageError;
 
 /// Keys deleted per batch. A batch blocks runs.
-const SOME: usize = 512;
+const BATCH_KEYS: usize = 512;
 /// The pause between batches.
 const PAUSE: Duration = Duration::from_millis(1);
 /// The sweep pauses while the dirty log holds more names than this.
-const MOST_DIRTY: usize = 1_000_000;
+const MAX_DIRTY_NAMES: usize = 1_000_000;
 /// The pause before the dirty log is checked again.
 const LONG_PAUSE: Duration = Duration::from_millis(100);
 
@@ -36,7 +36,7 @@ impl Sweeper {
     /// the writer lock and reports whether more remain.
     pub(crate) fn start(
         &self,
-        some: impl Fn(&mut Progress, &AtomicBool) -> Result<Turn, StorageError> + Send + 'static,
+        some: impl Fn(&mut Progress, &AtomicBool) -> Result<SweepStatus, StorageError> + Send + 'static,
     ) {
         if self.is_running.swap(true, Ordering::AcqRel) {
             return;
@@ -46,9 +46,9 @@ impl Sweeper {
             let mut progress = Progress::default();
             while !is_stopping.load(Ordering::Acquire) {
                 match some(&mut progress, &is_running) {
-                    Ok(Turn::Last) => return,
-                    Ok(Turn::More) => thread::sleep(PAUSE),
-                    Ok(Turn::Later) => thread::sleep(LONG_PAUSE),
+                    Ok(SweepStatus::Last) => return,
+                    Ok(SweepStatus::More) => thread::sleep(PAUSE),
+                    Ok(SweepStatus::Later) => thread::sleep(LONG_PAUSE),
                     Err(error) => {
                         tracing::warn!(%error, "cannot delete the contents of a flushed database for now");
                         is_running.store(false, Ordering::Release);
@@ -66,7 +66,7 @@ impl Sweeper {
 
 /// The result of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum SweepStatus {
     /// There is more to remove.
     More,
     /// The dirty log is too long. Retry later.
@@ -83,21 +83,21 @@ pub(crate) struct Progress {
 }
 
 /// Deletes one batch of keys. The caller must hold the writer lock.
-pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<Turn, StorageError> {
-    if store.dirty_names() > MOST_DIRTY {
-        return Ok(Turn::Later);
+pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<SweepStatus, StorageError> {
+    if store.dirty_names() > MAX_DIRTY_NAMES {
+        return Ok(SweepStatus::Later);
     }
     let mut txn = Txn::begin(store, None);
     let Some(id) = txn.source.state.databases.dropped().first().copied() else {
         txn.abandon()?;
-        return Ok(Turn::Last);
+        return Ok(SweepStatus::Last);
     };
     if progress.id != id {
         *progress = Progress { id, from: KeyBuf::new() };
     }
     let from = std::mem::take(&mut progress.from);
     let is_whole = from.is_empty();
-    match storage(txn.remove_some(id, from, SOME))? {
+    match storage(txn.remove_some(id, from, BATCH_KEYS))? {
         Some(next) => progress.from = next,
         // Only a scan from the start proves that no key is left: the id may have been reused and dropped again.
         None if is_whole => txn.source.state.databases.forget_dropped(id),
@@ -106,5 +106,5 @@ pub(crate) fn sweep_some(store: &Store, progress: &mut Progress) -> Result<Turn,
     let is_last = txn.source.state.databases.dropped().is_empty();
     let position = txn.source.state.applied.position.clone();
     txn.commit(position)?;
-    Ok(if is_last { Turn::Last } else { Turn::More })
+    Ok(if is_last { SweepStatus::Last } else { SweepStatus::More })
 }

@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(1);
 const QUIET: Duration = Duration::from_millis(50);
 /// After a compaction of bursts, the next waits this many times as long. RocksDB rewrites whole files, so steady deletes
 /// with short gaps would otherwise keep a core busy.
-const REST: u32 = 9;
+const PAUSE_FACTOR: u32 = 9;
 /// The range of a burst is compacted if its files have no more bytes than this for each delete.
 const BYTES_PER_DELETE: u64 = 1024;
 
@@ -53,7 +53,7 @@ impl Upkeep {
                 let began = Instant::now();
                 if began >= next_look {
                     compact_bursts(&host.store());
-                    next_look = Instant::now() + QUIET.max(began.elapsed() * REST);
+                    next_look = Instant::now() + QUIET.max(began.elapsed() * PAUSE_FACTOR);
                 }
                 if do_one(&host) {
                     thread::sleep(PAUSE);

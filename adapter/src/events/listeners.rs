@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use super::{Event, Gathered, Listener};
+use super::{Event, EventBuffer, Listener};
 use crate::activity::Activity;
 use crate::effect_hash::BatchHash;
 use crate::effects::{Effects, Gap};
@@ -59,14 +59,14 @@ impl Listeners {
     }
 
     /// Creates the event buffer for a run, with the kinds of events that the listeners want.
-    pub(crate) fn begin(&self) -> Gathered {
+    pub(crate) fn begin(&self) -> EventBuffer {
         let wants = self.each(|listener| listener.wants());
-        Gathered {
+        EventBuffer {
             changes: wants.iter().any(|wants| wants.changes),
             notifications: wants.iter().any(|wants| wants.notifications),
             effects: self.effects_limit().map(|limit| Box::new(Effects::new(limit))),
             hashes: self.hashes_effects.load(Ordering::Relaxed).then(Vec::new),
-            ..Gathered::default()
+            ..EventBuffer::default()
         }
     }
 
@@ -77,7 +77,7 @@ impl Listeners {
     }
 
     /// Delivers the effects of a committed run, if there are any.
-    pub(crate) fn tell_effects(&self, gathered: &mut Gathered, index: u64) {
+    pub(crate) fn deliver_effects(&self, gathered: &mut EventBuffer, index: u64) {
         *self.hashes.lock().unwrap_or_else(PoisonError::into_inner) = gathered.hashes.take();
         let Some(effects) = gathered.effects.take().map(|effects| effects.finish()) else { return };
         if !effects.as_ref().is_ok_and(|commands| commands.bytes().is_empty()) {
@@ -87,7 +87,7 @@ impl Listeners {
 
     /// Delivers the events of a run whose effects are already visible. If changes were not recorded, a listener that
     /// subscribed during the run may have read stale data, so it receives `ChangedAll`.
-    pub(crate) fn tell(&self, gathered: &Gathered) {
+    pub(crate) fn tell(&self, gathered: &EventBuffer) {
         if self.is_replaying.load(Ordering::Relaxed) {
             return;
         }

@@ -1,6 +1,6 @@
 //! Events that a storage emits while it applies the log: key changes, keyspace notifications and published messages.
 //!
-//! Each listener declares [which events it needs](Wants), so that no others are collected. The events of a run of log
+//! Each listener declares [which events it needs](EventInterest), so that no others are collected. The events of a run of log
 //! entries are delivered after its effects become visible and before its replies are sent. A run that is rolled back
 //! emits nothing.
 
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 pub use self::listeners::Listeners;
-use crate::activity::Sum;
+use crate::activity::ActivityCounts;
 use crate::effect_hash::{BatchHash, CommandHash};
 use crate::effects::{Effects, Encoded, Gap};
-use crate::keyspace::{DatabaseKey, MOST_DATABASES};
+use crate::keyspace::{DatabaseKey, MAX_DATABASES};
 use crate::reserved::RESERVED;
 
 /// An event emitted while log entries are applied.
@@ -96,7 +96,7 @@ pub enum Class {
 
 /// The optional events that a listener needs. Published messages and ACL changes are always delivered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Wants {
+pub struct EventInterest {
     /// [`Event::Changed`], [`Event::ChangedAll`], [`Event::By`] and [`Event::Read`].
     pub changes: bool,
     /// [`Event::Notified`].
@@ -106,7 +106,7 @@ pub struct Wants {
 /// A receiver of storage events.
 pub trait Listener: Send + Sync {
     /// The events currently needed. Checked before each run.
-    fn wants(&self) -> Wants;
+    fn wants(&self) -> EventInterest;
     /// Receives the events of a run, in order. Must return quickly, because it holds up applying the log.
     fn hear(&self, events: &[Event]);
 
@@ -134,7 +134,7 @@ pub(crate) enum Before {
 
 /// The kind of a command's most recent change to a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Done {
+enum LastChange {
     #[default]
     Nothing,
     Changed,
@@ -143,12 +143,12 @@ enum Done {
 
 /// The events of a run that is not committed yet.
 #[derive(Clone, Debug, Default)]
-pub struct Gathered {
+pub struct EventBuffer {
     changes: bool,
     notifications: bool,
     events: Vec<Event>,
     /// The most recent change by the current command.
-    done: Done,
+    done: LastChange,
     /// The next key created overwrites one that was just removed, so it emits no `new` event.
     replaces: bool,
     /// The number of events at the savepoint.
@@ -157,8 +157,8 @@ pub struct Gathered {
     has_missed: bool,
     reader: Option<Reader>,
     /// The activity counts so far, and at the savepoint.
-    sum: Sum,
-    marked_sum: Sum,
+    sum: ActivityCounts,
+    marked_sum: ActivityCounts,
     /// The calls made by scripts of this node's clients.
     calls: Vec<Arc<dyn Report>>,
     /// The changes as commands, while a replica is attached.
@@ -185,7 +185,7 @@ struct Reader {
     told: BTreeSet<Bytes>,
 }
 
-impl Gathered {
+impl EventBuffer {
     /// Whether any listener wants key changes or notifications.
     pub(crate) fn is_awaited(&self) -> bool {
         self.changes || self.notifications
@@ -193,7 +193,7 @@ impl Gathered {
 
     /// Resets the per-command state.
     pub(crate) fn begin_command(&mut self) {
-        self.done = Done::Nothing;
+        self.done = LastChange::Nothing;
         self.replaces = false;
         self.hash.begin_write();
     }
@@ -205,7 +205,7 @@ impl Gathered {
 
     /// Records a write or removal of a key. Client keys are counted even without listeners.
     pub(crate) fn written(&mut self, database: u8, key: &[u8], before: Before, is_there: bool) {
-        if database < MOST_DATABASES {
+        if database < MAX_DATABASES {
             self.sum.changes += 1;
             self.sum.expired += u64::from(before == Before::Due);
         }
@@ -229,9 +229,9 @@ impl Gathered {
             if before != Before::Value && !std::mem::take(&mut self.replaces) {
                 self.notified(Class::New, "new", database, key);
             }
-            self.done = Done::Changed;
+            self.done = LastChange::Changed;
         } else if before == Before::Value {
-            self.done = Done::Removed;
+            self.done = LastChange::Removed;
         }
         self.changed(database, key);
     }
@@ -266,10 +266,10 @@ impl Gathered {
     /// Emits the notification if the current command changed a key, followed by `del` if that removed the key.
     pub(crate) fn notified_of_change(&mut self, class: Class, name: &'static str, database: u8, key: &[u8]) {
         let done = std::mem::take(&mut self.done);
-        if done != Done::Nothing {
+        if done != LastChange::Nothing {
             self.notified(class, name, database, key);
         }
-        if done == Done::Removed {
+        if done == LastChange::Removed {
             self.notified(Class::Generic, "del", database, key);
         }
     }
@@ -366,7 +366,7 @@ impl Gathered {
 
     /// Records a keyspace notification, unless the key is internal.
     pub(crate) fn notified(&mut self, class: Class, name: &'static str, database: u8, key: &[u8]) {
-        if self.notifications && database < MOST_DATABASES && !key.starts_with(RESERVED) {
+        if self.notifications && database < MAX_DATABASES && !key.starts_with(RESERVED) {
             let key = DatabaseKey { database, key: Bytes::copy_from_slice(key) };
             self.events.push(Event::Notified { class, name, key });
         }
@@ -421,6 +421,10 @@ impl Gathered {
     }
 }
 
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{EventBuffer as Gathered, EventInterest as Wants};
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
@@ -433,13 +437,13 @@ mod tests {
     use crate::memory::MemoryAdapter;
     use crate::position::Position;
 
-    struct Ear {
-        wants: Wants,
+    struct RecordingListener {
+        wants: EventInterest,
         heard: Mutex<Vec<Event>>,
     }
 
-    impl Listener for Ear {
-        fn wants(&self) -> Wants {
+    impl Listener for RecordingListener {
+        fn wants(&self) -> EventInterest {
             self.wants
         }
 
@@ -452,9 +456,9 @@ mod tests {
         Event::Changed(DatabaseKey { database, key: key.into() })
     }
 
-    async fn heard(adapter: &dyn Adapter, wants: Wants, calls: &[(u8, &[&str])]) -> Vec<Event> {
-        let ear = Arc::new(Ear { wants, heard: Mutex::default() });
-        adapter.listeners().add(Arc::<Ear>::clone(&ear));
+    async fn heard(adapter: &dyn Adapter, wants: EventInterest, calls: &[(u8, &[&str])]) -> Vec<Event> {
+        let ear = Arc::new(RecordingListener { wants, heard: Mutex::default() });
+        adapter.listeners().add(Arc::<RecordingListener>::clone(&ear));
         let mut commands = CommandBuffer::default();
         for (database, call) in calls {
             commands.push_in(Some(*database), &call.iter().map(|arg| arg.as_bytes()).collect::<Vec<_>>());
@@ -479,8 +483,9 @@ mod tests {
             (3, &["FLUSHDB"]),
         ];
         for adapter in [&MemoryAdapter::new() as &dyn Adapter, &embedded] {
-            assert_eq!(heard(adapter, Wants::default(), &calls[..1]).await, []);
-            let events = heard(adapter, Wants { changes: true, ..Wants::default() }, calls).await;
+            assert_eq!(heard(adapter, EventInterest::default(), &calls[..1]).await, []);
+            let events =
+                heard(adapter, EventInterest { changes: true, ..EventInterest::default() }, calls).await;
             let keys = [(0, "a"), (0, "s"), (0, "a"), (0, "b"), (3, "l")];
             let keys = keys.into_iter().map(|(database, key)| changed(database, key));
             let expected: Vec<Event> = keys.chain([Event::ChangedAll(Some(3))]).collect();
@@ -490,7 +495,7 @@ mod tests {
 
     #[test]
     fn rolled_back_events_are_not_delivered() {
-        let mut gathered = Gathered::all();
+        let mut gathered = EventBuffer::all();
         gathered.changed(0, b"before");
         gathered.mark();
         gathered.changed(0, b"undone");

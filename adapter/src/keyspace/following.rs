@@ -49,9 +49,9 @@ pub enum Replay {
 
 /// The [`Replay`] in progress, with the log time. The storage's own clock is 0 meanwhile.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Hold(Option<(Replay, u64)>);
+pub(crate) struct ReplayClock(Option<(Replay, u64)>);
 
-impl Hold {
+impl ReplayClock {
     /// Begins, changes or ends a replay on the storage's `clock`.
     pub(crate) fn set(&mut self, clock: &mut u64, replay: Option<Replay>) {
         let log_time = self.0.map_or(*clock, |(_, log_time)| log_time);

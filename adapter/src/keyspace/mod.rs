@@ -43,7 +43,7 @@ use bytes::Bytes;
 
 use crate::Reply;
 use crate::error::Outcome;
-use crate::events::{Class, Gathered};
+use crate::events::{Class, EventBuffer};
 pub use following::{Following, Replay};
 pub use order::{ORDERED_FROM_VERSION, Order};
 
@@ -189,7 +189,7 @@ pub enum ScoreStart<'a> {
 
 /// The maximum number of client databases. Higher numbers are internal: they are replicated and included in snapshots
 /// and digests, but clients cannot flush them.
-pub const MOST_DATABASES: u8 = 250;
+pub const MAX_DATABASES: u8 = 250;
 /// The internal database for ACL users and their common version.
 pub(crate) const USERS: u8 = 250;
 /// The internal database for function libraries.
@@ -445,7 +445,7 @@ pub trait KeyspaceMut: Keyspace {
     fn keeps_revisions(&self) -> bool;
 
     /// The events collected so far, for delivery to listeners.
-    fn gathered(&mut self) -> &mut Gathered;
+    fn gathered(&mut self) -> &mut EventBuffer;
     /// Emits a keyspace notification for a key of the selected database.
     fn notify(&mut self, class: Class, name: &'static str, key: &[u8]) {
         let database = self.selected();
@@ -586,3 +586,7 @@ pub fn gather<T>(reads: impl IntoIterator<Item = Outcome<T>>) -> Outcome<Vec<T>>
     }
     stopped.map_or(Ok(values), Err)
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{Flow as Step, MAX_DATABASES as MOST_DATABASES};

@@ -36,7 +36,7 @@ use crate::embedded::adapter::{applying, blocking};
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::RemoteValue;
 use crate::embedded::offload::worker_state::WorkerState;
-use crate::embedded::reads::{lent, run_read, run_reads};
+use crate::embedded::reads::{borrow_args, run_read, run_reads};
 use crate::embedded::slow_reads::{self, Attempt};
 use crate::embedded::{EmbeddedAdapter, OpenError};
 use crate::error::{Stop, StorageError};
@@ -421,7 +421,7 @@ impl Adapter for KiwiAdapter {
     }
 
     async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
-        let args = lent(&args);
+        let args = borrow_args(&args);
         let read = self.read_with(|store, context, attempt| {
             run_read(store, database, &args, now_ms, Some(context), attempt)
         });

@@ -41,3 +41,7 @@ mod value_cache;
 mod write_behind;
 
 pub use adapter::KiwiAdapter;
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use crate::import_source::ImportError as LoneError;

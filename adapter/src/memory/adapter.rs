@@ -11,7 +11,7 @@ use crate::Reply;
 use crate::adapter::{Adapter, Health, ReadCall, ReadOutcome, Run, Snapshot};
 use crate::batch::Batch;
 use crate::command::random::fresh_seed;
-use crate::command::{self, ReadRoom};
+use crate::command::{self, ReadBudget};
 use crate::error::StorageError;
 use crate::events::Listeners;
 use crate::keyspace::{DatabaseKey, Keyspace, KeyspaceMut, Kind};
@@ -68,7 +68,7 @@ impl MemoryAdapter {
         drop(state);
         let mut gathered = self.listeners.begin();
         gathered.replaced();
-        self.listeners.tell_effects(&mut gathered, applied.position.index);
+        self.listeners.deliver_effects(&mut gathered, applied.position.index);
         self.listeners.tell(&gathered);
         applied
     }
@@ -102,7 +102,7 @@ impl Adapter for MemoryAdapter {
         // Only reads report expired keys. Discard those that the writes encountered.
         state.keyspace.take_hidden();
         let mut gathered = std::mem::take(&mut state.keyspace.gathered);
-        self.listeners.tell_effects(&mut gathered, state.position.index);
+        self.listeners.deliver_effects(&mut gathered, state.position.index);
         drop(state);
         self.listeners.tell(&gathered);
         Ok(replies)
@@ -134,7 +134,7 @@ impl Adapter for MemoryAdapter {
     async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
         let state = self.state();
         let view = state.keyspace.at(now_ms.max(state.keyspace.now_ms()));
-        let mut room = ReadRoom::default();
+        let mut room = ReadBudget::default();
         let read = |call: &ReadCall| {
             view.select(call.database);
             let args: Vec<&[u8]> = call.args.iter().map(|arg| &arg[..]).collect();

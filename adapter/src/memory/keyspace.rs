@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::content::{Content, Ranked, Slot, StoredValue, Value};
 use crate::error::Outcome;
-use crate::events::Gathered;
-use crate::keyspace::following::{self, Following, Hold};
+use crate::events::EventBuffer;
+use crate::keyspace::following::{self, Following, ReplayClock};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, FieldMeta, FieldMetaVisitor, Flow,
     KeyVisitor, Keyspace, MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor,
@@ -22,7 +22,7 @@ use crate::reserved::ADOPTION;
 #[derive(Debug, Default)]
 pub struct MemoryKeyspace {
     pub(super) now_ms: u64,
-    pub(super) hold: Hold,
+    pub(super) hold: ReplayClock,
     /// The revision assigned to changed keys.
     pub(super) revision: u64,
     /// The order in which new hashes and sets start.
@@ -34,7 +34,7 @@ pub struct MemoryKeyspace {
     /// The databases at the savepoint, if one is set.
     pub(super) marked: Option<BTreeMap<u8, Arc<Content>>>,
     /// The events to deliver to listeners.
-    pub(super) gathered: Gathered,
+    pub(super) gathered: EventBuffer,
     selected: AtomicU8,
     /// Expired keys that reads have encountered.
     hidden: Mutex<BTreeSet<DatabaseKey>>,

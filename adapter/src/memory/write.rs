@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::content::{Content, Field, Hash, Ranked, Slot, StoredValue, Value};
 use super::keyspace::MemoryKeyspace;
 use crate::error::Outcome;
-use crate::events::{Before, Class, Gathered};
+use crate::events::{Before, Class, EventBuffer};
 use crate::keyspace::following::{Following, Replay};
 use crate::keyspace::{End, Keyspace, KeyspaceMut, Kind, Order};
 
@@ -36,7 +36,7 @@ impl MemoryKeyspace {
     /// The value of a key, created empty if the key is missing or expired.
     fn created(&mut self, key: &[u8], kind: Kind) -> Option<&mut Value> {
         if self.existing(key).is_none() {
-            self.tell_of(key, true);
+            self.record_write(key, true);
             let revision = self.revision;
             let mut entry = StoredValue::new(Value::empty(kind), None, revision);
             if matches!(kind, Kind::Hash | Kind::Set) {
@@ -48,11 +48,11 @@ impl MemoryKeyspace {
     }
 
     /// Records for the listeners that a key of the selected database is about to be written or removed.
-    fn tell_of(&mut self, key: &[u8], is_there: bool) {
-        self.tell_of_in(self.selected(), key, is_there);
+    fn record_write(&mut self, key: &[u8], is_there: bool) {
+        self.record_write_in(self.selected(), key, is_there);
     }
 
-    fn tell_of_in(&mut self, database: u8, key: &[u8], is_there: bool) {
+    fn record_write_in(&mut self, database: u8, key: &[u8], is_there: bool) {
         let before = match self.databases.get(&database).and_then(|content| content.get(key)) {
             None => Before::Nothing,
             Some(entry) if entry.is_past_deadline(self.now_ms) => Before::Due,
@@ -64,7 +64,7 @@ impl MemoryKeyspace {
 
     /// Records a change of the key and updates its revision.
     fn touch(&mut self, key: &[u8]) {
-        self.tell_of(key, true);
+        self.record_write(key, true);
         let revision = self.revision;
         self.content_mut().set_revision(key, revision);
     }
@@ -72,7 +72,7 @@ impl MemoryKeyspace {
     /// Changes an existing hash. `is_left` is false if the change removes its last field.
     fn change_hash(&mut self, key: &[u8], is_left: bool, change: impl FnOnce(&mut Hash)) {
         // Record the event first: after the change, only expired fields may remain.
-        self.tell_of(key, is_left);
+        self.record_write(key, is_left);
         let revision = self.revision;
         let content = self.content_mut();
         if let Some(Value::Hash(hash)) = content.value_mut(key) {
@@ -110,7 +110,7 @@ impl MemoryKeyspace {
     /// Records a change of a collection, and deletes the key if it is now empty.
     fn touch_or_drop(&mut self, key: &[u8]) {
         if self.stored(key).is_some_and(|entry| entry.value.len() == 0) {
-            self.tell_of(key, false);
+            self.record_write(key, false);
             self.content_mut().take(key);
         } else {
             self.touch(key);
@@ -135,7 +135,7 @@ impl KeyspaceMut for MemoryKeyspace {
         self.revision > 0
     }
 
-    fn gathered(&mut self) -> &mut Gathered {
+    fn gathered(&mut self) -> &mut EventBuffer {
         &mut self.gathered
     }
 
@@ -164,7 +164,7 @@ impl KeyspaceMut for MemoryKeyspace {
     fn remove(&mut self, key: &[u8]) -> Outcome<bool> {
         let there = self.existing(key).is_some();
         if self.stored(key).is_some() {
-            self.tell_of(key, false);
+            self.record_write(key, false);
             self.content_mut().take(key);
         }
         Ok(there)
@@ -173,7 +173,7 @@ impl KeyspaceMut for MemoryKeyspace {
     fn reap(&mut self, key: &[u8]) -> Outcome<bool> {
         let due = self.stored(key).is_some_and(|entry| entry.is_due(self.now_ms));
         if due {
-            self.tell_of(key, false);
+            self.record_write(key, false);
             self.content_mut().take(key);
         }
         Ok(due)
@@ -189,9 +189,9 @@ impl KeyspaceMut for MemoryKeyspace {
 
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
         if self.existing(from).is_some() {
-            self.tell_of(from, false);
+            self.record_write(from, false);
             if let Some(entry) = self.content_mut().take(from) {
-                self.tell_of(to, true);
+                self.record_write(to, true);
                 let revision = self.revision;
                 self.content_mut().put(to, StoredValue { revision, ..entry });
             }
@@ -201,9 +201,9 @@ impl KeyspaceMut for MemoryKeyspace {
 
     fn move_to(&mut self, key: &[u8], database: u8) -> Outcome<()> {
         if self.existing(key).is_some() {
-            self.tell_of(key, false);
+            self.record_write(key, false);
             if let Some(entry) = self.content_mut().take(key) {
-                self.tell_of_in(database, key, true);
+                self.record_write_in(database, key, true);
                 let revision = self.revision;
                 self.content_of(database).put(key, StoredValue { revision, ..entry });
             }
@@ -234,7 +234,7 @@ impl KeyspaceMut for MemoryKeyspace {
     }
 
     fn string_put(&mut self, key: &[u8], value: &[u8], deadline: Option<u64>) -> Outcome<()> {
-        self.tell_of(key, true);
+        self.record_write(key, true);
         let revision = self.revision;
         let value = Value::String(value.to_vec());
         self.content_mut().put(key, StoredValue::new(value, deadline, revision));

@@ -167,7 +167,7 @@ const PREFIX: usize = MAGIC.len() + 2 + 4;
 /// The maximum header length in bytes.
 const MAX_HEADER: usize = 1 << 20;
 /// The maximum length of a string chunk in bytes.
-const PIECE: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 /// The longest key, field, member or element, bytes.
 const MAX_ITEM: usize = MAX_STRING as usize;
 /// The tag of a collection item.

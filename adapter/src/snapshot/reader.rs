@@ -6,8 +6,8 @@ use bytes::{Buf, Bytes};
 
 use super::block::{BlockReader, read_exact};
 use super::{
-    ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER, MAX_ITEM,
-    ORDER, PIECE, PREFIX, TIMED_ITEM, Trailer, Version, malformed,
+    CHUNK_BYTES, ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER,
+    MAX_ITEM, ORDER, PREFIX, TIMED_ITEM, Trailer, Version, malformed,
 };
 use crate::error::StorageError;
 use crate::keyspace::{Kind, Order};
@@ -131,7 +131,7 @@ impl<R: Read> SnapshotReader<R> {
     }
 
     fn read_chunk(&mut self) -> Result<Item<'_>, StorageError> {
-        take_bytes(&mut self.blocks, PIECE, &mut self.first)?;
+        take_bytes(&mut self.blocks, CHUNK_BYTES, &mut self.first)?;
         if self.first.is_empty() {
             return self.end_key();
         }

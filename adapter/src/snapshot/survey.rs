@@ -5,7 +5,7 @@ use std::io::Read;
 
 use super::{Header, Item, SnapshotReader, Trailer};
 use crate::error::StorageError;
-use crate::keyspace::{Kind, MOST_DATABASES};
+use crate::keyspace::{Kind, MAX_DATABASES};
 
 /// The statistics of a valid snapshot. Only the trailer counts internal keys, such as users and scripts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub fn survey(input: impl Read) -> Result<Survey, StorageError> {
     let mut database = 0;
     let trailer = loop {
         match reader.next_item()? {
-            Item::Key { head, .. } if database < MOST_DATABASES => {
+            Item::Key { head, .. } if database < MAX_DATABASES => {
                 *keys.entry(head.kind).or_insert(0) += 1;
                 *databases.entry(database).or_insert(0) += 1;
                 deadlines += u64::from(head.deadline.is_some());

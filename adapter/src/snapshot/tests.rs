@@ -219,7 +219,7 @@ fn a_big_string_is_streamed_in_bounded_chunks() {
     loop {
         match reader.next_item().unwrap() {
             Item::Chunk(piece) => {
-                assert!(piece.len() <= super::PIECE);
+                assert!(piece.len() <= super::CHUNK_BYTES);
                 pieces += 1;
                 bytes += piece.len();
             }

@@ -14,7 +14,7 @@ use crate::keyspace::{
 };
 
 /// Strings are read in chunks of this many bytes.
-const PIECE: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Feeds the content of all databases to a sink in a single pass. The keyspace's clock must be 0.
 pub fn walk(keyspace: &dyn Keyspace, sink: &mut dyn ContentSink) -> Result<(), StorageError> {
@@ -71,7 +71,7 @@ fn walk_string(
 ) -> Result<u64, StorageError> {
     let mut at = 0;
     while at < len {
-        let piece = keyspace.string_range(key, at, PIECE).map_err(storage)?;
+        let piece = keyspace.string_range(key, at, CHUNK_BYTES).map_err(storage)?;
         if piece.is_empty() {
             break;
         }

@@ -5,8 +5,8 @@ use std::io::{Cursor, Read, Write};
 use super::block::BlockWriter;
 use super::reader::read_header;
 use super::{
-    ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER, MAX_ITEM,
-    ORDER, PIECE, TIMED_ITEM, Version,
+    CHUNK_BYTES, ContentSink, DATABASE, Digest, DigestBuilder, END, Header, ITEM, KeyHead, MAGIC, MAX_HEADER,
+    MAX_ITEM, ORDER, TIMED_ITEM, Version,
 };
 use crate::error::StorageError;
 use crate::keyspace::{Kind, Order};
@@ -103,7 +103,7 @@ impl<W: Write> ContentSink for SnapshotWriter<W> {
         if self.open != Some(Kind::String) {
             return Err(misuse());
         }
-        for piece in piece.chunks(PIECE) {
+        for piece in piece.chunks(CHUNK_BYTES) {
             self.bytes(piece)?;
         }
         self.digest.string_chunk(piece)

@@ -1,7 +1,7 @@
 //! Redis parameters that have no matching option.
 //!
 //! Tools and applications read and set them, and expect `OK`. A parameter that has no effect here is validated as in
-//! Redis and stored ([`Remembered`], the option `redis.parameters`). If another value would promise behaviour that the
+//! Redis and stored ([`InertParameters`], the option `redis.parameters`). If another value would promise behaviour that the
 //! server lacks, only the value that describes the actual behaviour is accepted.
 
 mod form;
@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 use form::Form::{self, Memory, Number, OneOf, Save, Scores, Text};
 pub use form::{NO_INTEGER, NO_MEMORY, memory, number, one_of, percentiles};
-pub use remembered::Remembered;
+pub use remembered::InertParameters;
 
 /// Why a value is rejected, in Redis's wording where there is one.
 pub type Reason = Cow<'static, str>;
@@ -271,6 +271,10 @@ impl Parameter {
 pub fn by_name(name: &str) -> Option<&'static Parameter> {
     PARAMETERS.iter().find(|parameter| parameter.is_named(name))
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::InertParameters as Remembered;
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may panic")]

@@ -8,9 +8,9 @@ use crate::expected::Expected;
 
 /// The non-default values of Redis parameters that have no effect, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Remembered(BTreeMap<&'static str, String>);
+pub struct InertParameters(BTreeMap<&'static str, String>);
 
-impl Remembered {
+impl InertParameters {
     /// The value of a parameter.
     pub fn value(&self, parameter: &Parameter) -> &str {
         self.0.get(parameter.name).map_or(parameter.value, String::as_str)
@@ -49,7 +49,7 @@ impl Remembered {
     }
 }
 
-impl fmt::Display for Remembered {
+impl fmt::Display for InertParameters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (name, value)) in self.0.iter().enumerate() {
             let comma = if index > 0 { "," } else { "" };
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn stored_parameters_round_trip() {
-        let mut remembered = Remembered::default();
+        let mut remembered = InertParameters::default();
         for (name, value) in
             [("HZ", "20"), ("proc-title-template", "50%, or 100%2C"), ("save", "3600 1 300 100")]
         {
@@ -75,14 +75,17 @@ mod tests {
         }
         let text = remembered.to_string();
         assert_eq!(text, "hz=20,proc-title-template=50%25%2C or 100%252C,save=3600 1 300 100");
-        assert_eq!(Remembered::parse(&text).unwrap(), remembered);
+        assert_eq!(InertParameters::parse(&text).unwrap(), remembered);
         let hz = by_name("hz").unwrap();
         assert_eq!(remembered.value(hz), "20");
         remembered.set(hz, "10".to_owned());
         assert!(!remembered.to_string().contains("hz"));
-        assert_eq!(Remembered::parse("maxmemory-policy=noeviction").unwrap(), Remembered::default());
+        assert_eq!(
+            InertParameters::parse("maxmemory-policy=noeviction").unwrap(),
+            InertParameters::default()
+        );
         for bad in ["hz", "hz=x", "colour=red", "maxmemory-policy=allkeys-lru", "daemonize=yes"] {
-            assert!(Remembered::parse(bad).is_err(), "{bad}");
+            assert!(InertParameters::parse(bad).is_err(), "{bad}");
         }
     }
 }

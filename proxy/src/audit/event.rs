@@ -44,7 +44,7 @@ impl Kind {
     }
 
     /// Whether any client can trigger this event at an unlimited rate.
-    pub(super) const fn is_cheap(self) -> bool {
+    pub(super) const fn is_aggregated(self) -> bool {
         matches!(self, Self::Login | Self::Denied | Self::Peer | Self::Tls)
     }
 
@@ -92,7 +92,7 @@ pub struct Event<'a> {
 
 /// The node that records an event, with its term and applied index.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Place {
+pub(super) struct LogPosition {
     pub(super) node: u64,
     pub(super) term: u64,
     pub(super) index: u64,
@@ -119,7 +119,7 @@ pub(super) struct Record {
 }
 
 impl Record {
-    pub(super) fn new(event: Event<'_>, Place { node, term, index }: Place) -> Self {
+    pub(super) fn new(event: Event<'_>, LogPosition { node, term, index }: LogPosition) -> Self {
         let (outcome, reason) = match event.outcome {
             Outcome::Begun => ("begun", ""),
             Outcome::Done => ("done", ""),
@@ -131,11 +131,11 @@ impl Record {
             term,
             index,
             event: event.kind,
-            user: cut(event.user),
+            user: truncate(event.user),
             address: event.address,
-            what: cut(event.what),
+            what: truncate(event.what),
             outcome,
-            reason: cut(reason),
+            reason: truncate(reason),
             times: None,
         }
     }
@@ -149,11 +149,11 @@ impl Record {
             what: "lines of this log",
             outcome: Outcome::Failed("they came faster than they could be written"),
         };
-        Self::new(event, Place::default()).standing_for(times)
+        Self::new(event, LogPosition::default()).with_count(times)
     }
 
     /// Marks the record as a summary of `times` similar events.
-    pub(super) fn standing_for(self, times: u64) -> Self {
+    pub(super) fn with_count(self, times: u64) -> Self {
         Self { times: Some(times), ..self }
     }
 
@@ -166,7 +166,7 @@ impl Record {
     }
 }
 
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     if text.len() <= MAX_TEXT {
         return text.to_owned();
     }
@@ -188,7 +188,7 @@ mod tests {
             what: &what,
             outcome: Outcome::Failed("no\r\n"),
         };
-        let line = Record::new(event, Place { node: 1, term: 2, index: 3 }).line();
+        let line = Record::new(event, LogPosition { node: 1, term: 2, index: 3 }).line();
         assert!(line.len() < 2 * MAX_TEXT, "{}", line.len());
         assert_eq!(line.iter().filter(|byte| **byte == b'\n').count(), 1);
         let read: serde_json::Value = serde_json::from_slice(&line).unwrap();

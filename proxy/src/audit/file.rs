@@ -11,7 +11,7 @@ use adapter::durable_file;
 use crate::telemetry::rotation::{Bounds, LogFile};
 
 /// The permission bits to clear. The group keeps read access, for log collectors.
-const NOT_FOR_OTHERS: u32 = 0o037;
+const FORBIDDEN_MODE_BITS: u32 = 0o037;
 
 pub(super) struct AuditFile {
     path: PathBuf,
@@ -32,7 +32,7 @@ impl AuditFile {
             tracing::warn!(file = %self.path.display(), "the audit log was moved or removed: starting a new file");
             self.file = open(&self.path, self.syncs)?;
         }
-        if let Err(error) = self.file.make_room(line.len() as u64, self.bounds) {
+        if let Err(error) = self.file.rotate_if_full(line.len() as u64, self.bounds) {
             // An oversized file is better than a lost record.
             tracing::warn!(%error, file = %self.path.display(), "the audit log cannot be rotated");
         }
@@ -60,8 +60,8 @@ fn open(path: &Path, syncs: bool) -> io::Result<LogFile> {
         return Ok(file);
     }
     let mode = metadata.permissions().mode();
-    if mode & NOT_FOR_OTHERS != 0 {
-        close(path, mode);
+    if mode & FORBIDDEN_MODE_BITS != 0 {
+        restrict_permissions(path, mode);
     }
     if syncs && let Some(directory) = path.parent() {
         durable_file::sync_directory(directory)?;
@@ -74,9 +74,9 @@ fn open(path: &Path, syncs: bool) -> io::Result<LogFile> {
 }
 
 /// Restricts the file's permissions.
-fn close(path: &Path, mode: u32) {
+fn restrict_permissions(path: &Path, mode: u32) {
     let file = path.display();
-    match fs::set_permissions(path, Permissions::from_mode(mode & !NOT_FOR_OTHERS)) {
+    match fs::set_permissions(path, Permissions::from_mode(mode & !FORBIDDEN_MODE_BITS)) {
         Ok(()) => {
             tracing::warn!(%file, "the audit log was accessible to other users; its permissions are now restricted")
         }

@@ -12,7 +12,7 @@
 //!
 //! A change produces two records: one before it starts, in case the node crashes midway, and one with its outcome. With
 //! `audit.fsync`, both are on disk before the client gets its reply. A stalled disk delays the client by at most
-//! [`PATIENCE`] per record, and not at all once a write has failed. Records then wait in a bounded queue, and the file
+//! [`WRITE_TIMEOUT`] per record, and not at all once a write has failed. Records then wait in a bounded queue, and the file
 //! later reports how many were dropped.
 
 mod event;
@@ -29,12 +29,12 @@ use raft::Handle;
 use tokio::time::timeout;
 
 pub use event::{Event, Kind, Outcome, UNKNOWN};
-use event::{Place, Record};
+use event::{LogPosition, Record};
 use file::AuditFile;
 use writer::Writer;
 
 /// How long a change waits for its record to be written.
-const PATIENCE: Duration = Duration::from_secs(2);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A handle to the audit log, which may be disabled. Cheap to clone.
 #[derive(Clone, Default)]
@@ -87,7 +87,7 @@ impl Audit {
         let written = inner.add(event);
         if waits && let Some(written) = written.filter(|_| !inner.writer.fails()) {
             // A slow or full disk must not block the reply indefinitely.
-            let _ = timeout(PATIENCE, written).await;
+            let _ = timeout(WRITE_TIMEOUT, written).await;
         }
     }
 
@@ -119,7 +119,7 @@ impl Audit {
     /// Waits, with a timeout, until all records are written. Called before the process exits.
     pub fn flush(&self) {
         if let Some(inner) = &self.0
-            && !inner.writer.flush(PATIENCE)
+            && !inner.writer.flush(WRITE_TIMEOUT)
         {
             tracing::error!("the last lines of the audit log are lost: they cannot be written to its file");
         }
@@ -130,9 +130,9 @@ impl Inner {
     fn add(&self, event: Event<'_>) -> Option<writer::Written> {
         let place = match self.handle.get().map(|handle| handle.status()) {
             Some(status) => {
-                Place { node: status.id.max(self.node), term: status.term, index: status.applied }
+                LogPosition { node: status.id.max(self.node), term: status.term, index: status.applied }
             }
-            None => Place { node: self.node, ..Place::default() },
+            None => LogPosition { node: self.node, ..LogPosition::default() },
         };
         self.writer.add(Record::new(event, place))
     }

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use super::event::{Kind, Record};
 
 /// The window within which similar events are aggregated.
-const TOGETHER: Duration = Duration::from_secs(10);
+const WINDOW: Duration = Duration::from_secs(10);
 /// The maximum number of distinct groups. Further events are grouped by kind and outcome only.
-const MAX_APART: usize = 1024;
+const MAX_GROUPS: usize = 1024;
 
 /// The key by which events are grouped.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Likeness {
+struct GroupKey {
     kind: Kind,
     who: Option<(IpAddr, String)>,
     /// The first word of the request.
@@ -24,7 +24,7 @@ struct Likeness {
 }
 
 /// The repeats since the group's first event was written.
-struct Gathered {
+struct Group {
     until: Instant,
     times: u64,
     last: Option<Record>,
@@ -32,7 +32,7 @@ struct Gathered {
 
 /// The open aggregation windows.
 #[derive(Default)]
-pub(super) struct Repeats(HashMap<Likeness, Gathered>);
+pub(super) struct Repeats(HashMap<GroupKey, Group>);
 
 impl Repeats {
     pub(super) fn is_empty(&self) -> bool {
@@ -41,14 +41,14 @@ impl Repeats {
 
     /// Returns the record if it should be written now. Otherwise counts it as a repeat.
     pub(super) fn pass(&mut self, record: Record, now: Instant) -> Option<Record> {
-        if !record.event.is_cheap() {
+        if !record.event.is_aggregated() {
             return Some(record);
         }
         let what = record.what.split(' ').next().unwrap_or_default().to_ascii_lowercase();
         let who = record.address.map(|address| (address.ip(), record.user.clone()));
-        let mut likeness = Likeness { kind: record.event, who, what, outcome: record.outcome };
-        if self.0.len() >= MAX_APART && !self.0.contains_key(&likeness) {
-            likeness = Likeness { who: None, what: String::new(), ..likeness };
+        let mut likeness = GroupKey { kind: record.event, who, what, outcome: record.outcome };
+        if self.0.len() >= MAX_GROUPS && !self.0.contains_key(&likeness) {
+            likeness = GroupKey { who: None, what: String::new(), ..likeness };
         }
         match self.0.get_mut(&likeness) {
             Some(gathered) => {
@@ -57,7 +57,7 @@ impl Repeats {
                 None
             }
             None => {
-                self.0.insert(likeness, Gathered { until: now + TOGETHER, times: 0, last: None });
+                self.0.insert(likeness, Group { until: now + WINDOW, times: 0, last: None });
                 Some(record)
             }
         }
@@ -73,10 +73,10 @@ impl Repeats {
         self.take(|_| true)
     }
 
-    fn take(&mut self, is_wanted: impl Fn(&Gathered) -> bool) -> Vec<Record> {
+    fn take(&mut self, is_wanted: impl Fn(&Group) -> bool) -> Vec<Record> {
         let taken = self.0.extract_if(|_, gathered| is_wanted(gathered));
         let records =
-            taken.filter_map(|(_, Gathered { times, last, .. })| last.map(|last| last.standing_for(times)));
+            taken.filter_map(|(_, Group { times, last, .. })| last.map(|last| last.with_count(times)));
         records.collect()
     }
 }
@@ -85,11 +85,11 @@ impl Repeats {
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
     use super::*;
-    use crate::audit::event::{Event, Outcome, Place};
+    use crate::audit::event::{Event, LogPosition, Outcome};
 
     fn record(kind: Kind, host: u32, what: &str, outcome: Outcome<'_>) -> Record {
         let address = Some((std::net::Ipv4Addr::from_bits(host), 7).into());
-        Record::new(Event { kind, user: "default", address, what, outcome }, Place::default())
+        Record::new(Event { kind, user: "default", address, what, outcome }, LogPosition::default())
     }
 
     #[test]
@@ -103,7 +103,7 @@ mod tests {
         let right = record(Kind::Login, 1, "AUTH", Outcome::Done);
         assert!(repeats.pass(right, start).is_some(), "who has guessed it at last stands alone");
         assert!(repeats.due(start).is_empty());
-        let told = repeats.due(start + TOGETHER);
+        let told = repeats.due(start + WINDOW);
         assert_eq!(told.iter().map(|record| record.times).collect::<Vec<_>>(), [Some(2)]);
         assert!(repeats.is_empty());
     }
@@ -120,14 +120,14 @@ mod tests {
     #[test]
     fn the_number_of_groups_is_bounded() {
         let (mut repeats, start) = (Repeats::default(), Instant::now());
-        let written = (0..10 * MAX_APART as u32)
+        let written = (0..10 * MAX_GROUPS as u32)
             .filter(|host| {
                 let wrong = record(Kind::Login, *host, "AUTH", Outcome::Failed("wrong"));
                 repeats.pass(wrong, start).is_some()
             })
             .count();
-        assert_eq!(written, MAX_APART + 1);
+        assert_eq!(written, MAX_GROUPS + 1);
         let times: u64 = repeats.all().iter().filter_map(|record| record.times).sum();
-        assert_eq!(times as usize, 9 * MAX_APART - 1, "nobody is forgotten");
+        assert_eq!(times as usize, 9 * MAX_GROUPS - 1, "nobody is forgotten");
     }
 }

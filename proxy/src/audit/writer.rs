@@ -15,13 +15,13 @@ use super::repeats::Repeats;
 /// The maximum number of queued records, each of a few KiB at most.
 const MAX_WAITING: usize = 8192;
 /// How many further queued jobs join the first in one write and sync.
-const TOGETHER: usize = 1024;
+const MAX_BATCH: usize = 1024;
 /// How often aggregation windows are checked for expiry.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a failed write is retried.
 const RETRY: Duration = Duration::from_millis(500);
 /// The minimum interval between log messages about write failures.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+const ERROR_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Resolves when a record has been written.
 pub(super) type Written = oneshot::Receiver<()>;
@@ -92,7 +92,7 @@ struct Thread {
 impl Thread {
     fn run(mut self) {
         while let Some(first) = self.next() {
-            let jobs: Vec<Job> = first.into_iter().chain(self.queue.try_iter().take(TOGETHER)).collect();
+            let jobs: Vec<Job> = first.into_iter().chain(self.queue.try_iter().take(MAX_BATCH)).collect();
             let now = Instant::now();
             let (mut records, mut written, mut flushed) = (self.repeats.due(now), Vec::new(), Vec::new());
             for job in jobs {
@@ -127,7 +127,7 @@ impl Thread {
         if self.repeats.is_empty() {
             return self.queue.recv().ok().map(Some);
         }
-        match self.queue.recv_timeout(LOOK_INTERVAL) {
+        match self.queue.recv_timeout(POLL_INTERVAL) {
             Ok(job) => Some(Some(job)),
             Err(Timeout) => Some(None),
             Err(Disconnected) => None,
@@ -170,7 +170,7 @@ impl Thread {
     }
 
     fn complain(&mut self, error: &io::Error) {
-        if self.complained.is_none_or(|at| at.elapsed() >= COMPLAINT_INTERVAL) {
+        if self.complained.is_none_or(|at| at.elapsed() >= ERROR_REPORT_INTERVAL) {
             self.complained = Some(Instant::now());
             let (waiting, lost) =
                 (self.state.waiting.load(Ordering::Relaxed), self.state.lost.load(Ordering::Relaxed));

@@ -14,7 +14,7 @@ use super::{Error, Result};
 /// The destination is checked this often, even if no backup is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// The minimum time between two checks.
-const LEAST_PAUSE: Duration = Duration::from_millis(250);
+const MIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// Never returns.
 pub(super) async fn run(scheduler: Arc<Scheduler>) {
@@ -37,7 +37,7 @@ pub(super) async fn run(scheduler: Arc<Scheduler>) {
                 }
             }
         }
-        tokio::time::sleep(LEAST_PAUSE).await;
+        tokio::time::sleep(MIN_PAUSE).await;
     }
 }
 

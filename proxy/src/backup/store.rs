@@ -18,9 +18,9 @@ use tokio::runtime::{Builder, Runtime};
 use super::s3::{self, Credentials};
 use super::{Error, Result};
 
-/// How long a request may take, plus a second for every [`SLOWEST`] bytes that it sends.
+/// How long a request may take, plus a second for every [`MIN_BYTES_PER_SECOND`] bytes that it sends.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const SLOWEST: usize = 64 << 10;
+const MIN_BYTES_PER_SECOND: usize = 64 << 10;
 /// How long a listing, or the assembly of an upload's parts, may take.
 const LONG_TIMEOUT: Duration = Duration::from_secs(300);
 /// The size of an upload's parts, unless that would make more of them than S3 accepts (10,000).
@@ -161,7 +161,7 @@ impl Drop for Store {
 }
 
 fn timeout_for(bytes: usize) -> Duration {
-    TIMEOUT + Duration::from_secs((bytes / SLOWEST) as u64)
+    TIMEOUT + Duration::from_secs((bytes / MIN_BYTES_PER_SECOND) as u64)
 }
 
 /// An error with its root cause, such as "Connection refused".

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::Blocked;
-use super::message::{Question, decode, encode};
+use super::message::{PeerRequest, decode, encode};
 use crate::cluster::respondent::{self, Topic};
 
 /// The longest wait for a handover. A node that hangs must not stop the clients of the others.
-const PATIENCE: Duration = Duration::from_secs(1);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest wait for the leader to learn of this node's blocked clients.
-const REGISTRATION: Duration = Duration::from_millis(100);
+const REGISTRATION_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Identifies a key in any database. A collision only causes a needless wait.
 pub(crate) type KeyHash = u32;
@@ -26,13 +26,13 @@ pub(crate) fn key_hash(key: &[u8]) -> KeyHash {
 
 /// The keys on which clients are blocked.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Awaited {
+pub(crate) enum BlockedKeys {
     These(HashSet<KeyHash>),
     /// Too many to list.
     Any,
 }
 
-impl Awaited {
+impl BlockedKeys {
     const MAX_LISTED: usize = 1024;
 
     pub(super) fn of<'a>(keys: impl ExactSizeIterator<Item = &'a [u8]>) -> Self {
@@ -51,23 +51,25 @@ impl Blocked {
     /// Waits briefly until the leader knows of every client that is blocked at this node.
     pub(crate) async fn registered(&self) {
         let last = self.arrivals.load(Relaxed);
-        let _ = timeout(REGISTRATION, self.reported.subscribe().wait_for(|reported| *reported >= last)).await;
+        let _ =
+            timeout(REGISTRATION_TIMEOUT, self.reported.subscribe().wait_for(|reported| *reported >= last))
+                .await;
     }
 
     /// Waits until the elements that entries up to `index` added to `keys` are handed to blocked clients. Returns the
     /// keys that still have blocked clients, or an empty set if the leader is unreachable.
-    pub(crate) async fn after_handover(&self, keys: Vec<KeyHash>, index: u64) -> Awaited {
+    pub(crate) async fn after_handover(&self, keys: Vec<KeyHash>, index: u64) -> BlockedKeys {
         let place = self.handle.proxies().leader().borrow().place;
         let LeaderPlace::Member(leader) = place else { return self.after_handover_here(&keys, index).await };
         self.registered().await;
-        let question = respondent::question(Topic::Blocked, &encode(&Question::Handover { keys, index }));
-        let answer = self.handle.ask(leader, question, PATIENCE).await;
-        answer.ok().and_then(|answer| decode(&answer)).unwrap_or_else(|| Awaited::These(HashSet::new()))
+        let question = respondent::question(Topic::Blocked, &encode(&PeerRequest::Handover { keys, index }));
+        let answer = self.handle.ask(leader, question, HANDOVER_TIMEOUT).await;
+        answer.ok().and_then(|answer| decode(&answer)).unwrap_or_else(|| BlockedKeys::These(HashSet::new()))
     }
 
-    pub(super) async fn after_handover_here(&self, keys: &[KeyHash], index: u64) -> Awaited {
-        if !keys.is_empty() && self.handle.wait_applied(index, PATIENCE).await {
-            let _ = timeout(PATIENCE, self.queue.handed_over(keys, Instant::now())).await;
+    pub(super) async fn after_handover_here(&self, keys: &[KeyHash], index: u64) -> BlockedKeys {
+        if !keys.is_empty() && self.handle.wait_applied(index, HANDOVER_TIMEOUT).await {
+            let _ = timeout(HANDOVER_TIMEOUT, self.queue.handed_over(keys, Instant::now())).await;
         }
         self.queue.awaited()
     }

@@ -10,16 +10,16 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 
 use super::Blocked;
-use super::message::{Question, Turn, decode, encode};
+use super::available::AvailableElements;
+use super::message::{PeerRequest, Turn, decode, encode};
 use super::queue::Offer;
-use super::stock::Stock;
 use crate::cluster::respondent::{self, Topic};
 
 /// How long a node may take to run its clients' pops before other clients are served. A late pop is safe: it goes
 /// through the log, so no element is delivered twice.
-const PATIENCE: Duration = Duration::from_secs(1);
+const POP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before an unresponsive node is retried.
-const ANOTHER_TRY: Duration = Duration::from_millis(500);
+const NODE_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The delay before a key is rechecked when no client could pop its elements.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -60,31 +60,33 @@ impl Blocked {
 
     async fn give_turns(self: &Arc<Self>, key: &DatabaseKey, offer: &Offer) -> Option<Vec<Turn>> {
         let Some(node) = offer.node else { return Some(self.take_turn(key, &offer.ids).await) };
-        let question = Question::Turn { process: offer.process, key: key.into(), ids: offer.ids.clone() };
+        let question = PeerRequest::Turn { process: offer.process, key: key.into(), ids: offer.ids.clone() };
         let question = respondent::question(Topic::Blocked, &encode(&question));
-        let answer = self.handle.ask(node, question, PATIENCE).await.ok()?;
+        let answer = self.handle.ask(node, question, POP_TIMEOUT).await.ok()?;
         decode(&answer)
     }
 
     /// Counts the elements available at `key`. Returns `None` if the storage read fails.
-    async fn stock(&self, key: &DatabaseKey) -> Option<Stock> {
+    async fn stock(&self, key: &DatabaseKey) -> Option<AvailableElements> {
         let looks = [("LLEN", Kind::List), ("ZCARD", Kind::SortedSet), ("raft.unread", Kind::Stream)];
         for (command, kind) in looks {
             let call = vec![Bytes::from_static(command.as_bytes()), key.key.clone()];
             match self.handle.adapter().read(key.database, call, 0).await.reply {
-                Reply::Integer(count) => return Some(Stock::Elements(kind, count.unsigned_abs())),
-                Reply::Map(groups) => return Some(Stock::of_groups(groups)),
+                Reply::Integer(count) => {
+                    return Some(AvailableElements::Elements(kind, count.unsigned_abs()));
+                }
+                Reply::Map(groups) => return Some(AvailableElements::of_groups(groups)),
                 error if error == Reply::from(WRONG_TYPE) => {}
                 _ => return None,
             }
         }
-        Some(Stock::Elements(Kind::List, 0))
+        Some(AvailableElements::Elements(Kind::List, 0))
     }
 
     fn try_again_later(self: &Arc<Self>, offer: &Offer) {
         let (this, node) = (Arc::downgrade(self), offer.node);
         tokio::spawn(async move {
-            tokio::time::sleep(ANOTHER_TRY).await;
+            tokio::time::sleep(NODE_RETRY_DELAY).await;
             if let Some(this) = this.upgrade() {
                 this.queue.try_node_again(node);
             }

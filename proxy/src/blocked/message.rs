@@ -10,9 +10,9 @@ use super::barrier::KeyHash;
 
 /// A request to another member.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Question {
+pub(super) enum PeerRequest {
     /// To the leader: the sender's blocked clients. The response says whether the leader's list for it is complete.
-    Wait(News),
+    Wait(WaiterUpdate),
     /// From the leader: these clients may pop from `key`. The response is a [`Turn`] for each.
     Turn {
         /// The process that registered the clients.
@@ -26,7 +26,7 @@ pub(super) enum Question {
 
 /// The clients that blocked or unblocked on a node since its last update.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct News {
+pub(super) struct WaiterUpdate {
     /// The term of the leader that this update is addressed to.
     pub(super) term: u64,
     pub(super) process: u64,

@@ -4,7 +4,7 @@
 //! clients of all nodes ([`queue`]). When a key gains elements, the leader gives the next clients a *turn*: permission
 //! to pop ([`handover`]). If such a client is still connected, its node proposes the pop as an ordinary write. When
 //! both the writer and the blocked client are connected to the leader, the push and the pop share a log entry
-//! ([`together`]). Only logged commands remove elements, so the queue is just a hint and may be lost with the leader:
+//! ([`attached_pops`]). Only logged commands remove elements, so the queue is just a hint and may be lost with the leader:
 //! each node registers its blocked clients with the next leader ([`register`]).
 //!
 //! `XREAD` consumes nothing and needs no turn. The client repeats its read when a key changes on its own node
@@ -23,6 +23,8 @@
 //! | its node hangs or is unreachable | other clients get the elements; the node is retried later |
 //! | the leader crashes | clients stay blocked in order; those that blocked on different nodes within a few milliseconds may swap places |
 
+mod attached_pops;
+mod available;
 mod barrier;
 mod handover;
 mod message;
@@ -30,8 +32,6 @@ mod put_back;
 mod queue;
 mod readers;
 mod register;
-mod stock;
-mod together;
 mod turns;
 mod waiters;
 mod wind_down;
@@ -50,8 +50,8 @@ use tokio::sync::{Notify, watch};
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use crate::clients::Client;
-pub(crate) use barrier::{Awaited, KeyHash, key_hash};
-use message::Question;
+pub(crate) use barrier::{BlockedKeys, KeyHash, key_hash};
+use message::PeerRequest;
 pub(crate) use put_back::Pop;
 use queue::Queue;
 use readers::Readers;
@@ -158,14 +158,14 @@ impl Blocked {
     /// Handles a request from another member. A malformed request gets an empty response.
     pub(crate) async fn respond(self: Arc<Self>, from: NodeId, question: &[u8]) -> Bytes {
         match message::decode(question) {
-            Some(Question::Wait(news)) => message::encode(&self.queue.register(Some(from), news)),
-            Some(Question::Turn { process, key, ids }) if process == self.process => {
+            Some(PeerRequest::Wait(news)) => message::encode(&self.queue.register(Some(from), news)),
+            Some(PeerRequest::Turn { process, key, ids }) if process == self.process => {
                 // Spawned so that the pops finish even if the leader cancels the request.
                 let taken = tokio::spawn(async move { self.take_turn(&key.into(), &ids).await });
                 message::encode(&taken.await.unwrap_or_default())
             }
-            Some(Question::Turn { ids, .. }) => message::encode(&vec![message::Turn::Gone; ids.len()]),
-            Some(Question::Handover { keys, index }) => {
+            Some(PeerRequest::Turn { ids, .. }) => message::encode(&vec![message::Turn::Gone; ids.len()]),
+            Some(PeerRequest::Handover { keys, index }) => {
                 message::encode(&self.after_handover_here(&keys, index).await)
             }
             None => Bytes::new(),

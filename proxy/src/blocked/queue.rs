@@ -6,21 +6,21 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter::DatabaseKey;
-use adapter::events::{Event, Listener, Wants};
+use adapter::events::{Event, EventInterest, Listener};
 use adapter::keyspace::Kind;
 use raft::types::NodeId;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
 
-use super::barrier::{Awaited, KeyHash, key_hash};
-use super::message::{News, Registration, Turn};
-use super::stock::{Stock, Wanted};
+use super::available::{AvailableElements, Wanted};
+use super::barrier::{BlockedKeys, KeyHash, key_hash};
+use super::message::{Registration, Turn, WaiterUpdate};
 
 /// A blocked client's node (`None` for this node) and its id on that node.
 type WaiterId = (Option<NodeId>, u64);
 
 /// The maximum number of clients that a key is offered to at once.
-const MOST_TURNS: usize = 128;
+const MAX_OFFERS: usize = 128;
 
 /// How long a new leader waits for the other nodes to register their blocked clients, so that it does not serve its own
 /// ahead of older ones. The wait is bounded because a node that is down never registers.
@@ -72,7 +72,7 @@ struct Queued {
 
 /// The term and peers of a new leader.
 #[derive(Debug, Default)]
-pub(super) struct Lead {
+pub(super) struct LeaderTerm {
     pub(super) term: u64,
     pub(super) others: Vec<NodeId>,
 }
@@ -97,7 +97,7 @@ impl Queue {
 
     /// Empties the queue. A leader then accepts registrations, but makes no offers until all other nodes have
     /// registered or the grace period has passed.
-    pub(super) fn reset(&self, leads: Option<Lead>) {
+    pub(super) fn reset(&self, leads: Option<LeaderTerm>) {
         let awaited =
             leads.as_ref().map(|lead| (lead.others.iter().copied().collect(), Instant::now() + GRACE));
         let mut inner = self.inner();
@@ -119,8 +119,8 @@ impl Queue {
     }
 
     /// Applies a node's update. Returns `false` if the node must resend its full list of blocked clients.
-    pub(super) fn register(&self, node: Option<NodeId>, news: News) -> bool {
-        let News { term, process, number, is_all, came, gone } = news;
+    pub(super) fn register(&self, node: Option<NodeId>, news: WaiterUpdate) -> bool {
+        let WaiterUpdate { term, process, number, is_all, came, gone } = news;
         let mut inner = self.inner();
         let known = inner.processes.get(&node).copied();
         let last = known.filter(|(known, _)| *known == process).map(|(_, number)| number);
@@ -159,7 +159,7 @@ impl Queue {
     pub(super) fn changed(&self, key: &DatabaseKey) {
         let mut inner = self.inner();
         if inner.by_key.contains_key(key) {
-            inner.look_at(key.clone());
+            inner.mark_ready(key.clone());
             self.ready.notify_one();
         }
     }
@@ -169,7 +169,7 @@ impl Queue {
         let mut inner = self.inner();
         let is_meant = |key: &&DatabaseKey| database.is_none_or(|database| key.database == database);
         let keys: Vec<_> = inner.by_key.keys().filter(is_meant).cloned().collect();
-        keys.into_iter().for_each(|key| inner.look_at(key));
+        keys.into_iter().for_each(|key| inner.mark_ready(key));
         self.ready.notify_one();
     }
 
@@ -184,14 +184,14 @@ impl Queue {
     }
 
     /// Offers the available elements of `key` to the oldest blocked clients that can pop them.
-    pub(super) fn offer(&self, key: &DatabaseKey, mut stock: Stock) -> Vec<Offer> {
+    pub(super) fn offer(&self, key: &DatabaseKey, mut stock: AvailableElements) -> Vec<Offer> {
         let mut guard = self.inner();
         let inner = &mut *guard;
         let Some(waiting) = inner.by_key.get(key) else { return Vec::new() };
         let mut offers: Vec<Offer> = Vec::new();
         let mut offered = 0;
         for ((_, id @ (node, number)), wanted) in waiting {
-            if offered == MOST_TURNS {
+            if offered == MAX_OFFERS {
                 break;
             }
             let Some(queued) = inner.waiters.get_mut(id) else { continue };
@@ -258,7 +258,7 @@ impl Queue {
         let mut inner = self.inner();
         inner.served.remove(&key);
         if again && inner.by_key.contains_key(&key) {
-            inner.look_at(key);
+            inner.mark_ready(key);
         }
         drop(inner);
         self.ready.notify_one();
@@ -266,8 +266,8 @@ impl Queue {
     }
 
     /// The keys on which clients are blocked.
-    pub(super) fn awaited(&self) -> Awaited {
-        Awaited::of(self.inner().by_key.keys().map(|key| &key.key[..]))
+    pub(super) fn awaited(&self) -> BlockedKeys {
+        BlockedKeys::of(self.inner().by_key.keys().map(|key| &key.key[..]))
     }
 
     /// Returns when no client that was blocked on these keys at `since` is due a turn.
@@ -290,8 +290,8 @@ impl Queue {
 }
 
 impl Listener for Queue {
-    fn wants(&self) -> Wants {
-        Wants { changes: !self.is_empty(), ..Wants::default() }
+    fn wants(&self) -> EventInterest {
+        EventInterest { changes: !self.is_empty(), ..EventInterest::default() }
     }
 
     fn hear(&self, events: &[Event]) {
@@ -329,7 +329,7 @@ impl Inner {
         let keys: Vec<_> = keys.into_iter().map(|key| DatabaseKey { database, key }).collect();
         for key in &keys {
             self.by_key.entry(key.clone()).or_default().insert((since, id), wanted.clone());
-            self.look_at(key.clone());
+            self.mark_ready(key.clone());
         }
         self.waiters.insert(id, Queued { since, keys, is_offered: false, is_claimed: false });
     }
@@ -351,7 +351,7 @@ impl Inner {
         ids.into_iter().for_each(|id| self.remove(id));
     }
 
-    fn look_at(&mut self, key: DatabaseKey) {
+    fn mark_ready(&mut self, key: DatabaseKey) {
         if self.is_ready.insert(key.clone()) {
             self.ready.push_back(key);
         }
@@ -370,7 +370,7 @@ impl Inner {
         let Some(queued) = self.waiters.get_mut(&id) else { return };
         queued.is_offered = false;
         let others: Vec<_> = queued.keys.iter().filter(|key| *key != at).cloned().collect();
-        others.into_iter().for_each(|key| self.look_at(key));
+        others.into_iter().for_each(|key| self.mark_ready(key));
     }
 }
 

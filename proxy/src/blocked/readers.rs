@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use adapter::DatabaseKey;
-use adapter::events::{Event, Listener, Wants};
+use adapter::events::{Event, EventInterest, Listener};
 
 use super::waiters::Waiter;
 
@@ -58,8 +58,8 @@ fn keys(waiter: &Waiter) -> impl Iterator<Item = DatabaseKey> {
 }
 
 impl Listener for Readers {
-    fn wants(&self) -> Wants {
-        Wants { changes: self.has_any.load(Ordering::Acquire), ..Wants::default() }
+    fn wants(&self) -> EventInterest {
+        EventInterest { changes: self.has_any.load(Ordering::Acquire), ..EventInterest::default() }
     }
 
     fn hear(&self, events: &[Event]) {

@@ -8,13 +8,13 @@ use raft::proxies::{Leader, LeaderPlace};
 use raft::types::NodeId;
 
 use super::Blocked;
-use super::message::{News, Question, Registration, decode, encode};
-use super::queue::Lead;
+use super::message::{PeerRequest, Registration, WaiterUpdate, decode, encode};
+use super::queue::LeaderTerm;
 use super::waiters::Waiter;
 use crate::cluster::respondent::{self, Topic};
 
 /// How long the leader may take to acknowledge an update.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before an unacknowledged update is retried.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -27,7 +27,8 @@ impl Blocked {
             let leads = known.place == LeaderPlace::Here;
             {
                 let _turn = self.informing();
-                self.queue.reset(leads.then(|| Lead { term: known.term, others: self.handle.others() }));
+                self.queue
+                    .reset(leads.then(|| LeaderTerm { term: known.term, others: self.handle.others() }));
             }
             // Wake the blocked connections, because some must follow the leader.
             self.waiters.nudge_all();
@@ -45,7 +46,7 @@ impl Blocked {
             let arrivals = self.arrivals.load(Acquire);
             let is_told = match place {
                 LeaderPlace::Here => self.inform_queue(is_all),
-                LeaderPlace::Member(node) => match self.take_news(term, is_all) {
+                LeaderPlace::Member(node) => match self.take_update(term, is_all) {
                     Some(news) => self.tell(node, news).await,
                     None => true,
                 },
@@ -65,7 +66,7 @@ impl Blocked {
     pub(super) fn inform_queue(&self, is_all: bool) -> bool {
         let _turn = self.informing();
         // Take the update only when leading. Otherwise it must remain pending for the remote leader.
-        let told = |term| self.take_news(term, is_all).is_none_or(|news| self.queue.register(None, news));
+        let told = |term| self.take_update(term, is_all).is_none_or(|news| self.queue.register(None, news));
         self.queue.term().is_some_and(told)
     }
 
@@ -75,19 +76,19 @@ impl Blocked {
     }
 
     /// Takes the pending changes, or the full list with `is_all`. Returns `None` if there is nothing to send.
-    fn take_news(&self, term: u64, is_all: bool) -> Option<News> {
-        let (came, gone) = self.waiters.take_news(is_all);
+    fn take_update(&self, term: u64, is_all: bool) -> Option<WaiterUpdate> {
+        let (came, gone) = self.waiters.take_update(is_all);
         if !is_all && came.is_empty() && gone.is_empty() {
             return None;
         }
         let came = came.iter().map(|waiter| registration(waiter)).collect();
         let number = self.last_news.fetch_add(1, Relaxed) + 1;
-        Some(News { term, process: self.process, number, is_all, came, gone })
+        Some(WaiterUpdate { term, process: self.process, number, is_all, came, gone })
     }
 
-    async fn tell(&self, leader: NodeId, news: News) -> bool {
-        let question = respondent::question(Topic::Blocked, &encode(&Question::Wait(news)));
-        let answer = self.handle.ask(leader, question, PATIENCE).await;
+    async fn tell(&self, leader: NodeId, news: WaiterUpdate) -> bool {
+        let question = respondent::question(Topic::Blocked, &encode(&PeerRequest::Wait(news)));
+        let answer = self.handle.ask(leader, question, REGISTER_TIMEOUT).await;
         answer.is_ok_and(|answer| decode(&answer) == Some(true))
     }
 }

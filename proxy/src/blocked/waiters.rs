@@ -10,7 +10,7 @@ use adapter::command::blocking::Wait;
 
 use super::Blocked;
 use crate::clients::Client;
-use crate::users::Who;
+use crate::users::SessionUser;
 
 /// A client that is blocked or has just been served.
 pub(super) struct Waiter {
@@ -49,7 +49,7 @@ impl Waiter {
         Self { id, database, wait, since: Instant::now(), client, state, is_to_look: AtomicBool::new(false) }
     }
 
-    pub(super) fn user(&self) -> Who {
+    pub(super) fn user(&self) -> SessionUser {
         self.client.shown().user.clone()
     }
 
@@ -166,7 +166,7 @@ impl Waiters {
     }
 
     /// Takes the clients that blocked and unblocked since the last call. With `everybody`, returns all blocked pops.
-    pub(super) fn take_news(&self, everybody: bool) -> (Vec<Arc<Waiter>>, Vec<u64>) {
+    pub(super) fn take_update(&self, everybody: bool) -> (Vec<Arc<Waiter>>, Vec<u64>) {
         let mut all = self.all();
         let (came, gone) = (std::mem::take(&mut all.came), std::mem::take(&mut all.gone));
         if everybody {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use adapter::durable_file;
 use adapter::snapshot::Survey;
 use clap::ArgMatches;
-use raft::backup::MOST_PIECE;
+use raft::backup::MAX_BACKUP_CHUNK_BYTES;
 use redis_protocol::resp2::types::BytesFrame;
 use tempfile::NamedTempFile;
 
@@ -25,10 +25,10 @@ use super::flags::read_passphrase;
 use super::inspect::Report;
 use super::{private, stop, stream};
 use crate::backup::encryption;
-use checked::Checked;
+use checked::VerifyingWriter;
 
 /// The timeout for one reply. The node replies within a second even if the requested chunk is not written yet.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What standard output is called in errors.
 const NAME_OF_OUTPUT: &str = "to standard output";
@@ -76,7 +76,7 @@ fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
     let cannot = || format!("cannot write {NAME_OF_OUTPUT}");
     let output = encryption::seal(std::io::stdout(), passphrase.as_ref());
     let mut output = output.map_err(Failure::because(cannot()))?;
-    let mut checked = Checked::new(&mut output);
+    let mut checked = VerifyingWriter::new(&mut output);
     let received = receive(&mut client, &mut checked, &NAME_OF_OUTPUT);
     let checked = checked.finish();
     let index = received?;
@@ -94,7 +94,7 @@ fn to_standard_output(args: &ArgMatches) -> Result<(), Failure> {
 
 pub(super) fn connect(args: &ArgMatches) -> Result<Client, Failure> {
     let from = args.get_one::<String>("from").map_or("", String::as_str);
-    let mut client = Client::connect(from, &Login::of(args)?, PATIENCE)?;
+    let mut client = Client::connect(from, &Login::of(args)?, REPLY_TIMEOUT)?;
     if args.get_flag("without-quorum") {
         client.call(&["RAFT.CONSISTENCY", "eventual"])?;
     }
@@ -130,13 +130,13 @@ pub(super) fn make_unfinished(path: &Path) -> Result<NamedTempFile, Failure> {
         }
     })?;
     let mut made = made.lock().unwrap_or_else(PoisonError::into_inner);
-    let file = beside(path)?;
+    let file = temp_file_beside(path)?;
     *made = Some(file.path().to_owned());
     Ok(file)
 }
 
 /// Creates an owner-only temporary file next to `path`. It is removed on drop unless persisted.
-fn beside(path: &Path) -> Result<NamedTempFile, Failure> {
+fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
     let name =
         path.file_name().ok_or_else(|| Failure::Usage(format!("{} is not a file name", path.display())))?;
     let mut prefix = name.to_owned();
@@ -152,18 +152,20 @@ pub(super) fn receive(
     name: &dyn Display,
 ) -> Result<u64, Failure> {
     let cannot = format!("cannot write {name}");
-    let BytesFrame::Array(begun) = client.call(&["RAFT.SNAPSHOT", "BEGIN"])? else { return Err(strange()) };
+    let BytesFrame::Array(begun) = client.call(&["RAFT.SNAPSHOT", "BEGIN"])? else {
+        return Err(unexpected_reply());
+    };
     let (name, index) = match &begun[..] {
         [BytesFrame::BulkString(name), BytesFrame::Integer(index), ..] => {
             (String::from_utf8_lossy(name).into_owned(), number(*index)?)
         }
-        _ => return Err(strange()),
+        _ => return Err(unexpected_reply()),
     };
     let bar = stream::bar("receiving", None);
-    let (mut at, piece) = (0_u64, MOST_PIECE.to_string());
+    let (mut at, piece) = (0_u64, MAX_BACKUP_CHUNK_BYTES.to_string());
     loop {
         let reply = client.call(&["RAFT.SNAPSHOT", "READ", &name, &at.to_string(), &piece])?;
-        let [BytesFrame::BulkString(bytes), whole] = array(reply)? else { return Err(strange()) };
+        let [BytesFrame::BulkString(bytes), whole] = array(reply)? else { return Err(unexpected_reply()) };
         output.write_all(&bytes).map_err(Failure::because(&cannot))?;
         at += bytes.len() as u64;
         bar.set_position(at);
@@ -173,7 +175,7 @@ pub(super) fn receive(
                 bar.set_length(number(whole)?);
             }
             BytesFrame::Integer(whole) if number(whole)? == at => break,
-            _ => return Err(strange()),
+            _ => return Err(unexpected_reply()),
         }
     }
     bar.finish_and_clear();
@@ -184,16 +186,16 @@ pub(super) fn receive(
 
 fn array(frame: BytesFrame) -> Result<[BytesFrame; 2], Failure> {
     match frame {
-        BytesFrame::Array(items) => items.try_into().map_err(|_| strange()),
-        _ => Err(strange()),
+        BytesFrame::Array(items) => items.try_into().map_err(|_| unexpected_reply()),
+        _ => Err(unexpected_reply()),
     }
 }
 
 fn number(integer: i64) -> Result<u64, Failure> {
-    u64::try_from(integer).map_err(|_| strange())
+    u64::try_from(integer).map_err(|_| unexpected_reply())
 }
 
-fn strange() -> Failure {
+fn unexpected_reply() -> Failure {
     Failure::Failed("the node's reply has an unexpected format; does it run a different version?".to_owned())
 }
 

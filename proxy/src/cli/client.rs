@@ -40,7 +40,7 @@ impl Login {
             eprintln!("Warning: {}.", exposed::argument("--password", "RAFT_PROXY_LISTEN_PASSWORD"));
         }
         let text = |name: &str| args.get_one::<String>(name).cloned();
-        if let Some(cause) = text("password").as_deref().and_then(conf::slips::invisible_character) {
+        if let Some(cause) = text("password").as_deref().and_then(conf::lints::invisible_character) {
             eprintln!("Warning: the password {cause}.");
         }
         Ok(Self { user: text("user"), password: text("password"), tls })

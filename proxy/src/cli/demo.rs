@@ -33,9 +33,9 @@ use super::failure::Failure;
 use super::{cert, private, status, stop};
 
 /// How long the first election may take.
-const ELECTION: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node may take to shut down before it is killed.
-const STOPPING: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How far above its client port a node's Raft port is, as in Redis Cluster.
 const RAFT_PORT_OFFSET: u16 = 10_000;
 
@@ -203,7 +203,7 @@ fn write_configs(
     let secret_file = dir.join("secret");
     let secret = match fs::read_to_string(&secret_file) {
         Ok(secret) => {
-            private::close(&secret_file).map_err(Failure::because(secret_file.display()))?;
+            private::restrict(&secret_file).map_err(Failure::because(secret_file.display()))?;
             secret.trim().to_owned()
         }
         Err(_) => {
@@ -295,7 +295,7 @@ fn wait_for_leader(
     login: &Login,
     stop: &AtomicBool,
 ) -> Result<Option<Vec<MemberStatus>>, Failure> {
-    let deadline = Instant::now() + ELECTION;
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
     while Instant::now() < deadline {
         if stop.load(Ordering::Relaxed) {
             return Ok(None);
@@ -317,15 +317,16 @@ fn wait_for_leader(
     }
     Err(Failure::Failed(format!(
         "no leader after {}\n{}",
-        conf::value::write_duration(ELECTION),
+        conf::value::write_duration(ELECTION_TIMEOUT),
         nodes.first().map(|node| last_lines(&node.log)).unwrap_or_default()
     )))
 }
 
 fn ask_any(nodes: &[DemoNode], login: &Login) -> Option<Vec<MemberStatus>> {
     let living = nodes.iter().filter(|node| !node.ended);
-    let ask =
-        |node: &DemoNode| status::ask(&format!("127.0.0.1:{}", node.port), login, status::PATIENCE).ok();
+    let ask = |node: &DemoNode| {
+        status::ask(&format!("127.0.0.1:{}", node.port), login, status::STATUS_TIMEOUT).ok()
+    };
     living.filter_map(ask).next()
 }
 
@@ -372,7 +373,7 @@ fn note_ended(nodes: &mut [DemoNode], line: &ProgressBar) -> Result<(), Failure>
 
 fn note_ended_kiwis(kiwis: &mut [Kiwi], line: &ProgressBar) -> Result<(), Failure> {
     for kiwi in kiwis {
-        if let Some(status) = kiwi.look()? {
+        if let Some(status) = kiwi.poll_exit()? {
             let (port, ending, again) = (kiwi.port, ending(status), kiwi.command());
             line.suspend(|| println!("the Kiwi of port {port} {ending}; start it again with: {again}"));
         }
@@ -387,7 +388,7 @@ fn stop_all(nodes: &mut [DemoNode]) {
             let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
         }
     }
-    let deadline = Instant::now() + STOPPING;
+    let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
     for node in nodes {
         while Instant::now() < deadline && matches!(node.child.try_wait(), Ok(None)) {
             std::thread::sleep(Duration::from_millis(20));

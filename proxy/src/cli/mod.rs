@@ -115,7 +115,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
             }
             Ok(())
         }
-        Some(("status", args)) => status::run(args, status::PATIENCE),
+        Some(("status", args)) => status::run(args, status::STATUS_TIMEOUT),
         Some(("ctl", args)) => ctl::run(args),
         Some(("backup", args)) => backup::run(args),
         Some(("archive", args)) => archive::run(args),

@@ -4,7 +4,7 @@
 use std::io::ErrorKind;
 
 use adapter::acl::{DEFAULT, User};
-use conf::{ClusterConfig, ConfigError, Loaded, StorageKind, TlsMode, slips};
+use conf::{ClusterConfig, ConfigError, Loaded, StorageKind, TlsMode, lints};
 
 use super::exposed;
 use crate::users::Pending;
@@ -38,11 +38,11 @@ impl Preflight {
             is_new,
             is_founder: is_new && is_founder,
             dangers: exposed::secrets(loaded),
-            warnings: slips::warnings(loaded),
+            warnings: lints::warnings(loaded),
             certificates: certificates(loaded)?,
             users: Vec::new(),
         };
-        let objections = slips::objections(loaded);
+        let objections = lints::objections(loaded);
         // A member that has lost its volume looks like a founder, and must still be able to rejoin.
         let refuse = found.is_founder && !objections.is_empty() && !finds_cluster(config);
         for objection in objections {

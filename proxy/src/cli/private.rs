@@ -29,8 +29,8 @@ pub(super) fn is_of_a_node(path: &Path) -> bool {
 }
 
 /// Restricts an existing data directory to its owner. A failure, as for another user's directory, is only logged.
-pub(super) fn close_directory(path: &Path) {
-    match close(path) {
+pub(super) fn restrict_directory(path: &Path) {
+    match restrict(path) {
         Ok(true) => {
             tracing::info!(directory = %path.display(), "the data directory was accessible to other users; its mode is now 0700");
         }
@@ -42,7 +42,7 @@ pub(super) fn close_directory(path: &Path) {
 }
 
 /// Clears the group and world permissions, unless the sticky bit is set. Returns whether the mode changed.
-pub(super) fn close(path: &Path) -> io::Result<bool> {
+pub(super) fn restrict(path: &Path) -> io::Result<bool> {
     let mode = fs::metadata(path)?.permissions().mode();
     if mode & OTHERS == 0 || mode & STICKY != 0 {
         return Ok(false);
@@ -53,13 +53,13 @@ pub(super) fn close(path: &Path) -> io::Result<bool> {
 
 /// Creates a directory if needed, and restricts it to its owner.
 pub(super) fn make_directory(path: &Path) -> Result<(), Failure> {
-    fs::create_dir_all(path).and_then(|()| close(path)).map_err(Failure::because(path.display()))?;
+    fs::create_dir_all(path).and_then(|()| restrict(path)).map_err(Failure::because(path.display()))?;
     Ok(())
 }
 
 /// Writes an owner-only file, first restricting the permissions of an existing one.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    let written = match close(path) {
+    let written = match restrict(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => fs::write(path, text),
     };

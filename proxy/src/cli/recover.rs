@@ -33,7 +33,7 @@ fn recover(config: &ClusterConfig) -> Result<(), Failure> {
         RecoverError::SameCluster(_) => Failure::Usage(error.to_string()),
         _ => Failure::Failed(error.to_string()),
     })?;
-    private::close_directory(&config.node.data_dir);
+    private::restrict_directory(&config.node.data_dir);
     println!("Node {} is the only member of the new cluster {}.", done.node, done.new_cluster);
     println!("The cluster {} is abandoned; its members were {:?}.", done.old_cluster, done.old_members);
     println!("The recovery is recorded in {}.", done.record.display());

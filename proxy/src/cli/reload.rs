@@ -18,9 +18,9 @@ use crate::config::sources;
 use crate::telemetry;
 
 /// The debounce interval: an edit counts as complete once the file is unchanged for this long.
-const QUIET: Duration = Duration::from_millis(300);
+const DEBOUNCE: Duration = Duration::from_millis(300);
 /// The maximum debounce delay, for a file that keeps changing.
-const PATIENCE: Duration = Duration::from_secs(3);
+const MAX_DEBOUNCE: Duration = Duration::from_secs(3);
 
 /// How often an idle node checks its certificate files.
 const CERTIFICATES_EVERY: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ impl Signals {
     }
 
     /// Handles the signals. Never returns.
-    pub(super) async fn obey(mut self, reloader: Arc<Reloader>) {
+    pub(super) async fn handle_signals(mut self, reloader: Arc<Reloader>) {
         loop {
             tokio::select! {
                 _ = self.hangup.recv() => {
@@ -106,9 +106,9 @@ pub(super) async fn watch_certificates() {
 
 /// Debounces change notifications.
 async fn settled(changed: &Notify) {
-    let latest = Instant::now() + PATIENCE;
+    let latest = Instant::now() + MAX_DEBOUNCE;
     loop {
-        let quiet = (Instant::now() + QUIET).min(latest);
+        let quiet = (Instant::now() + DEBOUNCE).min(latest);
         if timeout_at(quiet, changed.notified()).await.is_err() {
             return;
         }

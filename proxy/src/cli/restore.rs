@@ -21,7 +21,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let path = Path::new(args.get_one::<String>("file").map_or("", String::as_str));
     private::keep();
     let loaded = settings::load(args)?;
-    if let Some(objection) = conf::slips::objections(&loaded).into_iter().next() {
+    if let Some(objection) = conf::lints::objections(&loaded).into_iter().next() {
         return Err(objection.into());
     }
     let audit = Audit::open(&loaded)?;
@@ -61,7 +61,7 @@ fn restore(
     }
     bar.finish_and_clear();
     let cluster_id = restore.finish().map_err(failed)?;
-    private::close_directory(&config.node.data_dir);
+    private::restrict_directory(&config.node.data_dir);
     let (node, dir) = (config.own_id().max(1), config.node.data_dir.display());
     let (keys, index) = (survey.key_count(), survey.header.applied.position.index);
     if cluster_id.is_empty() {

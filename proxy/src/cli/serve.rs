@@ -13,7 +13,7 @@ use clap::ArgMatches;
 use conf::origin::Origin;
 use conf::{ClusterConfig, ConfigError, Loaded, Tls};
 use raft::Handle;
-use raft::listener::Quiet;
+use raft::listener::LogLimiter;
 use raft::node::Node;
 use raft::observer::Observed;
 use tls::Refused;
@@ -37,13 +37,13 @@ use crate::telemetry;
 use crate::users::Pending;
 
 /// How long background tasks may take to finish after the node has shut down.
-const LAST_TASKS: Duration = Duration::from_secs(1);
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a node may keep trying to join its cluster after its standard input closes.
-const ARRIVAL: Duration = Duration::from_secs(10);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The minimum interval between log messages about failed TLS handshakes on one port.
-const REFUSALS_EVERY: Duration = Duration::from_secs(10);
+const HANDSHAKE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The bound listeners of a node.
 struct Listeners {
@@ -104,7 +104,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let runtime = runtime.map_err(Failure::because("cannot start the runtime"))?;
     let reloader = Arc::new(Reloader::within(descriptors, loaded, sources).beside(audit.clone()));
     let until_stdin_closes = args.get_flag("until-stdin-closes");
-    watch_strangers(&audit);
+    install_observers(&audit);
     let served = runtime.block_on(async {
         audit.note(of_node("the node starts", Outcome::Begun)).await;
         let served = tokio::select! {
@@ -120,7 +120,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     });
     audit.flush();
     // Do not wait for a snapshot in progress: the next start removes the partial file.
-    runtime.shutdown_timeout(LAST_TASKS);
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     served
 }
 
@@ -130,9 +130,9 @@ fn of_node<'a>(what: &'a str, outcome: Outcome<'a>) -> Event<'a> {
 
 /// Installs observers that log failed TLS handshakes (rate-limited), and that audit those, rejected peers and
 /// membership changes.
-fn watch_strangers(audit: &Audit) {
+fn install_observers(audit: &Audit) {
     let (of_tls, of_raft) = (audit.clone(), audit.clone());
-    let told = ["resp", "http", "raft"].map(|port| (port, Quiet::new(REFUSALS_EVERY)));
+    let told = ["resp", "http", "raft"].map(|port| (port, LogLimiter::new(HANDSHAKE_LOG_INTERVAL)));
     tls::observe(move |refused: Refused<'_>| {
         let (port, address, reason) = (refused.port, refused.address, refused.explain());
         let quiet = told.iter().find(|(known, _)| *known == port);
@@ -188,7 +188,7 @@ async fn serve(
     let mut asked = stop::Signals::new().map_err(Failure::because("cannot watch for signals"))?;
     let signals = reload::Signals::new().map_err(Failure::because("cannot watch for signals"))?;
     let mut tasks = JoinSet::new();
-    tasks.spawn(signals.obey(Arc::clone(&reloader)));
+    tasks.spawn(signals.handle_signals(Arc::clone(&reloader)));
     let config = ClusterConfig::clone(&reloader.live().load());
     if config.node.watch_config {
         tasks.spawn(reload::watch(Arc::clone(&reloader)));
@@ -211,7 +211,7 @@ async fn serve(
             .map_err(Failure::because("cannot start the node"))?;
     }
     if is_of_a_node {
-        private::close_directory(&config.node.data_dir);
+        private::restrict_directory(&config.node.data_dir);
     }
     // Components register their metrics when they are constructed, so the registry must exist first.
     let registry = metrics::install();
@@ -270,7 +270,7 @@ async fn serve(
             () = async {
                 stdin_closed().await;
                 // Even if standard input is empty, give startup time to report a failure.
-                let _ = timeout(ARRIVAL, is_here.wait_for(|here| *here)).await;
+                let _ = timeout(JOIN_TIMEOUT, is_here.wait_for(|here| *here)).await;
             }, if until_stdin_closes => {}
             () = serving => {}
         }

@@ -25,7 +25,7 @@ struct Row {
 }
 
 /// The timeout for `RAFT.STATUS`. The node itself waits up to a second for its peers.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints the status of all members.
 pub(super) fn run(args: &ArgMatches, patience: Duration) -> Result<(), Failure> {

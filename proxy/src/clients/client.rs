@@ -13,10 +13,10 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 
 use super::mailbox::Mailbox;
-use super::output_limits::{OutputLimits, Unread};
+use super::output_limits::{OutputLimitState, OutputLimits};
 use super::usage::Usage;
 use crate::resp::Protocol;
-use crate::users::Who;
+use crate::users::SessionUser;
 
 /// A request from another task to a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,18 +51,18 @@ pub struct Client {
     wake: Notify,
     /// Push messages that wait to be sent.
     pub mailbox: Mailbox,
-    unread: Unread,
+    unread: OutputLimitState,
     output_limits: Arc<OutputLimits>,
-    shown: Mutex<Shown>,
+    shown: Mutex<ClientInfo>,
 }
 
 /// What `CLIENT LIST` shows of a connection. The connection updates it twice for each pipeline.
 #[derive(Debug)]
-pub struct Shown {
+pub struct ClientInfo {
     /// `CLIENT SETNAME`.
     pub name: Bytes,
     /// The authenticated user.
-    pub(crate) user: Who,
+    pub(crate) user: SessionUser,
     /// `CLIENT SETINFO LIB-NAME`.
     pub lib_name: Bytes,
     /// `CLIENT SETINFO LIB-VER`.
@@ -88,12 +88,12 @@ pub struct Shown {
     /// The number of channel, pattern and shard channel subscriptions.
     pub subscriptions: [usize; 3],
     /// `CLIENT TRACKING`; none if it is off.
-    pub tracks: Option<Tracks>,
+    pub tracks: Option<TrackingInfo>,
 }
 
 /// A connection's `CLIENT TRACKING` options.
 #[derive(Clone, Copy, Debug)]
-pub struct Tracks {
+pub struct TrackingInfo {
     /// The id of the client that receives the invalidations (`REDIRECT`); 0 for none.
     pub redirect: u64,
     /// `BCAST`: invalidations cover all keys that match the prefixes.
@@ -124,9 +124,9 @@ impl Client {
             users_seen: AtomicU64::new(0),
             wake: Notify::new(),
             mailbox: Mailbox::default(),
-            unread: Unread::default(),
+            unread: OutputLimitState::default(),
             output_limits,
-            shown: Mutex::new(Shown {
+            shown: Mutex::new(ClientInfo {
                 name: Bytes::new(),
                 user: None,
                 lib_name: Bytes::new(),
@@ -147,7 +147,7 @@ impl Client {
     }
 
     /// Locks the `CLIENT LIST` fields.
-    pub fn shown(&self) -> MutexGuard<'_, Shown> {
+    pub fn shown(&self) -> MutexGuard<'_, ClientInfo> {
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -10,7 +10,7 @@ use adapter::Reply;
 const STEP: usize = 256 * 1024;
 
 /// An empty queue with a larger capacity is freed.
-const KEPT: usize = 64;
+const MAX_IDLE_CAPACITY: usize = 64;
 
 /// Pushes that the connection has not taken yet.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl Mailbox {
         let mut pushes = self.pushes.lock().unwrap_or_else(PoisonError::into_inner);
         let push = pushes.pop_front()?;
         self.bytes.fetch_sub(push.size(), Relaxed);
-        if pushes.is_empty() && pushes.capacity() > KEPT {
+        if pushes.is_empty() && pushes.capacity() > MAX_IDLE_CAPACITY {
             *pushes = VecDeque::new();
         }
         Some(push)

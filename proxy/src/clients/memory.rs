@@ -16,16 +16,16 @@ use std::time::Duration;
 use conf::MemoryBound;
 use dashmap::DashMap;
 use metrics::{Counter, Gauge};
-use raft::listener::Quiet;
+use raft::listener::LogLimiter;
 
 use super::client::{Client, Directive};
-use super::usage::{Holdings, LARGE};
+use super::usage::{LARGE, MemoryUsage};
 use crate::resources::available_memory::available;
 
 /// The smallest change in a client's usage that updates the shared total.
 pub(super) const STEP: usize = 16 * 1024;
 /// Smaller limits are raised to this, as in Redis. Otherwise no client could stay connected to correct the setting.
-const LEAST_BOUND: usize = 128 * 1024;
+const MIN_LIMIT: usize = 128 * 1024;
 /// The minimum interval between log lines about evicted clients.
 const EVICTIONS_EVERY: Duration = Duration::from_secs(1);
 
@@ -43,7 +43,7 @@ pub struct ClientMemory {
     bound: Gauge,
     /// Held by the task that is evicting clients.
     turn: Mutex<()>,
-    quiet: Quiet,
+    quiet: LogLimiter,
 }
 
 impl Default for ClientMemory {
@@ -58,7 +58,7 @@ impl Default for ClientMemory {
             level: metrics::gauge!("raft_proxy_client_memory_bytes"),
             bound: metrics::gauge!("raft_proxy_client_memory_limit_bytes"),
             turn: Mutex::default(),
-            quiet: Quiet::new(EVICTIONS_EVERY),
+            quiet: LogLimiter::new(EVICTIONS_EVERY),
         }
     }
 }
@@ -81,12 +81,12 @@ impl ClientMemory {
 
     /// Resolves a limit to bytes; `usize::MAX` if unlimited.
     pub fn bytes(&self, bound: MemoryBound) -> usize {
-        bound.bytes(self.available).map_or(usize::MAX, |bytes| LEAST_BOUND.max(bytes as usize))
+        bound.bytes(self.available).map_or(usize::MAX, |bytes| MIN_LIMIT.max(bytes as usize))
     }
 
     /// Records a connection's usage, and returns whether the total grew. `moving` means that its commands are running
     /// or the client is reading replies.
-    pub fn count(&self, client: &Client, holdings: &Holdings, moving: bool) -> bool {
+    pub fn count(&self, client: &Client, holdings: &MemoryUsage, moving: bool) -> bool {
         let usage = &client.usage;
         usage.show(holdings);
         client.keep_within_output_limit(usage.unsent());
@@ -186,7 +186,7 @@ mod tests {
         let memory = ClientMemory { available: 1_000_000, ..ClientMemory::default() };
         assert_eq!(memory.bytes(MemoryBound::Percent(25)), 250_000);
         assert_eq!(memory.bytes(MemoryBound::Bytes(700_000)), 700_000);
-        assert_eq!(memory.bytes(MemoryBound::Bytes(7)), LEAST_BOUND);
+        assert_eq!(memory.bytes(MemoryBound::Bytes(7)), MIN_LIMIT);
         assert_eq!(memory.bytes(MemoryBound::Unbounded), usize::MAX);
     }
 }

@@ -20,7 +20,11 @@ pub(crate) mod pause;
 mod registry;
 mod usage;
 
-pub use client::{Client, Directive, Shown, Tracks};
+pub use client::{Client, ClientInfo, Directive, TrackingInfo};
 pub use memory::ClientMemory;
 pub use registry::Clients;
-pub use usage::{Holdings, LARGE, Usage};
+pub use usage::{LARGE, MemoryUsage, Usage};
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{ClientInfo as Shown, Directive as Wish, MemoryUsage as Holdings, TrackingInfo as Tracks};

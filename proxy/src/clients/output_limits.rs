@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use conf::{ClusterConfig, Live, OutputLimit};
 use metrics::Counter;
-use raft::listener::Quiet;
+use raft::listener::LogLimiter;
 
 /// The minimum interval between log lines about disconnected clients.
 const CLOSINGS_EVERY: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ pub(super) struct OutputLimits {
     /// Clients that were closed.
     closed: AtomicU64,
     closings: Counter,
-    quiet: Quiet,
+    quiet: LogLimiter,
 }
 
 impl OutputLimits {
@@ -30,7 +30,7 @@ impl OutputLimits {
             config,
             closed: AtomicU64::new(0),
             closings: metrics::counter!("raft_proxy_output_limit_disconnections_total"),
-            quiet: Quiet::new(CLOSINGS_EVERY),
+            quiet: LogLimiter::new(CLOSINGS_EVERY),
         }
     }
 
@@ -65,7 +65,7 @@ impl Default for OutputLimits {
 
 /// One client's limit class and soft limit state.
 #[derive(Debug, Default)]
-pub(super) struct Unread {
+pub(super) struct OutputLimitState {
     pub(super) is_subscriber: AtomicBool,
     pub(super) is_monitor: AtomicBool,
     pub(super) is_replica: AtomicBool,
@@ -76,7 +76,7 @@ pub(super) struct Unread {
     is_over: AtomicBool,
 }
 
-impl Unread {
+impl OutputLimitState {
     /// Whether a client with `bytes` of pending output must be closed.
     pub(super) fn exceeds(&self, limits: &OutputLimits, bytes: usize) -> bool {
         if bytes == 0 && !self.is_over.load(Relaxed) {
@@ -127,7 +127,7 @@ mod tests {
         let mut config = ClusterConfig::default();
         config.limits.client_output.pubsub = limit;
         let limits = OutputLimits::new(Live::new(config));
-        let client = Unread::default();
+        let client = OutputLimitState::default();
         assert!(!client.exceeds(&limits, usize::MAX), "there is no limit for normal clients");
         client.is_subscriber.store(true, Relaxed);
         assert!(!client.exceeds(&limits, 9) && client.exceeds(&limits, 100));

@@ -111,11 +111,11 @@ mod tests {
     use std::sync::atomic::Ordering::Relaxed;
 
     use super::super::memory::STEP;
-    use super::super::usage::{Holdings, LARGE};
+    use super::super::usage::{LARGE, MemoryUsage};
     use super::*;
 
-    fn holding(bytes: usize) -> Holdings {
-        Holdings { input: bytes, ..Holdings::default() }
+    fn holding(bytes: usize) -> MemoryUsage {
+        MemoryUsage { input: bytes, ..MemoryUsage::default() }
     }
 
     fn client(clients: &Clients, bytes: usize, moving: bool) -> Arc<Client> {
@@ -162,7 +162,7 @@ mod tests {
         assert!(clients.memory.holds_back(&next, bound) && !clients.memory.holds_back(&exempt, bound));
         let small = client(&clients, LARGE / 2, false);
         assert!(!clients.memory.holds_back(&small, bound));
-        clients.memory.count(&busy, &Holdings::default(), false);
+        clients.memory.count(&busy, &MemoryUsage::default(), false);
         assert!(!clients.memory.holds_back(&next, bound));
     }
 

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 /// A client that uses less memory than this is never throttled.
 pub const LARGE: usize = 64 * 1024;
 /// The fixed overhead of a connection: its task, state and registry entry.
-const BARE: usize = 3 * 1024;
+const BASE_OVERHEAD: usize = 3 * 1024;
 
 /// A snapshot of a connection's memory usage, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Holdings {
+pub struct MemoryUsage {
     /// Requests that are unparsed or running.
     pub query: usize,
     /// Free space in the input buffer.
@@ -34,10 +34,11 @@ pub struct Holdings {
     pub pushes: usize,
 }
 
-impl Holdings {
+impl MemoryUsage {
     /// The connection's total memory usage.
     pub fn total(&self) -> usize {
-        BARE + self.input
+        BASE_OVERHEAD
+            + self.input
             + self.reply_capacity
             + self.piece_bytes
             + self.transaction
@@ -82,8 +83,8 @@ pub struct Usage {
 
 impl Usage {
     /// The last published usage.
-    pub fn holdings(&self) -> Holdings {
-        Holdings {
+    pub fn holdings(&self) -> MemoryUsage {
+        MemoryUsage {
             query: self.query.load(Relaxed),
             query_free: self.query_free.load(Relaxed),
             arguments: self.arguments.load(Relaxed),
@@ -109,7 +110,7 @@ impl Usage {
     }
 
     /// Publishes the current usage.
-    pub(super) fn show(&self, holdings: &Holdings) {
+    pub(super) fn show(&self, holdings: &MemoryUsage) {
         self.query.store(holdings.query, Relaxed);
         self.query_free.store(holdings.query_free, Relaxed);
         self.arguments.store(holdings.arguments, Relaxed);

@@ -21,11 +21,11 @@ use crate::resp::errors::RespError;
 /// A load entry is proposed once it reaches this size.
 const LOAD_BYTES: usize = 512 * 1024;
 /// The number of chunks that are read ahead.
-const PIECES: usize = 16;
+const READ_AHEAD_CHUNKS: usize = 16;
 /// The delay between retries.
 const RETRY: Duration = Duration::from_millis(200);
 /// How often progress is logged.
-const NEWS: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// A token is below 2^48.
 const TOKEN_BITS: u32 = 48;
 
@@ -125,7 +125,7 @@ async fn adopt(handle: &Handle) -> End {
     let begun = state(handle).await?;
     let token = match begun {
         Some(State { node, token, complete: true, .. }) if node == status.id => token,
-        _ => bring_in(handle, &*source, status.id).await?,
+        _ => import_into_log(handle, &*source, status.id).await?,
     };
     // The committed entries may not be applied on this node yet.
     loop {
@@ -143,12 +143,16 @@ async fn adopt(handle: &Handle) -> End {
 }
 
 /// Writes all of the source's data to the log. Returns the token of the adoption.
-async fn bring_in(handle: &Handle, source: &dyn ImportSource, node: u64) -> Result<u64, AdoptionError> {
+async fn import_into_log(
+    handle: &Handle,
+    source: &dyn ImportSource,
+    node: u64,
+) -> Result<u64, AdoptionError> {
     prepare(source).await?;
     let token = rand::random::<u64>() >> (u64::BITS - TOKEN_BITS);
     propose(handle, || adoption::begin(token, node)).await?;
     tracing::info!("the storage's data is being adopted");
-    let (sender, pieces) = mpsc::channel(PIECES);
+    let (sender, pieces) = mpsc::channel(READ_AHEAD_CHUNKS);
     let (read, loaded) = tokio::join!(source.read(sender), load(handle, token, pieces));
     // Report a load error first: it closes the channel, which makes the reader fail too.
     let loads = loaded?;
@@ -175,7 +179,7 @@ async fn hand_over(source: &dyn ImportSource) -> Result<(), ImportError> {
         match source.hand_over().await {
             Err(error @ ImportError::Unreachable(_)) => {
                 tracing::warn!(%error, "all data is in the log; waiting for the storage");
-                sleep(NEWS).await;
+                sleep(PROGRESS_INTERVAL).await;
             }
             handed => return handed,
         }
@@ -199,7 +203,7 @@ async fn load(handle: &Handle, token: u64, mut pieces: mpsc::Receiver<Op>) -> Re
             ops.clear();
             bytes = 0;
         }
-        if news.elapsed() >= NEWS {
+        if news.elapsed() >= PROGRESS_INTERVAL {
             news = Instant::now();
             tracing::info!(progress = handle.adapter().health().detail, "adopting");
         }

@@ -16,13 +16,13 @@ use std::sync::{Arc, Weak};
 
 use bytes::{Buf, Bytes};
 use raft::boxed::Boxed;
-use raft::proxies::Respondent;
+use raft::proxies::ProxyHandler;
 use raft::types::NodeId;
 
 use crate::blocked::Blocked;
 use crate::config::cluster_settings::ClusterSettings;
 use crate::eviction::Eviction;
-use crate::pubsub::{Heard, LogLink, Subscriptions};
+use crate::pubsub::{LogLink, PeerSequences, Subscriptions};
 
 /// The subsystem that a request is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub(crate) enum Topic {
     PubSubAfter = 3,
     /// [`crate::config::cluster_settings`]
     Settings = 4,
-    /// [`crate::front::sentinel`]
+    /// [`crate::local_commands::sentinel`]
     Sentinel = 5,
     /// [`crate::backup::status`]
     Backup = 6,
@@ -58,7 +58,7 @@ pub(crate) fn question_after(topic: Topic, index: u64, text: &[u8]) -> Bytes {
 #[derive(Clone)]
 pub(crate) struct Responder {
     pub(crate) subscriptions: Arc<Subscriptions>,
-    pub(crate) heard: Arc<Heard>,
+    pub(crate) heard: Arc<PeerSequences>,
     pub(crate) blocked: Weak<Blocked>,
     pub(crate) in_log: Weak<LogLink>,
     pub(crate) settings: Weak<ClusterSettings>,
@@ -94,7 +94,7 @@ impl Responder {
     }
 }
 
-impl Respondent for Responder {
+impl ProxyHandler for Responder {
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes> {
         let answer = self.clone().answer(from, question);
         Box::pin(async { answer.await.unwrap_or_default() })

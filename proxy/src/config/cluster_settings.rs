@@ -24,7 +24,7 @@ const KEY: &[u8] = b"settings";
 /// The value that removes a cluster-wide setting.
 pub(crate) const UNSET: &str = "default";
 /// How long a node may take to apply a change, and how often it polls for changes that it has missed.
-const PATIENCE: Duration = Duration::from_secs(1);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether an option is set for the whole cluster.
 pub(crate) fn includes(option: &ConfigOption) -> bool {
@@ -62,14 +62,17 @@ impl ClusterSettings {
             return Err(Stop::Error(text));
         }
         let question = respondent::question_after(Topic::Settings, committed.index, &[]);
-        let others =
-            self.handle.others().into_iter().map(|node| self.handle.ask(node, question.clone(), PATIENCE));
+        let others = self
+            .handle
+            .others()
+            .into_iter()
+            .map(|node| self.handle.ask(node, question.clone(), APPLY_TIMEOUT));
         join(join_all(others), self.refresh_after(committed.index)).await;
         Ok(())
     }
 
     pub(crate) async fn refresh_after(&self, index: u64) {
-        self.handle.wait_applied(index, PATIENCE).await;
+        self.handle.wait_applied(index, APPLY_TIMEOUT).await;
         self.refresh().await;
     }
 
@@ -86,7 +89,7 @@ impl ClusterSettings {
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             self.refresh().await;
-            tokio::time::sleep(PATIENCE).await;
+            tokio::time::sleep(APPLY_TIMEOUT).await;
         }
     }
 }

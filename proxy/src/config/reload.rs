@@ -17,7 +17,7 @@ use conf::check::check;
 use conf::expected::Expected;
 use conf::options::{ConfigOption, by_name};
 use conf::redis_parameters::Parameter;
-use conf::{ClusterConfig, ConfigError, Live, Loaded, slips};
+use conf::{ClusterConfig, ConfigError, Live, Loaded, lints};
 
 use crate::audit::Audit;
 use crate::config::sources::{SourceError, Sources, read};
@@ -121,14 +121,14 @@ impl Reloader {
 
     /// The first problem in the current configuration that prevents forming a new cluster.
     pub(crate) fn objection(&self) -> Option<ConfigError> {
-        slips::objections(&self.lock()).into_iter().next()
+        lints::objections(&self.lock()).into_iter().next()
     }
 
     /// Changes the values atomically.
     pub fn set(&self, values: &[Setting]) -> Result<(), Refused> {
         let mut loaded = self.lock();
         let (next, shown) = self.changed(&loaded, values)?;
-        self.put_in_force(&mut loaded, next);
+        self.activate(&mut loaded, next);
         tracing::info!(options = shown, "the configuration was changed");
         Ok(())
     }
@@ -145,7 +145,7 @@ impl Reloader {
             let mut loaded = self.lock();
             self.overrides.store(values.into());
             let same = loaded.clone();
-            self.put_in_force(&mut loaded, same);
+            self.activate(&mut loaded, same);
         }
     }
 
@@ -214,7 +214,7 @@ impl Reloader {
         })?;
         let mut next = loaded.clone();
         let changes = next.reload(newer);
-        self.put_in_force(&mut loaded, next);
+        self.activate(&mut loaded, next);
         tracing::info!(changes = changes.made.join(", "), "the configuration was reloaded");
         if !changes.refused.is_empty() {
             tracing::warn!(options = changes.refused.join(", "), "these changes need a restart of the node");
@@ -253,7 +253,7 @@ impl Reloader {
         Ok(())
     }
 
-    fn put_in_force(&self, loaded: &mut Loaded, next: Loaded) {
+    fn activate(&self, loaded: &mut Loaded, next: Loaded) {
         let known = findings(loaded);
         for finding in findings(&next).iter().filter(|finding| !known.contains(finding)) {
             tracing::warn!("{finding}");
@@ -282,8 +282,8 @@ impl Reloader {
 
 /// All warnings about a configuration. A change logs only the new ones.
 fn findings(loaded: &Loaded) -> Vec<String> {
-    let mut found = slips::warnings(loaded);
-    found.extend(slips::objections(loaded).iter().map(ToString::to_string));
+    let mut found = lints::warnings(loaded);
+    found.extend(lints::objections(loaded).iter().map(ToString::to_string));
     found.extend(conf::check::dangers(&loaded.config));
     found
 }

@@ -10,7 +10,7 @@ use super::caller::Caller;
 use super::classify::READ;
 use super::commands::pubsub::{is_barred, publishes};
 use crate::eviction::data_limit;
-use crate::front::{self, NO_DEBUGGER, databases};
+use crate::local_commands::{self, NO_DEBUGGER, databases};
 use crate::resp::errors::RespError;
 use crate::resp::lookup::{Found, find};
 use crate::session::Session;
@@ -48,7 +48,7 @@ pub(super) async fn check_version(caller: &Caller, spec: &'static Spec, args: &[
     // A message that is published in a transaction goes through the log.
     let is_queued = publishes(spec) && caller.session.transaction.is_some();
     let needed = match command::recent::required_version(spec, args) {
-        FIRST if is_queued || databases::rests_on_version(spec, args) => WITH_DATABASES,
+        FIRST if is_queued || databases::depends_on_version(spec, args) => WITH_DATABASES,
         needed => needed,
     };
     if !caller.shared.has_version(needed) {
@@ -74,7 +74,7 @@ pub(super) fn must_wait_for_room(caller: &Caller, args: &[&[u8]]) -> bool {
 /// Rejects a command that this client may not call now.
 fn check_caller(caller: &Caller, found: &Found, args: &[&[u8]]) -> Outcome<()> {
     let (session, spec) = (&caller.session, found.spec);
-    if session.is_sentinel && !front::sentinel::offers(found) {
+    if session.is_sentinel && !local_commands::sentinel::offers(found) {
         return Err(text::unknown_command(args));
     }
     if session.debugs && spec.group == Group::Scripting && !matches!(spec.handler, Handler::Front) {

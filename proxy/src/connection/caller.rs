@@ -10,9 +10,9 @@ use raft::handle::Lead;
 
 use super::closed::Closed;
 use crate::clients::{Client, Directive};
-use crate::front::Context;
-use crate::front::databases::selected;
-use crate::front::in_log::InLog;
+use crate::local_commands::Context;
+use crate::local_commands::databases::selected;
+use crate::local_commands::in_log::LogContext;
 use crate::resp::RequestLimits;
 use crate::resp::errors::{Unserved, is_failure};
 use crate::session::Session;
@@ -53,15 +53,15 @@ impl Caller {
         Context { shared: &self.shared, session: &mut self.session, client: &self.client }
     }
 
-    /// Checks a call of this client for the log. See [`InLog::of`].
+    /// Checks a call of this client for the log. See [`LogContext::of`].
     pub(super) fn in_log(
         &self,
         database: u8,
         spec: &'static Spec,
         args: &[&[u8]],
         tracks: bool,
-    ) -> Outcome<InLog> {
-        InLog::of(&self.shared, database, spec, args, &self.client, &self.session.user, tracks)
+    ) -> Outcome<LogContext> {
+        LogContext::of(&self.shared, database, spec, args, &self.client, &self.session.user, tracks)
     }
 
     /// Whether the client must authenticate before anything else.

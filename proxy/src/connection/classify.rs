@@ -6,9 +6,9 @@ use adapter::error::Outcome;
 use conf::Consistency;
 
 use super::commands::group::ReadCall;
-use super::commands::riding::Rides;
-use crate::front::consistency::{Leveled, leveled};
-use crate::front::in_log::script_reads_by_log;
+use super::commands::inline_reads::InlineKind;
+use crate::local_commands::consistency::{ReadAtLevel, leveled};
+use crate::local_commands::in_log::script_reads_by_log;
 use crate::resp::lookup::Found;
 use crate::session::Session;
 
@@ -68,7 +68,7 @@ pub(super) fn classify(
         Err(stop) => return Action::Reject(stop),
     };
     let (spec, tracks) = (found.spec, session.tracker.remembers(found.spec));
-    let read = |inner, before| ReadCall { found, rides: Rides::of(inner), request, before, tracks };
+    let read = |inner, before| ReadCall { found, rides: InlineKind::of(inner), request, before, tracks };
     match spec.handler {
         _ if session.transaction.is_some() => Action::Alone(Kind::Queued, found),
         _ if blocking::waits(spec, args) => Action::Alone(Kind::Blocking, found),
@@ -78,10 +78,10 @@ pub(super) fn classify(
         }
         Handler::Read(_) => Action::Read(read(spec, 0), session.consistency),
         _ if spec.name == READ => match leveled(args) {
-            Ok(Leveled { spec, .. }) if script_reads_by_log(spec, &session.user, false) => {
+            Ok(ReadAtLevel { spec, .. }) if script_reads_by_log(spec, &session.user, false) => {
                 Action::Reject(NOT_AT_A_LEVEL)
             }
-            Ok(Leveled { consistency, before, spec }) => Action::Read(read(spec, before), consistency),
+            Ok(ReadAtLevel { consistency, before, spec }) => Action::Read(read(spec, before), consistency),
             Err(stop) => Action::Fail(stop),
         },
         _ if spec.name == "watch" => Action::Alone(Kind::Watch, found),

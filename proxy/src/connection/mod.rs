@@ -23,7 +23,7 @@
 //! | [`socket`] | the stream, its buffers and its slot |
 //! | [`store`] | the connection's position in the log |
 //! | [`counts`] | the statistics of the current pipeline |
-//! | [`feeding`] | the keys to which the client has recently pushed |
+//! | [`pushed_keys`] | the keys to which the client has recently pushed |
 
 mod admission;
 mod caller;
@@ -31,9 +31,9 @@ mod classify;
 mod closed;
 mod commands;
 mod counts;
-mod feeding;
 mod paused;
 mod pipeline;
+mod pushed_keys;
 mod replicating;
 mod routing;
 mod serve;
@@ -51,7 +51,7 @@ use self::caller::Caller;
 use self::closed::Closed;
 use self::commands::pubsub::Publisher;
 use self::counts::Counts;
-use self::feeding::Fed;
+use self::pushed_keys::PushedKeys;
 use self::socket::Socket;
 use self::store::Store;
 use crate::clients::Client;
@@ -66,7 +66,7 @@ pub struct Connection<S> {
     socket: Socket<S>,
     store: Store,
     counts: Counts,
-    fed: Fed,
+    fed: PushedKeys,
     publisher: Publisher,
 }
 
@@ -78,7 +78,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             socket: Socket::new(stream, slot),
             store: Store::default(),
             counts: Counts::default(),
-            fed: Fed::default(),
+            fed: PushedKeys::default(),
             publisher: Publisher::default(),
         }
     }

@@ -15,7 +15,7 @@ use super::closed::Closed;
 use super::commands::group::Group;
 use super::commands::pubsub::publishes;
 use super::{Connection, admission, paused, routing};
-use crate::front;
+use crate::local_commands;
 use crate::resp::Requests;
 use crate::resp::lookup::Found;
 
@@ -72,7 +72,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         if self.publisher.has_pending() && !publishes(found.spec) {
             self.answer_published().await?;
         }
-        if self.socket.seat.is_reserved() && !front::is_administrative(&found) {
+        if self.socket.seat.is_reserved() && !local_commands::is_administrative(&found) {
             self.run_group(group).await?;
             return Err(Closed::TooMany);
         }

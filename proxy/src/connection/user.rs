@@ -14,13 +14,13 @@ use super::classify::READ;
 use super::closed::Closed;
 use crate::audit::{Event, Kind as Audited, Outcome, UNKNOWN};
 use crate::clients::Client;
-use crate::front;
-use crate::front::consistency::leveled;
+use crate::local_commands;
+use crate::local_commands::consistency::leveled;
 use crate::pubsub::Kind;
 use crate::resp::Requests;
 use crate::resp::lookup::{Found, find};
 use crate::shared::Shared;
-use crate::users::{Place, Proof, Reason, Table, Who};
+use crate::users::{Credentials, Place, Reason, SessionUser, Table};
 
 impl Caller {
     /// After the TLS handshake, logs the client in as the user of its certificate (Valkey's `tls-auth-clients-user`).
@@ -34,7 +34,7 @@ impl Caller {
         if names.is_empty() {
             return Ok(());
         }
-        self.session.proof = Proof::Certificate(names);
+        self.session.proof = Credentials::Certificate(names);
         self.session.is_provisional = true;
         Box::pin(self.reload_user()).await
     }
@@ -82,7 +82,7 @@ impl Caller {
 
     /// The user that the client's credentials prove, as far as this node knows. The result is final once the node has
     /// caught up with the log; it is none if the password is no longer valid.
-    async fn prove_again(&mut self, table: &Table, has_caught_up: bool) -> Option<Who> {
+    async fn prove_again(&mut self, table: &Table, has_caught_up: bool) -> Option<SessionUser> {
         let config = self.shared.config.load_full();
         let proven = table.proven(&config, &self.session.proof);
         self.session.authenticated = proven.is_some() || self.shared.users.is_open(&config);
@@ -92,9 +92,9 @@ impl Caller {
         }
         self.session.is_provisional = false;
         match take(&mut self.session.proof) {
-            Proof::None => default(),
-            Proof::Password(..) => proven,
-            Proof::Certificate(names) => {
+            Credentials::None => default(),
+            Credentials::Password(..) => proven,
+            Credentials::Certificate(names) => {
                 let user = table.certified(&config, &names).map(|(name, _)| name);
                 audit_certificate(&self.shared, &self.client, &names, user).await;
                 proven.or_else(default)
@@ -105,7 +105,7 @@ impl Caller {
     /// Makes a node that has just started catch up with the log before it runs commands that depend on permissions, which
     /// may have changed while it was down. Returns the error if it cannot.
     pub(super) async fn learn_users(&mut self, requests: &Requests) -> Option<Stop> {
-        let is_unknown = matches!(self.session.proof, Proof::Certificate(_))
+        let is_unknown = matches!(self.session.proof, Credentials::Certificate(_))
             && self.session.user.as_ref().is_none_or(|user| user.name == DEFAULT);
         let is_early = |index| {
             let args: Vec<&[u8]> = requests.args(index).collect();
@@ -127,7 +127,9 @@ impl Caller {
         };
         match level {
             Some(level) => !matches!(level, Consistency::Session | Consistency::Eventual),
-            None => spec.handler.may_write() || spec.group == Group::PubSub || front::changes(*found),
+            None => {
+                spec.handler.may_write() || spec.group == Group::PubSub || local_commands::changes(*found)
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 //!
 //! The client's node checks the limit before it proposes a command, so that all nodes apply the log identically,
 //! whatever their own data size. For a script, the decision is logged with the call
-//! ([`Terms`](adapter::command::scripting::Terms)).
+//! ([`ScriptContext`](adapter::command::scripting::ScriptContext)).
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;

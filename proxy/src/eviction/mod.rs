@@ -35,10 +35,10 @@ const WAITING_INTERVAL: Duration = Duration::from_millis(10);
 /// How often the configuration is checked while eviction is off.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a member may take to answer, and a write may wait for room.
-const PATIENCE: Duration = Duration::from_secs(1);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Commands that inspect a key without counting as an access.
-const LOOKS: &[&str] =
+const NO_TOUCH_COMMANDS: &[&str] =
     &["encoding", "exists", "expiretime", "freq", "idletime", "pexpiretime", "pttl", "ttl", "type", "usage"];
 
 /// The leader's decision on writes that add data.
@@ -130,12 +130,12 @@ impl Eviction {
         let mut verdicts = self.verdict.subscribe();
         let has_room = verdicts.wait_for(|verdict| !matches!(verdict, Some((_, Verdict::Wait))));
         // The write goes ahead either way.
-        drop(timeout(PATIENCE, has_room).await);
+        drop(timeout(WAIT_TIMEOUT, has_room).await);
     }
 
     /// Notes that a client uses the keys of a call.
     pub(crate) fn note_use(&self, database: u8, spec: &Spec, args: &[&[u8]]) {
-        if !self.tracks_usage.load(Relaxed) || LOOKS.contains(&spec.name) {
+        if !self.tracks_usage.load(Relaxed) || NO_TOUCH_COMMANDS.contains(&spec.name) {
             return;
         }
         let keys = spec.key_indices(args);
@@ -217,14 +217,14 @@ impl Eviction {
             for member in self.handle.others() {
                 if !hashes.is_empty() && leader != LeaderPlace::Member(member) {
                     let (handle, question) = (self.handle.clone(), question.clone());
-                    tokio::spawn(async move { handle.ask(member, question, PATIENCE).await });
+                    tokio::spawn(async move { handle.ask(member, question, WAIT_TIMEOUT).await });
                 }
             }
             let verdict = match leader {
                 LeaderPlace::Here => None,
                 LeaderPlace::Nowhere => Some(Verdict::Admit),
                 LeaderPlace::Member(leader) => {
-                    let answer = self.handle.ask(leader, question, PATIENCE).await.unwrap_or_default();
+                    let answer = self.handle.ask(leader, question, WAIT_TIMEOUT).await.unwrap_or_default();
                     let is_answer = |verdict: &Verdict| answer[..] == [*verdict as u8];
                     [Verdict::Wait, Verdict::Refuse, Verdict::Off]
                         .into_iter()

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc::Sender;
 
 use super::connection::{closed, read_line};
-use super::receiver::Agreement;
+use super::receiver::PsyncReply;
 use super::spool;
 
 /// A batch is closed at this size or this number of commands, and when no more input is waiting.
@@ -25,7 +25,7 @@ const MAX_UNIT_BYTES: usize = 2 << 30;
 const MARK_BYTES: usize = 40;
 
 /// A message from the decoder to the link task.
-pub(super) enum Piece {
+pub(super) enum Decoded {
     Steps(Steps),
     /// The snapshot is complete. The stream begins after this offset, in this database.
     Loaded(u64, u8),
@@ -34,7 +34,7 @@ pub(super) enum Piece {
 }
 
 pub(super) struct Decoder {
-    pub(super) pieces: Sender<Piece>,
+    pub(super) pieces: Sender<Decoded>,
     /// The database that the stream has selected.
     pub(super) database: u8,
     /// `limits.databases`
@@ -51,11 +51,11 @@ fn down(error: impl std::fmt::Display) -> Link {
 
 impl Decoder {
     /// Runs until the input fails or the link task exits.
-    pub(super) fn run(mut self, mut input: spool::Reader, agreement: &Agreement) {
+    pub(super) fn run(mut self, mut input: spool::Reader, agreement: &PsyncReply) {
         let loaded = if agreement.is_full { self.load(&mut input, agreement.offset) } else { Ok(()) };
         let Err(link) = loaded.and_then(|()| self.stream(&mut input, agreement.offset));
         // The link task may already have exited.
-        let _ = self.flush().and_then(|()| self.send(Piece::End(link)));
+        let _ = self.flush().and_then(|()| self.send(Decoded::End(link)));
     }
 
     fn load(&mut self, input: &mut spool::Reader, offset: u64) -> Result<(), Link> {
@@ -96,7 +96,7 @@ impl Decoder {
             None => drop(io::copy(&mut snapshot, &mut io::sink()).map_err(down)?),
         }
         self.flush()?;
-        self.send(Piece::Loaded(offset, self.database))
+        self.send(Decoded::Loaded(offset, self.database))
     }
 
     fn stream(
@@ -192,10 +192,10 @@ impl Decoder {
 
     fn flush(&mut self) -> Result<(), Link> {
         let batch = std::mem::take(&mut self.batch);
-        if batch.count() == 0 { Ok(()) } else { self.send(Piece::Steps(batch)) }
+        if batch.count() == 0 { Ok(()) } else { self.send(Decoded::Steps(batch)) }
     }
 
-    fn send(&self, piece: Piece) -> Result<(), Link> {
+    fn send(&self, piece: Decoded) -> Result<(), Link> {
         self.pieces.blocking_send(piece).map_err(down)
     }
 }

@@ -17,8 +17,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{interval, sleep};
 
 use super::connection::{Connection, Login};
-use super::decoder::{Decoder, Piece};
-use super::receiver::{self, Agreement};
+use super::decoder::{Decoded, Decoder};
+use super::receiver::{self, PsyncReply};
 use super::{password, spool};
 use crate::shared::Shared;
 
@@ -131,7 +131,7 @@ impl Session<'_> {
         self.pipe(pieces, &committed, is_full).await
     }
 
-    async fn connect(&self, setup: &Setup) -> Result<(Connection, Agreement), Ended> {
+    async fn connect(&self, setup: &Setup) -> Result<(Connection, PsyncReply), Ended> {
         let (config, setup, source) = (self.shared.config.load_full(), setup.clone(), self.source.clone());
         let mut own = vec![format!("run_id:{}", self.shared.run_id)];
         own.extend((!setup.cluster_id.is_empty()).then(|| format!("raft_cluster_id:{}", setup.cluster_id)));
@@ -153,10 +153,10 @@ impl Session<'_> {
     fn start_threads(
         &self,
         connection: Connection,
-        agreement: Agreement,
+        agreement: PsyncReply,
         committed: &Arc<AtomicU64>,
         sources: usize,
-    ) -> io::Result<mpsc::Receiver<Piece>> {
+    ) -> io::Result<mpsc::Receiver<Decoded>> {
         let config = self.shared.config.load();
         let directory = config.node.data_dir.clone();
         let free = statvfs(&directory).map_or(0, |disk| disk.blocks_available() * disk.fragment_size());
@@ -180,7 +180,7 @@ impl Session<'_> {
 
     async fn pipe(
         &mut self,
-        mut pieces: mpsc::Receiver<Piece>,
+        mut pieces: mpsc::Receiver<Decoded>,
         committed: &AtomicU64,
         mut is_loading: bool,
     ) -> Result<Infallible, Ended> {
@@ -199,24 +199,24 @@ impl Session<'_> {
                     continue;
                 }
             };
-            if !matches!(piece, Piece::Steps(_)) {
+            if !matches!(piece, Decoded::Steps(_)) {
                 while let Some(first) = window.next().await {
                     self.settle(first, &mut window, committed).await?;
                 }
             }
             match piece {
-                Piece::Steps(steps) => {
+                Decoded::Steps(steps) => {
                     let op = Op::Apply { source: self.index, token: self.source.token, from };
                     from = steps.end();
                     window.push_back(propose(shared, op.command(&steps), if is_loading { 0 } else { from }));
                 }
-                Piece::Loaded(offset, database) => {
+                Decoded::Loaded(offset, database) => {
                     self.change(Change::Loaded(offset, database)).await?;
                     tracing::info!(source = self.source.address(), offset, "the source's snapshot is loaded");
                     (from, is_loading) = (offset, false);
                     committed.store(offset, Relaxed);
                 }
-                Piece::End(link) => return Err(Ended::Failed(link)),
+                Decoded::End(link) => return Err(Ended::Failed(link)),
             }
         }
     }

@@ -23,7 +23,7 @@ const READ_BYTES: usize = 256 * 1024;
 const REPLICATION_ID_BYTES: usize = 40;
 
 /// The source's answer to `PSYNC`.
-pub(super) struct Agreement {
+pub(super) struct PsyncReply {
     /// Whether a snapshot comes first.
     pub(super) is_full: bool,
     pub(super) replication_id: String,
@@ -39,7 +39,7 @@ pub(super) fn handshake(
     source: &Source,
     login: &Login,
     own: &[String],
-) -> io::Result<(Connection, Agreement)> {
+) -> io::Result<(Connection, PsyncReply)> {
     let mut connection = Connection::open(&source.address(), login, SILENCE)?;
     // A user for replication need not have INFO.
     let info = connection.call(&["INFO", "server", "raft"])?.text();
@@ -61,7 +61,7 @@ pub(super) fn handshake(
     Ok((connection, agreement.ok_or_else(|| io::Error::other("unexpected reply to PSYNC"))?))
 }
 
-fn agreement(reply: &str, source: &Source) -> Option<Agreement> {
+fn agreement(reply: &str, source: &Source) -> Option<PsyncReply> {
     let (is_full, id, offset) = match reply.split(' ').collect::<Vec<_>>()[..] {
         ["FULLRESYNC", id, offset] => (true, id, offset.parse().ok()?),
         ["CONTINUE", id] => (false, id, source.offset()?),
@@ -70,7 +70,7 @@ fn agreement(reply: &str, source: &Source) -> Option<Agreement> {
     };
     let is_id = id.len() == REPLICATION_ID_BYTES && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
     // The replicated state holds the offset as a double.
-    (is_id && offset < 1 << 52).then(|| Agreement { is_full, replication_id: id.to_owned(), offset })
+    (is_id && offset < 1 << 52).then(|| PsyncReply { is_full, replication_id: id.to_owned(), offset })
 }
 
 /// Copies the socket to the spool until it fails or the link drops `committed`, the offset to acknowledge.

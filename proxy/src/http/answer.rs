@@ -17,7 +17,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 
 /// An HTTP response.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct HttpResponse {
     pub(super) status: StatusCode,
     media_type: &'static str,
     body: Vec<u8>,
@@ -32,7 +32,7 @@ pub(super) struct Failure {
     header: Option<(hyper::header::HeaderName, HeaderValue)>,
 }
 
-impl Answer {
+impl HttpResponse {
     /// A plain-text response.
     pub(super) fn text(status: StatusCode, text: String) -> Self {
         Self { status, media_type: "text/plain; charset=utf-8", body: text.into_bytes(), header: None }
@@ -100,9 +100,9 @@ impl Failure {
         (self.status, &self.reason)
     }
 
-    pub(super) fn into_answer(self) -> Answer {
+    pub(super) fn into_answer(self) -> HttpResponse {
         let mut body = json!({ "error": self.reason }).to_string().into_bytes();
         body.push(b'\n');
-        Answer { status: self.status, media_type: "application/json", body, header: self.header }
+        HttpResponse { status: self.status, media_type: "application/json", body, header: self.header }
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct Peer {
 
 /// A request whose body has arrived.
 #[derive(Debug)]
-pub(super) struct Call {
+pub(super) struct HttpRequest {
     pub(super) peer: Peer,
     /// HEAD is treated as GET; hyper omits the response body.
     pub(super) method: Method,
@@ -39,7 +39,7 @@ pub(super) struct Call {
     body: Bytes,
 }
 
-impl Call {
+impl HttpRequest {
     pub(super) async fn read(peer: Peer, request: Request<Incoming>) -> Result<Self, Failure> {
         let (head, body) = request.into_parts();
         let arguments = arguments(head.uri.query().unwrap_or_default())?;
@@ -122,7 +122,7 @@ impl Call {
 }
 
 #[cfg(test)]
-impl Call {
+impl HttpRequest {
     /// A request with these headers, for tests.
     pub(super) fn with_body(headers: &[(&str, &str)], body: &'static str) -> Self {
         let mut map = HeaderMap::new();

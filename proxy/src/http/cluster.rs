@@ -7,8 +7,8 @@ use raft::health::HealthView;
 use raft::status::{MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 
-use super::answer::{Answer, Failure};
-use super::call::Call;
+use super::answer::{Failure, HttpResponse};
+use super::call::HttpRequest;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
@@ -67,9 +67,9 @@ struct Health {
     view: HealthView,
 }
 
-pub(super) async fn status(shared: &Shared) -> Result<Answer, Failure> {
+pub(super) async fn status(shared: &Shared) -> Result<HttpResponse, Failure> {
     let (node, view) = (shared.handle.status(), shared.handle.health_view());
-    Answer::json(&Status {
+    HttpResponse::json(&Status {
         cluster_id: node.cluster_id.clone(),
         leader: node.leader,
         term: node.term,
@@ -79,11 +79,11 @@ pub(super) async fn status(shared: &Shared) -> Result<Answer, Failure> {
     })
 }
 
-pub(super) async fn members(shared: &Shared) -> Result<Answer, Failure> {
-    Answer::json(&Members { members: shared.members().await })
+pub(super) async fn members(shared: &Shared) -> Result<HttpResponse, Failure> {
+    HttpResponse::json(&Members { members: shared.members().await })
 }
 
-pub(super) async fn add_member(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn add_member(shared: &Shared, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let NewMember { id, raft, replaces, force } = call.json()?;
     let raft = conf::value::host_port(&raft)
         .map_err(|wanted| Failure::bad(format!("raft must be {wanted}, not {raft:?}")))?;
@@ -94,38 +94,38 @@ pub(super) async fn add_member(shared: &Shared, call: &Call) -> Result<Answer, F
     changed(shared, change).await
 }
 
-pub(super) async fn remove_member(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn remove_member(shared: &Shared, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     changed(shared, Change::Remove { id: member_id(call)?, force: call.switch("force")? }).await
 }
 
-pub(super) async fn promote(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn promote(shared: &Shared, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let Target { id } = call.json()?;
     changed(shared, Change::Promote { id }).await
 }
 
-pub(super) async fn demote(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn demote(shared: &Shared, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     changed(shared, Change::Demote { id: member_id(call)?, force: call.switch("force")? }).await
 }
 
-pub(super) async fn transfer(shared: &Shared, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn transfer(shared: &Shared, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let Target { id } = call.json()?;
     let id = shared.handle.transfer_leadership(Some(id)).await.map_err(refused)?;
-    Answer::json(&Changed { id, cluster_id: shared.handle.status().cluster_id })
+    HttpResponse::json(&Changed { id, cluster_id: shared.handle.status().cluster_id })
 }
 
 /// Whether the request is a `POST /cluster/members` that also removes a member.
-pub(super) fn is_replacement(call: &Call) -> bool {
+pub(super) fn is_replacement(call: &HttpRequest) -> bool {
     call.json::<NewMember>().is_ok_and(|member| member.replaces.is_some())
 }
 
-fn member_id(call: &Call) -> Result<u64, Failure> {
+fn member_id(call: &HttpRequest) -> Result<u64, Failure> {
     let id = call.argument("id").and_then(|id| id.parse().ok());
     id.ok_or_else(|| Failure::bad("id must be the id of a member"))
 }
 
-async fn changed(shared: &Shared, change: Change) -> Result<Answer, Failure> {
+async fn changed(shared: &Shared, change: Change) -> Result<HttpResponse, Failure> {
     let id = shared.handle.change_membership(change).await.map_err(refused)?;
-    Answer::json(&Changed { id, cluster_id: shared.handle.status().cluster_id })
+    HttpResponse::json(&Changed { id, cluster_id: shared.handle.status().cluster_id })
 }
 
 fn refused(error: ChangeError) -> Failure {
@@ -141,7 +141,7 @@ fn refused(error: ChangeError) -> Failure {
     Failure::new(status, error.text())
 }
 
-pub(super) fn health(shared: &Shared) -> Result<Answer, Failure> {
+pub(super) fn health(shared: &Shared) -> Result<HttpResponse, Failure> {
     let view = shared.handle.health_view();
-    Answer::json(&Health { healthy: view.is_healthy(), view })
+    HttpResponse::json(&Health { healthy: view.is_healthy(), view })
 }

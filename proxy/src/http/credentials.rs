@@ -13,7 +13,7 @@ use conf::ClusterConfig;
 use hyper::StatusCode;
 
 use super::answer::Failure;
-use super::call::Call;
+use super::call::HttpRequest;
 use super::state::State;
 use crate::resp::lookup::named;
 use crate::shared::Shared;
@@ -42,14 +42,14 @@ impl Login {
 }
 
 /// Authenticates a request for a change.
-pub(super) async fn login(shared: &Shared, call: &Call) -> Login {
+pub(super) async fn login(shared: &Shared, call: &HttpRequest) -> Login {
     // Catch up with the cluster's ACL changes first. If that fails, use the local users.
     let _ = shared.users.learn().await;
     identify(shared, call).await
 }
 
 /// Authenticates a request against this node's users. Recent failed logins from the same address delay it.
-pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
+pub(super) async fn identify(shared: &Shared, call: &HttpRequest) -> Login {
     let (config, address) = (shared.config.load_full(), call.peer.address.ip());
     let Some(header) = call.authorization() else { return certified(shared, &config, call).await };
     shared.users.guesses.wait(address).await;
@@ -66,7 +66,7 @@ pub(super) async fn identify(shared: &Shared, call: &Call) -> Login {
 }
 
 /// Authenticates a request by its client certificate.
-async fn certified(shared: &Shared, config: &ClusterConfig, call: &Call) -> Login {
+async fn certified(shared: &Shared, config: &ClusterConfig, call: &HttpRequest) -> Login {
     let names = &call.peer.certified;
     if names.is_empty() {
         return Login::None;
@@ -77,7 +77,7 @@ async fn certified(shared: &Shared, config: &ClusterConfig, call: &Call) -> Logi
 }
 
 /// Enforces protected mode, which rejects remote clients while no password is set.
-pub(super) fn admit(state: &State, call: &Call) -> Result<(), Failure> {
+pub(super) fn admit(state: &State, call: &HttpRequest) -> Result<(), Failure> {
     let config = state.config.load();
     // A starting node has not loaded its users yet.
     let is_open =
@@ -94,7 +94,12 @@ fn at(config: &ClusterConfig) -> SocketAddr {
 }
 
 /// Rejects a client that may not run the equivalent command.
-pub(super) fn check(shared: &Shared, call: &Call, login: &Login, command: &[&str]) -> Result<(), Failure> {
+pub(super) fn check(
+    shared: &Shared,
+    call: &HttpRequest,
+    login: &Login,
+    command: &[&str],
+) -> Result<(), Failure> {
     let config = shared.config.load();
     if protection::denies_changes(shared.users.is_open(&config), call.peer.address, at(&config)) {
         return Err(Failure::new(StatusCode::FORBIDDEN, protection::CHANGES_DENIED));

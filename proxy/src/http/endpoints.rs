@@ -8,8 +8,8 @@ use hyper::body::Incoming;
 use hyper::{Method, Request, Response, StatusCode};
 use serde_json::json;
 
-use super::answer::{Answer, Failure};
-use super::call::{Call, Peer};
+use super::answer::{Failure, HttpResponse};
+use super::call::{HttpRequest, Peer};
 use super::credentials::Login;
 use super::state::State;
 use super::{audited, cluster, console, credentials, history, origin, probes, settings};
@@ -152,7 +152,7 @@ const ENDPOINTS: &[Endpoint] = &[
 
 /// Handles a request, turning any failure into an error response.
 pub(super) async fn answer(state: &State, peer: Peer, request: Request<Incoming>) -> Response<Full<Bytes>> {
-    let answered = match Call::read(peer, request).await {
+    let answered = match HttpRequest::read(peer, request).await {
         // A script that sends this header prompts for the password itself.
         Ok(call) if call.headers.contains_key("x-requested-with") => {
             route(state, &call).await.map_err(Failure::without_challenge)
@@ -163,7 +163,7 @@ pub(super) async fn answer(state: &State, peer: Peer, request: Request<Incoming>
     answered.unwrap_or_else(Failure::into_answer).into_response()
 }
 
-async fn route(state: &State, call: &Call) -> Result<Answer, Failure> {
+async fn route(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let endpoint = find(call)?;
     // Probes are exempt from protected mode: they reveal no data, and the orchestrator may be remote.
     if !matches!(endpoint.path, "/livez" | "/readyz") {
@@ -197,14 +197,19 @@ async fn route(state: &State, call: &Call) -> Result<Answer, Failure> {
 }
 
 /// Rejects a change that is unauthorized, or may be a cross-site request.
-fn admit_change(shared: &Shared, endpoint: &Endpoint, call: &Call, login: &Login) -> Result<(), Failure> {
+fn admit_change(
+    shared: &Shared,
+    endpoint: &Endpoint,
+    call: &HttpRequest,
+    login: &Login,
+) -> Result<(), Failure> {
     origin::check(&shared.config.load(), call, matches!(login, Login::User(_)))?;
     let is_replacement = endpoint.command == ["RAFT.NODE", "ADD"] && cluster::is_replacement(call);
     let command = if is_replacement { &["RAFT.NODE", "REPLACE"] } else { endpoint.command };
     credentials::check(shared, call, login, command)
 }
 
-async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer, Failure> {
+async fn serve(state: &State, endpoint: &Endpoint, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     match (endpoint.method, endpoint.path) {
         (_, "/") => index(),
         (_, "/livez") => probes::live(call),
@@ -229,7 +234,7 @@ async fn serve(state: &State, endpoint: &Endpoint, call: &Call) -> Result<Answer
     }
 }
 
-fn find(call: &Call) -> Result<&'static Endpoint, Failure> {
+fn find(call: &HttpRequest) -> Result<&'static Endpoint, Failure> {
     // Ignore trailing slashes.
     let path = &call.path;
     let path = if path.len() > 1 { path.trim_end_matches('/') } else { path };
@@ -256,7 +261,7 @@ fn node(state: &State) -> Result<&Arc<Shared>, Failure> {
     })
 }
 
-fn index() -> Result<Answer, Failure> {
+fn index() -> Result<HttpResponse, Failure> {
     let rows = ENDPOINTS.iter().map(|endpoint| {
         json!({
             "path": endpoint.path,
@@ -266,13 +271,13 @@ fn index() -> Result<Answer, Failure> {
             "about": endpoint.about,
         })
     });
-    Answer::json(&json!({ "endpoints": rows.collect::<Vec<_>>() }))
+    HttpResponse::json(&json!({ "endpoints": rows.collect::<Vec<_>>() }))
 }
 
-fn scrape(state: &State) -> Answer {
+fn scrape(state: &State) -> HttpResponse {
     tls::refresh();
     if let Some(shared) = state.node.get() {
         metrics::refresh(shared);
     }
-    Answer::typed(metrics::text::MEDIA_TYPE, metrics::text::render(&state.registry))
+    HttpResponse::typed(metrics::text::MEDIA_TYPE, metrics::text::render(&state.registry))
 }

@@ -7,8 +7,8 @@ use hyper::StatusCode;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
-use super::answer::{Answer, Failure};
-use super::call::Call;
+use super::answer::{Failure, HttpResponse};
+use super::call::HttpRequest;
 use super::state::State;
 use crate::metrics::catalog::{self, Kind};
 use crate::metrics::history::query::{Found, Query, QueryError};
@@ -34,7 +34,7 @@ struct History {
 }
 
 /// Answers a query. Without arguments, lists the metrics.
-pub(super) async fn query(state: &State, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn query(state: &State, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let (config, now) = (state.config.load_full(), unix_ms());
     if config.metrics.history_retention.is_zero() {
         return Err(Failure::new(
@@ -44,7 +44,7 @@ pub(super) async fn query(state: &State, call: &Call) -> Result<Answer, Failure>
     }
     if call.argument_names().next().is_none() {
         let names: Vec<&str> = catalog::CATALOG.iter().map(|metric| metric.name).collect();
-        return Answer::json(&serde_json::json!({ "metrics": names }));
+        return HttpResponse::json(&serde_json::json!({ "metrics": names }));
     }
     let name = name(call)?;
     let to = time(call, "to", now)?.unwrap_or(now);
@@ -71,13 +71,13 @@ pub(super) async fn query(state: &State, call: &Call) -> Result<Answer, Failure>
         let (from, to) = (from as f64 / 1000.0, to as f64 / 1000.0);
         let history = History { name: query.name, from, to, step: step.as_secs_f64(), series };
         let json = serde_json::to_string(&history).map_err(|error| internal(error.to_string()))?;
-        Ok(Answer::typed("application/json", json + "\n"))
+        Ok(HttpResponse::typed("application/json", json + "\n"))
     };
     tokio::task::spawn_blocking(answer).await.map_err(|error| internal(error.to_string()))?
 }
 
 /// The name of a series, as in a scrape.
-fn name(call: &Call) -> Result<String, Failure> {
+fn name(call: &HttpRequest) -> Result<String, Failure> {
     let name = call
         .argument("name")
         .ok_or_else(|| Failure::bad("name is missing; GET /metrics/history lists the metrics"))?;
@@ -95,7 +95,7 @@ fn name(call: &Call) -> Result<String, Failure> {
 }
 
 /// Unix milliseconds, from Unix seconds or from a time before now such as `-2h`.
-fn time(call: &Call, name: &str, now: u64) -> Result<Option<u64>, Failure> {
+fn time(call: &HttpRequest, name: &str, now: u64) -> Result<Option<u64>, Failure> {
     let Some(text) = call.argument(name) else { return Ok(None) };
     let time = match text.strip_prefix('-') {
         Some(ago) => milliseconds(ago).map(|ago| now.saturating_sub(ago)),

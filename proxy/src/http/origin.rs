@@ -14,12 +14,12 @@ use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderName, ORIGIN};
 
 use super::answer::Failure;
-use super::call::Call;
+use super::call::HttpRequest;
 
 static FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Rejects a request that another site may have triggered. `trusted` means that it has a valid password.
-pub(super) fn check(config: &ClusterConfig, call: &Call, trusted: bool) -> Result<(), Failure> {
+pub(super) fn check(config: &ClusterConfig, call: &HttpRequest, trusted: bool) -> Result<(), Failure> {
     let (headers, hosts) = (&call.headers, hosts(call));
     if let Some(site) = texts(headers, &FETCH_SITE).find(|site| !matches!(site, &"same-origin" | &"none")) {
         return Err(forbidden(format!("changes are not accepted from a web page (Sec-Fetch-Site: {site})")));
@@ -55,7 +55,7 @@ fn texts<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = 
 }
 
 /// The hosts named by the `Host` headers and the request line.
-fn hosts(call: &Call) -> Vec<&str> {
+fn hosts(call: &HttpRequest) -> Vec<&str> {
     texts(&call.headers, &HOST).chain(call.authority.as_deref()).collect()
 }
 
@@ -92,7 +92,7 @@ mod tests {
         let mut config = ClusterConfig::default();
         config.advertise.raft = Some("Node1.example:16400".to_owned());
         config.advertise.resp = Some("redis.example:6379".to_owned());
-        let call = Call::with_body(headers, "{}");
+        let call = HttpRequest::with_body(headers, "{}");
         check(&config, &call, trusted).err().map(|failure| failure.into_answer().status.as_u16())
     }
 
@@ -170,7 +170,7 @@ mod tests {
         ] {
             assert_eq!(status(&[host, ("content-type", media)], false), Some(415), "{media}");
         }
-        let empty = Call::with_body(&[host], "");
+        let empty = HttpRequest::with_body(&[host], "");
         assert!(check(&ClusterConfig::default(), &empty, false).is_ok(), "DELETE has none");
     }
 }

@@ -19,9 +19,9 @@ use raft::ReadError;
 use raft::status::Role;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::answer::{Answer, Failure};
-use super::call::Call;
-use crate::front::is_loading;
+use super::answer::{Failure, HttpResponse};
+use super::call::HttpRequest;
+use crate::local_commands::is_loading;
 use crate::resp::errors::RespError;
 use crate::shared::Shared;
 
@@ -30,7 +30,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between rounds of checks.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The longest `?timeout=`.
-const LONGEST: Duration = Duration::from_secs(600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(600);
 /// The maximum number of unapplied entries on a ready node.
 const MAX_LAG: u64 = 1000;
 /// The names of the checks.
@@ -43,15 +43,15 @@ struct Check {
 }
 
 /// `/livez`: always passes, because a node exits by itself after a fatal Raft error.
-pub(super) fn live(call: &Call) -> Result<Answer, Failure> {
+pub(super) fn live(call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let checks = [Check { name: "process", failure: None }];
     Ok(report("livez", &checks, call.switch("verbose")?))
 }
 
 /// `/readyz`: with `timeout`, waits up to this long until all checks pass.
-pub(super) async fn ready(node: &OnceLock<Arc<Shared>>, call: &Call) -> Result<Answer, Failure> {
+pub(super) async fn ready(node: &OnceLock<Arc<Shared>>, call: &HttpRequest) -> Result<HttpResponse, Failure> {
     let verbose = call.switch("verbose")?;
-    let patience = call.duration("timeout", LONGEST)?.unwrap_or_default();
+    let patience = call.duration("timeout", MAX_TIMEOUT)?.unwrap_or_default();
     let excluded: Vec<&str> = call.all("exclude").collect();
     if let Some(unknown) = excluded.iter().find(|name| !CHECKS.contains(name)) {
         let reason = format!("there is no check {unknown:?}; there are {}", CHECKS.join(", "));
@@ -118,10 +118,10 @@ fn why_late(shared: &Shared) -> ReadError {
     if has_quorum && status.busy.duration().is_some() { ReadError::Busy } else { ReadError::NoQuorum }
 }
 
-fn report(probe: &str, checks: &[Check], verbose: bool) -> Answer {
+fn report(probe: &str, checks: &[Check], verbose: bool) -> HttpResponse {
     let passed = checks.iter().all(|check| check.failure.is_none());
     if passed && !verbose {
-        return Answer::text(StatusCode::OK, "ok\n".to_owned());
+        return HttpResponse::text(StatusCode::OK, "ok\n".to_owned());
     }
     let mut lines: Vec<String> = checks
         .iter()
@@ -132,5 +132,5 @@ fn report(probe: &str, checks: &[Check], verbose: bool) -> Answer {
         .collect();
     lines.push(format!("{probe} check {}\n", if passed { "passed" } else { "failed" }));
     let status = if passed { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    Answer::text(status, lines.join("\n"))
+    HttpResponse::text(status, lines.join("\n"))
 }

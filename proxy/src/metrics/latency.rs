@@ -15,7 +15,7 @@ use metrics::HistogramFn;
 use super::histogram::Histogram;
 
 /// The maximum number of samples per event. The oldest are dropped first.
-const MOST_SAMPLES: usize = 160;
+const MAX_SAMPLES: usize = 160;
 
 /// Event names, each with the metric that feeds it. `command` and `fast-command` have none.
 const EVENTS: [(&str, &str); 5] = [
@@ -77,7 +77,7 @@ impl Latency {
         match samples.recent.back_mut() {
             Some(last) if last.at == sample.at => last.ms = last.ms.max(sample.ms),
             _ => {
-                if samples.recent.len() == MOST_SAMPLES {
+                if samples.recent.len() == MAX_SAMPLES {
                     samples.recent.pop_front();
                 }
                 samples.recent.push_back(sample);
@@ -103,13 +103,13 @@ impl Latency {
 }
 
 /// A histogram that also feeds the latency monitor.
-pub(super) struct Watched {
+pub(super) struct MonitoredHistogram {
     histogram: Arc<Histogram>,
     latency: Arc<Latency>,
     event: usize,
 }
 
-impl Watched {
+impl MonitoredHistogram {
     /// Wraps a histogram, if the metric `name` feeds a latency event.
     pub(super) fn of(name: &str, histogram: &Arc<Histogram>, latency: &Arc<Latency>) -> Option<Self> {
         let event = EVENTS.iter().position(|(_, metric)| *metric == name)?;
@@ -117,7 +117,7 @@ impl Watched {
     }
 }
 
-impl HistogramFn for Watched {
+impl HistogramFn for MonitoredHistogram {
     fn record(&self, value: f64) {
         self.histogram.record(value);
         self.latency.took(self.event, Duration::try_from_secs_f64(value).unwrap_or_default());

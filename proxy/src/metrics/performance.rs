@@ -14,7 +14,7 @@ const READS: &str = "raft_proxy_read_duration_seconds";
 const FSYNC: &str = "raft_proxy_disk_wal_fsync_duration_seconds";
 
 /// The counters at one point in time.
-struct Seen {
+struct Totals {
     at: Instant,
     commands: u64,
     errors: u64,
@@ -23,7 +23,7 @@ struct Seen {
     fsync: Counts,
 }
 
-impl Seen {
+impl Totals {
     fn now(registry: &Registry) -> Self {
         Self {
             at: Instant::now(),
@@ -41,16 +41,16 @@ pub async fn tell(registry: Arc<Registry>, node: Handle, interval: Duration) {
     if interval.is_zero() {
         return;
     }
-    let mut before = Seen::now(&registry);
+    let mut before = Totals::now(&registry);
     loop {
         sleep(interval).await;
-        let now = Seen::now(&registry);
+        let now = Totals::now(&registry);
         line(&before, &now, &node);
         before = now;
     }
 }
 
-fn line(before: &Seen, now: &Seen, node: &Handle) {
+fn line(before: &Totals, now: &Totals, node: &Handle) {
     let seconds = now.at.duration_since(before.at).as_secs_f64();
     let rate = |count: u64| (count as f64 / seconds).round();
     let (writes, reads) = (now.writes.since(&before.writes), now.reads.since(&before.reads));

@@ -13,7 +13,7 @@ use metrics::{Counter, Gauge, Key, KeyName, Metadata, Recorder, SharedString, Un
 use super::catalog;
 use super::exporter::Exporter;
 use super::histogram::{Counts, Histogram};
-use super::latency::{Latency, Watched};
+use super::latency::{Latency, MonitoredHistogram};
 
 /// The value of one series.
 #[derive(Clone, Debug)]
@@ -132,7 +132,7 @@ impl Recorder for Registry {
 
     fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> metrics::Histogram {
         let histogram = self.histogram(key);
-        let own = match Watched::of(key.name(), &histogram, &self.latency) {
+        let own = match MonitoredHistogram::of(key.name(), &histogram, &self.latency) {
             Some(watched) => metrics::Histogram::from_arc(Arc::new(watched)),
             None => metrics::Histogram::from_arc(histogram),
         };

@@ -23,7 +23,7 @@ use crate::cluster::shared_state::PolledSet;
 /// How often the replicated counts are checked for stale or missing nodes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest that Pub/Sub waits for the log. It is longer than an election.
-const PATIENCE: Duration = Duration::from_secs(3);
+const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// In the order of [`Kind`].
 const TABLES: [(Kind, Table); 3] =
@@ -46,14 +46,14 @@ impl LogLink {
     /// Waits until this node's subscribers have the messages of the log up to `index`.
     pub(crate) async fn delivered(&self, index: u64) {
         if index > 0 && self.here.has_subscribers() {
-            self.handle.wait_applied(index, PATIENCE).await;
+            self.handle.wait_applied(index, LOG_TIMEOUT).await;
         }
     }
 
     /// Waits until this node has applied what was committed: a new subscriber must not receive those messages.
     pub(crate) async fn caught_up(&self) {
         if self.handle.proxies().has_majority() {
-            let _ = timeout(PATIENCE, self.handle.read_barrier(Consistency::Linearizable, 0)).await;
+            let _ = timeout(LOG_TIMEOUT, self.handle.read_barrier(Consistency::Linearizable, 0)).await;
         }
     }
 
@@ -61,7 +61,7 @@ impl LogLink {
     pub(crate) async fn flushed(&self) {
         let request = self.requested.fetch_add(1, Ordering::AcqRel) + 1;
         self.here.changed.notify_one();
-        let _ = timeout(PATIENCE, self.ended.subscribe().wait_for(|ended| *ended >= request)).await;
+        let _ = timeout(LOG_TIMEOUT, self.ended.subscribe().wait_for(|ended| *ended >= request)).await;
     }
 
     /// Keeps the replicated counts up to date. Never returns.

@@ -4,9 +4,9 @@
 //! |---|---|
 //! | [`subscriptions`] | this node's subscription table |
 //! | [`subscribed`] | one client's subscriptions |
-//! | [`question`] | peer requests and responses |
+//! | [`peer_request`] | peer requests and responses |
 //! | [`in_log`] | subscription counts in the log, and the order of messages from it |
-//! | [`others`] | the send queues to the other members |
+//! | [`peer_links`] | the send queues to the other members |
 //! | [`storage_events`] | keyspace notifications and messages from the log |
 //!
 //! `PUBLISH` bypasses the log: the message goes to local subscribers and to every other member, which delivers it to
@@ -14,8 +14,8 @@
 //! entry ([`StorageEvents`](crate::pubsub::storage_events::StorageEvents)).
 
 mod in_log;
-mod others;
-mod question;
+mod peer_links;
+mod peer_request;
 pub mod storage_events;
 mod subscribed;
 mod subscriptions;
@@ -28,9 +28,9 @@ use raft::{Consistency, Handle};
 use tokio::sync::oneshot;
 
 pub(crate) use in_log::LogLink;
-use others::Others;
-pub use question::Heard;
-use question::{Answer, Call};
+use peer_links::PeerLinks;
+pub use peer_request::PeerSequences;
+use peer_request::{Answer, Call};
 pub use subscribed::Subscribed;
 pub use subscriptions::{Kind, Subscriptions};
 
@@ -41,7 +41,7 @@ pub struct PubSub {
     /// The subscriptions of `listen.sentinel` clients, which receive only Sentinel events.
     pub(crate) of_sentinel: Arc<Subscriptions>,
     pub(crate) in_log: Arc<LogLink>,
-    others: Others,
+    others: PeerLinks,
 }
 
 /// The receiver count of a message, with the responses of other members still pending.
@@ -55,7 +55,7 @@ impl PubSub {
     pub fn new(handle: Handle) -> Self {
         let here = Arc::new(Subscriptions::recording_changes());
         let in_log = Arc::new(LogLink::new(handle.clone(), Arc::clone(&here)));
-        Self { here, of_sentinel: Arc::default(), in_log, others: Others::new(handle) }
+        Self { here, of_sentinel: Arc::default(), in_log, others: PeerLinks::new(handle) }
     }
 
     /// Sends a message to the subscribers on all nodes. It is queued for local subscribers before this returns.
@@ -126,3 +126,7 @@ impl Receivers {
         count
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::PeerSequences as Heard;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use adapter::events::{Class, Event, Listener, Wants};
+use adapter::events::{Class, Event, EventInterest, Listener};
 use bytes::Bytes;
 use conf::{KeyspaceEvents, Live};
 
@@ -17,9 +17,9 @@ pub struct StorageEvents {
 }
 
 impl Listener for StorageEvents {
-    fn wants(&self) -> Wants {
+    fn wants(&self) -> EventInterest {
         let notifications = self.config.load().listen.keyspace_events.publishes();
-        Wants { notifications, ..Wants::default() }
+        EventInterest { notifications, ..EventInterest::default() }
     }
 
     fn hear(&self, events: &[Event]) {

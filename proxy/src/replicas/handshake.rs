@@ -6,10 +6,10 @@ use adapter::error::Outcome;
 use adapter::export::{Scope, Target};
 use adapter::{Reply, Stop};
 use bytes::Bytes;
-use raft::backup::Begun;
+use raft::backup::StartedBackup;
 
 use super::{Joined, Replica};
-use crate::front::Context;
+use crate::local_commands::Context;
 use crate::resp::errors::RespError;
 
 /// The options that a client has sent with `REPLCONF`.
@@ -26,7 +26,7 @@ pub(crate) struct Handshake {
 
 /// A full synchronization in progress.
 pub(crate) struct FullSync {
-    pub(crate) snapshot: Begun,
+    pub(crate) snapshot: StartedBackup,
     pub(crate) target: Target,
     pub(crate) scope: Scope,
     /// None if the client wants only the RDB file.

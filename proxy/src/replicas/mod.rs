@@ -19,7 +19,7 @@ pub(crate) mod transfer;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use adapter::effects::{Encoded, Gap};
-use adapter::events::{Event, Listener, Wants};
+use adapter::events::{Event, EventInterest, Listener};
 use conf::Live;
 
 pub(crate) use replica::Replica;
@@ -62,8 +62,8 @@ impl Drop for Joined {
 }
 
 impl Listener for Replicas {
-    fn wants(&self) -> Wants {
-        Wants::default()
+    fn wants(&self) -> EventInterest {
+        EventInterest::default()
     }
 
     fn hear(&self, _: &[Event]) {}

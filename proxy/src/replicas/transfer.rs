@@ -8,7 +8,7 @@ use std::time::Duration;
 use adapter::effects::Encoded;
 use adapter::export::{self, Plan, Scope, Target};
 use bytes::{Buf, Bytes};
-use raft::backup::{Backups, Begun, MOST_PIECE, TakeError};
+use raft::backup::{Backups, MAX_BACKUP_CHUNK_BYTES, StartedBackup, TakeError};
 use tokio::sync::mpsc;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
@@ -51,7 +51,7 @@ impl Transfer {
     /// With `is_followed`, commands may follow the file.
     pub(crate) fn start(
         backups: Backups,
-        snapshot: Begun,
+        snapshot: StartedBackup,
         (target, scope): (Target, Scope),
         is_followed: bool,
     ) -> Self {
@@ -74,7 +74,7 @@ impl Transfer {
 
 struct Source {
     backups: Backups,
-    snapshot: Begun,
+    snapshot: StartedBackup,
 }
 
 impl Source {
@@ -110,7 +110,7 @@ impl Source {
         let mut worker = tokio::task::spawn_blocking(|| work(Input { chunks, chunk: Bytes::new() }));
         let (mut sender, mut offset) = (Some(sender), 0);
         loop {
-            let piece = self.backups.read(&self.snapshot.name, offset, MOST_PIECE).await?;
+            let piece = self.backups.read(&self.snapshot.name, offset, MAX_BACKUP_CHUNK_BYTES).await?;
             if piece.length == Some(offset) {
                 sender = None;
             }

@@ -8,7 +8,7 @@ use conf::{ClusterConfig, Loaded, MemoryBound, StorageKind};
 
 const MIB: u64 = 1024 * 1024;
 /// The smallest size of a cache or buffer that is not switched off.
-const LEAST: usize = 1024 * 1024;
+const MIN_CACHE_BYTES: usize = 1024 * 1024;
 /// The part of a budget that is left for the program, its threads and its buffers of fixed size.
 const RESERVE: u64 = 160 * MIB;
 /// The caches' share of the rest. The remainder covers overhead that grows with them.
@@ -55,7 +55,7 @@ pub(crate) fn divide(loaded: &Loaded, available: u64) -> ClusterConfig {
     let granted = if is_automatic { for_caches(budget).min(asked) } else { for_caches(budget) };
     for (name, part) in parts(&mut config) {
         if *part > 0 && (!is_automatic || *loaded.origin(name) == Origin::Default) {
-            *part = ((*part as u128 * u128::from(granted) / u128::from(asked)) as usize).max(LEAST);
+            *part = ((*part as u128 * u128::from(granted) / u128::from(asked)) as usize).max(MIN_CACHE_BYTES);
         }
     }
     config
@@ -134,6 +134,6 @@ mod tests {
     #[test]
     fn every_cache_gets_some_memory_unless_it_is_switched_off() {
         let config = divided(&[("node.cache_memory", "1"), ("storage.cache_size", "0")], 0);
-        assert_eq!(sizes(config), [LEAST, 0, LEAST, LEAST, LEAST]);
+        assert_eq!(sizes(config), [MIN_CACHE_BYTES, 0, MIN_CACHE_BYTES, MIN_CACHE_BYTES, MIN_CACHE_BYTES]);
     }
 }

@@ -8,7 +8,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 /// Standard streams, listeners, the log, epoll, the files of a snapshot, and connections that are about to be closed.
 const OTHERS: u64 = 96;
 /// What RocksDB opens beyond `max_open_files`: its logs, manifest, compaction output and directories.
-const BESIDE_FILES: u64 = 32;
+const ROCKSDB_EXTRA_FILES: u64 = 32;
 /// Files of the Raft log; see `raft::log_store`.
 const RAFT_LOG: u64 = 64;
 /// Connections to and from fourteen other members, about ten each way.
@@ -16,9 +16,9 @@ const PEERS: u64 = 280;
 /// Connections over HTTP.
 const HTTP: u64 = 256;
 /// A node refuses to start with room for fewer clients.
-const LEAST_CLIENTS: u64 = 32;
+const MIN_CLIENTS: u64 = 32;
 /// The smallest workable `max_open_files` for RocksDB.
-const LEAST_FILES: u64 = 32;
+const MIN_FILES: u64 = 32;
 /// A limit that suffices for every storage kind with default settings.
 const ENOUGH: u64 = 1024;
 
@@ -68,17 +68,17 @@ impl Descriptors {
     /// Divides `limit`. A low limit shrinks every share.
     fn divide(limit: u64, config: &ClusterConfig) -> Result<Self, TooFew> {
         let clustered = config.cluster.enabled;
-        let files = (config.storage.max_open_files as u64).min((limit / 8).max(LEAST_FILES));
+        let files = (config.storage.max_open_files as u64).min((limit / 8).max(MIN_FILES));
         let peers = if clustered { PEERS.min(limit / 8) } else { 0 };
-        let log = if clustered { RAFT_LOG + BESIDE_FILES } else { 0 };
+        let log = if clustered { RAFT_LOG + ROCKSDB_EXTRA_FILES } else { 0 };
         let http = if config.listen.http.is_some() { HTTP.min(limit / 16) } else { 0 };
         let kiwi = match config.storage.kind {
             StorageKind::Kiwi => config.storage.connections as u64,
             StorageKind::Embedded | StorageKind::Memory => 0,
         };
-        let reserved = OTHERS + files + BESIDE_FILES + peers + log + http + kiwi;
+        let reserved = OTHERS + files + ROCKSDB_EXTRA_FILES + peers + log + http + kiwi;
         let clients = limit.saturating_sub(reserved);
-        if clients < LEAST_CLIENTS {
+        if clients < MIN_CLIENTS {
             return Err(TooFew { limit });
         }
         let [clients, files, http, peers] = [clients, files, http, peers].map(|count| count as usize);

@@ -14,8 +14,8 @@
 use std::borrow::Cow;
 
 use adapter::{Reply, Stop};
-use raft::backup::{IDLE, MOST, TakeError};
-use raft::checkpoint::{DigestError, MOST_AWAITED};
+use raft::backup::{IDLE, MAX_DOWNLOADS, TakeError};
+use raft::checkpoint::{DigestError, MAX_PENDING_DIGESTS};
 use raft::handle::ChangeError;
 use raft::{ProposeError, ReadError};
 
@@ -130,7 +130,7 @@ impl RespError for DigestError {
             Self::Late { applied, index } => {
                 format!("TIMEOUT this node has applied up to index {applied}, not yet {index}").into()
             }
-            Self::Busy => format!("BUSY digests at {MOST_AWAITED} indices are already pending").into(),
+            Self::Busy => format!("BUSY digests at {MAX_PENDING_DIGESTS} indices are already pending").into(),
             Self::Storage(error) => format!("ERR {error}").into(),
         }
     }
@@ -141,7 +141,7 @@ impl RespError for TakeError {
         match self {
             Self::Read(error) => error.text(),
             Self::Behind => "ERR the storage is being rebuilt; retry later or on another node".into(),
-            Self::Busy => format!("BUSY {MOST} snapshots are already being read").into(),
+            Self::Busy => format!("BUSY {MAX_DOWNLOADS} snapshots are already being read").into(),
             Self::Unknown => format!(
                 "ERR there is no such snapshot; its connection was closed, or it was not read for {} seconds",
                 IDLE.as_secs()

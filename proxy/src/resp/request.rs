@@ -23,7 +23,7 @@ const KEEP_BYTES: usize = 256 * 1024;
 /// The space reserved for a read while no long argument is expected.
 const READ_BYTES: usize = 16 * 1024;
 /// The maximum space reserved for one read.
-const READ_BYTES_MOST: usize = 256 * 1024;
+const MAX_READ_BYTES: usize = 256 * 1024;
 /// From this size, a buffer that mostly holds one bulk string grows only up to the end of that string.
 const GROWN: usize = 1024 * 1024;
 
@@ -197,7 +197,7 @@ impl RequestParser {
                 self.grow((length * 2).min(wanted));
             }
         } else {
-            let room = missing.clamp(READ_BYTES, READ_BYTES_MOST);
+            let room = missing.clamp(READ_BYTES, MAX_READ_BYTES);
             if spare < room.min(READ_BYTES / 2) {
                 self.buffer.reserve(room);
                 self.allocated = self.buffer.capacity();

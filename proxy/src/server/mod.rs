@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use raft::Handle;
-use raft::listener::{Accepted, Door, Limits, Listener, Refusal, Slot};
+use raft::listener::{Accepted, Limits, Listener, Refusal, RejectionCounter, Slot};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::task::TaskTracker;
@@ -23,7 +23,7 @@ use crate::cluster::adoption::resume;
 use crate::cluster::shedding;
 use crate::config::reload::Reloader;
 use crate::connection::{Connection, TOO_MANY};
-use crate::front::sentinel;
+use crate::local_commands::sentinel;
 use crate::server::socket::prepare;
 use crate::shared::Shared;
 use crate::users::protection;
@@ -164,7 +164,14 @@ impl Server {
         let _ = stream.try_write(format!("-{text}\r\n").as_bytes());
     }
 
-    fn serve(&self, door: Arc<Door>, stream: TcpStream, address: SocketAddr, slot: Slot, is_sentinel: bool) {
+    fn serve(
+        &self,
+        door: Arc<RejectionCounter>,
+        stream: TcpStream,
+        address: SocketAddr,
+        slot: Slot,
+        is_sentinel: bool,
+    ) {
         let local = match prepare(&stream).and_then(|()| stream.local_addr()) {
             Ok(local) => local,
             Err(error) => {

@@ -15,16 +15,16 @@ use crate::replicas::handshake::Handshake;
 use crate::resp::Protocol;
 use crate::session::transaction::Transaction;
 use crate::tracking::Tracker;
-use crate::users::{Proof, Users, Who};
+use crate::users::{Credentials, SessionUser, Users};
 
 /// The state that a client changes with its own commands.
 pub struct Session {
     /// Whether the client has authenticated, or connected while no password was required.
     pub authenticated: bool,
     /// The client's ACL user.
-    pub(crate) user: Who,
+    pub(crate) user: SessionUser,
     /// The client's credentials, kept only while authentication is provisional.
-    pub(crate) proof: Proof,
+    pub(crate) proof: Credentials,
     /// Authentication must be rechecked, because this node may not have caught up with the cluster's ACL.
     pub(crate) is_provisional: bool,
     /// The last [ACL change](Users::changes) that the connection observed; 0 before its first check.
@@ -84,7 +84,7 @@ impl Session {
         Self {
             authenticated: users.is_open(config),
             user: None,
-            proof: Proof::None,
+            proof: Credentials::None,
             is_provisional: true,
             users_seen: 0,
             protocol: Protocol::Resp2,

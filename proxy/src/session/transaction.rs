@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use adapter::command::by::Author;
+use adapter::command::attribution::Attribution;
 use adapter::command::{self, Handler};
 use adapter::{CommandBuffer, Reply, StorageError};
 use bytes::Bytes;
 
 use crate::eviction::data_limit;
-use crate::front::in_log::{self, InLog};
+use crate::local_commands::in_log::{self, LogContext};
 use crate::resp::lookup::Found;
-use crate::users::Who;
+use crate::users::SessionUser;
 
 /// Commands that wait for `EXEC`.
 #[derive(Default)]
@@ -26,7 +26,7 @@ pub(crate) struct Transaction {
     /// The database that the commands queued so far select, if one does.
     pub(crate) selected: Option<u8>,
     /// The originating connection of each storage command, if client-side caching needs it.
-    pub(crate) authors: Vec<Option<Author>>,
+    pub(crate) authors: Vec<Option<Attribution>>,
     /// A queued command changes the tracking mode, so all later reads are treated as tracked.
     pub(crate) sets_tracking: bool,
     /// A command was rejected, so `EXEC` aborts.
@@ -34,7 +34,7 @@ pub(crate) struct Transaction {
     /// The database and formatted arguments of each command, to send to `MONITOR` clients after `EXEC`.
     pub(crate) shown: Vec<(u8, String)>,
     /// The user at the time of the first command, to detect permission changes.
-    user: Option<Who>,
+    user: Option<SessionUser>,
     has_other_rights: bool,
     /// The size of the arguments stored outside `data`.
     kept_bytes: usize,
@@ -54,11 +54,17 @@ pub(crate) enum Queued {
 
 impl Transaction {
     /// Appends a command.
-    pub(crate) fn push(&mut self, found: Found, in_log: &InLog, author: Option<Author>, args: &[&[u8]]) {
+    pub(crate) fn push(
+        &mut self,
+        found: Found,
+        in_log: &LogContext,
+        author: Option<Attribution>,
+        args: &[&[u8]],
+    ) {
         if matches!(found.spec.handler, Handler::Front) {
             self.kept_bytes += args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum::<usize>();
             let args = args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect();
-            self.sets_tracking |= says_what_is_tracked(&found);
+            self.sets_tracking |= is_tracking_command(&found);
             self.queued.push(Queued::Front(found, args));
             return;
         }
@@ -76,8 +82,8 @@ impl Transaction {
     }
 
     /// Records the current user, when queueing and at `EXEC`. If its permissions differ, they are rechecked on apply.
-    pub(crate) fn queued_by(&mut self, user: &Who) {
-        let is_same = |known: &Who| match (known, user) {
+    pub(crate) fn queued_by(&mut self, user: &SessionUser) {
+        let is_same = |known: &SessionUser| match (known, user) {
             (None, None) => true,
             (Some(known), Some(user)) => Arc::ptr_eq(known, user) || known.rights() == user.rights(),
             _ => false,
@@ -98,7 +104,7 @@ impl Transaction {
     }
 
     /// Returns the storage commands in log format, each attributed to its connection and user.
-    pub(crate) fn take_signed(&mut self, user: &Who) -> Result<CommandBuffer, StorageError> {
+    pub(crate) fn take_signed(&mut self, user: &SessionUser) -> Result<CommandBuffer, StorageError> {
         self.queued_by(user);
         if user.is_none() && self.authors.iter().all(Option::is_none) {
             return Ok(std::mem::take(&mut self.data));
@@ -118,7 +124,9 @@ impl Transaction {
         if self.authors.iter().flatten().any(|author| author.tracks) {
             for ((_, args), author) in self.data.calls()?.into_iter().zip(&self.authors) {
                 let borrowed: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-                if let (Some(Author { tracks: true, .. }), Ok(spec)) = (author, command::resolve(&borrowed)) {
+                if let (Some(Attribution { tracks: true, .. }), Ok(spec)) =
+                    (author, command::resolve(&borrowed))
+                {
                     keys.extend(spec.key_indices(&borrowed).into_iter().map(|index| args[index].clone()));
                 }
             }
@@ -133,7 +141,7 @@ impl Transaction {
 }
 
 /// Whether this is `CLIENT TRACKING` or `CLIENT CACHING`, which determine whether later reads are tracked.
-pub(crate) fn says_what_is_tracked(found: &Found) -> bool {
+pub(crate) fn is_tracking_command(found: &Found) -> bool {
     let is_of_client = found.parent.is_some_and(|parent| parent.name == "client");
     is_of_client && matches!(found.spec.name, "tracking" | "caching")
 }

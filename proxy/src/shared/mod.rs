@@ -20,7 +20,7 @@ use crate::config::cluster_settings::ClusterSettings;
 use crate::config::reload::Reloader;
 use crate::connection::SliceQueue;
 use crate::eviction::Eviction;
-use crate::front::sentinel::Sentinel;
+use crate::local_commands::sentinel::Sentinel;
 use crate::metrics::latency::Latency;
 use crate::pubsub::PubSub;
 use crate::pubsub::storage_events::StorageEvents;

@@ -7,7 +7,7 @@ use raft::Handle;
 
 use super::Shared;
 use crate::cluster::respondent::Responder;
-use crate::front::sentinel;
+use crate::local_commands::sentinel;
 use crate::pubsub::storage_events::StorageEvents;
 use crate::replicas::Replicas;
 use crate::stats::script_calls::ScriptCalls;

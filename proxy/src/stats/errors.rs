@@ -41,7 +41,7 @@ const KINDS: &[&str] = &[
 ];
 
 /// The maximum number of other codes that `INFO errorstats` lists. Scripts can return arbitrary codes.
-const MOST_OTHERS: usize = 128;
+const MAX_CUSTOM_CODES: usize = 128;
 
 /// Error reply counters by error code.
 pub struct ErrorStats {
@@ -70,7 +70,7 @@ impl ErrorStats {
             let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(count) = others.get_mut(word) {
                 *count += times;
-            } else if others.len() < MOST_OTHERS {
+            } else if others.len() < MAX_CUSTOM_CODES {
                 others.insert(word.to_owned(), times);
             }
         }

@@ -11,7 +11,7 @@ const EVERY: Duration = Duration::from_millis(100);
 /// The period over which rates are averaged.
 const WINDOW: Duration = Duration::from_millis(1600);
 /// The number of samples that cover `WINDOW`.
-const MOST: usize = 16;
+const MAX_SAMPLES: usize = 16;
 
 /// The totals of commands, input bytes and output bytes.
 pub type Totals = [u64; 3];
@@ -39,7 +39,7 @@ impl Rates {
             return;
         }
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
-        if samples.len() == MOST {
+        if samples.len() == MAX_SAMPLES {
             samples.pop_front();
         }
         samples.push_back((now, totals()));

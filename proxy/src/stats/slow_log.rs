@@ -14,9 +14,9 @@ use crate::clients::Client;
 use crate::telemetry::redacted::redacted;
 
 /// The maximum number of arguments in an entry.
-const MOST_ARGS: usize = 32;
+const MAX_ARGS: usize = 32;
 /// Longer arguments are truncated.
-const MOST_BYTES: usize = 128;
+const MAX_ARG_BYTES: usize = 128;
 
 /// A slow command.
 #[derive(Debug)]
@@ -82,7 +82,7 @@ impl SlowLog {
 
 fn shortened(args: &[&[u8]], more: usize) -> Vec<Bytes> {
     let args = &*redacted(args);
-    let kept = if args.len() > MOST_ARGS { MOST_ARGS - 1 } else { args.len() };
+    let kept = if args.len() > MAX_ARGS { MAX_ARGS - 1 } else { args.len() };
     let mut short: Vec<Bytes> = args[..kept].iter().map(|arg| shortened_arg(arg)).collect();
     if args.len() > kept {
         short.push(format!("... ({} more arguments)", args.len() - kept).into());
@@ -94,7 +94,7 @@ fn shortened(args: &[&[u8]], more: usize) -> Vec<Bytes> {
 }
 
 fn shortened_arg(arg: &[u8]) -> Bytes {
-    match arg.split_at_checked(MOST_BYTES) {
+    match arg.split_at_checked(MAX_ARG_BYTES) {
         Some((kept, rest)) if !rest.is_empty() => {
             [kept, format!("... ({} more bytes)", rest.len()).as_bytes()].concat().into()
         }

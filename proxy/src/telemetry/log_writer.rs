@@ -18,9 +18,9 @@ use super::rotation::{Bounds, LogFile};
 /// The maximum total size of queued lines.
 const MAX_WAITING_BYTES: usize = 16 * 1024 * 1024;
 /// How long a logging call waits for an error line to be written.
-const ERROR_PATIENCE: Duration = Duration::from_millis(200);
+const ERROR_FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 /// The minimum interval between reports of write failures on standard error.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+const ERROR_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The log's destination.
 pub(super) enum Sink {
@@ -102,7 +102,7 @@ impl Write for LineWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.writer.add(line);
         if self.is_error {
-            self.writer.flush(ERROR_PATIENCE);
+            self.writer.flush(ERROR_FLUSH_TIMEOUT);
         }
         Ok(line.len())
     }
@@ -139,7 +139,7 @@ impl Thread {
                 Job::Reopen => {
                     if let Sink::File(file) = &mut self.sink {
                         let reopened = file.reopen();
-                        self.judge(reopened);
+                        self.report_failure(reopened);
                     }
                 }
                 Job::Flush(done) => {
@@ -159,7 +159,7 @@ impl Thread {
             Sink::Stderr => io::stderr().write_all(&one_line(line, || io::stderr().is_terminal())),
             Sink::File(file) => file.append(&one_line(line, || false), bounds),
         };
-        self.judge(written);
+        self.report_failure(written);
         self.shared.waiting.fetch_sub(line.len(), Ordering::AcqRel);
         let lost = self.shared.lost.swap(0, Ordering::Relaxed);
         if lost > 0 {
@@ -168,9 +168,9 @@ impl Thread {
     }
 
     /// Reports a write failure on standard error, rate-limited.
-    fn judge(&mut self, result: io::Result<()>) {
+    fn report_failure(&mut self, result: io::Result<()>) {
         let Err(error) = result else { return };
-        if self.complained.is_none_or(|at| at.elapsed() >= COMPLAINT_INTERVAL) {
+        if self.complained.is_none_or(|at| at.elapsed() >= ERROR_REPORT_INTERVAL) {
             self.complained = Some(Instant::now());
             // If standard error fails too, there is nowhere to report it.
             let _ = writeln!(io::stderr(), "raft-proxy: the log cannot be written or rotated: {error}");

@@ -32,7 +32,7 @@ use repeated::Repeated;
 use rotation::{Bounds, LogFile};
 
 /// The timeout for the final flush.
-const LAST_LINES: Duration = Duration::from_secs(2);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 static WRITER: OnceLock<LogWriter> = OnceLock::new();
 
@@ -86,7 +86,7 @@ pub fn reopen() {
 /// Waits, with a timeout, until all queued lines are written.
 pub fn flush() {
     if let Some(writer) = WRITER.get() {
-        writer.flush(LAST_LINES);
+        writer.flush(FLUSH_TIMEOUT);
     }
 }
 

@@ -10,28 +10,28 @@ use tracing::{Event, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
 /// The target prefix to which suppression applies.
-const WHOSE: &str = "openraft";
+const TARGET_PREFIX: &str = "openraft";
 /// How many messages per call site are logged before suppression starts. They may concern different members.
-const AT_FIRST: u32 = 3;
+const BURST: u32 = 3;
 /// The initial suppression window. It doubles while the messages continue.
-const SHORTEST: Duration = Duration::from_secs(60);
-const LONGEST: Duration = Duration::from_secs(3600);
+const MIN_WINDOW: Duration = Duration::from_secs(60);
+const MAX_WINDOW: Duration = Duration::from_secs(3600);
 
 /// A tracing layer that rate-limits messages per call site.
 #[derive(Default)]
-pub(super) struct Repeated(Mutex<HashMap<Identifier, Seen>>);
+pub(super) struct Repeated(Mutex<HashMap<Identifier, CallsiteState>>);
 
 /// The suppression state of one call site.
-struct Seen {
+struct CallsiteState {
     since: Instant,
     window: Duration,
     written: u32,
     left_out: u64,
 }
 
-impl Seen {
+impl CallsiteState {
     fn new(now: Instant) -> Self {
-        Self { since: now, window: SHORTEST, written: 0, left_out: 0 }
+        Self { since: now, window: MIN_WINDOW, written: 0, left_out: 0 }
     }
 
     /// Returns `None` to suppress the next message, or else the number of messages suppressed before it.
@@ -41,11 +41,11 @@ impl Seen {
         if age >= self.window {
             left_out = self.left_out;
             let went_on = left_out > 0 && age < self.window * 2;
-            let window = if went_on { (self.window * 2).min(LONGEST) } else { SHORTEST };
-            let written = if went_on { AT_FIRST - 1 } else { 0 };
+            let window = if went_on { (self.window * 2).min(MAX_WINDOW) } else { MIN_WINDOW };
+            let written = if went_on { BURST - 1 } else { 0 };
             *self = Self { since: now, window, written, left_out: 0 };
         }
-        if self.written < AT_FIRST {
+        if self.written < BURST {
             self.written += 1;
             return Some(left_out);
         }
@@ -57,12 +57,12 @@ impl Seen {
 impl<S: Subscriber> Layer<S> for Repeated {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let metadata = event.metadata();
-        if !metadata.target().starts_with(WHOSE) {
+        if !metadata.target().starts_with(TARGET_PREFIX) {
             return true;
         }
         let next = {
             let (now, mut seen) = (Instant::now(), self.0.lock().unwrap_or_else(PoisonError::into_inner));
-            seen.entry(metadata.callsite()).or_insert_with(|| Seen::new(now)).next(now)
+            seen.entry(metadata.callsite()).or_insert_with(|| CallsiteState::new(now)).next(now)
         };
         if let Some(left_out @ 1..) = next {
             tracing::info!(left_out, of = metadata.target(), "lines like the next one were suppressed");
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn repeated_messages_are_suppressed_with_exponential_backoff() {
         let began = Instant::now();
-        let mut seen = Seen::new(began);
+        let mut seen = CallsiteState::new(began);
         let mut written = Vec::new();
         for second in 0..600 {
             if let Some(left_out) = seen.next(began + Duration::from_secs(second)) {

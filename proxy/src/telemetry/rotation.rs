@@ -45,7 +45,7 @@ impl LogFile {
 
     /// Appends a line, rotating first if it does not fit. The line is written even if the rotation fails.
     pub(crate) fn append(&mut self, line: &[u8], bounds: Bounds) -> io::Result<()> {
-        let made_room = self.make_room(line.len() as u64, bounds);
+        let made_room = self.rotate_if_full(line.len() as u64, bounds);
         self.write(line)?;
         made_room
     }
@@ -58,7 +58,7 @@ impl LogFile {
                 Ok(written) if written > 0 => rest = rest.get(written..).unwrap_or_default(),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 failed => {
-                    self.take_back((line.len() - rest.len()) as u64);
+                    self.truncate_partial_line((line.len() - rest.len()) as u64);
                     return Err(failed.err().unwrap_or_else(|| ErrorKind::WriteZero.into()));
                 }
             }
@@ -68,7 +68,7 @@ impl LogFile {
     }
 
     /// Truncates a partially written line, which would otherwise merge with the next one.
-    fn take_back(&self, written: u64) {
+    fn truncate_partial_line(&self, written: u64) {
         if written > 0 {
             let length = self.file.metadata().map(|metadata| metadata.len());
             // Best effort: a pipe, for example, cannot be truncated.
@@ -90,7 +90,7 @@ impl LogFile {
     }
 
     /// Rotates the file if `more` bytes would exceed the limit.
-    pub(crate) fn make_room(&mut self, more: u64, bounds: Bounds) -> io::Result<()> {
+    pub(crate) fn rotate_if_full(&mut self, more: u64, bounds: Bounds) -> io::Result<()> {
         if bounds.max_bytes == 0 || self.bytes == 0 || self.bytes + more <= bounds.max_bytes {
             return Ok(());
         }
@@ -99,10 +99,10 @@ impl LogFile {
         if self.bytes == 0 || self.bytes + more <= bounds.max_bytes {
             return Ok(());
         }
-        self.put_aside(bounds.max_files)
+        self.rotate_and_reopen(bounds.max_files)
     }
 
-    fn put_aside(&mut self, max_files: u32) -> io::Result<()> {
+    fn rotate_and_reopen(&mut self, max_files: u32) -> io::Result<()> {
         let rights = self.file.metadata()?.permissions();
         // A file that another program has moved is rotated already.
         if self.is_in_place() {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`table`] | the connections that have read each key |
 //! | [`prefixes`] | the prefixes registered in `BCAST` mode |
-//! | [`notice`] | invalidation messages, in RESP2 and RESP3 |
+//! | [`invalidation`] | invalidation messages, in RESP2 and RESP3 |
 //! | [`tracker`] | a connection's own tracking state |
 //!
 //! Each node notifies its own clients while it applies the log ([`adapter::events`]).
@@ -14,13 +14,13 @@
 //! * From this node's storage, at any consistency level. The key enters the table before the read. A write that the
 //!   read missed is applied later, and finds the key in the table.
 //! * In a log entry: between pipelined writes, in `EXEC`, or in a script. The command is attributed to the connection
-//!   ([`adapter::command::by`]), and the key enters the table when this node applies it, in log order. The leader's
+//!   ([`adapter::command::attribution`]), and the key enters the table when this node applies it, in log order. The leader's
 //!   reply may safely arrive earlier. If this node installs a snapshot instead, all keys are invalidated.
 //!
 //! Invalidations are sent after the replies of concurrent commands, so one never precedes the value that it
 //! invalidates. With `REDIRECT`, the client must handle that race between its two connections, as in Redis.
 
-mod notice;
+mod invalidation;
 mod prefixes;
 mod table;
 mod tracker;
@@ -30,17 +30,17 @@ use std::sync::atomic::{AtomicUsize, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use adapter::RESERVED;
-use adapter::events::{Event, Listener, Wants, Writer};
-use adapter::keyspace::MOST_DATABASES;
+use adapter::events::{Event, EventInterest, Listener, Writer};
+use adapter::keyspace::MAX_DATABASES;
 use bytes::Bytes;
 use conf::Live;
 use dashmap::DashMap;
 use metrics::Gauge;
 
-use crate::clients::{Client, Clients, Directive, Tracks};
+use crate::clients::{Client, Clients, Directive, TrackingInfo};
 use crate::resp::Protocol;
-use notice::Notice;
-pub(crate) use notice::is_for;
+use invalidation::Invalidation;
+pub(crate) use invalidation::is_for;
 use prefixes::Prefixes;
 use table::{Evicted, Table};
 pub(crate) use tracker::{Options, Tracker, reads};
@@ -112,7 +112,7 @@ impl Tracking {
             // Before the connection reads anything: see `Listeners::tell`.
             fence(Ordering::SeqCst);
         }
-        let tracks = Tracks {
+        let tracks = TrackingInfo {
             redirect: options.redirect,
             broadcasts: options.broadcasts,
             no_loop: options.no_loop,
@@ -179,7 +179,7 @@ impl Tracking {
             }
         }
         drop(table);
-        self.tell_of_evicted(evicted);
+        self.invalidate_evicted(evicted);
     }
 
     /// Evicts keys until the table is within its limit, which may have been lowered.
@@ -188,7 +188,7 @@ impl Tracking {
             let most = self.config.load().limits.tracking_table_max_keys;
             let mut evicted = Vec::new();
             let is_more = most > 0 && self.table().evict(most, &mut evicted);
-            self.tell_of_evicted(evicted);
+            self.invalidate_evicted(evicted);
             if !is_more {
                 return;
             }
@@ -196,15 +196,15 @@ impl Tracking {
         }
     }
 
-    fn tell_of_evicted(&self, evicted: Vec<Evicted>) {
+    fn invalidate_evicted(&self, evicted: Vec<Evicted>) {
         for Evicted { key, connections } in evicted {
-            self.tell_of_key(&key, &connections);
+            self.invalidate_key(&key, &connections);
         }
     }
 
     /// Invalidates a client's whole cache.
-    pub(crate) fn doubt(&self, client: &Client) {
-        self.tell(client, &Notice::of_all());
+    pub(crate) fn invalidate_all(&self, client: &Client) {
+        self.tell(client, &Invalidation::of_all());
     }
 
     /// The numbers for `INFO`.
@@ -222,11 +222,11 @@ impl Tracking {
         }
     }
 
-    fn tell_of_key(&self, key: &[u8], connections: &[u64]) {
+    fn invalidate_key(&self, key: &[u8], connections: &[u64]) {
         if connections.is_empty() {
             return;
         }
-        let notice = Notice::of_keys([Bytes::copy_from_slice(key)]);
+        let notice = Invalidation::of_keys([Bytes::copy_from_slice(key)]);
         for connection in connections {
             if let Some(client) = self.tracker(*connection, |tracks| !tracks.broadcasts) {
                 self.tell(&client, &notice);
@@ -242,7 +242,7 @@ impl Tracking {
         if keys.len() > SWEPT_AT_ONCE {
             let _ = std::thread::Builder::new().name("tracking".to_owned()).spawn(move || drop(keys));
         }
-        let notice = Notice::of_all();
+        let notice = Invalidation::of_all();
         let all: Vec<_> = self.trackers.iter().map(|entry| Arc::clone(entry.value())).collect();
         for client in all {
             if client.shown().tracks.is_some() {
@@ -254,7 +254,7 @@ impl Tracking {
     /// Sends `BCAST` clients one invalidation per prefix.
     fn broadcast(&self, prefixes: &Prefixes, changed: BTreeMap<Bytes, Changed>) {
         for (prefix, keys) in changed {
-            let whole = Notice::of_keys(keys.keys().cloned());
+            let whole = Invalidation::of_keys(keys.keys().cloned());
             for connection in prefixes.connections(&prefix) {
                 let Some(client) = self.tracker(connection, |tracks| tracks.broadcasts) else { continue };
                 let is_own = |by: &Option<u64>| *by == Some(connection);
@@ -265,14 +265,14 @@ impl Tracking {
                 let others: Vec<Bytes> =
                     keys.iter().filter(|(_, by)| !is_own(by)).map(|(key, _)| key.clone()).collect();
                 if !others.is_empty() {
-                    self.tell(&client, &Notice::of_keys(others));
+                    self.tell(&client, &Invalidation::of_keys(others));
                 }
             }
         }
     }
 
     /// The client, if it has tracking on and its options satisfy `way`.
-    fn tracker(&self, connection: u64, way: impl Fn(&Tracks) -> bool) -> Option<Arc<Client>> {
+    fn tracker(&self, connection: u64, way: impl Fn(&TrackingInfo) -> bool) -> Option<Arc<Client>> {
         let client = Arc::clone(self.trackers.get(&connection)?.value());
         let tracks = client.shown().tracks;
         tracks.is_some_and(|tracks| way(&tracks)).then_some(client)
@@ -284,7 +284,7 @@ impl Tracking {
     }
 
     /// Sends an invalidation to a client, or to its redirect target.
-    fn tell(&self, client: &Client, notice: &Notice) {
+    fn tell(&self, client: &Client, notice: &Invalidation) {
         let (tracks, protocol) = {
             let shown = client.shown();
             (shown.tracks, shown.protocol)
@@ -306,7 +306,7 @@ impl Tracking {
                 tracks.is_broken = true;
             }
             if protocol == Protocol::Resp3 {
-                client.push(notice::broken(redirect));
+                client.push(invalidation::broken(redirect));
             }
             return;
         };
@@ -332,8 +332,8 @@ impl Tracking {
 }
 
 impl Listener for Tracking {
-    fn wants(&self) -> Wants {
-        Wants { changes: self.known.load(Ordering::SeqCst) > 0, ..Wants::default() }
+    fn wants(&self) -> EventInterest {
+        EventInterest { changes: self.known.load(Ordering::SeqCst) > 0, ..EventInterest::default() }
     }
 
     fn hear(&self, events: &[Event]) {
@@ -351,7 +351,7 @@ impl Listener for Tracking {
                         self.remember(*connection, keys.iter().map(|key| &key[..]));
                     }
                 }
-                Event::Changed(key) if key.database >= MOST_DATABASES || key.key.starts_with(RESERVED) => {}
+                Event::Changed(key) if key.database >= MAX_DATABASES || key.key.starts_with(RESERVED) => {}
                 Event::Changed(key) => {
                     let (own, called) = match by {
                         Writer::Others => (None, None),
@@ -360,7 +360,7 @@ impl Listener for Tracking {
                     };
                     let quiet = own.or(called).filter(|connection| self.is_quiet(*connection));
                     let connections = self.table().take(&key.key, quiet);
-                    self.tell_of_key(&key.key, &connections);
+                    self.invalidate_key(&key.key, &connections);
                     // As in Redis, `NOLOOP` does not hide the writes of a `BCAST` client's own scripts.
                     for prefix in prefixes.of(&key.key) {
                         broadcasts.entry(prefix.clone()).or_default().insert(key.key.clone(), own);

@@ -10,7 +10,7 @@ use indexmap::IndexMap;
 use smallvec::SmallVec;
 
 /// The maximum number of keys evicted per call, because the limit may have been lowered sharply.
-const MOST_EVICTED: usize = 100;
+const MAX_EVICTED: usize = 100;
 
 /// Sorted connection numbers.
 pub(super) type Connections = SmallVec<[u64; 2]>;
@@ -58,7 +58,7 @@ impl Table {
 
     /// Evicts one batch of random keys, down to `most`. Returns whether the table is still too large.
     pub(super) fn evict(&mut self, most: usize, evicted: &mut Vec<Evicted>) -> bool {
-        for _ in 0..MOST_EVICTED {
+        for _ in 0..MAX_EVICTED {
             if self.keys.len() <= most {
                 break;
             }

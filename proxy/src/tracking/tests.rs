@@ -151,7 +151,7 @@ async fn tracking_enabled_during_an_apply_misses_no_change() {
     /// Turns tracking on right after the storage has asked which events are wanted.
     struct Late(Told, Mutex<Option<Peer>>);
     impl Listener for Late {
-        fn wants(&self) -> Wants {
+        fn wants(&self) -> EventInterest {
             let wants = self.0.tracking.wants();
             self.1
                 .lock()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use adapter::Spec;
-use adapter::command::by::Author;
+use adapter::command::attribution::Attribution;
 use adapter::command::{Flags, Handler, Keys};
 use bytes::Bytes;
 
@@ -47,9 +47,9 @@ impl Tracker {
     }
 
     /// The attribution to log with a command. Only tracked reads and `NOLOOP` need one.
-    pub(crate) fn author(&self, connection: u64, spec: &Spec) -> Option<Author> {
+    pub(crate) fn author(&self, connection: u64, spec: &Spec) -> Option<Attribution> {
         let (tracks, no_loop) = (self.remembers(spec), self.options.is_some_and(|options| options.no_loop));
-        (tracks || no_loop).then_some(Author { connection, tracks })
+        (tracks || no_loop).then_some(Attribution { connection, tracks })
     }
 
     /// The approximate memory usage.

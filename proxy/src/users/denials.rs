@@ -14,12 +14,12 @@ use conf::{Live, redis_parameters};
 use crate::clients::Client;
 
 /// The default length of the log, as in Redis.
-const MOST: usize = 128;
+const DEFAULT_MAX_ENTRIES: usize = 128;
 
 /// The number of recent entries that are searched for a duplicate.
-const LOOKED_THROUGH: usize = 10;
+const MERGE_SEARCH_DEPTH: usize = 10;
 /// Duplicates are merged only within this interval.
-const TOGETHER: Duration = Duration::from_secs(60);
+const MERGE_WINDOW: Duration = Duration::from_secs(60);
 
 /// Why access was denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,9 +119,9 @@ impl Denials {
                 && entry.place == place
                 && entry.object == object
                 && entry.user == user
-                && now.saturating_sub(entry.updated) <= TOGETHER
+                && now.saturating_sub(entry.updated) <= MERGE_WINDOW
         };
-        let known = entries.iter().take(LOOKED_THROUGH).position(goes_on);
+        let known = entries.iter().take(MERGE_SEARCH_DEPTH).position(goes_on);
         if let Some(mut entry) = known.and_then(|index| entries.remove(index)) {
             (entry.count, entry.updated, entry.client) = (entry.count + 1, now, client);
             entries.push_front(entry);
@@ -144,7 +144,7 @@ impl Denials {
     /// How many entries are kept (`acllog-max-len`).
     fn most(&self) -> usize {
         let remembered = |parameter| self.config.load().redis.parameters.value(parameter).parse().ok();
-        redis_parameters::by_name("acllog-max-len").and_then(remembered).unwrap_or(MOST)
+        redis_parameters::by_name("acllog-max-len").and_then(remembered).unwrap_or(DEFAULT_MAX_ENTRIES)
     }
 
     /// The number of denials for `reason`.

@@ -23,13 +23,13 @@ use std::time::Duration;
 use adapter::acl::{DEFAULT, User};
 use adapter::command::acl;
 use adapter::error::Outcome;
-use adapter::events::{Event, Listener, Wants};
+use adapter::events::{Event, EventInterest, Listener};
 use adapter::{Reply, Stop};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
 use conf::{ClusterConfig, Consistency, Live};
 use raft::Handle;
-use raft::listener::Guesses;
+use raft::listener::AuthThrottle;
 use raft::status::Role;
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep};
@@ -40,19 +40,19 @@ pub(crate) use denials::{Denials, Place, Reason};
 pub(crate) use pending::Pending;
 
 /// The delay before a failed read of the users is retried.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How often a client checks whether the storage has been rebuilt.
 const WHILE_LOADING: Duration = Duration::from_millis(20);
 
 /// A client's user. `None` is the built-in unrestricted `default`, which is not stored in the cluster.
-pub(crate) type Who = Option<Arc<User>>;
+pub(crate) type SessionUser = Option<Arc<User>>;
 
 /// This node's cache of the ACL users, with its login and denial state.
 pub(crate) struct Users {
     handle: Handle,
     config: Live,
-    heard: Arc<Heard>,
+    heard: Arc<AclChangeCounter>,
     table: ArcSwap<Table>,
     /// Serializes reloads of `table`.
     reading: Mutex<()>,
@@ -64,12 +64,12 @@ pub(crate) struct Users {
     /// The ACL log.
     pub(crate) denials: Arc<Denials>,
     /// Recent wrong passwords, by address.
-    pub(crate) guesses: Guesses,
+    pub(crate) guesses: AuthThrottle,
 }
 
 /// A client's credentials, kept while they may have to be verified again.
 #[derive(Debug, Default)]
-pub(crate) enum Proof {
+pub(crate) enum Credentials {
     /// No credentials: the client is `default`.
     #[default]
     None,
@@ -80,14 +80,14 @@ pub(crate) enum Proof {
 }
 
 /// Counts the ACL changes applied since the process started.
-struct Heard {
+struct AclChangeCounter {
     changes: AtomicU64,
     told: Notify,
 }
 
-impl Listener for Heard {
-    fn wants(&self) -> Wants {
-        Wants::default()
+impl Listener for AclChangeCounter {
+    fn wants(&self) -> EventInterest {
+        EventInterest::default()
     }
 
     fn hear(&self, events: &[Event]) {
@@ -97,7 +97,7 @@ impl Listener for Heard {
     }
 }
 
-impl Heard {
+impl AclChangeCounter {
     fn change(&self) {
         self.changes.fetch_add(1, Ordering::Release);
         self.told.notify_one();
@@ -130,7 +130,7 @@ impl Table {
     }
 
     /// The session identity for a user name, or `None` if there is no such user.
-    pub(crate) fn who(&self, name: &[u8]) -> Option<Who> {
+    pub(crate) fn who(&self, name: &[u8]) -> Option<SessionUser> {
         match self.users.get(name) {
             None if name == DEFAULT => Some(None),
             known => known.map(|user| Some(Arc::clone(user))),
@@ -142,23 +142,23 @@ impl Table {
         &self,
         config: &ClusterConfig,
         names: &'a [String],
-    ) -> Option<(&'a str, Who)> {
+    ) -> Option<(&'a str, SessionUser)> {
         let may_log_in = |name: &&String| self.find(config, name.as_bytes()).is_some_and(|user| user.is_on);
         let name = names.iter().find(may_log_in)?;
         Some((name, self.who(name.as_bytes())?))
     }
 
     /// The user that these credentials authenticate, if any.
-    pub(crate) fn proven(&self, config: &ClusterConfig, proof: &Proof) -> Option<Who> {
+    pub(crate) fn proven(&self, config: &ClusterConfig, proof: &Credentials) -> Option<SessionUser> {
         match proof {
-            Proof::None => None,
-            Proof::Certificate(names) => self.certified(config, names).map(|(_, who)| who),
-            Proof::Password(name, password) => self.log_in(config, name, password),
+            Credentials::None => None,
+            Credentials::Certificate(names) => self.certified(config, names).map(|(_, who)| who),
+            Credentials::Password(name, password) => self.log_in(config, name, password),
         }
     }
 
     /// The user with this name, if the password is valid.
-    fn log_in(&self, config: &ClusterConfig, name: &[u8], password: &[u8]) -> Option<Who> {
+    fn log_in(&self, config: &ClusterConfig, name: &[u8], password: &[u8]) -> Option<SessionUser> {
         self.find(config, name).filter(|user| user.is(password))?;
         self.who(name)
     }
@@ -181,8 +181,8 @@ impl Users {
     /// Creates an empty cache, and subscribes to the storage's ACL changes.
     pub(crate) fn new(handle: Handle, config: Live) -> Self {
         // Start at 1, so that the empty table is outdated and the first access loads it.
-        let heard = Arc::new(Heard { changes: AtomicU64::new(1), told: Notify::new() });
-        handle.adapter().listeners().add(Arc::<Heard>::clone(&heard));
+        let heard = Arc::new(AclChangeCounter { changes: AtomicU64::new(1), told: Notify::new() });
+        handle.adapter().listeners().add(Arc::<AclChangeCounter>::clone(&heard));
         let (table, denials) = (ArcSwap::default(), Arc::new(Denials::new(config.clone())));
         Self {
             handle,
@@ -194,7 +194,7 @@ impl Users {
             committing: Mutex::default(),
             has_caught_up: AtomicBool::new(false),
             denials,
-            guesses: Guesses::default(),
+            guesses: AuthThrottle::default(),
         }
     }
 
@@ -271,7 +271,7 @@ impl Users {
         config: &ClusterConfig,
         name: &[u8],
         password: &[u8],
-    ) -> Outcome<Option<Who>> {
+    ) -> Outcome<Option<SessionUser>> {
         let known = self.now().await?.log_in(config, name, password);
         if known.is_some() || self.has_caught_up() {
             return Ok(known);
@@ -321,7 +321,7 @@ impl Users {
     /// Retries until this node has caught up, which makes earlier connections recheck their credentials.
     async fn catch_up(&self) {
         while self.learn().await.is_err() {
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
         let path = self.config.load().listen.acl_file.clone();
         let has_users = path.is_some_and(|path| file::read(&path).is_ok_and(|users| !users.is_empty()));
@@ -337,7 +337,7 @@ impl Users {
             // Reload eagerly, because protected mode checks new connections against the cached table.
             if let Err(error) = self.now().await {
                 tracing::warn!(?error, "the users cannot be read");
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
                 continue;
             }
             clients.all().iter().for_each(|client| client.nudge());

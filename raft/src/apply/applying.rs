@@ -15,9 +15,9 @@ use crate::report::status::Busy;
 /// A run that takes at least this long extends deadlines. It also counts as the cause of lag for this long afterwards.
 const LONG: Duration = Duration::from_millis(500);
 /// A run that takes this long no longer extends deadlines, because it may never finish.
-pub(crate) const HOPELESS: Duration = Duration::from_secs(600);
+pub(crate) const MAX_RUN_WAIT: Duration = Duration::from_secs(600);
 /// The maximum time by which another node is expected to finish a long run later than this node.
-const MOST_BEHIND: Duration = Duration::from_secs(30);
+const MAX_PEER_LAG: Duration = Duration::from_secs(30);
 /// The interval at which a waiting request checks again for a long run.
 pub(crate) const PAUSE: Duration = Duration::from_millis(250);
 
@@ -49,7 +49,7 @@ impl Applying {
         self.1.send_modify(|count| *count += 1);
         let (applying, began) = (Arc::clone(self), Instant::now());
         tokio::spawn(async move {
-            let _ = tokio::time::timeout(HOPELESS, speculating).await;
+            let _ = tokio::time::timeout(MAX_RUN_WAIT, speculating).await;
             // The leader may need longer, and the upload's last entry is still to come.
             applying.lock().note_end(began.elapsed());
             applying.1.send_modify(|count| *count -= 1);
@@ -66,11 +66,11 @@ impl Applying {
     /// duration.
     pub(crate) fn is_long(&self) -> bool {
         let State { began, ended, took } = *self.lock();
-        let is_long = |began: Instant| (LONG..HOPELESS).contains(&began.elapsed());
+        let is_long = |began: Instant| (LONG..MAX_RUN_WAIT).contains(&began.elapsed());
         let is_speculating = *self.1.borrow() > 0;
         is_speculating
             || began.is_some_and(is_long)
-            || ended.is_some_and(|ended| ended.elapsed() < took.min(MOST_BEHIND))
+            || ended.is_some_and(|ended| ended.elapsed() < took.min(MAX_PEER_LAG))
     }
 
     /// The duration of the current run, if it is long. A failed storage does not count as busy.
@@ -137,14 +137,14 @@ mod tests {
         assert!(!applying.is_long());
         applying.lock().began = Instant::now().checked_sub(LONG);
         assert!(applying.is_long());
-        applying.lock().began = Instant::now().checked_sub(HOPELESS);
+        applying.lock().began = Instant::now().checked_sub(MAX_RUN_WAIT);
         assert!(!applying.is_long());
         applying.lock().began = Instant::now().checked_sub(20 * LONG);
         drop(running);
         assert!(applying.is_long(), "those behind it are waited for");
         applying.lock().ended = Instant::now().checked_sub(LONG);
         assert!(applying.is_long(), "a slower leader is waited for");
-        applying.lock().ended = Instant::now().checked_sub(MOST_BEHIND);
+        applying.lock().ended = Instant::now().checked_sub(MAX_PEER_LAG);
         assert!(!applying.is_long());
     }
 }

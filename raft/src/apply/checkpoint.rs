@@ -16,7 +16,7 @@ use crate::host;
 use crate::integrity::quarantine::Quarantine;
 
 /// The maximum number of pending digest requests.
-pub const MOST_AWAITED: usize = 16;
+pub const MAX_PENDING_DIGESTS: usize = 16;
 
 /// Why there is no digest at an index.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +36,7 @@ pub enum DigestError {
         index: u64,
     },
     /// Too many digest requests are pending.
-    #[error("digests at {MOST_AWAITED} indices are already pending")]
+    #[error("digests at {MAX_PENDING_DIGESTS} indices are already pending")]
     Busy,
     /// The storage failed.
     #[error("{0}")]
@@ -105,7 +105,7 @@ impl Checkpointer {
         }
         let mut awaited = self.awaited();
         awaited.retain(|awaited| !awaited.tell.is_closed());
-        if awaited.len() >= MOST_AWAITED {
+        if awaited.len() >= MAX_PENDING_DIGESTS {
             return Err(DigestError::Busy);
         }
 
@@ -147,3 +147,7 @@ impl Checkpointer {
         self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{Checkpointer as Freezer, MAX_PENDING_DIGESTS as MOST_AWAITED};

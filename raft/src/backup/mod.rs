@@ -3,12 +3,12 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | this one | a backup's metadata about its source cluster |
-//! | [`taken`] | snapshots that a client downloads in chunks |
+//! | [`downloads`] | snapshots that a client downloads in chunks |
 //! | [`source`] | a member's snapshots and committed entries, for scheduled backups |
 //! | [`unconfirmed`] | the label of a backup that was taken without a quorum |
 
+mod downloads;
 mod source;
-mod taken;
 mod unconfirmed;
 
 use adapter::Position;
@@ -16,10 +16,12 @@ use serde::Serialize;
 
 pub use crate::log_store::LogHold;
 pub use crate::state_machine::replay::{EntryCommands, Replay, ReplayError, commands_in, time_of};
+pub use downloads::{
+    Backups, Hold, IDLE, MAX_BACKUP_CHUNK_BYTES, MAX_DOWNLOADS, Piece, StartedBackup, TakeError,
+};
 pub use source::{LogError, Point, Source};
-pub use taken::{Backups, Begun, Hold, IDLE, MOST, MOST_PIECE, Piece, TakeError};
 
-use crate::state_machine::{Mark, MarkError};
+use crate::state_machine::{AppliedMetadata, MarkError};
 use crate::types::NodeId;
 
 /// Where a backup's data comes from.
@@ -52,7 +54,7 @@ impl Origin {
         if position.mark.is_empty() {
             return Ok(Self { index: position.index, ..Self::default() });
         }
-        let mark = Mark::of(position)?;
+        let mark = AppliedMetadata::of(position)?;
         let membership = mark.membership.membership();
         let voters: Vec<NodeId> = membership.voter_ids().collect();
         let members = membership.nodes().map(|(id, peer)| OriginMember {
@@ -68,3 +70,9 @@ impl Origin {
         })
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{MAX_BACKUP_CHUNK_BYTES as MOST_PIECE, MAX_DOWNLOADS as MOST, StartedBackup as Begun};
+#[doc(hidden)]
+pub use crate::restore::{Restore, RestoreError};

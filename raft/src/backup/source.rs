@@ -13,7 +13,7 @@ use crate::apply::checkpoint::Checkpointer;
 use crate::codec::encode_entry;
 use crate::log_store::LogReader;
 use crate::state_machine::history::{self, History};
-use crate::state_machine::{Mark, MarkError, Progress};
+use crate::state_machine::{AppliedMetadata, MarkError, Progress};
 use crate::types::Entry;
 
 /// A place in one history of the log. Two logs that share a point have the same entries up to it.
@@ -29,7 +29,7 @@ impl Point {
     /// The point at which a backup was taken. The hash is 0 for a standalone node.
     pub fn of(header: &Header) -> Result<Self, MarkError> {
         let position = &header.applied.position;
-        let history = if position.mark.is_empty() { None } else { Mark::of(position)?.history };
+        let history = if position.mark.is_empty() { None } else { AppliedMetadata::of(position)?.history };
         Ok(Self { index: position.index, hash: history.unwrap_or(0) })
     }
 
@@ -86,13 +86,14 @@ impl Source {
         }
     }
 
-    async fn marked_snapshot(&self) -> Result<(Box<dyn Snapshot>, Mark), TakeError> {
+    async fn marked_snapshot(&self) -> Result<(Box<dyn Snapshot>, AppliedMetadata), TakeError> {
         let applied = self.applied();
         let snapshot = self.checkpointer.snapshot().await?;
         if snapshot.applied().position.index < applied {
             return Err(TakeError::Behind);
         }
-        let mark = Mark::of(&snapshot.applied().position).map_err(StorageError::engine("take a snapshot"))?;
+        let mark = AppliedMetadata::of(&snapshot.applied().position)
+            .map_err(StorageError::engine("take a snapshot"))?;
         Ok((snapshot, mark))
     }
 

@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use adapter::snapshot::{Digest, Header, Origin, read_header, with_header};
 use adapter::{Applied, Position, Snapshot, StorageError};
 
-use crate::state_machine::Mark;
+use crate::state_machine::AppliedMetadata;
 use crate::version;
 
 const LABEL: &[u8] = b"\0taken without a quorum";
@@ -33,7 +33,7 @@ impl Snapshot for Unconfirmed {
 }
 
 fn labelled(position: &Position) -> Result<Position, StorageError> {
-    let mark = Mark::of(position).map_err(StorageError::engine("label a backup"))?;
+    let mark = AppliedMetadata::of(position).map_err(StorageError::engine("label a backup"))?;
     let full = mark.position().map_err(StorageError::engine("label a backup"))?.mark;
     // The first version omits its number and the upload, and the label must not be read as those.
     let omitted: &[u8] = if mark.version == version::FIRST && mark.upload.is_none() { &[1, 0] } else { &[] };
@@ -72,12 +72,15 @@ mod tests {
     #[test]
     fn the_label_leaves_the_mark_of_every_version_readable() {
         for version in version::FIRST..=version::newest() {
-            let mut mark = Mark { applied: Some(LogId { index: 7, ..LogId::default() }), ..Mark::default() };
+            let mut mark = AppliedMetadata {
+                applied: Some(LogId { index: 7, ..LogId::default() }),
+                ..AppliedMetadata::default()
+            };
             mark.raise_version(version).unwrap();
             let plain = mark.position().unwrap();
             let position = labelled(&plain).unwrap();
             assert_eq!((is_labelled(&plain), is_labelled(&position)), (false, true));
-            assert_eq!(Mark::of(&position).unwrap(), mark);
+            assert_eq!(AppliedMetadata::of(&position).unwrap(), mark);
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::apply::awaited::Awaited;
 use crate::apply::committed::Committed;
 use crate::dedup::{Outstanding, Ticket, encode_label};
 use crate::disk_space::Room;
-use crate::election::leadership::{Leadership, Patience};
+use crate::election::leadership::{Leadership, StaleLeaderTimeouts};
 use crate::election::majority;
 use crate::error::ProposeError;
 use crate::host;
@@ -42,7 +42,7 @@ use crate::types::{NodeId, Raft, Vote};
 /// Implements `Consensus` with openraft on the leader and with forwarding on other nodes.
 pub(crate) struct RaftConsensus {
     pub(crate) leadership: Leadership,
-    pub(crate) means: Means,
+    pub(crate) means: ConsensusDeps,
     /// The vote under which the last batch was created.
     vote: Mutex<Vote>,
     /// Serializes uploads.
@@ -52,7 +52,7 @@ pub(crate) struct RaftConsensus {
 }
 
 /// The dependencies of `RaftConsensus`.
-pub(crate) struct Means {
+pub(crate) struct ConsensusDeps {
     pub(crate) raft: Raft,
     pub(crate) adapter: Arc<dyn Adapter>,
     pub(crate) busy: Arc<Applying>,
@@ -68,7 +68,7 @@ pub(crate) struct Means {
 }
 
 impl RaftConsensus {
-    pub(crate) fn new(leadership: Leadership, means: Means) -> Self {
+    pub(crate) fn new(leadership: Leadership, means: ConsensusDeps) -> Self {
         Self {
             leadership,
             means,
@@ -209,24 +209,28 @@ impl Consensus for RaftConsensus {
         let Some(pool) = self.leadership.peer(leader) else { return not_done };
         let earlier = deadlines.iter().map(|deadline| last - *deadline);
         let body = wire::encode_groups(until, earlier.zip(groups), encode_label(groups, tickets));
-        let patience = Patience { elsewhere: Patience::AFTER_TRANSFER, nowhere: self.leadership.silence() };
+        let patience = StaleLeaderTimeouts {
+            elsewhere: StaleLeaderTimeouts::AFTER_TRANSFER,
+            nowhere: self.leadership.silence(),
+        };
         let given_up = async {
             tokio::select! {
                 () = self.leadership.lost(leader, patience) => {}
                 () = self.patience_ends(last) => {}
             }
         };
-        let answers = match pool.call_unless(path::PROPOSE, body, last + applying::HOPELESS, given_up).await {
-            Ok(answer) => wire::decode::<Proposed>(&answer).map(|(answers, reading)| {
-                self.leadership.heard_clock(leader, reading);
-                answers
-            }),
-            Err(CallError::Lost { .. }) => Ok(Vec::new()),
-            Err(error @ (CallError::NotSent { .. } | CallError::Refused { .. })) => {
-                tracing::debug!(%error, "commands were not forwarded");
-                return not_done;
-            }
-        };
+        let answers =
+            match pool.call_unless(path::PROPOSE, body, last + applying::MAX_RUN_WAIT, given_up).await {
+                Ok(answer) => wire::decode::<Proposed>(&answer).map(|(answers, reading)| {
+                    self.leadership.heard_clock(leader, reading);
+                    answers
+                }),
+                Err(CallError::Lost { .. }) => Ok(Vec::new()),
+                Err(error @ (CallError::NotSent { .. } | CallError::Refused { .. })) => {
+                    tracing::debug!(%error, "commands were not forwarded");
+                    return not_done;
+                }
+            };
         // The caller treats groups without a reply as outcome unknown.
         answers.unwrap_or_default().into_iter().map(outcome).collect()
     }

@@ -10,14 +10,14 @@ use tokio::time::{Duration, sleep};
 use super::RaftConsensus;
 use crate::host;
 use crate::proposer::{Outcome, Route};
-use crate::state_machine::Mark;
+use crate::state_machine::AppliedMetadata;
 use crate::task::boxed::Boxed;
 use crate::version;
 
 /// The chunk size in bytes, small enough for every node to persist quickly.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// The maximum number of chunks that are proposed but not yet applied.
-const PIECES_UNDER_WAY: usize = 4;
+const MAX_CHUNKS_IN_FLIGHT: usize = 4;
 
 /// The polling interval while a leadership transfer is in progress.
 const TRANSFER_PAUSE: Duration = Duration::from_millis(10);
@@ -36,9 +36,9 @@ impl RaftConsensus {
         let total = groups.iter().map(|group| group.bytes().len() as u64).sum();
         let count = groups.iter().map(CommandBuffer::count).sum();
         let (upload, mut offset, mut under_way) = (host::random(), 0, VecDeque::new());
-        let pieces = groups.iter().flat_map(|group| group.bytes().chunks(PIECE));
-        for piece in pieces.map(Some).chain([None; PIECES_UNDER_WAY]) {
-            if under_way.len() == PIECES_UNDER_WAY || piece.is_none() {
+        let pieces = groups.iter().flat_map(|group| group.bytes().chunks(CHUNK_BYTES));
+        for piece in pieces.map(Some).chain([None; MAX_CHUNKS_IN_FLIGHT]) {
+            if under_way.len() == MAX_CHUNKS_IN_FLIGHT || piece.is_none() {
                 let oldest: Option<Boxed<'_, Outcome>> = under_way.pop_front();
                 let Some(oldest) = oldest else { continue };
                 if !matches!(oldest.await, Outcome::Done(_)) {
@@ -77,8 +77,8 @@ impl RaftConsensus {
 
     /// Whether the cluster version supports chunked uploads.
     pub(super) fn may_upload(&self) -> bool {
-        Mark::of(&self.means.adapter.applied().position)
-            .is_ok_and(|mark| mark.version >= version::WITH_PIECES)
+        AppliedMetadata::of(&self.means.adapter.applied().position)
+            .is_ok_and(|mark| mark.version >= version::WITH_CHUNKS)
     }
 
     /// Tells the nodes to discard the chunks of an upload. After a leader change they do so on their own.

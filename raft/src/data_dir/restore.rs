@@ -20,7 +20,7 @@ use openraft::{CommittedLeaderId, Membership};
 use crate::data_dir::identity::{self, IdentityError, RESTORING, STANDALONE};
 use crate::node::enrollment::members;
 use crate::node::error::StartError;
-use crate::state_machine::Mark;
+use crate::state_machine::AppliedMetadata;
 use crate::state_machine::files::{self, Files};
 use crate::types::{LogId, Members, StoredMembership};
 use crate::version;
@@ -112,7 +112,7 @@ impl Restore {
 
     /// Stores the backup as a member's snapshot.
     pub fn lay_down(&self, backup: impl Read) -> Result<(), RestoreError> {
-        let mark = Mark::of(&self.header.applied.position).map_err(malformed)?;
+        let mark = AppliedMetadata::of(&self.header.applied.position).map_err(malformed)?;
         let path = self.directory.join("snapshots");
         let failed = |source| RestoreError::Io { path: path.clone(), source };
         let snapshots = Files::open(path.clone()).map_err(failed)?;
@@ -152,7 +152,7 @@ impl Restore {
                 continue;
             }
             // A crash may have left the marker under its temporary name.
-            if !began && name != format!("{RESTORING}.{}", durable_file::UNFINISHED).as_str() {
+            if !began && name != format!("{RESTORING}.{}", durable_file::TEMP_EXTENSION).as_str() {
                 return Err(RestoreError::NotEmpty(directory.clone()));
             }
             let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
@@ -189,11 +189,11 @@ fn new_header(members: &Members, cluster_id: &str, from: &Header) -> Result<Head
     let version = match from.applied.position.mark.is_empty() {
         true if from.version >= snapshot::Version::WithRevisions => version::newest(),
         true => version::FIRST,
-        false => Mark::of(&from.applied.position).map_err(malformed)?.version,
+        false => AppliedMetadata::of(&from.applied.position).map_err(malformed)?.version,
     };
     version::check(version).map_err(|error| malformed(error.to_string()))?;
     let history = (version >= version::WITH_HISTORY).then_some(0);
-    let mut mark = Mark { applied: Some(log_id), version, history, ..Mark::default() };
+    let mut mark = AppliedMetadata { applied: Some(log_id), version, history, ..AppliedMetadata::default() };
     mark.set_membership(StoredMembership::new(Some(log_id), membership));
     let mut header = Header { cluster_id: cluster_id.as_bytes().to_vec().into(), ..from.clone() };
     header.applied.position = mark.position().map_err(malformed)?;

@@ -67,7 +67,7 @@ impl NodeDiscovery {
     }
 
     /// Records that a connection reached the wrong node, so that the next one starts with the next address.
-    pub(crate) fn met_a_stranger(&self) {
+    pub(crate) fn reached_wrong_node(&self) {
         self.strangers.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -202,7 +202,7 @@ mod tests {
         let at = |listener: &TcpListener| listener.local_addr().unwrap();
         let discovery = NodeDiscovery::new(at(&stranger).to_string(), Some(at(&member).to_string()));
         assert_eq!(discovery.connect(WITHIN).await.unwrap().peer_addr().unwrap(), at(&stranger));
-        discovery.met_a_stranger();
+        discovery.reached_wrong_node();
         assert_eq!(discovery.connect(WITHIN).await.unwrap().peer_addr().unwrap(), at(&member));
     }
 

@@ -16,7 +16,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why this node cannot identify itself among the addresses of `cluster.join`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Unplaced {
+pub(crate) enum OwnAddressError {
     #[error("its address {0} is not among those of cluster.join")]
     NotListed(String),
     #[error(
@@ -29,14 +29,14 @@ pub(crate) enum Unplaced {
 
 /// The result of one lookup.
 #[derive(Clone, Debug)]
-pub(crate) struct Roll {
+pub(crate) struct ResolvedSeeds {
     /// `host:port` of each node, in an order that does not depend on the configuration's or the name server's.
     pub(crate) addresses: Vec<String>,
     /// This node's index among them.
-    pub(crate) own: Result<usize, Unplaced>,
+    pub(crate) own: Result<usize, OwnAddressError>,
 }
 
-impl Roll {
+impl ResolvedSeeds {
     /// Looks the nodes up. Without `advertise.raft`, the first address that is found to be this node's becomes its
     /// advertised address.
     pub(crate) async fn resolve(config: &ClusterConfig) -> Self {
@@ -74,11 +74,11 @@ async fn look_up(address: &str) -> Vec<SocketAddr> {
     timeout(LOOKUP_TIMEOUT, look_up_one(address)).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
-async fn locate(addresses: &[String], config: &ClusterConfig) -> Result<usize, Unplaced> {
+async fn locate(addresses: &[String], config: &ClusterConfig) -> Result<usize, OwnAddressError> {
     let advertise = &config.advertise;
     if let Some(own) = advertise.raft.as_ref().or(advertise.discovered.get()) {
         let index = addresses.iter().position(|address| address == own);
-        return index.ok_or_else(|| Unplaced::NotListed(own.clone()));
+        return index.ok_or_else(|| OwnAddressError::NotListed(own.clone()));
     }
     let (mut lookups, listen) = (JoinSet::new(), config.listen.raft);
     for (index, address) in addresses.iter().cloned().enumerate() {
@@ -87,14 +87,14 @@ async fn locate(addresses: &[String], config: &ClusterConfig) -> Result<usize, U
         });
     }
     match lookups.join_all().await.into_iter().flatten().collect::<Vec<_>>()[..] {
-        [] => Err(Unplaced::NotFound),
+        [] => Err(OwnAddressError::NotFound),
         [index] => {
             if advertise.discovered.set(addresses[index].clone()).is_ok() {
                 tracing::info!(address = addresses[index], "this node has found its address in cluster.join");
             }
             Ok(index)
         }
-        _ => Err(Unplaced::Ambiguous),
+        _ => Err(OwnAddressError::Ambiguous),
     }
 }
 

@@ -31,14 +31,14 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long to keep waiting for a reply from a node that is no longer considered the leader.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct StaleLeaderTimeouts {
     /// When another node, possibly this one, has become leader.
     pub(crate) elsewhere: Duration,
     /// When there is no known leader.
     pub(crate) nowhere: Duration,
 }
 
-impl Patience {
+impl StaleLeaderTimeouts {
     /// For idempotent requests, which can be retried on any node.
     pub(crate) const NONE: Self = Self { elsewhere: Duration::ZERO, nowhere: Duration::ZERO };
     /// For membership changes: the leader may transfer leadership before it replies.
@@ -192,7 +192,7 @@ impl Leadership {
         leader: NodeId,
         question: (&'static str, impl Into<Outgoing>),
         deadline: Instant,
-        patience: Patience,
+        patience: StaleLeaderTimeouts,
     ) -> Result<Bytes, CallError> {
         let (path, body) = question;
         let Some(pool) = self.peer(leader) else {
@@ -209,7 +209,7 @@ impl Leadership {
             return Some(known);
         }
         let nothing = wire::encode_groups(Reading::default(), [].into_iter(), None);
-        let asked = self.ask(leader, (path::PROPOSE, nothing), deadline, Patience::NONE).await;
+        let asked = self.ask(leader, (path::PROPOSE, nothing), deadline, StaleLeaderTimeouts::NONE).await;
         let (_, reading) = wire::decode::<Proposed>(&asked.ok()?).ok()?;
         self.clocks.heard(leader, reading);
         self.clocks.deadline(leader, after())
@@ -226,7 +226,7 @@ impl Leadership {
     }
 
     /// Completes once `leader` has not been the known leader for the applicable timeout in `patience`.
-    pub(crate) async fn lost(&self, leader: NodeId, patience: Patience) {
+    pub(crate) async fn lost(&self, leader: NodeId, patience: StaleLeaderTimeouts) {
         let (mut this, mut led) = (self.clone(), Instant::now());
         loop {
             let limit = match this.route() {

@@ -74,9 +74,9 @@ impl Drop for Ballot<'_> {
 }
 
 /// Marks a candidacy as in progress until openraft has been notified.
-struct Standing<'a>(&'a Elections);
+struct CandidacyGuard<'a>(&'a Elections);
 
-impl Drop for Standing<'_> {
+impl Drop for CandidacyGuard<'_> {
     fn drop(&mut self) {
         self.0.heard().standing -= 1;
     }
@@ -84,7 +84,7 @@ impl Drop for Standing<'_> {
 
 /// The candidacy count from before an append was passed to openraft, for [`Elections::leader_heard`]. `None` if a
 /// candidacy was in progress.
-pub(crate) struct Taking(Option<u64>);
+pub(crate) struct PendingAppend(Option<u64>);
 
 impl Elections {
     /// `timeout` is the minimum and the maximum election timeout.
@@ -96,14 +96,14 @@ impl Elections {
     }
 
     /// Call before passing an append to openraft.
-    pub(crate) fn taking(&self) -> Taking {
+    pub(crate) fn taking(&self) -> PendingAppend {
         let heard = self.heard();
-        Taking((heard.standing == 0).then_some(heard.stood))
+        PendingAppend((heard.standing == 0).then_some(heard.stood))
     }
 
     /// Records an accepted append and returns how long this node promises not to vote for another. That is zero if a
     /// candidacy overlapped the append, because openraft may process the candidacy afterwards.
-    pub(crate) fn leader_heard(&self, taking: &Taking) -> Duration {
+    pub(crate) fn leader_heard(&self, taking: &PendingAppend) -> Duration {
         self.removed.store(false, Ordering::Release);
         let mut heard = self.heard();
         heard.at = Some(Instant::now());
@@ -186,10 +186,10 @@ impl Elections {
         raft.trigger().elect().await
     }
 
-    fn begin(&self, heard: &mut LeaderContact) -> Standing<'_> {
+    fn begin(&self, heard: &mut LeaderContact) -> CandidacyGuard<'_> {
         heard.stood += 1;
         heard.standing += 1;
-        Standing(self)
+        CandidacyGuard(self)
     }
 
     /// Call before passing a vote request to openraft. The node starts no election meanwhile, nor for an election
@@ -200,7 +200,7 @@ impl Elections {
     }
 
     /// Starts a candidacy, unless the node has promised a leader not to or is backing another candidate.
-    fn try_begin(&self) -> Option<Standing<'_>> {
+    fn try_begin(&self) -> Option<CandidacyGuard<'_>> {
         let mut heard = self.heard();
         let backs_another = heard.ballots > 0 || heard.voted.is_some_and(|at| at.elapsed() < self.timeout.0);
         (self.lease_left(&heard).is_zero() && !backs_another).then(|| self.begin(&mut heard))

@@ -30,14 +30,14 @@ const MAX_BYTES: usize = 1200;
 
 /// The payload of a datagram.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Beat {
+pub(super) struct HealthDatagram {
     pub(super) to: NodeId,
     /// The recipient's incarnation.
     pub(super) incarnation: u64,
     pub(super) report: Report,
 }
 
-impl Beat {
+impl HealthDatagram {
     /// Whether this datagram comes from another node and is addressed to this incarnation of `node`.
     pub(super) fn is_for(&self, node: NodeId, incarnation: u64) -> bool {
         (self.to, self.incarnation) == (node, incarnation) && self.report.node != node
@@ -59,7 +59,7 @@ impl Key {
         root.derive("raft-proxy datagrams", &[self.cluster_id.as_bytes()])
     }
 
-    pub(super) fn seal(&self, beat: &Beat) -> Vec<u8> {
+    pub(super) fn seal(&self, beat: &HealthDatagram) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         bytes.extend(wire::encode(beat));
         let tag = self.derived(&self.secrets.roots().own).tag(LABEL, &[&bytes]);
@@ -67,7 +67,7 @@ impl Key {
         bytes
     }
 
-    pub(super) fn open(&self, bytes: &[u8]) -> Option<Beat> {
+    pub(super) fn open(&self, bytes: &[u8]) -> Option<HealthDatagram> {
         let (signed, tag) = bytes.split_at_checked(bytes.len().checked_sub(TAG_BYTES)?)?;
         let roots = self.secrets.roots();
         if !roots.all().any(|root| self.derived(root).verifies(LABEL, &[signed], tag)) {
@@ -90,7 +90,7 @@ impl Datagrams {
     }
 
     /// Sends a datagram without blocking. A failed send is treated like packet loss.
-    pub(super) fn send(&self, beat: &Beat, to: SocketAddr) {
+    pub(super) fn send(&self, beat: &HealthDatagram, to: SocketAddr) {
         let bytes = self.key.seal(beat);
         if bytes.len() <= MAX_BYTES {
             let _ = self.socket.try_send_to(&bytes, to);
@@ -98,7 +98,7 @@ impl Datagrams {
     }
 
     /// Receives the next authentic datagram.
-    pub(super) async fn receive(&self) -> Beat {
+    pub(super) async fn receive(&self) -> HealthDatagram {
         let mut buffer = [0; MAX_BYTES + 1];
         loop {
             // An error here comes from an earlier `send`, for example to a closed port.
@@ -124,7 +124,7 @@ mod tests {
         Key::new(cluster_id, Secrets::new(conf::Live::new(config)))
     }
 
-    fn beat(links: u64) -> Beat {
+    fn beat(links: u64) -> HealthDatagram {
         let link = |to| LinkReport {
             to,
             measured: Measured::Down,
@@ -135,7 +135,7 @@ mod tests {
         let links = (1..=links).map(link).collect();
         let time = std::time::Duration::new(1 << 35, 999_999_999);
         let clock = ClockReport { wall: time, log: Some(time) };
-        Beat {
+        HealthDatagram {
             to: 2,
             incarnation: 1 << 42,
             report: Report { node: 1 << 53, incarnation: 1 << 42, round: 1 << 40, links, clock },
@@ -163,7 +163,7 @@ mod tests {
         assert!(beat.is_for(2, 1 << 42));
         assert!(!beat.is_for(2, (1 << 42) + 1), "the node has been started again");
         assert!(!beat.is_for(3, 1 << 42), "it is another node's");
-        let own = Beat { to: beat.report.node, ..beat };
+        let own = HealthDatagram { to: beat.report.node, ..beat };
         assert!(!own.is_for(own.to, own.incarnation), "nobody tells a node of itself");
     }
 

@@ -96,7 +96,7 @@ impl Evidence<'_> {
 }
 
 /// Debounces states by key: the reported state changes only after a new one is observed several times in a row.
-pub(super) struct Steady<K, S>(BTreeMap<K, Shown<S>>);
+pub(super) struct Debouncer<K, S>(BTreeMap<K, Shown<S>>);
 
 struct Shown<S> {
     state: S,
@@ -105,13 +105,13 @@ struct Shown<S> {
     times: u32,
 }
 
-impl<K, S> Default for Steady<K, S> {
+impl<K, S> Default for Debouncer<K, S> {
     fn default() -> Self {
         Self(BTreeMap::new())
     }
 }
 
-impl<K: Copy + Ord + Hash, S: Copy + Default + PartialEq> Steady<K, S> {
+impl<K: Copy + Ord + Hash, S: Copy + Default + PartialEq> Debouncer<K, S> {
     /// Records an observation. Returns the previous reported state if it changes.
     pub(super) fn see(&mut self, key: K, seen: S, needed: u32) -> Option<S> {
         let shown = self.0.entry(key).or_insert(Shown { state: S::default(), seen, times: 0 });
@@ -244,7 +244,7 @@ mod tests {
 
     #[test]
     fn the_reported_state_changes_after_enough_equal_observations() {
-        let mut steady = Steady::default();
+        let mut steady = Debouncer::default();
         assert_eq!(steady.see(1, LinkState::Up, 1), Some(LinkState::Unknown));
         assert_eq!(steady.see(1, LinkState::OneWay, 3), None);
         assert_eq!(steady.see(1, LinkState::OneWay, 3), None);

@@ -35,8 +35,8 @@ pub use alarms::Alarm;
 pub use view::{Fault, HealthView, LinkHealth, LinkState, MemberHealth, MemberState};
 
 use self::alarms::Alarms;
-use self::datagram::{Beat, Datagrams, Key};
-use self::judge::{Evidence, Steady};
+use self::datagram::{Datagrams, HealthDatagram, Key};
+use self::judge::{Debouncer, Evidence};
 use self::link::Link;
 use self::report::{LinkReport, Message, Report, Reports};
 use crate::host;
@@ -49,16 +49,16 @@ use crate::time::log_clock::{ClockReport, LogClock, Skews};
 use crate::types::NodeId;
 
 /// The maximum probe timeout; a shorter interval lowers it.
-const LONGEST_WAIT: Duration = Duration::from_secs(1);
+const MAX_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A report is fresh for this many intervals. A relayed report is up to two intervals old on arrival.
 const FRESH: u32 = 4;
 /// A member counts as heard for this many intervals after its last datagram.
 const HEARD: u32 = 2;
 /// Consecutive observations required before reporting a state that depends on several nodes' reports. Reports change at
 /// different times, and for up to three intervals a mix of old and new ones can suggest a wrong state.
-const SIGHTS: u32 = 4;
+const MIN_OBSERVATIONS: u32 = 4;
 /// The timeout for resolving a member's address.
-const LOOK_UP: Duration = Duration::from_millis(200);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A monitored member.
 #[derive(Clone, Debug)]
@@ -97,8 +97,8 @@ struct State {
     reports: Reports,
     /// The last alarms of each other member. They remain visible after a member has stopped because of one.
     alarms: BTreeMap<NodeId, Vec<Alarm>>,
-    shown_links: Steady<(NodeId, NodeId), LinkState>,
-    shown_members: Steady<NodeId, MemberState>,
+    shown_links: Debouncer<(NodeId, NodeId), LinkState>,
+    shown_members: Debouncer<NodeId, MemberState>,
 }
 
 /// The newest datagram of a member.
@@ -138,8 +138,8 @@ impl HealthMonitor {
             heard: BTreeMap::new(),
             reports: Reports::default(),
             alarms: BTreeMap::new(),
-            shown_links: Steady::default(),
-            shown_members: Steady::default(),
+            shown_links: Debouncer::default(),
+            shown_members: Debouncer::default(),
         };
         Arc::new(Self {
             me,
@@ -199,9 +199,9 @@ impl HealthMonitor {
         };
         let mut asking = JoinSet::new();
         for (id, pool) in self.pools() {
-            let (body, wait) = (body.clone(), self.interval.min(LONGEST_WAIT));
+            let (body, wait) = (body.clone(), self.interval.min(MAX_PROBE_TIMEOUT));
             let beat = self.datagrams.clone().zip(incarnations.get(&id)).map(|(datagrams, incarnation)| {
-                (datagrams, Beat { to: id, incarnation: *incarnation, report: report.clone() })
+                (datagrams, HealthDatagram { to: id, incarnation: *incarnation, report: report.clone() })
             });
             asking.spawn(async move {
                 let ((), answer) = tokio::join!(send_beat(beat, &pool), ask(&pool, body, wait));
@@ -232,7 +232,7 @@ impl HealthMonitor {
         let mut asking = FuturesUnordered::new();
         for (id, pool) in self.pools() {
             let body = body.clone();
-            asking.push(tokio::spawn(async move { (id, ask(&pool, body, LONGEST_WAIT).await) }));
+            asking.push(tokio::spawn(async move { (id, ask(&pool, body, MAX_PROBE_TIMEOUT).await) }));
         }
         let (mut answers, mut awaited) = (0, leader.filter(|leader| *leader != self.me));
         while (answers < wanted || awaited.is_some())
@@ -292,7 +292,7 @@ impl HealthMonitor {
 
     /// How long a member's reports may be in transit: the last round-trip time, or else the maximum probe timeout.
     pub(crate) fn transit(&self, id: NodeId) -> Duration {
-        self.state().links.get(&id).and_then(|link| link.last_round_trip).unwrap_or(LONGEST_WAIT)
+        self.state().links.get(&id).and_then(|link| link.last_round_trip).unwrap_or(MAX_PROBE_TIMEOUT)
     }
 
     /// The estimated current clocks of the members with fresh reports.
@@ -464,13 +464,13 @@ impl State {
             .collect();
         for (from, to, state) in links {
             let is_about_one_way = [state, self.shown_links.shown((from, to))].contains(&LinkState::OneWay);
-            let needed = if is_about_one_way && state != LinkState::Up { SIGHTS } else { 1 };
+            let needed = if is_about_one_way && state != LinkState::Up { MIN_OBSERVATIONS } else { 1 };
             if let Some(was) = self.shown_links.see((from, to), state, needed).filter(|_| from == me) {
                 tell_link(me, to, was, state, details.get(&to));
             }
         }
         for (member, state) in states {
-            let needed = if state == MemberState::Up { 1 } else { SIGHTS };
+            let needed = if state == MemberState::Up { 1 } else { MIN_OBSERVATIONS };
             if let Some(was) = self.shown_members.see(member, state, needed) {
                 tell_member(me, member, was, state);
             }
@@ -512,7 +512,7 @@ pub(crate) async fn leave_alarm(members: Vec<Arc<Pool>>, alarm: Alarm) {
     let mut telling = JoinSet::new();
     for pool in members {
         let body = body.clone();
-        telling.spawn(async move { drop(ask(&pool, body, LONGEST_WAIT).await) });
+        telling.spawn(async move { drop(ask(&pool, body, MAX_PROBE_TIMEOUT).await) });
     }
     telling.join_all().await;
 }
@@ -538,7 +538,7 @@ async fn ask(pool: &Pool, body: Vec<u8>, wait: Duration) -> Result<(Duration, Me
     }
 }
 
-async fn send_beat(beat: Option<(Arc<Datagrams>, Beat)>, pool: &Pool) {
+async fn send_beat(beat: Option<(Arc<Datagrams>, HealthDatagram)>, pool: &Pool) {
     let Some((datagrams, beat)) = beat else { return };
     let address = match pool.last_address() {
         Some(address) => Some(address),
@@ -550,6 +550,6 @@ async fn send_beat(beat: Option<(Arc<Datagrams>, Beat)>, pool: &Pool) {
 }
 
 async fn look_up(address: &str) -> Option<SocketAddr> {
-    let found = tokio::time::timeout(LOOK_UP, tokio::net::lookup_host(address)).await;
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(address)).await;
     found.ok()?.ok()?.next()
 }

@@ -8,8 +8,8 @@ use adapter::durable_file::{self, LargeFile};
 use adapter::{Snapshot, StorageError};
 use bytes::Bytes;
 
-use crate::state_machine::Mark;
-use crate::state_machine::reserve::{Reserve, Sparing};
+use crate::state_machine::AppliedMetadata;
+use crate::state_machine::reserve::{Reserve, ReserveCheckingWriter};
 use crate::types::SnapshotFile;
 
 /// A node that diverges again and again keeps this many files: the first, and the newest.
@@ -32,14 +32,14 @@ pub(crate) fn keep(
     const WHAT: &str = "keep its diverged content";
     let position = &content.applied().position;
     let (kept, mark) =
-        (path(data_dir, position.index), Mark::of(position).map_err(StorageError::engine(WHAT))?);
+        (path(data_dir, position.index), AppliedMetadata::of(position).map_err(StorageError::engine(WHAT))?);
     if kept.exists() {
         return Ok(kept);
     }
     prune(data_dir).map_err(StorageError::io(WHAT))?;
     let unfinished = SnapshotFile { path: durable_file::unfinished(&path(data_dir, 0)), temporary: true };
     let file = LargeFile::create(&unfinished.path).map_err(StorageError::io(WHAT))?;
-    let mut out = BufWriter::new(Sparing(file, Reserve::beside(data_dir)));
+    let mut out = BufWriter::new(ReserveCheckingWriter(file, Reserve::beside(data_dir)));
     content.write(mark.origin(cluster_id), &mut out)?;
     let synced = out.flush().and_then(|()| out.get_ref().0.finish());
     synced.and_then(|_| durable_file::rename(&unfinished.path, &kept)).map_err(StorageError::io(WHAT))?;

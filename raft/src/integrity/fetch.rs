@@ -16,11 +16,11 @@ use super::Request;
 use crate::host::{self, blocking_io};
 use crate::network::body::Outgoing;
 use crate::network::pool::{Pool, read_body};
-use crate::network::snapshot::form::{CHUNK_BYTES, MAX_HEAD_BYTES, STALLED_AFTER};
+use crate::network::snapshot::protocol::{CHUNK_BYTES, MAX_HEAD_BYTES, STALLED_AFTER};
 use crate::network::{path, wire};
 use crate::state_machine::files::Files;
-use crate::state_machine::reserve::{Reserve, Sparing};
-use crate::state_machine::{Mark, verified_mark};
+use crate::state_machine::reserve::{Reserve, ReserveCheckingWriter};
+use crate::state_machine::{AppliedMetadata, verified_mark};
 use crate::types::SnapshotFile;
 
 /// The pause before a peer that creates a snapshot is asked again.
@@ -43,7 +43,7 @@ pub(crate) async fn from_any(
     wanted: Wanted,
     files: &Files,
     cluster_id: &[u8],
-) -> Result<(Mark, SnapshotFile), String> {
+) -> Result<(AppliedMetadata, SnapshotFile), String> {
     let mut reasons = Vec::new();
     for peer in peers {
         match from_peer(peer, wanted, files, cluster_id.to_vec()).await {
@@ -59,7 +59,7 @@ async fn from_peer(
     wanted: Wanted,
     files: &Files,
     cluster_id: Vec<u8>,
-) -> Result<(Mark, SnapshotFile), Error> {
+) -> Result<(AppliedMetadata, SnapshotFile), Error> {
     let file = files.incoming()?;
     while download(peer, wanted, &file).await? == 0 {
         sleep(POLL).await;
@@ -77,7 +77,9 @@ async fn download(peer: &Pool, wanted: Wanted, file: &SnapshotFile) -> Result<u6
         return Err(String::from_utf8_lossy(&reason).into());
     }
     let path = file.path.clone();
-    let mut out = blocking_io(move || Ok(Sparing(LargeFile::create(&path)?, Reserve::beside(&path)))).await?;
+    let mut out =
+        blocking_io(move || Ok(ReserveCheckingWriter(LargeFile::create(&path)?, Reserve::beside(&path))))
+            .await?;
     while let Some(frame) = timeout(STALLED_AFTER, body.frame()).await? {
         if let Ok(data) = frame?.into_data() {
             out = blocking_io(move || out.write_all(&data).map(|()| out)).await?;

@@ -3,15 +3,15 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | [`slots`] | allocates a port's connection slots, and evicts connections |
-//! | [`guesses`] | throttles addresses after failed authentication |
-//! | [`quiet`] | rate-limits log messages |
+//! | [`auth_throttle`] | throttles addresses after failed authentication |
+//! | [`log_limiter`] | rate-limits log messages |
 //!
 //! A port has a fixed number of slots. An unproven connection, one that has not yet authenticated or sent a request,
 //! can be evicted when a new connection needs its slot, so idle connections cannot lock clients out. Extra slots are
 //! reserved for loopback connections, so that an operator can reach a full node.
 
-mod guesses;
-pub mod quiet;
+mod auth_throttle;
+pub mod log_limiter;
 pub mod slots;
 
 use std::io::{self, ErrorKind};
@@ -23,8 +23,8 @@ use metrics::Counter;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 
-pub use guesses::Guesses;
-pub use quiet::Quiet;
+pub use auth_throttle::AuthThrottle;
+pub use log_limiter::LogLimiter;
 use slots::Slots;
 pub use slots::{Granted, Limits, Refusal, Slot};
 
@@ -55,22 +55,22 @@ pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
 pub struct Acceptor {
     port: &'static str,
     socket: TcpListener,
-    failures: Quiet,
+    failures: LogLimiter,
 }
 
 /// A listening socket that enforces connection limits.
 pub struct Listener {
     acceptor: Acceptor,
     slots: Arc<Slots>,
-    door: Arc<Door>,
+    door: Arc<RejectionCounter>,
 }
 
 /// Counts and logs the connections that a port rejects.
-pub struct Door {
+pub struct RejectionCounter {
     /// The port's name in logs and metrics.
     port: &'static str,
     turned_away: [(Refusal, Counter); Refusal::ALL.len()],
-    told: Quiet,
+    told: LogLimiter,
 }
 
 /// The result of accepting a connection.
@@ -85,7 +85,7 @@ pub enum Accepted {
 impl Acceptor {
     /// Wraps a socket. `port` names it in log messages.
     pub fn new(port: &'static str, socket: TcpListener) -> Self {
-        Self { port, socket, failures: Quiet::new(FAILURES_EVERY) }
+        Self { port, socket, failures: LogLimiter::new(FAILURES_EVERY) }
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -120,7 +120,7 @@ impl Listener {
     /// nothing is counted.
     pub fn new(port: &'static str, socket: TcpListener) -> Self {
         let acceptor = Acceptor::new(port, socket);
-        Self { acceptor, slots: Arc::default(), door: Arc::new(Door::new(port)) }
+        Self { acceptor, slots: Arc::default(), door: Arc::new(RejectionCounter::new(port)) }
     }
 
     /// Another socket, whose connections count towards the same limits.
@@ -129,7 +129,7 @@ impl Listener {
     }
 
     /// The rejection counter, for connections that are closed after they were admitted.
-    pub fn door(&self) -> Arc<Door> {
+    pub fn door(&self) -> Arc<RejectionCounter> {
         Arc::clone(&self.door)
     }
 
@@ -152,13 +152,13 @@ impl Listener {
     }
 }
 
-impl Door {
+impl RejectionCounter {
     fn new(port: &'static str) -> Self {
         let counter = |refusal: Refusal| {
             let labels = [("port", port), ("reason", refusal.reason())];
             (refusal, metrics::counter!("raft_proxy_connections_turned_away_total", &labels))
         };
-        Self { port, turned_away: Refusal::ALL.map(counter), told: Quiet::new(REFUSALS_EVERY) }
+        Self { port, turned_away: Refusal::ALL.map(counter), told: LogLimiter::new(REFUSALS_EVERY) }
     }
 
     /// Counts a rejected connection and logs it, subject to a rate limit.
@@ -172,6 +172,12 @@ impl Door {
         }
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    AuthThrottle as Guesses, LogLimiter as Quiet, RejectionCounter as Door, log_limiter as quiet,
+};
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic, reason = "a test may panic")]

@@ -16,9 +16,9 @@ use tokio::time::timeout;
 
 /// The maximum number of evicted connections that have not closed yet. Eviction pauses at this limit, because each
 /// still holds a file descriptor.
-const LEAVING: usize = 16;
+const MAX_PENDING_EVICTIONS: usize = 16;
 /// How long to wait for evicted connections to close. Their tasks only need to be scheduled.
-const LEAVING_TIMEOUT: Duration = Duration::from_millis(100);
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The connection limits of a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,12 +95,12 @@ struct Table {
 #[derive(Debug)]
 struct Unproven {
     since: Instant,
-    told: Arc<Notice>,
+    told: Arc<EvictionSignal>,
 }
 
 /// A connection's eviction signal. Set only while the table is locked.
 #[derive(Debug, Default)]
-struct Notice {
+struct EvictionSignal {
     to_go: AtomicBool,
     bell: Notify,
 }
@@ -122,7 +122,7 @@ pub struct Slot {
     reserved: bool,
     /// The connection's key in `Table::unproven`, while it is evictable.
     ticket: Mutex<Option<u64>>,
-    told: Arc<Notice>,
+    told: Arc<EvictionSignal>,
 }
 
 impl Slots {
@@ -133,12 +133,12 @@ impl Slots {
     /// Waits until another eviction is possible, so that a burst of silent connections does not lock out later ones.
     pub(super) async fn settle(&self) {
         let left = async {
-            while self.table().leaving >= LEAVING {
+            while self.table().leaving >= MAX_PENDING_EVICTIONS {
                 self.left.notified().await;
             }
         };
         // On timeout, the worst outcome is that the next connection is rejected.
-        drop(timeout(LEAVING_TIMEOUT, left).await);
+        drop(timeout(EVICTION_TIMEOUT, left).await);
     }
 
     /// Allocates a slot for a connection from `address`.
@@ -161,7 +161,7 @@ impl Slots {
                 reserved = true;
             }
         }
-        let told = Arc::<Notice>::default();
+        let told = Arc::<EvictionSignal>::default();
         *table.by_origin.entry(origin).or_default() += 1;
         let ticket = if reserved {
             table.reserved += 1;
@@ -184,7 +184,7 @@ impl Table {
     fn make_room(&mut self, patience: Duration) -> Option<Duration> {
         let oldest = self.unproven.first_entry()?;
         let silent = oldest.get().since.elapsed();
-        if silent < patience || self.leaving >= LEAVING {
+        if silent < patience || self.leaving >= MAX_PENDING_EVICTIONS {
             return None;
         }
         let told = oldest.remove().told;
@@ -195,7 +195,7 @@ impl Table {
         Some(silent)
     }
 
-    fn wait(&mut self, told: &Arc<Notice>) -> u64 {
+    fn wait(&mut self, told: &Arc<EvictionSignal>) -> u64 {
         self.last_ticket += 1;
         let unproven = Unproven { since: Instant::now(), told: Arc::clone(told) };
         self.unproven.insert(self.last_ticket, unproven);
@@ -334,9 +334,10 @@ mod tests {
 
     #[test]
     fn pending_evictions_are_bounded() {
-        let limits = Limits { connections: 2 * LEAVING, patience: Duration::ZERO, ..LIMITS };
+        let limits = Limits { connections: 2 * MAX_PENDING_EVICTIONS, patience: Duration::ZERO, ..LIMITS };
         let slots = Arc::<Slots>::default();
-        let mut held: Vec<_> = (0..3 * LEAVING).map(|_| take(&slots, "10.0.0.1", &limits).unwrap()).collect();
+        let mut held: Vec<_> =
+            (0..3 * MAX_PENDING_EVICTIONS).map(|_| take(&slots, "10.0.0.1", &limits).unwrap()).collect();
         assert_eq!(take(&slots, "10.0.0.1", &limits).unwrap_err(), Refusal::TooMany);
         held.remove(0);
         take(&slots, "10.0.0.1", &limits).unwrap();

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::device::{Device, Recovered};
 use super::error::OpenError;
-use super::extent::{Extent, Reach, ReadError};
+use super::extent::{Extent, HighWaterMark, ReadError};
 use super::options::Options;
 use crate::data_dir::data_id::DataId;
 
@@ -21,7 +21,7 @@ pub(super) fn identify(
     let foreign = |expected| OpenError::Foreign { path: path.to_owned(), found: recovered.data, expected };
     let bad_extent = |reason: String| OpenError::Extent { path: beside.to_owned(), reason };
     if let Some(expected) = options.data.filter(|expected| recovered.data != Some(*expected)) {
-        let is_new = recovered.data.is_none() && recovered.reach() == Reach::default();
+        let is_new = recovered.data.is_none() && recovered.reach() == HighWaterMark::default();
         return Err(if is_new { OpenError::Lost { path: path.to_owned() } } else { foreign(expected) });
     }
     let found = Extent::read(beside).map_err(|error| match error {
@@ -59,8 +59,8 @@ pub(super) fn identify(
     Ok((data, extent))
 }
 
-fn cut(path: &Path, is: Reach, was: Reach) -> OpenError {
-    let say = |reach: Reach| {
+fn cut(path: &Path, is: HighWaterMark, was: HighWaterMark) -> OpenError {
+    let say = |reach: HighWaterMark| {
         let end = match reach.end.checked_sub(1) {
             Some(last) => format!("index {last}"),
             None => "no entry".to_owned(),

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::device::Device;
 use super::durable::Durable;
-use super::early::Early;
+use super::early::EarlyCompletion;
 use super::extent::Extent;
 use super::options::Options;
 use super::timing::Timing;
@@ -21,7 +21,7 @@ pub(super) struct Core {
     pub(super) extent: Mutex<Extent>,
     pub(super) window: Mutex<Window>,
     pub(super) durable: Arc<Durable>,
-    pub(super) early: Early,
+    pub(super) early: EarlyCompletion,
     pub(super) vote: Mutex<Option<Vote>>,
     pub(super) counters: Counters,
     pub(super) timing: Timing,

@@ -22,10 +22,10 @@ use rocksdb::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::ahead::{Ahead, flush, in_memory};
 use super::device::{Change, DiskError, DiskResult, Recovered};
 use super::error::OpenError;
 use super::journal::{self, End, Journal, ReadError};
+use super::journal_writer::{JournalWriter, flush, in_memory};
 use super::options::Options;
 use super::{key, window};
 use crate::codec::{decode_entry, encode_entry};
@@ -56,7 +56,7 @@ pub(super) struct Database {
     /// The end of the journal as replayed at open.
     found: Option<End>,
     /// None until the log is claimed, and once a write has failed.
-    ahead: Mutex<Option<Ahead>>,
+    ahead: Mutex<Option<JournalWriter>>,
 }
 
 impl Database {
@@ -133,7 +133,7 @@ impl Database {
         self.put_meta(&mut batch, key::FORMAT, &WITH_JOURNAL).map_err(damaged)?;
         self.put_meta(&mut batch, key::DATA, &data).map_err(damaged)?;
         self.db.write_opt(batch, &synced()).map_err(refused)?;
-        *self.ahead() = Some(Ahead::new(Arc::clone(&self.db), journal));
+        *self.ahead() = Some(JournalWriter::new(Arc::clone(&self.db), journal));
         Ok(())
     }
 
@@ -281,7 +281,7 @@ impl Database {
         self.ahead().as_mut().ok_or(DiskError::Unusable)?.sync()
     }
 
-    fn ahead(&self) -> MutexGuard<'_, Option<Ahead>> {
+    fn ahead(&self) -> MutexGuard<'_, Option<JournalWriter>> {
         self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::error::OpenError;
-use super::extent::Reach;
+use super::extent::HighWaterMark;
 use crate::data_dir::data_id::DataId;
 use crate::task::boxed::Boxed;
 use crate::types::{Entry, LogId, Vote};
@@ -73,8 +73,8 @@ pub struct Recovered {
 
 impl Recovered {
     /// The log's end index and vote.
-    pub(super) fn reach(&self) -> Reach {
-        Reach { end: self.last.map_or(0, |last| last.index + 1), vote: self.vote }
+    pub(super) fn reach(&self) -> HighWaterMark {
+        HighWaterMark { end: self.last.map_or(0, |last| last.index + 1), vote: self.vote }
     }
 }
 

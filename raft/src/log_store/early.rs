@@ -18,14 +18,14 @@ use crate::types::{Entry, NodeId, StoredMembership, Vote};
 
 /// The membership state that determines whether appends may complete early.
 #[derive(Debug)]
-pub(super) struct Early {
+pub(super) struct EarlyCompletion {
     /// No entry after this index changes the membership.
     settled_behind: AtomicU64,
     /// The applied index, if the membership at that index has several voters; otherwise 0.
     has_others_at: AtomicU64,
 }
 
-impl Early {
+impl EarlyCompletion {
     /// Assumes that any entry up to `last` may be a membership change.
     pub(super) fn new(last: u64) -> Self {
         Self { settled_behind: AtomicU64::new(last), has_others_at: AtomicU64::new(0) }
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn only_a_leaders_own_entries_complete_early_and_only_with_other_voters() {
-        let early = Early::new(7);
+        let early = EarlyCompletion::new(7);
         let leads = Some(Vote::new_committed(3, 1));
         let applied = |index, configs| early.applied(index, &StoredMembership::new(None, members(configs)));
         let allows = |entry| early.allows(&[entry], 1, leads);

@@ -37,13 +37,13 @@ const CONTENT_BYTES: usize = 4 + 4 + 16 + 8 + 8 + 1 + 8 + 8 + 1;
 
 /// A log's high-water mark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Reach {
+pub(super) struct HighWaterMark {
     /// One past the last entry's index.
     pub(super) end: u64,
     pub(super) vote: Option<Vote>,
 }
 
-impl Reach {
+impl HighWaterMark {
     /// Whether both the end index and the vote are at least those of `other`.
     pub(super) fn covers(&self, other: &Self) -> bool {
         // A node's vote never decreases.
@@ -57,7 +57,7 @@ impl Reach {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Found {
     pub(super) data: DataId,
-    pub(super) reach: Reach,
+    pub(super) reach: HighWaterMark,
     sequence: u64,
 }
 
@@ -75,7 +75,7 @@ pub(super) struct Extent {
     file: File,
     data: DataId,
     sequence: u64,
-    reach: Reach,
+    reach: HighWaterMark,
 }
 
 impl Extent {
@@ -95,7 +95,7 @@ impl Extent {
     }
 
     /// Durably creates or replaces the file.
-    pub(super) fn create(path: &Path, data: DataId, reach: Reach) -> io::Result<Self> {
+    pub(super) fn create(path: &Path, data: DataId, reach: HighWaterMark) -> io::Result<Self> {
         let mut bytes = encode(&Found { data, reach, sequence: 1 }).to_vec();
         // The second slot is invalid until its first write.
         bytes.resize(2 * SLOT_BYTES, 0);
@@ -110,12 +110,12 @@ impl Extent {
     }
 
     /// The recorded high-water mark.
-    pub(super) fn reach(&self) -> Reach {
+    pub(super) fn reach(&self) -> HighWaterMark {
         self.reach
     }
 
     /// Records a high-water mark without syncing it.
-    pub(super) fn set(&mut self, reach: Reach) -> io::Result<()> {
+    pub(super) fn set(&mut self, reach: HighWaterMark) -> io::Result<()> {
         if reach == self.reach {
             return Ok(());
         }
@@ -139,7 +139,7 @@ pub(super) fn path(data_dir: &Path) -> PathBuf {
 
 fn encode(found: &Found) -> [u8; CONTENT_BYTES + 4] {
     let mut bytes = [0; CONTENT_BYTES + 4];
-    let Reach { end, vote } = found.reach;
+    let HighWaterMark { end, vote } = found.reach;
     let (term, node, committed) =
         vote.map_or((0, 0, false), |vote| (vote.leader_id.term, vote.leader_id.node_id, vote.committed));
     let mut out = &mut bytes[..];
@@ -171,7 +171,7 @@ fn decode(slot: &[u8]) -> Result<Found, ReadError> {
     let (has_vote, term, node, committed) =
         (fields.get_u8() == 1, fields.get_u64_le(), fields.get_u64_le(), fields.get_u8() == 1);
     let vote = has_vote.then(|| Vote { leader_id: LeaderId::new(term, node), committed });
-    Ok(Found { data, reach: Reach { end, vote }, sequence })
+    Ok(Found { data, reach: HighWaterMark { end, vote }, sequence })
 }
 
 #[cfg(test)]
@@ -179,8 +179,8 @@ fn decode(slot: &[u8]) -> Result<Found, ReadError> {
 mod tests {
     use super::*;
 
-    fn reach(end: u64) -> Reach {
-        Reach { end, vote: Some(Vote::new_committed(7, 2)) }
+    fn reach(end: u64) -> HighWaterMark {
+        HighWaterMark { end, vote: Some(Vote::new_committed(7, 2)) }
     }
 
     #[test]
@@ -188,7 +188,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = path(directory.path());
         assert!(Extent::read(&path).unwrap().is_none());
-        let mut extent = Extent::create(&path, DataId(5), Reach::default()).unwrap();
+        let mut extent = Extent::create(&path, DataId(5), HighWaterMark::default()).unwrap();
         for end in 1..=6 {
             extent.set(reach(end)).unwrap();
             let found = Extent::read(&path).unwrap().unwrap();
@@ -223,12 +223,12 @@ mod tests {
     #[test]
     fn covering_requires_that_neither_end_nor_vote_is_lower() {
         let vote = |term| Some(Vote::new(term, 1));
-        let was = Reach { end: 10, vote: vote(3) };
-        assert!(Reach { end: 10, vote: vote(3) }.covers(&was));
-        assert!(Reach { end: 12, vote: vote(4) }.covers(&was));
-        assert!(!Reach { end: 9, vote: vote(4) }.covers(&was));
-        assert!(!Reach { end: 10, vote: vote(2) }.covers(&was));
-        assert!(!Reach { end: 10, vote: None }.covers(&was));
-        assert!(Reach { end: 10, vote: None }.covers(&Reach { end: 10, vote: None }));
+        let was = HighWaterMark { end: 10, vote: vote(3) };
+        assert!(HighWaterMark { end: 10, vote: vote(3) }.covers(&was));
+        assert!(HighWaterMark { end: 12, vote: vote(4) }.covers(&was));
+        assert!(!HighWaterMark { end: 9, vote: vote(4) }.covers(&was));
+        assert!(!HighWaterMark { end: 10, vote: vote(2) }.covers(&was));
+        assert!(!HighWaterMark { end: 10, vote: None }.covers(&was));
+        assert!(HighWaterMark { end: 10, vote: None }.covers(&HighWaterMark { end: 10, vote: None }));
     }
 }

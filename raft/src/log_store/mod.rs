@@ -9,7 +9,7 @@
 //! | [`device`] | the disk interface, which the simulator replaces |
 //! | [`disk`] | the two layouts on disk, and the switch between them |
 //! | [`segments`] | the layout from cluster version 5 on: append-only files |
-//! | [`database`], [`journal`], [`ahead`] | the earlier layout: RocksDB with a write-ahead journal |
+//! | [`database`], [`journal`], [`journal_writer`] | the earlier layout: RocksDB with a write-ahead journal |
 //! | [`append_file`], [`blocks`] | durable appends in one system call |
 //! | [`extent`] | the log's high-water mark, in a separate file |
 //! | [`hold`] | purges that wait for the log archive |
@@ -36,7 +36,6 @@
 //!   because with the vote guard no read depends on it. It lets a restarted node apply its log without waiting for a
 //!   leader.
 
-mod ahead;
 mod append_file;
 mod blocks;
 mod claim;
@@ -50,6 +49,7 @@ mod error;
 mod extent;
 mod hold;
 mod journal;
+mod journal_writer;
 mod key;
 mod offline;
 mod options;
@@ -80,7 +80,7 @@ pub use self::reader::LogReader;
 use self::core::{Core, Counters};
 use self::disk::Disk;
 use self::durable::Durable;
-use self::early::Early;
+use self::early::EarlyCompletion;
 use self::hold::Postponed;
 use self::timing::Timing;
 use self::window::Window;
@@ -116,7 +116,7 @@ impl LogStore {
             .map_err(|error| OpenError::Other { path: path.clone(), reason: error.to_string() })?;
         let window = Window::new(options.cache_bytes, &recovered);
         let durable = Arc::new(Durable::at(window.durable_upto()));
-        let early = Early::new(recovered.reach().end);
+        let early = EarlyCompletion::new(recovered.reach().end);
         let vote = recovered.vote.map(|vote| guarded(vote, options.node_id));
         let counters = Counters { appended: AtomicU64::new(recovered.bytes), ..Counters::default() };
         let (window, vote, extent) = (Mutex::new(window), Mutex::new(vote), Mutex::new(extent));

@@ -2,7 +2,7 @@
 
 use super::LogStore;
 use super::device::{Change, DiskError, DiskResult};
-use super::extent::Reach;
+use super::extent::HighWaterMark;
 use crate::types::{Entry, LogId, Vote};
 
 impl LogStore {
@@ -10,7 +10,7 @@ impl LogStore {
     pub(crate) fn append_offline(&self, entry: &Entry, vote: &Vote) -> DiskResult<()> {
         // Write the vote first: an entry must never be stored without the vote of its term.
         self.shared.disk.write(&[Change::Vote(*vote), Change::Append(std::slice::from_ref(entry))], true)?;
-        self.extend_offline(Reach { end: entry.log_id.index + 1, vote: Some(*vote) })
+        self.extend_offline(HighWaterMark { end: entry.log_id.index + 1, vote: Some(*vote) })
     }
 
     /// Durably lowers the committed log ID to the end of a truncated log.
@@ -20,19 +20,19 @@ impl LogStore {
 
     /// Durably discards all entries, so that the log ends at `by`, a snapshot's last entry.
     pub(crate) fn replace_offline(&self, by: LogId) -> DiskResult<()> {
-        let reach = Reach { end: by.index + 1, vote: self.current_vote() };
+        let reach = HighWaterMark { end: by.index + 1, vote: self.current_vote() };
         let known = self.shared.extent().reach();
         if reach.end < known.end {
-            self.extend_offline(Reach { vote: known.vote, ..reach })?;
+            self.extend_offline(HighWaterMark { vote: known.vote, ..reach })?;
         }
         let end = self.last_log_id().map_or(0, |last| last.index + 1).max(reach.end);
         self.shared
             .disk
             .write(&[Change::Truncate(reach.end..end), Change::Purge { first: 0, upto: by }], true)?;
-        self.extend_offline(Reach { vote: known.vote, ..reach })
+        self.extend_offline(HighWaterMark { vote: known.vote, ..reach })
     }
 
-    fn extend_offline(&self, reach: Reach) -> DiskResult<()> {
+    fn extend_offline(&self, reach: HighWaterMark) -> DiskResult<()> {
         let mut extent = self.shared.extent();
         extent.set(reach).and_then(|()| extent.sync()).map_err(|error| DiskError::Extent(error.to_string()))
     }

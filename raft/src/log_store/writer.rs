@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::core::Core;
 use super::device::{Change, Device, DiskError, DiskResult};
-use super::extent::Reach;
+use super::extent::HighWaterMark;
 use super::queue::{self, Receiver, Sender};
 use super::window;
 use crate::TypeConfig;
@@ -114,7 +114,7 @@ struct Thread {
     shared: Arc<Core>,
     queue: Receiver<Job>,
     /// The end index and vote written so far, synced or not.
-    written: Reach,
+    written: HighWaterMark,
     /// The committed log id that was written last.
     committed: Option<LogId>,
     /// Whether to poll for a new committed log ID without being notified. Set after each write, because a commit
@@ -136,11 +136,11 @@ impl Thread {
             match next {
                 Ok(Job::Committed) => self.attends = true,
                 Ok(job) => self.write(job).await,
-                Err(RecvTimeoutError::Timeout) => self.attend_to_committed().await,
+                Err(RecvTimeoutError::Timeout) => self.persist_committed().await,
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
-        self.attend_to_committed().await;
+        self.persist_committed().await;
         if self.failure.is_none()
             && let Err(error) = self.shared.extent().sync()
         {
@@ -185,7 +185,7 @@ impl Thread {
         // Lower the extent before truncating, so that the log is never shorter than its recorded extent.
         let known = self.shared.extent().reach();
         if least < known.end {
-            self.extend(Reach { end: least, ..known }, true)?;
+            self.extend(HighWaterMark { end: least, ..known }, true)?;
         }
         let sync = jobs.iter().any(|job| match job {
             Job::Append { .. } if has_bug(Bug::AckBeforeSync) => false,
@@ -210,7 +210,7 @@ impl Thread {
     }
 
     /// Records the synced end index and vote in the extent file.
-    fn extend(&self, reach: Reach, sync: bool) -> DiskResult<()> {
+    fn extend(&self, reach: HighWaterMark, sync: bool) -> DiskResult<()> {
         let mut extent = self.shared.extent();
         let set = extent.set(reach).and_then(|()| if sync { extent.sync() } else { Ok(()) });
         set.map_err(|error| DiskError::Extent(error.to_string()))
@@ -252,7 +252,7 @@ impl Thread {
 
     /// Makes the committed log ID durable if no write has done so. Once it is current, polling stops until the next
     /// write or notification.
-    async fn attend_to_committed(&mut self) {
+    async fn persist_committed(&mut self) {
         let is_done = |this: &Self| !this.unsynced && this.shared.window().is_attended_to(this.committed);
         if self.failure.is_none()
             && !is_done(self)
@@ -303,15 +303,15 @@ fn change(job: &Job) -> Option<Change<'_>> {
 }
 
 /// The log's end index and vote after `job`.
-fn reached(before: Reach, job: &Job) -> Reach {
+fn reached(before: HighWaterMark, job: &Job) -> HighWaterMark {
     match job {
         Job::Append { entries, .. } => {
             let end = entries.last().map_or(before.end, |last| last.log_id.index + 1);
-            Reach { end, ..before }
+            HighWaterMark { end, ..before }
         }
-        Job::Vote(vote, _) => Reach { vote: Some(*vote), ..before },
-        Job::Truncate(indexes, _) => Reach { end: before.end.min(indexes.start), ..before },
-        Job::Purge { upto, .. } => Reach { end: before.end.max(upto.index + 1), ..before },
+        Job::Vote(vote, _) => HighWaterMark { vote: Some(*vote), ..before },
+        Job::Truncate(indexes, _) => HighWaterMark { end: before.end.min(indexes.start), ..before },
+        Job::Purge { upto, .. } => HighWaterMark { end: before.end.max(upto.index + 1), ..before },
         Job::Committed => before,
     }
 }

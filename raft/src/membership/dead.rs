@@ -14,10 +14,10 @@ use super::plan;
 use crate::types::NodeId;
 
 /// The interval between liveness checks.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tracks how long each voter has been unreachable.
-pub(crate) struct Dead {
+pub(crate) struct DeadVoterDetector {
     config: Live,
     silent: Mutex<Silent>,
 }
@@ -37,7 +37,7 @@ struct Silent {
     since: BTreeMap<NodeId, Instant>,
 }
 
-impl Dead {
+impl DeadVoterDetector {
     /// A voter is dead after `raft.remove_dead_after` without a reply. None is removed at or below
     /// `raft.remove_dead_min_voters` voters.
     pub(crate) fn new(config: Live) -> Self {
@@ -51,11 +51,11 @@ impl Dead {
         }
         let mut silent = self.silent.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        if silent.looked.is_some_and(|looked| now - looked < LOOK) {
+        if silent.looked.is_some_and(|looked| now - looked < CHECK_INTERVAL) {
             return false;
         }
         // This node was not the leader for a while, so it has no observations of that period.
-        if silent.looked.is_some_and(|looked| now - looked > LOOK * 10) {
+        if silent.looked.is_some_and(|looked| now - looked > CHECK_INTERVAL * 10) {
             silent.since.clear();
         }
         silent.looked = Some(now);
@@ -125,7 +125,7 @@ mod tests {
         let start = Instant::now();
         let later = start + Duration::from_secs(10);
         let after_ten = |min, voters: &[NodeId], alive: &[NodeId]| {
-            let dead = Dead::new(after_ten_seconds(min));
+            let dead = DeadVoterDetector::new(after_ten_seconds(min));
             assert_eq!(dead.look_at(start, &ids(voters), &ids(alive), &Declared::default()), None);
             dead.look_at(later, &ids(voters), &ids(alive), &Declared::default())
         };
@@ -133,7 +133,7 @@ mod tests {
         assert_eq!(after_ten(4, &[1, 2, 3, 4], &[1, 2, 3]), None);
         assert_eq!(after_ten(3, &[1, 2, 3, 4], &[1, 2]), None);
         assert_eq!(after_ten(3, &[1, 2, 3, 4, 5], &[1, 2, 3]), Some(4));
-        assert!(!Dead::new(Live::new(ClusterConfig::default())).is_due());
+        assert!(!DeadVoterDetector::new(Live::new(ClusterConfig::default())).is_due());
     }
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
         let after_ten = |size, alive: &[NodeId], listed: &[NodeId], joining: &[NodeId]| {
             let mut config = ClusterConfig::clone(&after_ten_seconds(3).load());
             config.cluster.size = size;
-            let (dead, start) = (Dead::new(Live::new(config)), Instant::now());
+            let (dead, start) = (DeadVoterDetector::new(Live::new(config)), Instant::now());
             let declared = Declared { listed: ids(listed), joining: ids(joining) };
             let look = |at| dead.look_at(at, &ids(&[1, 2, 3, 4, 5]), &ids(alive), &declared);
             assert_eq!(look(start), None);
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn one_reply_resets_the_timer() {
-        let dead = Dead::new(after_ten_seconds(3));
+        let dead = DeadVoterDetector::new(after_ten_seconds(3));
         let (start, voters) = (Instant::now(), ids(&[1, 2, 3, 4]));
         let at = |seconds, alive: &[NodeId]| {
             dead.look_at(start + Duration::from_secs(seconds), &voters, &ids(alive), &Declared::default())

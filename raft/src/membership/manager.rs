@@ -13,21 +13,21 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::change::{Change, ChangeError, View};
-use super::dead::{Dead, Declared};
+use super::dead::{DeadVoterDetector, Declared};
 use super::plan::{self, Action};
-use super::transfer::{Manner, Transfer};
+use super::transfer::{Transfer, TransferMode};
 use crate::consensus::RaftConsensus;
-use crate::discovery::roll::Roll;
+use crate::discovery::roll::ResolvedSeeds;
 use crate::election::leadership::Leadership;
 use crate::proposer::Route;
-use crate::state_machine::{Mark, Progress};
+use crate::state_machine::{AppliedMetadata, Progress};
 use crate::types::{NodeId, Peer, Raft, TargetRole};
 use crate::version;
 
 /// A learner has caught up when it lags by at most this many entries in two consecutive checks.
 const CAUGHT_UP: u64 = 128;
 /// The reconciliation interval while a change is in progress.
-const LOOK: Duration = Duration::from_millis(50);
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(50);
 /// The reconciliation interval when no change is in progress.
 const IDLE: Duration = Duration::from_millis(500);
 /// The pause after a step that failed.
@@ -45,7 +45,7 @@ pub(crate) struct ConfigChangeManager {
     pub(crate) transfer: Arc<Transfer<RaftConsensus>>,
     pub(crate) config: Live,
     /// Finds dead voters, if they are to be removed.
-    pub(crate) dead: Dead,
+    pub(crate) dead: DeadVoterDetector,
     /// Held while a change is checked and committed, and during each step.
     pub(crate) turn: Mutex<()>,
     pub(crate) nudged: Notify,
@@ -112,13 +112,13 @@ impl ConfigChangeManager {
     /// Reconciles members with their target roles whenever this node is the leader. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut caught_up = BTreeSet::new();
-        let mut pause = LOOK;
+        let mut pause = RECONCILE_INTERVAL;
         loop {
             tokio::select! {
                 () = self.nudged.notified() => {}
                 () = sleep(pause) => {}
             }
-            pause = if self.is_new.load(Ordering::Relaxed) { LOOK } else { IDLE };
+            pause = if self.is_new.load(Ordering::Relaxed) { RECONCILE_INTERVAL } else { IDLE };
             if self.leadership.route() != Route::Here || !self.has_applied_its_term() {
                 caught_up.clear();
                 continue;
@@ -139,7 +139,7 @@ impl ConfigChangeManager {
             let step = plan::next(self.id, &members, |id| near.contains(&id) && caught_up.contains(&id));
             caught_up = near;
             let Some(step) = step else { continue };
-            pause = LOOK;
+            pause = RECONCILE_INTERVAL;
             if step == Action::Wait {
                 continue;
             }
@@ -177,16 +177,16 @@ impl ConfigChangeManager {
     /// Transfers leadership to a member that will remain a voter.
     async fn hand_over(&self, members: &Membership<NodeId, Peer>) -> Result<(), ChangeError> {
         let stays = |id: &NodeId| members.get_node(id).is_some_and(|peer| peer.target == TargetRole::Voter);
-        let heir = self.transfer.heirs().await.into_iter().find(stays);
+        let heir = self.transfer.successors().await.into_iter().find(stays);
         let heir = heir.ok_or_else(|| {
             ChangeError::Refused(format!("node {} is the leader, and no other node can take over", self.id))
         })?;
-        self.transfer.run(Some(heir), self.timeout(), Manner::Orderly).await?;
+        self.transfer.run(Some(heir), self.timeout(), TransferMode::Orderly).await?;
         Ok(())
     }
 
     /// Records a member's addresses in the membership, keeping its target role. Leader only.
-    pub(crate) async fn set_place(&self, id: NodeId, place: Peer) -> Result<(), ChangeError> {
+    pub(crate) async fn set_addresses(&self, id: NodeId, place: Peer) -> Result<(), ChangeError> {
         let _turn = self.turn.lock().await;
         let members = self.newest_members().await?;
         let known = members.get_node(&id).ok_or(ChangeError::NoSuchNode)?;
@@ -291,13 +291,13 @@ impl ConfigChangeManager {
     }
 
     /// The applied metadata, once it covers everything committed before this leader's term.
-    async fn mark(&self, deadline: Instant) -> Result<Mark, ChangeError> {
+    async fn mark(&self, deadline: Instant) -> Result<AppliedMetadata, ChangeError> {
         loop {
             if self.leadership.route() != Route::Here {
                 return Err(ChangeError::NoLeader);
             }
             let applied = self.progress.borrow().applied;
-            let mark = Mark::of(&self.adapter.applied().position)
+            let mark = AppliedMetadata::of(&self.adapter.applied().position)
                 .map_err(|error| ChangeError::Refused(error.to_string()))?;
             // A storage that is being rebuilt lags the applied index.
             if self.has_applied_its_term() && mark.applied >= applied {
@@ -306,7 +306,7 @@ impl ConfigChangeManager {
             if Instant::now() >= deadline {
                 return Err(ChangeError::NoLeader);
             }
-            sleep(LOOK / 10).await;
+            sleep(RECONCILE_INTERVAL / 10).await;
         }
     }
 
@@ -341,7 +341,7 @@ impl ConfigChangeManager {
             return Declared::default();
         }
         let may_shrink = voters.len() > config.cluster.size && !voters.is_subset(alive);
-        let roll = if may_shrink { Roll::resolve(&config).await.addresses } else { Vec::new() };
+        let roll = if may_shrink { ResolvedSeeds::resolve(&config).await.addresses } else { Vec::new() };
         let listed = members.nodes().filter(|(_, peer)| roll.contains(&peer.raft));
         let joining =
             members.nodes().filter(|(id, peer)| peer.target == TargetRole::Voter && !voters.contains(id));

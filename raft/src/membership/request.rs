@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use super::change::{Change, ChangeError, View};
-use crate::election::leadership::{Leadership, Patience};
+use crate::election::leadership::{Leadership, StaleLeaderTimeouts};
 use crate::network::pool::CallError;
 use crate::network::{path, wire};
 use crate::proposer::Route;
@@ -41,7 +41,8 @@ where
                 Some(until) => {
                     let question = (path, wire::encode(&(until, question)));
                     // The leader must start before the deadline, and then has a full timeout to finish.
-                    let answer = leadership.ask(leader, question, deadline + timeout, Patience::LONG).await;
+                    let answer =
+                        leadership.ask(leader, question, deadline + timeout, StaleLeaderTimeouts::LONG).await;
                     uncertain |= matches!(answer, Err(CallError::Lost { .. }));
                     match answer {
                         Ok(answer) => wire::decode(&answer).unwrap_or(Err(ChangeError::Unknown)),
@@ -87,7 +88,7 @@ pub(crate) async fn ended(
             Route::Nowhere => None,
         };
         if let Some(view) = view {
-            if is_so(change, id, &view) {
+            if is_complete(change, id, &view) {
                 return Ok(());
             }
             what = view.pending.unwrap_or_else(|| "it was cancelled".to_owned());
@@ -99,7 +100,7 @@ pub(crate) async fn ended(
     }
 }
 
-fn is_so(change: &Change, id: NodeId, view: &View) -> bool {
+fn is_complete(change: &Change, id: NodeId, view: &View) -> bool {
     let (member, voter) = (view.members.contains(&id), view.voters.contains(&id));
     match change {
         Change::Add { .. } => member,

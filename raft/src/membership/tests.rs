@@ -12,7 +12,7 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 
 use super::change::ChangeError;
-use super::dead::Dead;
+use super::dead::DeadVoterDetector;
 use super::manager::ConfigChangeManager;
 use super::transfer::Transfer;
 use crate::proposer::Proposer;
@@ -34,7 +34,7 @@ fn manager(leader: &SilentPeersLeader) -> ConfigChangeManager {
         progress: leader.progress.clone(),
         transfer: Arc::new(transfer),
         config: leader.config.clone(),
-        dead: Dead::new(leader.config.clone()),
+        dead: DeadVoterDetector::new(leader.config.clone()),
         turn: tokio::sync::Mutex::default(),
         nudged: tokio::sync::Notify::new(),
         is_new: false.into(),
@@ -60,7 +60,7 @@ async fn recording_an_address_does_not_undo_a_queued_change() {
     assert!(asked.as_mut().poll(&mut nobody).is_pending());
     // openraft's metrics still show the old membership.
     let announced = at("old:1", TargetRole::Voter);
-    let mut placing = pin!(manager.set_place(1, announced.clone()));
+    let mut placing = pin!(manager.set_addresses(1, announced.clone()));
     assert!(placing.as_mut().poll(&mut nobody).is_pending(), "it was answered by an older view");
     go_on.send(()).unwrap();
     assert!(stands.await.unwrap());
@@ -68,9 +68,9 @@ async fn recording_an_address_does_not_undo_a_queued_change() {
     let mut placed = placing.await;
     while placed.is_err() {
         assert!(matches!(placed, Err(ChangeError::Busy(_))), "{placed:?}");
-        placed = manager.set_place(1, Peer { raft: "new:1".to_owned(), ..announced.clone() }).await;
+        placed = manager.set_addresses(1, Peer { raft: "new:1".to_owned(), ..announced.clone() }).await;
     }
-    let moved = manager.set_place(1, Peer { raft: "new:1".to_owned(), ..announced }).await;
+    let moved = manager.set_addresses(1, Peer { raft: "new:1".to_owned(), ..announced }).await;
     assert_eq!(moved, Ok(()));
     let metrics = leader.raft.wait(Some(Duration::from_secs(10)));
     let is_there = |metrics: &openraft::RaftMetrics<u64, Peer>| {

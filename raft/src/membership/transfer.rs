@@ -43,7 +43,7 @@ use crate::report::status::NodeStatus;
 use crate::types::{NodeId, Raft, Vote};
 
 /// Requests are not paused until the target lags by at most this many entries.
-const NEAR: u64 = 2000;
+const MAX_TARGET_LAG: u64 = 2000;
 /// The time for in-flight writes to complete and for the target to catch up. Clients wait meanwhile.
 const QUIET_TIMEOUT: Duration = Duration::from_millis(1000);
 /// The time for voters to store the vote for the target. A late voter is either not needed, or rejects the target until
@@ -52,7 +52,7 @@ const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the target has to win.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
 /// The interval for polling replication progress.
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The two parts of [`QUIET_TIMEOUT`] in a forced transfer: a stalled storage answers nothing, and a slow disk delays
 /// the target's acknowledgements.
@@ -64,7 +64,7 @@ const RANKING_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// What happens to writes in flight that the leader's storage does not apply in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum TransferMode {
     /// They cancel the transfer, unless the target has applied more than the leader.
     Orderly,
     /// They are left to the next leader.
@@ -105,12 +105,12 @@ impl<C: Consensus> Transfer<C> {
         &self,
         target: Option<NodeId>,
         patience: Duration,
-        manner: Manner,
+        manner: TransferMode,
     ) -> Result<NodeId, TransferError> {
         let _turn = self.take_turn()?;
         let target = match target {
             Some(target) => target,
-            None => self.heirs().await.first().copied().ok_or(TransferError::NobodyElse)?,
+            None => self.successors().await.first().copied().ok_or(TransferError::NobodyElse)?,
         };
         self.check(target)?;
         if target == self.id {
@@ -137,7 +137,7 @@ impl<C: Consensus> Transfer<C> {
     }
 
     /// The other voters, the best successor first.
-    pub(crate) async fn heirs(&self) -> Vec<NodeId> {
+    pub(crate) async fn successors(&self) -> Vec<NodeId> {
         let mut reports = self.leadership.reports(RANKING_TIMEOUT).await;
         // A fit voter may only have been late.
         if reports.len() < self.leadership.others().len()
@@ -156,15 +156,15 @@ impl<C: Consensus> Transfer<C> {
         let configs = metrics.membership_config.membership().get_joint_config();
         // In a joint configuration, use the new voter set.
         let voters = configs.last().cloned().unwrap_or_default();
-        let mut heirs: Vec<_> = replication
+        let mut successors: Vec<_> = replication
             .iter()
             .filter(|(id, matched)| **id != self.id && matched.is_some() && voters.contains(*id))
             .collect();
         let merit = |id| {
             reports.get(id).map(|report| &report.status).filter(|node| is_fit(node)).map(|node| node.applied)
         };
-        heirs.sort_by_key(|(id, matched)| (Reverse((merit(*id), **matched)), **id));
-        heirs.into_iter().map(|(id, _)| *id).collect()
+        successors.sort_by_key(|(id, matched)| (Reverse((merit(*id), **matched)), **id));
+        successors.into_iter().map(|(id, _)| *id).collect()
     }
 
     fn check(&self, target: NodeId) -> Result<(), TransferError> {
@@ -190,8 +190,8 @@ impl<C: Consensus> Transfer<C> {
     }
 
     async fn near(&self, target: NodeId) -> Result<(), TransferError> {
-        while self.lag(target)? > NEAR {
-            sleep(LOOK).await;
+        while self.lag(target)? > MAX_TARGET_LAG {
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -202,22 +202,22 @@ impl<C: Consensus> Transfer<C> {
         reports.get(&target).is_some_and(|report| report.status.applied > own)
     }
 
-    async fn hand_over(&self, target: NodeId, manner: Manner) -> Result<(), TransferError> {
+    async fn hand_over(&self, target: NodeId, manner: TransferMode) -> Result<(), TransferError> {
         let began = Instant::now();
         let _paused = self.begin();
         let (drain, catch_up) = match manner {
-            Manner::Orderly => (QUIET_TIMEOUT, QUIET_TIMEOUT),
-            Manner::Forced => FORCED_TIMEOUTS,
+            TransferMode::Orderly => (QUIET_TIMEOUT, QUIET_TIMEOUT),
+            TransferMode::Forced => FORCED_TIMEOUTS,
         };
         let quiet = timeout_at(began + drain, self.proposer.quiesce()).await;
-        if quiet.is_err() && manner == Manner::Orderly && !self.has_applied_more(target).await {
+        if quiet.is_err() && manner == TransferMode::Orderly && !self.has_applied_more(target).await {
             return Err(TransferError::TimedOut);
         }
         while self.lag(target)? > 0 {
             if began.elapsed() >= catch_up {
                 return Err(TransferError::TimedOut);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         let vote = self.raft.metrics().borrow().vote;
         if !vote.committed || vote.leader_id.node_id != self.id {

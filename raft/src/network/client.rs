@@ -23,8 +23,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::body::Outgoing;
 use super::commits::Commits;
-use super::contact::Contact;
-use super::matched::{Asked, Matched};
+use super::contact::QuorumCheck;
+use super::matched::{AppendRange, Matched};
 use super::peers::Peers;
 use super::pool::{CallError, Pool};
 use super::sending::Sending;
@@ -83,7 +83,7 @@ pub struct RaftNetworkClients {
     commits: Arc<Commits>,
     durable: Arc<Durable>,
     matched: Arc<Matched>,
-    contact: Arc<Contact>,
+    contact: Arc<QuorumCheck>,
     failed_snapshots: Arc<Notify>,
 }
 
@@ -96,7 +96,7 @@ impl RaftNetworkClients {
         (watermark, commits, durable): (Arc<Watermark>, Arc<Commits>, Arc<Durable>),
     ) -> Self {
         let (encoded, matched, failed_snapshots) = Default::default();
-        let contact = Arc::new(Contact::new(Arc::clone(&lease)));
+        let contact = Arc::new(QuorumCheck::new(Arc::clone(&lease)));
         Self {
             peers,
             encoded,
@@ -118,7 +118,7 @@ impl RaftNetworkClients {
     }
 
     /// The quorum check that stops the heartbeats of a leader without a majority.
-    pub(crate) fn contact(&self) -> Arc<Contact> {
+    pub(crate) fn contact(&self) -> Arc<QuorumCheck> {
         Arc::clone(&self.contact)
     }
 
@@ -135,7 +135,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
         let (pool, lease) = (self.peers.at(target, &node.raft), Arc::clone(&self.lease));
         let (commits, matched) = (Arc::clone(&self.commits), Arc::clone(&self.matched));
         let (durable, contact) = (Arc::clone(&self.durable), Arc::clone(&self.contact));
-        let way = Way { pool, target, lease, commits, durable, matched, contact };
+        let way = ReplicationTarget { pool, target, lease, commits, durable, matched, contact };
         RaftNetworkClient {
             way,
             encoded: Arc::clone(&self.encoded),
@@ -151,7 +151,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
 
 /// openraft's RPC client for one peer.
 pub struct RaftNetworkClient {
-    way: Way,
+    way: ReplicationTarget,
     encoded: Arc<EncodedEntries>,
     heartbeat_interval: Duration,
     elections: Arc<Elections>,
@@ -164,14 +164,14 @@ pub struct RaftNetworkClient {
 
 /// A follower's connection pool, and the shared state that its append responses update.
 #[derive(Clone)]
-pub(super) struct Way {
+pub(super) struct ReplicationTarget {
     pool: Arc<Pool>,
     target: NodeId,
     lease: Arc<Lease>,
     commits: Arc<Commits>,
     durable: Arc<Durable>,
     matched: Arc<Matched>,
-    contact: Arc<Contact>,
+    contact: Arc<QuorumCheck>,
 }
 
 /// An append that is in flight.
@@ -250,7 +250,7 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
         }
         // A follower that learns this commit index may expose it to reads before this node applies it.
         self.watermark.raise(rpc.leader_commit.map_or(0, |committed| committed.index));
-        let asked = Asked::by(&rpc);
+        let asked = AppendRange::by(&rpc);
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
             if self.way.durable.hangs(self.heartbeat_interval * HUNG_AFTER) {
                 // Not `Unreachable`, whose backoff would delay heartbeats after the disk recovers.
@@ -262,7 +262,7 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
             let deadline = Instant::now() + option.hard_ttl();
             let answer = self.way.append(&rpc, Vec::new(), deadline).await;
             let answer = self.way.when_durable(asked.last(), answer).await.map_err(unreachable)?;
-            return self.way.believed(asked, answer).map_err(RPCError::Unreachable);
+            return self.way.check_response(asked, answer).map_err(RPCError::Unreachable);
         };
         let in_flight = self.start(rpc, last);
         // Kept in `self` while waiting: this future may be dropped, the payload must not be.
@@ -273,9 +273,9 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
         match answer {
             Ok(Ok(AppendEntriesResponse::Success)) if sent != last => {
                 let partial = AppendEntriesResponse::PartialSuccess(Some(sent));
-                self.way.believed(asked, partial).map_err(RPCError::Unreachable)
+                self.way.check_response(asked, partial).map_err(RPCError::Unreachable)
             }
-            Ok(Ok(response)) => self.way.believed(asked, response).map_err(RPCError::Unreachable),
+            Ok(Ok(response)) => self.way.check_response(asked, response).map_err(RPCError::Unreachable),
             Ok(Err(error)) => Err(unreachable(error)),
             Err(stopped) => Err(RPCError::Network(NetworkError::new(&stopped))),
         }
@@ -338,7 +338,7 @@ fn unreachable(error: CallError) -> RpcError {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
-impl Way {
+impl ReplicationTarget {
     pub(super) fn target(&self) -> NodeId {
         self.target
     }
@@ -428,9 +428,9 @@ impl Way {
     }
 
     /// Validates a response for openraft. Fails if it contradicts an earlier acknowledgement from the follower.
-    fn believed(
+    fn check_response(
         &self,
-        asked: Asked,
+        asked: AppendRange,
         answer: AppendEntriesResponse<NodeId>,
     ) -> Result<AppendEntriesResponse<NodeId>, Unreachable> {
         match self.matched.check(self.target, asked, &answer) {
@@ -444,12 +444,12 @@ impl Way {
 }
 
 async fn send_entries(
-    way: Way,
+    way: ReplicationTarget,
     encoded: Arc<EncodedEntries>,
     heartbeat_interval: Duration,
     mut rpc: AppendEntriesRequest<TypeConfig>,
 ) -> AppendResult {
-    let last = Asked::by(&rpc).last();
+    let last = AppendRange::by(&rpc).last();
     if let Some(answer) = way.probe(&rpc).await? {
         return way.when_durable(last, Ok(answer)).await;
     }
@@ -470,7 +470,7 @@ async fn send_entries(
 }
 
 async fn keep_alive(
-    way: &Way,
+    way: &ReplicationTarget,
     every: Duration,
     rpc: &AppendEntriesRequest<TypeConfig>,
 ) -> std::convert::Infallible {

@@ -7,7 +7,7 @@
 //! - dropped, if another append is sent first;
 //! - sent immediately, if the follower needs the commit: for a read that requested a read index, or for a client that
 //!   received its reply there and may read next;
-//! - otherwise sent after [`PATIENCE`].
+//! - otherwise sent after [`MAX_HOLD_TIME`].
 //!
 //! **Safety.** An empty append carries only the leader's vote and commit index. Its response tells openraft nothing
 //! about the follower's log, only that the follower is reachable, so nothing is held for a follower that did not accept
@@ -23,12 +23,12 @@ use std::time::Duration;
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep};
 
-use super::client::Way;
+use super::client::ReplicationTarget;
 use crate::TypeConfig;
 use crate::types::{NodeId, Vote};
 
 /// How long an append is held. It exceeds the usual gap between a single client's writes.
-const PATIENCE: Duration = Duration::from_millis(5);
+const MAX_HOLD_TIME: Duration = Duration::from_millis(5);
 /// The timeout for sending a held append.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -58,7 +58,7 @@ struct Follower {
 }
 
 struct Held {
-    way: Way,
+    way: ReplicationTarget,
     append: AppendEntriesRequest<TypeConfig>,
     since: Instant,
 }
@@ -85,7 +85,11 @@ fn committed(append: &AppendEntriesRequest<TypeConfig>) -> u64 {
 
 impl Commits {
     /// Holds an empty append if it can be deferred. Returns whether it was held.
-    pub(super) fn hold(self: &Arc<Self>, way: &Way, append: &AppendEntriesRequest<TypeConfig>) -> bool {
+    pub(super) fn hold(
+        self: &Arc<Self>,
+        way: &ReplicationTarget,
+        append: &AppendEntriesRequest<TypeConfig>,
+    ) -> bool {
         let mut state = self.lock();
         let follower = state.followers.entry(way.target()).or_default();
         if !follower.can_wait(append.vote, committed(append)) {
@@ -137,7 +141,7 @@ impl Commits {
 
     /// Sends held appends when they are due. Exits when none have been held recently.
     async fn watch(self: Arc<Self>) {
-        let mut pause = Some(PATIENCE);
+        let mut pause = Some(MAX_HOLD_TIME);
         while let Some(time) = pause {
             sleep(time).await;
             let due;
@@ -158,12 +162,12 @@ impl State {
     fn look(&mut self, now: Instant) -> (Vec<Held>, Option<Duration>) {
         let (mut due, mut next) = (Vec::new(), None);
         for follower in self.followers.values_mut() {
-            due.extend(follower.held.take_if(|held| held.since + PATIENCE <= now));
-            let left = follower.held.as_ref().map(|held| held.since + PATIENCE - now);
+            due.extend(follower.held.take_if(|held| held.since + MAX_HOLD_TIME <= now));
+            let left = follower.held.as_ref().map(|held| held.since + MAX_HOLD_TIME - now);
             next = next.into_iter().chain(left).min();
         }
         let is_used = std::mem::take(&mut self.is_used);
-        let next = next.or_else(|| is_used.then_some(PATIENCE));
+        let next = next.or_else(|| is_used.then_some(MAX_HOLD_TIME));
         self.is_watched = next.is_some();
         (due, next)
     }

@@ -21,7 +21,7 @@ use crate::read::lease::Lease;
 use crate::types::{NodeId, Vote};
 
 /// Blocks appends from a leader that is withdrawing or cannot reach a majority.
-pub(crate) struct Contact {
+pub(crate) struct QuorumCheck {
     lease: Arc<Lease>,
     /// Set after openraft starts, because starting it requires the network.
     leadership: OnceLock<Leadership>,
@@ -29,7 +29,7 @@ pub(crate) struct Contact {
     confirmed: Mutex<BTreeMap<NodeId, (Vote, Instant)>>,
 }
 
-impl Contact {
+impl QuorumCheck {
     pub(super) fn new(lease: Arc<Lease>) -> Self {
         Self { lease, leadership: OnceLock::new(), confirmed: Mutex::default() }
     }

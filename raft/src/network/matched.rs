@@ -20,13 +20,13 @@ use crate::types::{NodeId, Vote};
 
 /// The vote and index range of an append, whose entries follow `prev` and end at `last`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct AppendRange {
     leader: Vote,
     prev: u64,
     last: u64,
 }
 
-impl Asked {
+impl AppendRange {
     pub(crate) fn by(rpc: &AppendEntriesRequest<TypeConfig>) -> Self {
         let prev = rpc.prev_log_id.map_or(0, |prev| prev.index);
         let last = rpc.entries.last().map_or(prev, |last| last.log_id.index);
@@ -40,7 +40,7 @@ impl Asked {
 }
 
 /// A follower that has acknowledged nothing for this long is considered down.
-const AWAY_AFTER: Duration = Duration::from_secs(5);
+const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The replication progress of each follower.
 #[derive(Debug, Default)]
@@ -59,12 +59,12 @@ struct Follower {
 
 /// Marks a snapshot transfer as in flight until dropped.
 #[must_use]
-pub(crate) struct Taking<'a> {
+pub(crate) struct SnapshotTransferGuard<'a> {
     matched: &'a Matched,
     follower: NodeId,
 }
 
-impl Drop for Taking<'_> {
+impl Drop for SnapshotTransferGuard<'_> {
     fn drop(&mut self) {
         if let Some(follower) = self.matched.followers().get_mut(&self.follower) {
             follower.snapshot = None;
@@ -78,14 +78,14 @@ impl Matched {
     }
 
     /// Records the start of the transfer of a snapshot at `index`.
-    pub(crate) fn taking(&self, follower: NodeId, leader: Vote, index: u64) -> Taking<'_> {
+    pub(crate) fn taking(&self, follower: NodeId, leader: Vote, index: u64) -> SnapshotTransferGuard<'_> {
         // An attempt does not show that the follower is alive, and the log must not be retained for one that is down.
         let heard = self.followers().get(&follower).map(|known| known.heard);
         self.note(follower, leader, 0);
         if let Some(known) = self.followers().get_mut(&follower) {
             (known.snapshot, known.heard) = (Some(index), heard.unwrap_or(known.heard));
         }
-        Taking { matched: self, follower }
+        SnapshotTransferGuard { matched: self, follower }
     }
 
     /// The lowest index after which a live follower still needs the log. Followers below `purged` are ignored, because
@@ -94,7 +94,7 @@ impl Matched {
         let followers = self.followers();
         let there = followers
             .values()
-            .filter(|follower| follower.snapshot.is_some() || follower.heard.elapsed() < AWAY_AFTER);
+            .filter(|follower| follower.snapshot.is_some() || follower.heard.elapsed() < FOLLOWER_TIMEOUT);
         there.map(|follower| follower.snapshot.unwrap_or(follower.upto)).filter(|from| *from >= purged).min()
     }
 
@@ -120,16 +120,16 @@ impl Matched {
     pub(crate) fn check(
         &self,
         follower: NodeId,
-        asked: Asked,
+        asked: AppendRange,
         answer: &AppendEntriesResponse<NodeId>,
-    ) -> Result<(), TakenBack> {
+    ) -> Result<(), LogReverted> {
         let matches = match answer {
             AppendEntriesResponse::Success => asked.last,
             AppendEntriesResponse::PartialSuccess(last) => last.map_or(0, |last| last.index),
             AppendEntriesResponse::Conflict => {
                 let matched = self.of(follower, asked.leader);
                 let takes_back = matched > 0 && matched >= asked.prev;
-                return if takes_back { Err(TakenBack { follower, matched }) } else { Ok(()) };
+                return if takes_back { Err(LogReverted { follower, matched }) } else { Ok(()) };
             }
             AppendEntriesResponse::HigherVote(_) => return Ok(()),
         };
@@ -144,7 +144,7 @@ impl Matched {
     "node {follower} lacks log entries that it has acknowledged, up to index {matched}: its data directory \
      is an older copy, or was truncated. Replication to it has stopped"
 )]
-pub(crate) struct TakenBack {
+pub(crate) struct LogReverted {
     follower: NodeId,
     matched: u64,
 }
@@ -153,8 +153,8 @@ pub(crate) struct TakenBack {
 mod tests {
     use super::*;
 
-    fn asked(term: u64, prev: u64) -> Asked {
-        Asked { leader: Vote::new_committed(term, 1), prev, last: prev }
+    fn asked(term: u64, prev: u64) -> AppendRange {
+        AppendRange { leader: Vote::new_committed(term, 1), prev, last: prev }
     }
 
     #[test]
@@ -177,7 +177,7 @@ mod tests {
     fn failed_snapshot_transfers_do_not_keep_the_log_for_a_follower_that_is_down() {
         let (matched, leader) = (Matched::default(), Vote::new_committed(3, 1));
         matched.note(2, leader, 3);
-        matched.followers().values_mut().for_each(|follower| follower.heard -= AWAY_AFTER);
+        matched.followers().values_mut().for_each(|follower| follower.heard -= FOLLOWER_TIMEOUT);
         drop(matched.taking(2, leader, 25));
         assert_eq!(matched.taken_from(3), None);
     }
@@ -192,7 +192,10 @@ mod tests {
         // A late response does not lower the match index, and a conflict above it is legitimate.
         assert_eq!(check(3, 5, AppendEntriesResponse::Success), Ok(()));
         assert_eq!(check(3, 8, AppendEntriesResponse::Conflict), Ok(()));
-        assert_eq!(check(3, 7, AppendEntriesResponse::Conflict), Err(TakenBack { follower: 2, matched: 7 }));
+        assert_eq!(
+            check(3, 7, AppendEntriesResponse::Conflict),
+            Err(LogReverted { follower: 2, matched: 7 })
+        );
         assert_eq!(
             matched.check(3, asked(3, 7), &AppendEntriesResponse::Conflict),
             Ok(()),

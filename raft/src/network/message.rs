@@ -78,7 +78,7 @@ pub(crate) struct Introduction {
     /// The responder's vote.
     pub(crate) vote: Vote,
     pub(crate) stage: Stage,
-    pub(crate) asker: Asker,
+    pub(crate) asker: RequesterInfo,
 }
 
 /// Whether a node has ever been part of a running cluster.
@@ -86,7 +86,7 @@ pub(crate) struct Introduction {
 pub(crate) enum Stage {
     /// The node has only ever held its cluster's initial state.
     Empty {
-        beginning: Beginning,
+        beginning: InitialState,
         /// Whether the node already participates in Raft.
         runs: bool,
     },
@@ -101,7 +101,7 @@ pub(crate) enum Stage {
 
 /// A cluster's initial state. All founding members must agree on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Beginning {
+pub(crate) struct InitialState {
     /// The members' IDs. Addresses are omitted, because nodes may reach a member at different ones.
     pub(crate) members: BTreeSet<NodeId>,
     /// The fingerprint of the backup that the cluster starts from, or empty.
@@ -112,7 +112,7 @@ pub(crate) struct Beginning {
 
 /// What the responder knows about the requesting node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Asker {
+pub(crate) struct RequesterInfo {
     /// Whether the requester was removed from the cluster.
     pub(crate) removed: bool,
     /// The requester's data ID in the membership, if recorded.

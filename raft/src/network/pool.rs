@@ -24,9 +24,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::MAX_IDLE_AGE;
 use super::body::Outgoing;
 use super::credentials::{Credentials, Verdict};
-use super::frames::caller::{Asking, FrameSlot, Unanswered};
-use super::frames::{self, Question};
-use super::handshake::{self, HandshakeError, Met};
+use super::frames::caller::{FrameSlot, PendingRequest, Unanswered};
+use super::frames::{self, RpcKind};
+use super::handshake::{self, AuthenticatedPeer, HandshakeError};
 use super::secret::Key;
 use super::traffic::Traffic;
 use super::version::Version;
@@ -185,7 +185,7 @@ impl Pool {
         given_up: impl Future<Output = ()>,
     ) -> Result<Bytes, CallError> {
         let stage = Stage::default();
-        let question = Question::at(path).filter(|_| most_bytes <= frames::MAX_BODY_BYTES as u64);
+        let question = RpcKind::at(path).filter(|_| most_bytes <= frames::MAX_BODY_BYTES as u64);
         let exchange = async {
             if let Some(question) = question
                 && let Some(asking) = self.frames.begin(|proof| self.is_outdated(proof))
@@ -223,8 +223,8 @@ impl Pool {
     /// Sends a request on the framed connection.
     async fn ask(
         &self,
-        question: Question,
-        asking: Asking,
+        question: RpcKind,
+        asking: PendingRequest,
         encode: impl FnOnce(Version) -> Outgoing,
         stage: &Stage,
     ) -> Result<Bytes, CallError> {
@@ -319,7 +319,7 @@ impl Pool {
     }
 
     /// Connects and authenticates the peer, without checking its identity.
-    async fn meet(&self, stage: &Stage) -> Result<(SocketAddr, Stream, Met), CallError> {
+    async fn meet(&self, stage: &Stage) -> Result<(SocketAddr, Stream, AuthenticatedPeer), CallError> {
         let failed = |error: io::Error| self.unconnected(&error, Some(error.kind()));
         let stream = self.place.connect(CONNECT_TIMEOUT).await.map_err(failed)?;
         stream.set_nodelay().map_err(failed)?;
@@ -332,7 +332,7 @@ impl Pool {
             Ok((stream, met))
         };
         let met = timeout(HANDSHAKE_TIMEOUT, met).await.map_err(|_| {
-            self.place.met_a_stranger();
+            self.place.reached_wrong_node();
             self.silent()
         })?;
         let (stream, met) = met.map_err(|error| self.unproven(&error))?;
@@ -354,18 +354,18 @@ impl Pool {
     }
 
     /// Performs only the handshake, and returns the authenticated peer.
-    pub(crate) async fn greet(&self, deadline: Instant) -> Result<Met, CallError> {
+    pub(crate) async fn greet(&self, deadline: Instant) -> Result<AuthenticatedPeer, CallError> {
         let stage = Stage::default();
         let met = timeout_at(deadline, self.meet(&stage)).await;
         Ok(met.unwrap_or_else(|_| Err(self.late(&stage)))?.2)
     }
 
     /// Checks that an authenticated peer is the expected member and has accepted the connection.
-    fn recognize(&self, met: &Met) -> Result<(), CallError> {
+    fn recognize(&self, met: &AuthenticatedPeer) -> Result<(), CallError> {
         let (status, reason) = match met.verdict {
             Verdict::Welcome => return Ok(()),
             Verdict::NoCluster => {
-                self.place.met_a_stranger();
+                self.place.reached_wrong_node();
                 return Err(self.not_sent("the peer belongs to no cluster"));
             }
             Verdict::Full => {
@@ -379,13 +379,13 @@ impl Pool {
                 format!("this is node {}, not the requested node", met.node),
             ),
         };
-        self.place.met_a_stranger();
+        self.place.reached_wrong_node();
         Err(CallError::Refused { address: self.address().to_owned(), status, reason })
     }
 
     fn unproven(&self, error: &HandshakeError) -> CallError {
         if !matches!(error, HandshakeError::Connection(_)) {
-            self.place.met_a_stranger();
+            self.place.reached_wrong_node();
         }
         let status = match error {
             HandshakeError::Secret => StatusCode::UNAUTHORIZED,

@@ -1,6 +1,6 @@
 //! Requests between the nodes' proxies that bypass the log, for blocked clients and Pub/Sub.
 //!
-//! The payloads are opaque here. A request goes to one member and is answered by its registered [handler](Respondent).
+//! The payloads are opaque here. A request goes to one member and is answered by its registered [handler](ProxyHandler).
 //! A binary without proxy requests responds with 404.
 
 use std::sync::{Arc, OnceLock};
@@ -44,7 +44,7 @@ pub enum Unanswered {
 }
 
 /// Handles requests from other members' proxies.
-pub trait Respondent: Send + Sync + 'static {
+pub trait ProxyHandler: Send + Sync + 'static {
     /// Returns the response to a request from the member `from`.
     fn respond(&self, from: NodeId, question: Bytes) -> Boxed<'static, Bytes>;
 }
@@ -52,7 +52,7 @@ pub trait Respondent: Send + Sync + 'static {
 /// This node's proxy request handler, and its view of the leader and the quorum.
 #[derive(Default)]
 pub struct Proxies {
-    respondent: OnceLock<Arc<dyn Respondent>>,
+    respondent: OnceLock<Arc<dyn ProxyHandler>>,
     leader: watch::Sender<Leader>,
     is_cut_off: watch::Sender<bool>,
 }
@@ -66,7 +66,7 @@ impl Proxies {
     }
 
     /// Registers the request handler. Later calls are ignored.
-    pub fn respond_with(&self, respondent: Arc<dyn Respondent>) {
+    pub fn respond_with(&self, respondent: Arc<dyn ProxyHandler>) {
         let _ = self.respondent.set(respondent);
     }
 
@@ -95,7 +95,11 @@ impl Proxies {
         self.leader.send_if_modified(|known| std::mem::replace(known, leader) != leader);
     }
 
-    pub(crate) fn respondent(&self) -> Option<&Arc<dyn Respondent>> {
+    pub(crate) fn respondent(&self) -> Option<&Arc<dyn ProxyHandler>> {
         self.respondent.get()
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::ProxyHandler as Respondent;

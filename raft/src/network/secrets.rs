@@ -15,10 +15,10 @@ use arc_swap::ArcSwap;
 use conf::{ClusterConfig, Live};
 
 use super::secret::Key;
-use crate::time::beat::beat;
+use crate::time::aligned_tick::beat;
 
 /// How often a connection's secret is rechecked. Two consecutive failed checks close the connection.
-const LOOK_INTERVAL: Duration = Duration::from_secs(5);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The root keys of the live configuration. Cheap to clone.
 #[derive(Clone)]
@@ -88,7 +88,7 @@ impl Secrets {
     pub(crate) async fn given_up(&self, root: &Key) {
         let mut unknown = 0;
         while unknown < 2 {
-            beat(LOOK_INTERVAL).await;
+            beat(RECHECK_INTERVAL).await;
             unknown = if self.roots().all().any(|known| known == root) { 0 } else { unknown + 1 };
         }
     }
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(secrets.roots().all().count(), 1);
         live.store(config("new", "old"));
         assert!(secrets.roots().own != old && secrets.roots().all().any(|known| *known == old));
-        let patience = LOOK_INTERVAL * 3;
+        let patience = RECHECK_INTERVAL * 3;
         assert!(tokio::time::timeout(patience, secrets.given_up(&old)).await.is_err());
         live.store(config("new", ""));
         assert!(tokio::time::timeout(patience, secrets.given_up(&old)).await.is_ok());

@@ -30,7 +30,7 @@ impl<T: Send + 'static> Sending<T> {
 
     /// Waits for the response, which is returned only once. If this future is dropped, the request continues.
     pub(super) async fn answer(&mut self) -> Result<T, JoinError> {
-        let attended = Attended(self);
+        let attended = SpawnOnDrop(self);
         poll_fn(|context| {
             let answer = match &mut *attended.0 {
                 Self::Here(sending) => {
@@ -50,9 +50,9 @@ impl<T: Send + 'static> Sending<T> {
 }
 
 /// Moves an unfinished request to a task when dropped.
-struct Attended<'a, T: Send + 'static>(&'a mut Sending<T>);
+struct SpawnOnDrop<'a, T: Send + 'static>(&'a mut Sending<T>);
 
-impl<T: Send + 'static> Drop for Attended<'_, T> {
+impl<T: Send + 'static> Drop for SpawnOnDrop<'_, T> {
     fn drop(&mut self) {
         *self.0 = match std::mem::replace(self.0, Sending::Done) {
             Sending::Here(sending) => match Handle::try_current() {

@@ -16,7 +16,7 @@
 use std::fmt;
 
 /// The versions that this binary supports.
-const SPOKEN: Versions = Versions { oldest: 1, newest: 2 };
+const SUPPORTED: Versions = Versions { oldest: 1, newest: 2 };
 
 /// A connection's negotiated protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,7 +75,7 @@ impl Versions {
         {
             return Self { oldest, newest };
         }
-        SPOKEN
+        SUPPORTED
     }
 
     /// The newest version in both ranges.

@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crate::types::LogId;
 
 /// The approximate limit on the bytes of queued entries.
-const MOST_BYTES: u64 = 32 << 20;
+const MAX_QUEUED_BYTES: u64 = 32 << 20;
 /// The minimum log growth between two recorded entries.
 const MARK_BYTES: u64 = 1 << 20;
 
@@ -33,7 +33,7 @@ impl Backlog {
     pub(super) fn limit(&self, applied: Option<LogId>, log_bytes: u64) -> Option<LogId> {
         let mut marks = self.lock();
         while marks.pop_front_if(|(entry, _)| Some(*entry) <= applied).is_some() {}
-        let most = marks.front()?.1 + MOST_BYTES;
+        let most = marks.front()?.1 + MAX_QUEUED_BYTES;
         (log_bytes > most).then(|| marks[marks.partition_point(|(_, bytes)| *bytes <= most) - 1].0)
     }
 

@@ -29,7 +29,7 @@ use super::error::StartError;
 use crate::data_dir::data_id::DataId;
 use crate::election::leadership::STATUS_TIMEOUT;
 use crate::host::{Bug, has_bug};
-use crate::network::message::{Beginning, Introduction, Stage};
+use crate::network::message::{InitialState, Introduction, Stage};
 use crate::network::path;
 use crate::network::peers::Peers;
 use crate::network::pool::CallError;
@@ -41,19 +41,19 @@ const ASK_PAUSE: Duration = Duration::from_millis(100);
 const FOUNDERS_RUN: Duration = Duration::from_secs(1);
 const NOTICE_EVERY: u32 = 50;
 /// A node that waits for the first membership rechecks its admission once in this many rounds.
-const LOOK_EVERY: u32 = 5;
+const RECHECK_EVERY: u32 = 5;
 
 /// A node whose log is empty.
 pub(super) struct Newcomer {
     pub(super) id: NodeId,
     pub(super) data: DataId,
-    pub(super) beginning: Beginning,
+    pub(super) beginning: InitialState,
     /// Whether the node may form a cluster. False if it knows that the cluster exists.
     pub(super) may_form: bool,
 }
 
 /// A node with an empty log, and the members that it asks for admission.
-pub(super) struct Candidacy<'a> {
+pub(super) struct AdmissionCheck<'a> {
     pub(super) me: Newcomer,
     pub(super) peers: &'a Peers,
     pub(super) members: &'a Members,
@@ -90,7 +90,7 @@ impl Answer {
 /// The responses by member.
 pub(super) type Answers = BTreeMap<NodeId, Answer>;
 
-impl Candidacy<'_> {
+impl AdmissionCheck<'_> {
     /// Polls the members until this node is admitted or refused.
     pub(super) async fn admit(&self) -> Result<Admission, StartError> {
         let mut attempt: u32 = 0;
@@ -138,7 +138,7 @@ impl Candidacy<'_> {
             if has_begun.map_err(|error| StartError::Raft(error.to_string()))? {
                 break;
             }
-            if round.is_multiple_of(LOOK_EVERY) {
+            if round.is_multiple_of(RECHECK_EVERY) {
                 let heard = self.ask().await;
                 contradiction(&self.me, &heard).map_or(Ok(()), Err)?;
             }
@@ -187,7 +187,7 @@ fn contradiction(me: &Newcomer, heard: &Answers) -> Option<StartError> {
     Some(StartError::OtherBeginning { node: from, how: difference(&its, &me.beginning) })
 }
 
-fn difference(its: &Beginning, mine: &Beginning) -> String {
+fn difference(its: &InitialState, mine: &InitialState) -> String {
     if its.members != mine.members {
         format!("its cluster.members are {:?}, and this node's are {:?}", its.members, mine.members)
     } else if mine.origin.is_empty() {

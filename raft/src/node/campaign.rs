@@ -65,7 +65,7 @@ enum Poll {
 
 /// The result of an attempt to start an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Tried {
+enum CampaignOutcome {
     /// An election has started, or there is no reason to retry early.
     Settled,
     /// The attempt was denied for now, and is retried soon.
@@ -147,9 +147,9 @@ impl Campaign {
             }
             wait = elections.draw();
             not_before = match self.stand().await {
-                Tried::Settled => Instant::now() + wait,
-                Tried::Denied => Instant::now() + ASK_AGAIN,
-                Tried::Ended => return,
+                CampaignOutcome::Settled => Instant::now() + wait,
+                CampaignOutcome::Denied => Instant::now() + ASK_AGAIN,
+                CampaignOutcome::Ended => return,
             };
         }
     }
@@ -175,7 +175,7 @@ impl Campaign {
                 return;
             }
             tracing::info!(%candidate, "a candidate's log is behind this node's: starting a pre-vote");
-            if self.stand().await == Tried::Ended {
+            if self.stand().await == CampaignOutcome::Ended {
                 return;
             }
             sleep(BETWEEN_TRIES).await;
@@ -183,35 +183,35 @@ impl Campaign {
     }
 
     /// Runs a pre-vote, and starts an election if a quorum grants it.
-    async fn stand(&self) -> Tried {
+    async fn stand(&self) -> CampaignOutcome {
         // While openraft is blocked on the local disk, a leader's appends may be waiting in its queue. Elections would
         // pile up there too, each with a higher term.
         let (reached, barrier) = oneshot::channel::<()>();
         self.raft.external_request(|_| reached.send(()).unwrap_or_default());
         match timeout(ASK_AGAIN, barrier).await {
             Ok(Ok(())) => {}
-            Ok(Err(_)) => return Tried::Ended,
-            Err(_) => return Tried::Denied,
+            Ok(Err(_)) => return CampaignOutcome::Ended,
+            Err(_) => return CampaignOutcome::Denied,
         }
         match self.ask().await {
             Poll::Granted => {}
-            Poll::Denied => return Tried::Denied,
-            Poll::Unheard => return Tried::Settled,
+            Poll::Denied => return CampaignOutcome::Denied,
+            Poll::Unheard => return CampaignOutcome::Settled,
             Poll::Removed => {
                 self.note_removal();
-                return Tried::Settled;
+                return CampaignOutcome::Settled;
             }
         }
         if !self.may_stand() {
-            return Tried::Settled;
+            return CampaignOutcome::Settled;
         }
         match self.elections.stand_for_election(&self.raft).await {
             Ok(true) => {
                 tracing::info!(node = self.id, "pre-vote succeeded: starting an election");
-                Tried::Settled
+                CampaignOutcome::Settled
             }
-            Ok(false) => Tried::Denied,
-            Err(_) => Tried::Ended,
+            Ok(false) => CampaignOutcome::Denied,
+            Err(_) => CampaignOutcome::Ended,
         }
     }
 

@@ -21,7 +21,7 @@ use crate::network::{path, wire};
 use crate::types::{LogId, Members, NodeId};
 
 /// How long a member has to answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether no log can hold both entries.
 pub(super) fn excludes(one: LogId, other: LogId) -> bool {
@@ -46,7 +46,7 @@ pub(super) async fn check(
     members: &Members,
 ) -> Result<(), StartError> {
     let Some(committed) = log.committed() else { return Ok(()) };
-    let (mut asking, deadline) = (JoinSet::new(), Instant::now() + PATIENCE);
+    let (mut asking, deadline) = (JoinSet::new(), Instant::now() + REQUEST_TIMEOUT);
     for (&other, peer) in members.iter().filter(|(other, _)| **other != id) {
         let (pool, log) = (peers.at(other, &peer.raft), log.reader());
         asking.spawn(async move {

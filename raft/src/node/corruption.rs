@@ -13,13 +13,13 @@ use conf::{ClusterConfig, Live, StorageKind};
 use tokio::time::timeout;
 
 use super::error::StartError;
-use super::replacement::{self, CONDEMNED};
+use super::replacement::{self, CORRUPT_MARKER};
 use crate::data_dir::identity::Identity;
 use crate::host::{self, PeerListener};
 use crate::log_store::LogStore;
 
 /// How long a start waits for the other members to replace this node.
-const PATIENCE: Duration = Duration::from_secs(20);
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Whether a node with this configuration can be rebuilt. A Kiwi's data cannot be set aside.
 pub(super) fn is_repairable(config: &ClusterConfig) -> bool {
@@ -53,14 +53,14 @@ pub(super) fn note_if_log_corrupt(config: &ClusterConfig, log: &LogStore) {
 fn note_corrupt(config: &ClusterConfig) {
     let data_dir = &config.node.data_dir;
     let is_own = || Identity::load(data_dir).is_ok_and(|found| found.is_some());
-    if is_repairable(config) && is_own() && !data_dir.join(CONDEMNED).exists() {
+    if is_repairable(config) && is_own() && !data_dir.join(CORRUPT_MARKER).exists() {
         note(config, &[]);
     }
 }
 
 /// Schedules a repair for the next start, through the members at these addresses.
 pub(super) fn note(config: &ClusterConfig, members: &[String]) {
-    match durable_file::write(&config.node.data_dir.join(CONDEMNED), members.join("\n").as_bytes()) {
+    match durable_file::write(&config.node.data_dir.join(CORRUPT_MARKER), members.join("\n").as_bytes()) {
         Ok(()) => tracing::warn!("the next start rebuilds this node from its peers, if they have a majority"),
         Err(error) => tracing::error!(%error, "cannot record the corruption"),
     }
@@ -78,14 +78,15 @@ pub async fn repair_on(
 ) -> Result<(), StartError> {
     let config = ClusterConfig::clone(&live.load());
     let data_dir = &config.node.data_dir;
-    let marker = data_dir.join(CONDEMNED);
+    let marker = data_dir.join(CORRUPT_MARKER);
     if !marker.exists() {
         return Ok(());
     }
     let unusable = |error: io::Error| StartError::Config(format!("{}: {error}", marker.display()));
     let answer = if is_repairable(&config) {
         let listener = listen().map_err(unusable)?;
-        let answer = timeout(PATIENCE, replacement::obtain(live, listener, replacement::RETRIES)).await;
+        let answer =
+            timeout(REPLACEMENT_TIMEOUT, replacement::obtain(live, listener, replacement::RETRIES)).await;
         answer.map_or_else(
             |_| Err("they have no leader".to_owned()),
             |answer| answer.map_err(|error| error.to_string()),

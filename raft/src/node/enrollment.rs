@@ -34,12 +34,12 @@ const DISCOVERED: &str = "discovered";
 pub(crate) struct Enrollment {
     pub(crate) id: NodeId,
     pub(crate) cluster_id: String,
-    pub(crate) how: How,
+    pub(crate) how: EnrollmentKind,
 }
 
 /// How a node entered its cluster.
 #[derive(Debug)]
-pub(crate) enum How {
+pub(crate) enum EnrollmentKind {
     /// As a founder listed in `cluster.members`.
     Configured(Members),
     /// As a founder discovered through `cluster.join` by [`super::assembly`].
@@ -54,7 +54,7 @@ pub(crate) enum How {
     Known,
 }
 
-impl How {
+impl EnrollmentKind {
     /// The founding members, if this node is one of them.
     pub(super) fn members(&self) -> Option<&Members> {
         match self {
@@ -82,7 +82,7 @@ pub(crate) fn find(config: &ClusterConfig) -> Result<Option<Enrollment>, StartEr
         let members = members(config)?;
         let identity = identity(config, &members)?;
         let (id, cluster_id) = (identity.node_id, identity.cluster_id);
-        return Ok(Some(Enrollment { id, cluster_id, how: How::Configured(members) }));
+        return Ok(Some(Enrollment { id, cluster_id, how: EnrollmentKind::Configured(members) }));
     }
     let Some(found) = Identity::load(&config.node.data_dir)? else { return Ok(None) };
     let id = if config.node.id == 0 || is_replacement { found.node_id } else { config.node.id };
@@ -164,15 +164,15 @@ fn identity(config: &ClusterConfig, members: &Members) -> Result<Identity, Start
 }
 
 /// Durably records how the node enters its cluster.
-pub(crate) fn write(directory: &Path, how: &How) -> Result<(), StartError> {
+pub(crate) fn write(directory: &Path, how: &EnrollmentKind) -> Result<(), StartError> {
     let lines = |members: &Members| -> String {
         members.iter().map(|(id, peer)| format!("{id}={}\n", peer.raft)).collect()
     };
     let text = match how {
-        How::Founder(_) => format!("{FOUNDER}\n"),
-        How::Joined(members) => format!("{JOINED}\n{}", lines(members)),
-        How::Discovered(members) => format!("{DISCOVERED}\n{}", lines(members)),
-        How::Configured(_) | How::Joining | How::Known => return Ok(()),
+        EnrollmentKind::Founder(_) => format!("{FOUNDER}\n"),
+        EnrollmentKind::Joined(members) => format!("{JOINED}\n{}", lines(members)),
+        EnrollmentKind::Discovered(members) => format!("{DISCOVERED}\n{}", lines(members)),
+        EnrollmentKind::Configured(_) | EnrollmentKind::Joining | EnrollmentKind::Known => return Ok(()),
     };
     durable_file::create_directory(directory).map_err(|error| failed(directory, &error))?;
     let path = directory.join(FILE);
@@ -183,14 +183,14 @@ pub(crate) fn write(directory: &Path, how: &How) -> Result<(), StartError> {
 pub(super) fn enroll(config: &ClusterConfig, joined: Joined) -> Result<Enrollment, StartError> {
     let (Joined { id, cluster_id, members }, own) = (joined, config.advertised_raft());
     let others = members.into_iter().filter(|(other, peer)| *other != id && peer.raft != own).collect();
-    write(&config.node.data_dir, &How::Joined(others))?;
+    write(&config.node.data_dir, &EnrollmentKind::Joined(others))?;
     identity::create(&config.node.data_dir, id, &cluster_id)?;
-    Ok(Enrollment { id, cluster_id, how: How::Joining })
+    Ok(Enrollment { id, cluster_id, how: EnrollmentKind::Joining })
 }
 
 /// Whether the node with this data directory is one of those that formed their cluster by `cluster.size`.
 pub fn has_founded(directory: &Path) -> Result<bool, StartError> {
-    Ok(matches!(read(directory, 0, "")?, How::Discovered(_)))
+    Ok(matches!(read(directory, 0, "")?, EnrollmentKind::Discovered(_)))
 }
 
 /// Deletes the record once a founder has formed its cluster and the membership is in the log.
@@ -202,17 +202,17 @@ pub(crate) fn forget(directory: &Path) -> Result<(), StartError> {
     }
 }
 
-pub(super) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<How, StartError> {
+pub(super) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<EnrollmentKind, StartError> {
     let path = directory.join(FILE);
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(How::Known),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(EnrollmentKind::Known),
         Err(error) => return Err(failed(&path, &error)),
     };
     let at = |raft: &str| Peer { raft: raft.to_owned(), ..Peer::default() };
     let mut lines = text.lines();
     match lines.next() {
-        Some(FOUNDER) => Ok(How::Founder(Members::from([(id, at(raft))]))),
+        Some(FOUNDER) => Ok(EnrollmentKind::Founder(Members::from([(id, at(raft))]))),
         Some(kind @ (JOINED | DISCOVERED)) => {
             let member = |line: &str| {
                 let (id, raft) = line.split_once('=')?;
@@ -220,7 +220,7 @@ pub(super) fn read(directory: &Path, id: NodeId, raft: &str) -> Result<How, Star
             };
             let members: Option<Members> = lines.map(member).collect();
             members
-                .map(if kind == JOINED { How::Joined } else { How::Discovered })
+                .map(if kind == JOINED { EnrollmentKind::Joined } else { EnrollmentKind::Discovered })
                 .ok_or_else(|| StartError::Corrupt(path.clone()))
         }
         _ => Err(StartError::Corrupt(path.clone())),
@@ -239,16 +239,20 @@ mod tests {
     #[test]
     fn the_enrollment_record_round_trips() {
         let directory = tempfile::tempdir().unwrap();
-        assert!(matches!(read(directory.path(), 4, "d:4").unwrap(), How::Known));
+        assert!(matches!(read(directory.path(), 4, "d:4").unwrap(), EnrollmentKind::Known));
         let members = Members::from([(1, Peer { raft: "a:1".to_owned(), ..Peer::default() })]);
-        write(directory.path(), &How::Joined(members.clone())).unwrap();
-        let How::Joined(read_back) = read(directory.path(), 4, "d:4").unwrap() else { panic!("another way") };
+        write(directory.path(), &EnrollmentKind::Joined(members.clone())).unwrap();
+        let EnrollmentKind::Joined(read_back) = read(directory.path(), 4, "d:4").unwrap() else {
+            panic!("another way")
+        };
         assert_eq!(read_back, members);
-        write(directory.path(), &How::Founder(members)).unwrap();
-        let How::Founder(me) = read(directory.path(), 4, "d:4").unwrap() else { panic!("another way") };
+        write(directory.path(), &EnrollmentKind::Founder(members)).unwrap();
+        let EnrollmentKind::Founder(me) = read(directory.path(), 4, "d:4").unwrap() else {
+            panic!("another way")
+        };
         assert_eq!(me.keys().copied().collect::<Vec<_>>(), [4]);
         forget(directory.path()).unwrap();
-        assert!(matches!(read(directory.path(), 4, "d:4").unwrap(), How::Known));
+        assert!(matches!(read(directory.path(), 4, "d:4").unwrap(), EnrollmentKind::Known));
         std::fs::write(directory.path().join(FILE), "emperor\n").unwrap();
         assert!(read(directory.path(), 4, "d:4").is_err());
     }

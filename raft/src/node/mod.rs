@@ -66,7 +66,7 @@ pub use self::corruption::{note_if_corrupt, repair, repair_on};
 pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
 pub use self::refetch::open_storage;
-use self::unclustered::Unclustered;
+use self::unclustered::NodeLifecycle;
 use crate::backup::Backups;
 use crate::handle::Handle;
 use crate::host::PeerListener;
@@ -112,10 +112,12 @@ impl Node {
         let enrolled = enrollment::find(&live.load())?;
         Ok(match enrolled {
             Some(enrollment) => {
-                let (node, task) = Unclustered::arrive(live, enrollment, adapter, raft_listener, backups);
+                let (node, task) = NodeLifecycle::arrive(live, enrollment, adapter, raft_listener, backups);
                 (Handle::new(node), Arrival(Some(task)))
             }
-            None => (Handle::new(Unclustered::start(live, adapter, raft_listener, backups)?), Arrival(None)),
+            None => {
+                (Handle::new(NodeLifecycle::start(live, adapter, raft_listener, backups)?), Arrival(None))
+            }
         })
     }
 }

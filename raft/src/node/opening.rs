@@ -7,15 +7,15 @@ use adapter::Adapter;
 use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 
-use super::bootstrap::{Admission, Candidacy, Newcomer};
-use super::enrollment::How;
+use super::bootstrap::{Admission, AdmissionCheck, Newcomer};
+use super::enrollment::EnrollmentKind;
 use super::error::StartError;
 use super::rejoin::Returning;
 use super::{conflict, corruption, divergence, refetch, refusal};
 use crate::data_dir::identity::{self, Identity};
 use crate::host;
 use crate::log_store::{LogStore, Options};
-use crate::network::message::{Asker, Beginning, Introduction, Stage};
+use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage};
 use crate::network::peers::Peers;
 use crate::state_machine::KiwiStateMachine;
 use crate::types::{LogId, Members, NodeId, StoredMembership, Vote};
@@ -36,7 +36,7 @@ pub(super) struct Opened {
 impl Opened {
     pub(super) async fn open(
         config: &ClusterConfig,
-        (id, cluster_id, how): (NodeId, &str, &How),
+        (id, cluster_id, how): (NodeId, &str, &EnrollmentKind),
         adapter: Arc<dyn Adapter>,
         peers: &Peers,
     ) -> Result<Self, StartError> {
@@ -80,46 +80,46 @@ impl Opened {
     }
 
     /// The cluster's initial state, if this node is a founder.
-    pub(super) fn beginning(&self, how: &How) -> Option<Beginning> {
+    pub(super) fn beginning(&self, how: &EnrollmentKind) -> Option<InitialState> {
         let members = how.members()?.keys().copied().collect();
-        Some(Beginning { members, origin: self.origin.clone(), base: self.restored_at().unwrap_or(0) })
+        Some(InitialState { members, origin: self.origin.clone(), base: self.restored_at().unwrap_or(0) })
     }
 
     /// The admission check for an empty node. `None` if the node is not empty or needs no check.
     pub(super) fn candidacy<'a>(
         &self,
         id: NodeId,
-        how: &'a How,
+        how: &'a EnrollmentKind,
         peers: &'a Peers,
-    ) -> Result<Option<Candidacy<'a>>, StartError> {
+    ) -> Result<Option<AdmissionCheck<'a>>, StartError> {
         let data = self.log.data();
         let ask = |members: &'a Members, beginning, may_form| {
             let me = Newcomer { id, data, beginning, may_form };
-            Ok(Some(Candidacy { me, peers, members }))
+            Ok(Some(AdmissionCheck { me, peers, members }))
         };
         match how {
             _ if !self.is_empty() => Ok(None),
-            How::Configured(members) | How::Discovered(members) | How::Founder(members) => {
-                ask(members, self.beginning(how).unwrap_or_default(), true)
-            }
-            How::Joined(members) => ask(members, Beginning::default(), false),
-            How::Known if self.applied.is_none() => Err(StartError::Lost),
-            How::Joining | How::Known => Ok(None),
+            EnrollmentKind::Configured(members)
+            | EnrollmentKind::Discovered(members)
+            | EnrollmentKind::Founder(members) => ask(members, self.beginning(how).unwrap_or_default(), true),
+            EnrollmentKind::Joined(members) => ask(members, InitialState::default(), false),
+            EnrollmentKind::Known if self.applied.is_none() => Err(StartError::Lost),
+            EnrollmentKind::Joining | EnrollmentKind::Known => Ok(None),
         }
     }
 
     /// The introduction that this node gives other starting nodes while it waits for admission.
-    pub(super) fn introduction(&self, beginning: Beginning) -> Introduction {
+    pub(super) fn introduction(&self, beginning: InitialState) -> Introduction {
         let stage = Stage::Empty { beginning, runs: false };
-        Introduction { data: self.log.data(), vote: Vote::default(), stage, asker: Asker::default() }
+        Introduction { data: self.log.data(), vote: Vote::default(), stage, asker: RequesterInfo::default() }
     }
 
     /// Waits until the node may participate in Raft.
-    pub(super) async fn come_in(
+    pub(super) async fn await_admission(
         &self,
-        candidacy: Option<&Candidacy<'_>>,
+        candidacy: Option<&AdmissionCheck<'_>>,
         id: NodeId,
-        how: &How,
+        how: &EnrollmentKind,
         peers: &Peers,
     ) -> Result<Option<Admission>, StartError> {
         if let Some(candidacy) = candidacy {
@@ -153,7 +153,7 @@ pub(super) async fn known_members(
     log: &LogStore,
     applied: Option<LogId>,
     membership: &StoredMembership,
-    how: &How,
+    how: &EnrollmentKind,
 ) -> Result<Members, StartError> {
     let newest = log.reader().last_membership(index_after(applied)..index_after(log.last_log_id())).await;
     let newest = newest.map_err(StartError::raft)?;
@@ -248,7 +248,7 @@ mod tests {
         Identity::load_or_create(directory.path(), 1, "c").unwrap();
         let adapter: Arc<dyn Adapter> = Arc::new(MemoryAdapter::new());
         let credentials = crate::network::credentials::Credentials::of(&(&config).into(), 1, "c").unwrap();
-        let (how, peers) = (How::Known, Peers::new(credentials, Default::default()));
+        let (how, peers) = (EnrollmentKind::Known, Peers::new(credentials, Default::default()));
         let open = || Opened::open(&config, (1, "c", &how), Arc::clone(&adapter), &peers);
         let entry = |index, ids: [NodeId; 3]| {
             let nodes: Members = ids.into_iter().map(|id| (id, Peer::default())).collect();

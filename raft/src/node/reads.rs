@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::measures::RoundMeasures;
 use crate::apply::applying::Applying;
 use crate::disk_space::{self, Room};
-use crate::election::leadership::{Leadership, Patience};
+use crate::election::leadership::{Leadership, StaleLeaderTimeouts};
 use crate::election::majority;
 use crate::error::ReadError;
 use crate::host::{Bug, has_bug};
@@ -41,7 +41,7 @@ use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Vote};
 
 /// If a peer has not confirmed within this time, further peers are asked.
-const PATIENCE: Duration = Duration::from_millis(10);
+const HEDGE_DELAY: Duration = Duration::from_millis(10);
 /// The timeout of one leadership confirmation request.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// A read index request to the leader is retried after this time, since it may have been lost.
@@ -49,7 +49,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The wait before a round is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// A bounded read on a stale node waits for a round for the length of its bound, but at least this long.
-const LEAST_PATIENCE: Duration = Duration::from_millis(100);
+const MIN_REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How the leader proves that it is still the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl Reads {
             adapter,
             applying,
             index: ReadIndex::default(),
-            survey: Mutex::new(Survey::new(PATIENCE)),
+            survey: Mutex::new(Survey::new(HEDGE_DELAY)),
             lease,
             clock,
             freshness: Freshness::default(),
@@ -155,7 +155,7 @@ impl Reads {
             }
             return Ok(());
         }
-        let patience = bound.max(LEAST_PATIENCE).min(self.timeout());
+        let patience = bound.max(MIN_REFRESH_TIMEOUT).min(self.timeout());
         match timeout(patience, self.ordered(Proof::Quorum, &OnceLock::new())).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) | Err(_) => {
@@ -369,7 +369,8 @@ impl Reads {
         let body = if proof == Proof::Lease { vec![message::BY_LEASE] } else { Vec::new() };
         let deadline = Instant::now() + self.timeout().min(ASK_TIMEOUT);
         // Fails as soon as the leader changes, so that waiting reads retry at the new one.
-        match self.leadership.ask(leader, (path::READ_INDEX, body), deadline, Patience::NONE).await {
+        match self.leadership.ask(leader, (path::READ_INDEX, body), deadline, StaleLeaderTimeouts::NONE).await
+        {
             Ok(answer) => wire::decode(&answer).unwrap_or(Err(Refused::NotLeader)),
             // The request is idempotent, so any failure can be retried.
             Err(_) => Err(Refused::NotLeader),

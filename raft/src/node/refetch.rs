@@ -11,7 +11,7 @@ use adapter::{Adapter, durable_file};
 use conf::{ClusterConfig, StorageKind};
 use openraft::storage::RaftLogStorage;
 
-use super::enrollment::How;
+use super::enrollment::EnrollmentKind;
 use super::error::StartError;
 use super::opening::{self, index_after};
 use super::replacement::failed;
@@ -51,7 +51,7 @@ pub(super) fn may_cure(error: &StartError) -> bool {
 /// Waits until a peer has supplied a snapshot from which the log continues. Returns `cause` if no peer is known.
 pub(super) async fn snapshot(
     config: &ClusterConfig,
-    (id, cluster_id, how): (NodeId, &str, &How),
+    (id, cluster_id, how): (NodeId, &str, &EnrollmentKind),
     log: &mut LogStore,
     peers: &Peers,
     cause: StartError,

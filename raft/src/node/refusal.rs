@@ -18,7 +18,7 @@ use crate::network::pool::Pool;
 
 const NOTE: &str = "refused";
 /// The time to deliver the alarm to the members. The node grants no vote this soon after hearing from a leader.
-const PATIENCE: Duration = Duration::from_millis(300);
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Durably records a refusal.
 pub(super) fn note(data_dir: &Path, refusal: &StartError) {
@@ -29,7 +29,7 @@ pub(super) fn note(data_dir: &Path, refusal: &StartError) {
 
 /// Sends the refusal to the other members, which show it as this node's alarm.
 pub(super) async fn announce(members: Vec<Arc<Pool>>, refusal: &StartError) {
-    let _ = timeout(PATIENCE, leave_alarm(members, Kind::Refused.alarm(&refusal.to_string()))).await;
+    let _ = timeout(ANNOUNCE_TIMEOUT, leave_alarm(members, Kind::Refused.alarm(&refusal.to_string()))).await;
 }
 
 /// Fails if a refusal is recorded.

@@ -16,7 +16,7 @@ use crate::network::peers::Peers;
 use crate::types::{LogId, Members, NodeId, Vote};
 
 /// How long a member has to answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Describes a log that is shorter than the leader's match index for it.
 pub(super) fn longer_log(leader: NodeId, seen: u64, end: u64) -> String {
@@ -34,7 +34,7 @@ pub(super) struct Returning {
 impl Returning {
     /// Queries the members, and fails if one shows that this node has lost data.
     pub(super) async fn check(&self, peers: &Peers, members: &Members) -> Result<(), StartError> {
-        let heard = ask_all(peers, self.id, members, PATIENCE).await;
+        let heard = ask_all(peers, self.id, members, REQUEST_TIMEOUT).await;
         self.missing(&heard).map_or(Ok(()), |how| Err(StartError::OlderCopy { node: self.id, how }))
     }
 
@@ -65,21 +65,21 @@ mod tests {
 
     use super::super::bootstrap::Answer;
     use super::*;
-    use crate::network::message::{Asker, Introduction};
+    use crate::network::message::{Introduction, RequesterInfo};
 
     fn returning(term: u64, index: u64) -> Returning {
         let last = Some(LogId::new(CommittedLeaderId::new(term, 2), index));
         Returning { id: 1, data: DataId(1), last, vote: Vote::new(term, 2) }
     }
 
-    fn heard(term: u64, leads: bool, asker: Asker) -> Answers {
+    fn heard(term: u64, leads: bool, asker: RequesterInfo) -> Answers {
         let stage = Stage::Member { leads, voters: vec![BTreeSet::from([1, 2, 3])] };
         let said = Introduction { data: DataId(2), vote: Vote::new_committed(term, 2), stage, asker };
         Answers::from([(2, Answer::Given(said)), (3, Answer::Nothing)])
     }
 
-    fn matched(index: u64) -> Asker {
-        Asker { matched: Some(index), ..Asker::default() }
+    fn matched(index: u64) -> RequesterInfo {
+        RequesterInfo { matched: Some(index), ..RequesterInfo::default() }
     }
 
     #[test]
@@ -99,12 +99,12 @@ mod tests {
 
     #[test]
     fn a_data_directory_that_differs_from_the_membership_is_rejected() {
-        let other = Asker { data: Some(DataId(9)), ..Asker::default() };
+        let other = RequesterInfo { data: Some(DataId(9)), ..RequesterInfo::default() };
         assert_eq!(
             returning(4, 9).missing(&heard(4, false, other)).as_deref(),
             Some("node 2 has recorded a different data directory for this node")
         );
-        let same = Asker { data: Some(DataId(1)), ..Asker::default() };
+        let same = RequesterInfo { data: Some(DataId(1)), ..RequesterInfo::default() };
         assert_eq!(returning(4, 9).missing(&heard(4, false, same)), None);
     }
 }

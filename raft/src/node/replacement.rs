@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::enrollment::{self, Enrollment};
 use super::error::StartError;
 use crate::data_dir::identity::{EXTENT_FILE, Identity};
-use crate::discovery::roll::Roll;
+use crate::discovery::roll::ResolvedSeeds;
 use crate::discovery::{self, NodeDiscovery};
 use crate::host::PeerListener;
 use crate::membership::change::{ChangeError, Join, Joined};
@@ -28,7 +28,7 @@ use crate::version;
 
 const FILE: &str = "replaces";
 /// Marks a data directory whose content will be discarded. It holds addresses of members, one per line.
-pub(super) const CONDEMNED: &str = "corrupt";
+pub(super) const CORRUPT_MARKER: &str = "corrupt";
 /// What a member keeps in its data directory. The identity goes first: without it, nothing starts on the rest.
 pub(super) const MEMBER_FILES: [&str; 8] = [
     "identity",
@@ -68,7 +68,7 @@ pub(super) fn may_cure(error: &StartError) -> bool {
 /// The addresses of other members, as far as the configuration and the data directory know them.
 pub(super) fn seeds(config: &ClusterConfig) -> Vec<String> {
     let (data_dir, own) = (&config.node.data_dir, config.advertised_raft());
-    let noted = fs::read_to_string(data_dir.join(CONDEMNED)).unwrap_or_default();
+    let noted = fs::read_to_string(data_dir.join(CORRUPT_MARKER)).unwrap_or_default();
     let joined = enrollment::read(data_dir, 0, &own).map(|how| how.places()).unwrap_or_default();
     let configured = config.cluster.members.iter().map(|member| member.address.clone());
     let all = noted.lines().map(str::to_owned).chain(configured).chain(config.cluster.join.clone());
@@ -114,7 +114,7 @@ pub(super) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
     // Resolve the seeds first, since that may discover this node's address.
     let seeds = match config.cluster.size {
         0 => discovery::find_seeds(&seeds(&config)).await,
-        _ => Roll::resolve(&config).await.others(),
+        _ => ResolvedSeeds::resolve(&config).await.others(),
     };
     let join = Join { id: 0, raft: config.advertised_raft(), newest_version: version::newest() };
     let body = wire::encode(&(join, &config.cluster.id));
@@ -146,7 +146,7 @@ pub(super) async fn ask(live: &Live) -> Result<Joined, ChangeError> {
 /// Moves the files of the old member, and those named in `more`, into the directory `to`. After a crash in between,
 /// the next start requests the replacement again.
 pub(super) fn vacate(data_dir: &Path, more: &[&str], to: &Path) -> Result<(), StartError> {
-    let (marker, io_error) = (data_dir.join(CONDEMNED), || failed(data_dir));
+    let (marker, io_error) = (data_dir.join(CORRUPT_MARKER), || failed(data_dir));
     if !marker.exists() {
         durable_file::write(&marker, b"").map_err(io_error())?;
     }

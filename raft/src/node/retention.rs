@@ -26,8 +26,8 @@ use crate::disk_space::Room;
 use crate::host::spawn_blocking;
 use crate::log_store::LogStore;
 use crate::network::matched::Matched;
-use crate::state_machine::{Footprint, Keeper, Progress};
-use crate::time::beat::beat;
+use crate::state_machine::{Footprint, Progress, SnapshotStore};
+use crate::time::aligned_tick::beat;
 use crate::types::{LogId, Raft};
 
 const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A snapshot that pins no more than this is never renewed. It exceeds a checkpoint's own files: the manifest is
 /// copied, and RocksDB starts a new one long before it has this size.
-const LEAST_PINNED: u64 = 16 << 20;
+const MIN_PINNED_BYTES: u64 = 16 << 20;
 /// A snapshot is renewed when it alone keeps more than this fraction of its size on disk.
 const PINNED_DIVISOR: u64 = 8;
 
@@ -57,7 +57,7 @@ fn due(log_bytes: u64, least: u64, footprint: Footprint, free_disk: u64) -> Opti
     if log_bytes >= least && (next_is_checkpoint || log_bytes >= newest.bytes || is_disk_tight) {
         return Some(Reason::Log);
     }
-    let is_wasteful = newest.exclusive > least.max(newest.bytes / PINNED_DIVISOR).max(LEAST_PINNED);
+    let is_wasteful = newest.exclusive > least.max(newest.bytes / PINNED_DIVISOR).max(MIN_PINNED_BYTES);
     (next_is_checkpoint && is_wasteful).then_some(Reason::Renewal)
 }
 
@@ -65,7 +65,7 @@ fn due(log_bytes: u64, least: u64, footprint: Footprint, free_disk: u64) -> Opti
 pub(super) async fn bound_log(
     raft: Raft,
     log: LogStore,
-    keeper: Keeper,
+    keeper: SnapshotStore,
     followers: Arc<Matched>,
     mut progress: watch::Receiver<Progress>,
     config: Live,

@@ -14,7 +14,7 @@ use crate::error::ProposeError;
 use crate::failure;
 use crate::health::alarms::{Alarms, Kind};
 use crate::proposer::{Consensus, Proposer, Route};
-use crate::time::beat::beat;
+use crate::time::aligned_tick::beat;
 use crate::time::log_clock::LogClock;
 use crate::types::Raft;
 
@@ -25,7 +25,7 @@ const OFFSET_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of keys that one expiry command deletes.
 const EXPIRE_KEYS: usize = 512;
 /// The delay that lets the last log lines be written before the process exits.
-const LAST_WORDS: Duration = Duration::from_millis(100);
+const EXIT_DELAY: Duration = Duration::from_millis(100);
 
 /// Proposes the deletion of expired keys while this node is the leader. Never returns.
 pub(crate) async fn expire_keys<C: Consensus>(
@@ -118,7 +118,7 @@ pub(super) async fn watch_sources(adapter: Arc<dyn Adapter>, alarms: Arc<Alarms>
 
 /// Exits the process if openraft's core stops unexpectedly: a restart by the supervisor is safer than continuing. A
 /// panic in the core is visible only as a closed channel.
-pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>, before_exit: impl FnOnce()) {
+pub(super) async fn exit_on_core_failure(raft: Raft, stopping: Arc<AtomicBool>, before_exit: impl FnOnce()) {
     // Watch the server metrics, because `metrics` changes on every iteration of the core. The core drops the sender
     // when it stops, after publishing the reason.
     let (mut changes, metrics) = (raft.server_metrics(), raft.metrics());
@@ -133,7 +133,7 @@ pub(super) async fn watch_over(raft: Raft, stopping: Arc<AtomicBool>, before_exi
     }
     tracing::error!(reason, "Raft has failed and the process exits; fix the cause and restart it");
     before_exit();
-    sleep(LAST_WORDS).await;
+    sleep(EXIT_DELAY).await;
     if !stopping.load(Ordering::Acquire) {
         failure::fail(format!("Raft has failed: {reason}"));
     }

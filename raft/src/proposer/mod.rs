@@ -1,7 +1,7 @@
 //! Batches the commands of many connections into one log entry.
 //!
 //! Each writing connection queues one group of commands. While the maximum number of entries is in flight, the next
-//! batch fills. Under concurrency a batch also lingers briefly ([`under_way`]), because the overhead of an entry does
+//! batch fills. Under concurrency a batch also lingers briefly ([`in_flight`]), because the overhead of an entry does
 //! not depend on its number of commands. A lone group is dispatched immediately. A follower batches its requests to the
 //! leader in the same way.
 //!
@@ -18,10 +18,10 @@
 //! **Order.** A connection has one group in flight at a time, so the order among groups does not matter.
 
 mod group;
+mod in_flight;
 pub(crate) mod limits;
 mod outcome;
 mod queue;
-mod under_way;
 mod waiting;
 
 use std::pin::pin;
@@ -39,13 +39,13 @@ use crate::apply::committed::{Committed, LateReplies};
 use crate::dedup::{Outstanding, Ticket};
 use crate::election::majority::next_check;
 use crate::error::ProposeError;
-use crate::task::finishing::Finishing;
+use crate::task::finishing::SpawnOnDrop;
 use crate::types::NodeId;
 use group::{Group, Source};
+use in_flight::InFlight;
 pub(crate) use outcome::Outcome;
 pub(crate) use queue::Pending;
 use queue::Queue;
-use under_way::UnderWay;
 pub(crate) use waiting::Waiting;
 
 /// The maximum number of concurrent forwarding requests.
@@ -54,17 +54,17 @@ const MAX_FORWARDS: usize = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(15);
 /// A forwarding request releases its slot among [`MAX_FORWARDS`] after this long without a reply, since it may have
 /// been lost on the way to a healthy leader.
-const SLOT_PATIENCE: Duration = Duration::from_secs(1);
+const SLOT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A group of more bytes is proposed in chunks, concurrently with other entries.
 pub(crate) const LARGE: usize = 2 << 20;
 /// The minimum write throughput assumed when extending a group's timeout for its size.
 const BYTES_PER_SECOND: u64 = 4 << 20;
-const FOR_AN_ARGUMENT: Duration = Duration::from_micros(50);
+const TIME_PER_ARGUMENT: Duration = Duration::from_micros(50);
 
 /// The extra timeout for commands, based on their bytes and number of arguments.
 pub(crate) fn allowance(commands: &CommandBuffer) -> Duration {
-    let arguments = FOR_AN_ARGUMENT.saturating_mul(u32::try_from(commands.args()).unwrap_or(u32::MAX));
+    let arguments = TIME_PER_ARGUMENT.saturating_mul(u32::try_from(commands.args()).unwrap_or(u32::MAX));
     Duration::from_millis(commands.bytes().len() as u64 * 1000 / BYTES_PER_SECOND) + arguments
 }
 
@@ -122,15 +122,15 @@ pub(crate) struct Proposer<C> {
     queue: Queue,
     entries: Arc<Semaphore>,
     forwards: Arc<Semaphore>,
-    entries_under_way: UnderWay,
-    forwards_under_way: UnderWay,
+    entries_under_way: InFlight,
+    forwards_under_way: InFlight,
     /// A retry or a change of route is due.
     changed: Notify,
     closed: AtomicBool,
 }
 
 /// Blocks local proposals while it is held.
-pub(crate) struct Quiet {
+pub(crate) struct LogLimiter {
     _entries: Option<OwnedSemaphorePermit>,
     _uploads: Option<OwnedRwLockWriteGuard<()>>,
 }
@@ -145,8 +145,8 @@ impl<C: Consensus> Proposer<C> {
             queue: Queue::default(),
             entries,
             forwards: Arc::new(Semaphore::new(MAX_FORWARDS)),
-            entries_under_way: UnderWay::default(),
-            forwards_under_way: UnderWay::default(),
+            entries_under_way: InFlight::default(),
+            forwards_under_way: InFlight::default(),
             changed: Notify::new(),
             closed: AtomicBool::new(false),
         })
@@ -193,7 +193,7 @@ impl<C: Consensus> Proposer<C> {
         }
         let leaving = self.next_at_once();
         // The queue may hold more than one batch.
-        self.queue.look_again();
+        self.queue.wake_dispatcher();
         if let Some(leaving) = leaving {
             // After the deadline, the batch continues in its own task.
             let _ = timeout_at(deadline, leaving).await;
@@ -246,23 +246,23 @@ impl<C: Consensus> Proposer<C> {
     }
 
     /// Takes the next batch if it can be dispatched without waiting, and returns the future that completes it.
-    fn next_at_once(self: &Arc<Self>) -> Option<Finishing> {
+    fn next_at_once(self: &Arc<Self>) -> Option<SpawnOnDrop> {
         let slot = Arc::clone(&self.entries).try_acquire_owned().ok()?;
         if !self.queue.has_now(self.enough()) {
             return None;
         }
         match self.consensus.route() {
-            Route::Here => self.next_entry(Some(slot)).map(Finishing::new),
+            Route::Here => self.next_entry(Some(slot)).map(SpawnOnDrop::new),
             Route::To(leader) => {
                 let slot = Arc::clone(&self.forwards).try_acquire_owned().ok()?;
-                self.next_forward(leader, Some(slot)).map(Finishing::new)
+                self.next_forward(leader, Some(slot)).map(SpawnOnDrop::new)
             }
             Route::Nowhere => None,
         }
     }
 
     /// The in-flight tracker of the current route.
-    fn under_way(&self) -> &UnderWay {
+    fn under_way(&self) -> &InFlight {
         match self.consensus.route() {
             Route::To(_) => &self.forwards_under_way,
             Route::Here | Route::Nowhere => &self.entries_under_way,
@@ -292,10 +292,10 @@ impl<C: Consensus> Proposer<C> {
     }
 
     /// Waits for all locally proposed entries, and blocks new ones until the returned guard is dropped.
-    pub(crate) async fn quiesce(&self) -> Quiet {
+    pub(crate) async fn quiesce(&self) -> LogLimiter {
         let all = u32::try_from((self.limits)().max_inflight_entries.max(1)).unwrap_or(u32::MAX);
         let entries = Arc::clone(&self.entries).acquire_many_owned(all).await.ok();
-        Quiet { _entries: entries, _uploads: self.consensus.hold_uploads().await }
+        LogLimiter { _entries: entries, _uploads: self.consensus.hold_uploads().await }
     }
 
     /// Whether no group is queued or in flight.
@@ -419,7 +419,7 @@ impl<C: Consensus> Proposer<C> {
         let outcome = self.consensus.submit(&commands, &tickets).await;
         self.entries_under_way.end(bytes, self.queue.pending(), Instant::now());
         drop(slot);
-        self.queue.look_again();
+        self.queue.wake_dispatcher();
         let outcomes = outcome.fan_out(&commands, &tickets);
         self.settle(groups, commands, outcomes);
     }
@@ -435,10 +435,10 @@ impl<C: Consensus> Proposer<C> {
         let deadlines: Vec<Instant> = groups.iter().map(|group| group.deadline).collect();
         let outcomes = {
             let mut forwarded = pin!(self.consensus.forward(leader, &commands, &tickets, &deadlines));
-            let in_time = timeout(SLOT_PATIENCE, &mut forwarded).await;
+            let in_time = timeout(SLOT_TIMEOUT, &mut forwarded).await;
             self.forwards_under_way.end(bytes, self.queue.pending(), Instant::now());
             drop(slot);
-            self.queue.look_again();
+            self.queue.wake_dispatcher();
             match in_time {
                 Ok(outcomes) => outcomes,
                 Err(_) => forwarded.await,

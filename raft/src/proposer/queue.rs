@@ -58,7 +58,7 @@ impl Waiting {
 }
 
 impl Queue {
-    /// Adds a group without waking the dispatch loop; [`Queue::look_again`] does that.
+    /// Adds a group without waking the dispatch loop; [`Queue::wake_dispatcher`] does that.
     pub(super) fn push(&self, group: Group) {
         self.lock().push_back(group);
     }
@@ -122,7 +122,7 @@ impl Queue {
     }
 
     /// Waits until the queue is non-empty and holds at least `bytes()`. That minimum is re-evaluated after
-    /// [`Queue::look_again`] and at the time that `until` returns.
+    /// [`Queue::wake_dispatcher`] and at the time that `until` returns.
     pub(super) async fn has(&self, bytes: impl Fn() -> usize, until: impl Fn() -> Option<Instant>) {
         loop {
             let wanted = {
@@ -155,7 +155,7 @@ impl Queue {
     }
 
     /// Makes the waiter in [`Queue::has`] re-evaluate its minimum. If the queue is empty, the next group triggers that.
-    pub(super) fn look_again(&self) {
+    pub(super) fn wake_dispatcher(&self) {
         let mut waiting = self.lock();
         waiting.wanted = 0;
         if !waiting.groups.is_empty() {

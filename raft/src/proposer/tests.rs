@@ -241,7 +241,7 @@ async fn hung_forwards_do_not_block_local_proposals() {
         lost.push(bench.propose(1, 1).await);
     }
     // Wait until the last group has been forwarded.
-    sleep(under_way::PATIENCE).await;
+    sleep(in_flight::STALL_TIMEOUT).await;
     let (first, second) = (bench.propose(1, 1).await, bench.propose(1, 1).await);
     bench.let_through(1);
     bench.lead_to(Route::Here);
@@ -268,13 +268,13 @@ async fn hung_entries_do_not_block_forwarding() {
 
 #[tokio::test]
 async fn a_lost_forward_releases_its_slot() {
-    let bench = Bench::with(Route::To(2), Vec::new(), MAX_FORWARDS, SLOT_PATIENCE * 2);
+    let bench = Bench::with(Route::To(2), Vec::new(), MAX_FORWARDS, SLOT_TIMEOUT * 2);
     let mut lost = Vec::new();
     for _ in 0..MAX_FORWARDS {
         lost.push(bench.propose(1, 1).await);
     }
     // Wait until the last group has been forwarded.
-    sleep(under_way::PATIENCE).await;
+    sleep(in_flight::STALL_TIMEOUT).await;
     bench.let_through(1);
     assert_eq!(bench.propose(1, 1).await.await.unwrap(), integers(0, 0..1));
     for handle in lost {

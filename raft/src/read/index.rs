@@ -32,7 +32,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 
 use crate::host::{Bug, has_bug};
-use crate::task::finishing::Finishing;
+use crate::task::finishing::SpawnOnDrop;
 use crate::time::alarm::Alarm;
 use crate::types::NodeId;
 
@@ -78,7 +78,7 @@ impl Rounds {
                     tokio::spawn(async move { while rounds.run(&round).await {} });
                 }
             };
-            Finishing::new(first).await;
+            SpawnOnDrop::new(first).await;
         }
         receiver.await.unwrap_or(Err(Refused::NotLeader))
     }

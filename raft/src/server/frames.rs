@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Failure, HEADER_TIMEOUT, Server, starting};
 use crate::network::frames::{
-    Frame, FrameError, FrameReader, MAX_BODY_BYTES, MAX_QUESTIONS, Question, encode,
+    Frame, FrameError, FrameReader, MAX_BODY_BYTES, MAX_IN_FLIGHT, RpcKind, encode,
 };
 use crate::network::gate::Caller;
 use crate::time::alarm::Alarm;
@@ -39,7 +39,7 @@ impl Server {
                     }
                 }
                 // Backpressure: stop reading while the maximum number of requests is in flight.
-                frame = frames.next(), if answers.len() < MAX_QUESTIONS => match frame {
+                frame = frames.next(), if answers.len() < MAX_IN_FLIGHT => match frame {
                     Ok(Some(Frame { number, what, body })) => {
                         heard = Instant::now();
                         answers.push(self.answer_frame(caller, what, body).map(move |answer| (number, answer)));
@@ -56,7 +56,7 @@ impl Server {
     }
 
     async fn answer_frame(&self, caller: Caller, kind: u16, body: Bytes) -> Result<Bytes, Failure> {
-        let question = Question::numbered(kind);
+        let question = RpcKind::numbered(kind);
         let question =
             question.ok_or_else(|| Failure(StatusCode::NOT_FOUND, format!("unknown request type {kind}")))?;
         let node = self.node.get().ok_or_else(starting)?;

@@ -14,7 +14,7 @@ use crate::network::message::{
 };
 use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
-use crate::state_machine::KeepError;
+use crate::state_machine::StoreSnapshotError;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
 
@@ -91,5 +91,8 @@ pub(crate) trait Inbound: Send + Sync + 'static {
     /// Creates a file to receive a snapshot into.
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>>;
     /// Verifies and stores a received snapshot before it is installed.
-    fn keep_snapshot(&self, file: Box<SnapshotFile>) -> Boxed<'_, Result<Box<SnapshotFile>, KeepError>>;
+    fn keep_snapshot(
+        &self,
+        file: Box<SnapshotFile>,
+    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>>;
 }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | this one | the listener and request routing |
 //! | [`inbound`] | the interface to the node |
-//! | [`questions`] | handlers for replication, election and read index RPCs |
+//! | [`rpc`] | handlers for replication, election and read index RPCs |
 //! | [`frames`] | serves those RPCs on an upgraded connection |
 //! | [`receive`] | receives snapshots |
 //!
@@ -35,8 +35,8 @@
 
 mod frames;
 pub(crate) mod inbound;
-mod questions;
 mod receive;
+mod rpc;
 #[cfg(test)]
 mod tests;
 
@@ -62,7 +62,7 @@ use crate::host::PeerListener;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::body::Outgoing;
 use crate::network::credentials::Credentials;
-use crate::network::frames::{PROTOCOL, Question};
+use crate::network::frames::{PROTOCOL, RpcKind};
 use crate::network::gate::{self, Caller};
 use crate::network::message::Introduction;
 use crate::network::pool::{BodyError, read_body};
@@ -186,8 +186,8 @@ impl Server {
         if !caller.joins && sender != 0 {
             node.traffic(sender).received(body.size_hint().lower());
         }
-        if let Some(question) = Question::at(head.uri.path()) {
-            let most = if question == Question::Append { self.max_body_bytes } else { SMALL_BODY_BYTES };
+        if let Some(question) = RpcKind::at(head.uri.path()) {
+            let most = if question == RpcKind::Append { self.max_body_bytes } else { SMALL_BODY_BYTES };
             return Ok(self.reply(node, caller, question, read_body(body, most).await?).await?.into());
         }
         let small = |body| read_body(body, SMALL_BODY_BYTES);

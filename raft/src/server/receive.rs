@@ -18,8 +18,8 @@ use super::inbound::{Inbound, OtherHistory};
 use crate::health::alarms::Kind;
 use crate::host::blocking_io;
 use crate::network::body::Outgoing;
-use crate::network::snapshot::form::{
-    BUSY, DONE, Head, MAX_HEAD_BYTES, SIGN_OF_LIFE_INTERVAL, STALLED_AFTER, UNKNOWN_LENGTH,
+use crate::network::snapshot::protocol::{
+    BUSY, DONE, Head, KEEP_ALIVE_INTERVAL, MAX_HEAD_BYTES, STALLED_AFTER, UNKNOWN_LENGTH,
 };
 use crate::network::wire;
 use crate::report::logger::RaftLogger;
@@ -205,7 +205,7 @@ fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgo
         };
         tokio::pin!(install);
         let installed = loop {
-            match timeout(SIGN_OF_LIFE_INTERVAL, &mut install).await {
+            match timeout(KEEP_ALIVE_INTERVAL, &mut install).await {
                 Ok(installed) => break installed,
                 // The installation continues even if the sender has disconnected.
                 Err(_) => drop(signs.try_send(Bytes::from_static(&[BUSY]))),

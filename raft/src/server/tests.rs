@@ -27,19 +27,19 @@ use crate::network::pool::{CallError, Pool};
 use crate::network::proxies::Proxies;
 use crate::network::snapshot;
 use crate::network::traffic::Traffic;
-use crate::state_machine::KeepError;
+use crate::state_machine::StoreSnapshotError;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 
 const SECRET: &str = "a secret of the tests";
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A stub node that implements only what these tests call.
-struct Behind {
+struct StubNode {
     vote: Vote,
 }
 
-impl Inbound for Behind {
+impl Inbound for StubNode {
     fn raft(&self) -> &Raft {
         unimplemented!()
     }
@@ -134,7 +134,10 @@ impl Inbound for Behind {
     fn incoming_snapshot(&self) -> std::io::Result<Box<SnapshotFile>> {
         unimplemented!()
     }
-    fn keep_snapshot(&self, _: Box<SnapshotFile>) -> Boxed<'_, Result<Box<SnapshotFile>, KeepError>> {
+    fn keep_snapshot(
+        &self,
+        _: Box<SnapshotFile>,
+    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
         unimplemented!()
     }
 }
@@ -143,7 +146,7 @@ impl Inbound for Behind {
 async fn serve(vote: Vote) -> (SocketAddr, Arc<Elections>) {
     let elections = Elections::new((Duration::from_millis(20), Duration::from_millis(40)));
     let server = Server::new(of(1, "c"), 1 << 20, Arc::clone(&elections));
-    server.open(Arc::new(Behind { vote }));
+    server.open(Arc::new(StubNode { vote }));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(server.run(listener.into()));
@@ -160,7 +163,7 @@ fn pool(caller: Credentials, target: NodeId, address: SocketAddr) -> Pool {
 }
 
 fn soon() -> tokio::time::Instant {
-    tokio::time::Instant::now() + PATIENCE
+    tokio::time::Instant::now() + TEST_TIMEOUT
 }
 
 #[tokio::test]
@@ -255,7 +258,7 @@ async fn five_hundred_silent_connections_do_not_lock_out_a_member() {
     // The server closes them all after the handshake timeout, without sending anything.
     for mut stream in silent {
         let mut said = Vec::new();
-        let _ = timeout(PATIENCE, stream.read_to_end(&mut said)).await.unwrap();
+        let _ = timeout(TEST_TIMEOUT, stream.read_to_end(&mut said)).await.unwrap();
         assert_eq!(said, b"");
     }
 }
@@ -278,7 +281,7 @@ async fn an_unauthenticated_listener_receives_only_the_hello() {
     });
     let answer = pool(of(2, "c"), 4, address).call(path::PROPOSE, b"a value".to_vec(), soon()).await;
     assert!(matches!(answer, Err(CallError::Refused { status: StatusCode::UNAUTHORIZED, .. })), "{answer:?}");
-    assert_eq!(timeout(PATIENCE, recorded).await.unwrap().unwrap().len(), HELLO_BYTES);
+    assert_eq!(timeout(TEST_TIMEOUT, recorded).await.unwrap().unwrap().len(), HELLO_BYTES);
     // A silent listener: a timeout during the handshake means that the request was not sent.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let deadline = tokio::time::Instant::now() + Duration::from_millis(100);
@@ -376,7 +379,7 @@ async fn a_malformed_frame_gets_an_error_and_closes_the_connection() {
     stream.write_all(&[0, 0, 0, 0, 7, 0, 0, 0, 99, 0]).await.unwrap();
     stream.write_all(&[0xff; 10]).await.unwrap();
     said.clear();
-    timeout(PATIENCE, stream.read_to_end(&mut said)).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, stream.read_to_end(&mut said)).await.unwrap().unwrap();
     let status = |status: StatusCode| status.as_u16().to_le_bytes();
     assert_eq!((&said[4..8], &said[8..10]), (&[7, 0, 0, 0][..], &status(StatusCode::NOT_FOUND)[..]));
     let last = &said[10 + usize::from(said[0])..];

@@ -2,7 +2,7 @@
 
 use adapter::{Batch, Reply};
 
-use super::mark::MarkError;
+use super::applied_metadata::MarkError;
 use crate::apply::committed::Committed;
 use crate::dedup::{Outstanding, Part, Table, Ticket, decode_label};
 

@@ -11,10 +11,10 @@ use openraft::{RaftSnapshotBuilder, Snapshot};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
+use super::applied_metadata::{AppliedMetadata, MarkError};
 use super::files::{self, Meta};
 use super::machine::Machine;
-use super::mark::{Mark, MarkError};
-use super::reserve::{Reserve, Sparing};
+use super::reserve::{Reserve, ReserveCheckingWriter};
 use super::{attempts, checkpoints};
 use crate::TypeConfig;
 use crate::health::alarms::Kind;
@@ -51,7 +51,7 @@ enum BuildError {
 
 impl BuildError {
     /// Whether the error is transient: the storage is unreachable or being rebuilt, which its own health check reports.
-    fn is_passing(&self) -> bool {
+    fn is_transient(&self) -> bool {
         use adapter::StorageError::{Away, Lost};
         matches!(self, Self::Storage(Away(_) | Lost(_)) | Self::Suspended)
     }
@@ -77,7 +77,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             // openraft would stop the node on an error.
             metrics::counter!("raft_proxy_snapshot_make_failures_total").increment(1);
             tracing::warn!(%error, "cannot create a snapshot; retrying");
-            if error.is_passing() {
+            if error.is_transient() {
                 tokio::time::sleep(RETRY).await;
                 continue;
             }
@@ -136,12 +136,12 @@ impl SnapshotBuilder {
     }
 
     /// Creates an unpublished checkpoint of what the storage has flushed.
-    async fn link_files(&self) -> Result<(Mark, SnapshotFile), BuildError> {
+    async fn link_files(&self) -> Result<(AppliedMetadata, SnapshotFile), BuildError> {
         let shared = Arc::clone(&self.shared);
         host::spawn_blocking(move || {
             let directory = shared.files.unfinished_checkpoint();
             let applied = shared.adapter.checkpoint(&directory.path)?;
-            Ok((Mark::of(&applied.position)?, directory))
+            Ok((AppliedMetadata::of(&applied.position)?, directory))
         })
         .await?
     }
@@ -165,7 +165,7 @@ impl SnapshotBuilder {
         let mut progress = self.shared.progress.subscribe();
         loop {
             let turn = Arc::clone(&self.shared.turn).lock_owned().await;
-            let mark = Mark::of(&self.shared.adapter.applied().position)?;
+            let mark = AppliedMetadata::of(&self.shared.adapter.applied().position)?;
             if mark.upload.is_none() {
                 return Ok(turn);
             }
@@ -193,14 +193,14 @@ impl Drop for Making {
 }
 
 /// Sets the gauge for the time at which the newest snapshot was built or received.
-pub(super) fn told_time(at: Duration) {
+pub(super) fn record_snapshot_time(at: Duration) {
     metrics::gauge!("raft_proxy_snapshot_time_seconds").set(at.as_secs_f64());
 }
 
 /// Records that the first `changes` changes are saved: in a snapshot, or on disk for a standalone node.
 pub(crate) fn note_saved(activity: &Activity, changes: u64) {
     activity.saved(changes);
-    told_time(unix_time());
+    record_snapshot_time(unix_time());
 }
 
 /// Takes a point-in-time view of the storage, releases the apply lock, and writes the snapshot.
@@ -213,7 +213,7 @@ fn write(
     let content = shared.adapter.snapshot()?;
     let changes = shared.adapter.listeners().activity().changes();
     drop(turn);
-    let mark = Mark::of(&content.applied().position)?;
+    let mark = AppliedMetadata::of(&content.applied().position)?;
     let taken_at = content.applied().position.index;
     if taken_at > durable {
         return Err(BuildError::NotDurable { durable, applied: taken_at });
@@ -222,7 +222,7 @@ fn write(
     shared.logger.snapshot_begun(mark.applied);
     let _making = Making::begin(taken_at);
     let file = shared.files.unfinished(&files::meta(&mark));
-    let out = Sparing(LargeFile::create(&file.path)?, Reserve::beside(&file.path));
+    let out = ReserveCheckingWriter(LargeFile::create(&file.path)?, Reserve::beside(&file.path));
     let mut out = BufWriter::with_capacity(BUFFER, out);
     content.write(mark.origin(shared.cluster_id.clone()), &mut out)?;
     out.flush()?;
@@ -236,7 +236,7 @@ fn write(
 /// would skip the installation if it were given the later one.
 fn publish(
     shared: &Machine,
-    mark: &Mark,
+    mark: &AppliedMetadata,
     file: SnapshotFile,
     changes: u64,
     began: Instant,

@@ -12,8 +12,8 @@ use adapter::embedded::open_checkpoint;
 use adapter::{StorageError, durable_file};
 use bytes::{Buf, Bytes};
 
+use super::applied_metadata::AppliedMetadata;
 use super::files;
-use super::mark::Mark;
 use crate::types::SnapshotFile;
 
 /// The file in a checkpoint that names its cluster.
@@ -62,7 +62,8 @@ fn link(checkpoint: &Path) -> io::Result<SnapshotFile> {
 fn generate(checkpoint: &Path, out: &mut Sending) -> Result<(), StorageError> {
     let cluster_id = cluster_id(checkpoint).map_err(StorageError::engine("open a checkpoint"))?;
     let content = open_checkpoint(checkpoint)?;
-    let mark = Mark::of(&content.applied().position).map_err(StorageError::engine("open a checkpoint"))?;
+    let mark = AppliedMetadata::of(&content.applied().position)
+        .map_err(StorageError::engine("open a checkpoint"))?;
     content.write(mark.origin(cluster_id.into()), out).map(drop)
 }
 

@@ -2,7 +2,7 @@
 //! different applied indexes can compare them.
 //!
 //! The digest is known at the end of each apply run, and stays constant until the next run with scripts. Run boundaries
-//! differ between nodes, but every node ends a run at each multiple of [`LANDMARK`].
+//! differ between nodes, but every node ends a run at each multiple of [`DIGEST_INTERVAL`].
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,9 +10,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use adapter::{Adapter, running_digest};
 
 /// Every node ends a run at each multiple of this index.
-pub(super) const LANDMARK: u64 = 256;
+pub(super) const DIGEST_INTERVAL: u64 = 256;
 /// The maximum number of spans kept.
-const MOST: usize = 4096;
+const MAX_SPANS: usize = 4096;
 /// The spans that nodes compare, counted back from the newest.
 const BACK: [usize; 6] = [0, 1, 7, 31, 127, 1023];
 
@@ -43,10 +43,12 @@ impl Digests {
     pub(crate) fn to_compare(&self) -> Vec<u64> {
         let spans = self.spans();
         let Some(last) = spans.back().map(|span| span.last) else { return Vec::new() };
-        let landmark = last - last % LANDMARK;
+        let landmark = last - last % DIGEST_INTERVAL;
         let ends = BACK.iter().filter_map(|back| spans.get(spans.len().checked_sub(back + 1)?));
         let ends = ends.flat_map(|span| [span.first, span.last]);
-        BTreeSet::from_iter(ends.chain([landmark, landmark.saturating_sub(LANDMARK)])).into_iter().collect()
+        BTreeSet::from_iter(ends.chain([landmark, landmark.saturating_sub(DIGEST_INTERVAL)]))
+            .into_iter()
+            .collect()
     }
 
     /// Clears the history before the storage's content is replaced.
@@ -76,7 +78,7 @@ impl Digests {
 
     fn add(&self, span: Span) {
         let mut spans = self.spans();
-        if spans.len() == MOST {
+        if spans.len() == MAX_SPANS {
             spans.pop_front();
         }
         spans.push_back(span);
@@ -119,7 +121,7 @@ mod tests {
         for index in 1..=10_000 {
             changed(&digests, index, Some(index));
         }
-        assert_eq!(digests.spans().len(), MOST);
+        assert_eq!(digests.spans().len(), MAX_SPANS);
         let compared = digests.to_compare();
         assert_eq!(compared, [8977, 9728, 9873, 9969, 9984, 9993, 9999, 10_000]);
         assert!(compared.into_iter().all(|index| digests.behind(index) == Some(index)));

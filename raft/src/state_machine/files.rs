@@ -19,7 +19,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use openraft::SnapshotMeta;
 
-use super::mark::Mark;
+use super::applied_metadata::AppliedMetadata;
 use crate::types::{NodeId, Peer, SnapshotFile};
 use adapter::durable_file;
 
@@ -70,7 +70,7 @@ pub(crate) fn is_checkpoint(snapshot: &Path) -> bool {
 }
 
 /// openraft's metadata for a snapshot at this mark.
-pub(crate) fn meta(mark: &Mark) -> Meta {
+pub(crate) fn meta(mark: &AppliedMetadata) -> Meta {
     let snapshot_id =
         mark.applied.map_or("0-0".to_owned(), |id| format!("{}-{}", id.index, id.leader_id.term));
     Meta { last_log_id: mark.applied, last_membership: mark.membership.clone(), snapshot_id }
@@ -103,7 +103,7 @@ impl Files {
         {
             if path.is_file() {
                 std::fs::remove_file(path)?;
-            } else if has_extension(path, &[CHECKPOINT, durable_file::UNFINISHED]) {
+            } else if has_extension(path, &[CHECKPOINT, durable_file::TEMP_EXTENSION]) {
                 std::fs::remove_dir_all(retire(path)?.path.as_path())?;
             }
         }

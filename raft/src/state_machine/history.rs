@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::types::Entry;
 
 /// The maximum number of hashes kept.
-const MOST: usize = 1 << 16;
+const MAX_HASHES: usize = 1 << 16;
 /// How many entries before its last one a node compares, for peers that lag.
 const BACK: [u64; 6] = [32_768, 4096, 256, 16, 2, 0];
 
@@ -52,7 +52,7 @@ impl History {
         }
         recent.hashes.extend(hashes);
         recent.end = last + 1;
-        let excess = recent.hashes.len().saturating_sub(MOST);
+        let excess = recent.hashes.len().saturating_sub(MAX_HASHES);
         recent.hashes.drain(..excess);
     }
 

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use metrics::Histogram;
 use tokio::sync::watch;
 
+use super::applied_metadata::AppliedMetadata;
 use super::attempts::Attempts;
 use super::digests::Digests;
 use super::files::Files;
 use super::history::History;
-use super::mark::Mark;
 use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
 use crate::apply::checkpoint::Checkpointer;
@@ -66,7 +66,7 @@ pub(super) struct Machine {
 impl Machine {
     /// Whether the next snapshot is a checkpoint. Otherwise it is a full dump.
     pub(super) fn uses_checkpoints(&self) -> bool {
-        let version = Mark::of(&self.adapter.applied().position).map(|mark| mark.version);
+        let version = AppliedMetadata::of(&self.adapter.applied().position).map(|mark| mark.version);
         self.can_checkpoint && version.is_ok_and(|version| version >= version::WITH_CHECKPOINTS)
     }
 }

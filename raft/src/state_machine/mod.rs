@@ -4,20 +4,20 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`mark`] | the applied log ID and membership, stored with the data |
+//! | [`applied_metadata`] | the applied log ID and membership, stored with the data |
 //! | [`machine`] | state shared with snapshot builders and the rebuilder |
 //! | [`prepared`] | converts committed entries to a run |
 //! | [`run`] | applies one run, or skips it while the storage is suspended |
 //! | [`admission`] | drops duplicate groups from a batch |
 //! | [`digests`] | recent values of the running digest |
 //! | [`history`] | the running hash of all entries |
-//! | [`pieces`] | reassembles chunked writes |
+//! | [`chunk_assembler`] | reassembles chunked writes |
 //! | [`files`] | the snapshots directory |
 //! | [`builder`] | builds a snapshot while writes continue |
 //! | [`attempts`] | retries of failed snapshot work |
 //! | [`reserve`] | disk space that snapshots leave free for the log |
 //! | [`checkpoints`] | snapshots that share the engine's files, and their streams |
-//! | [`keeper`] | stores a received snapshot before it is installed |
+//! | [`snapshot_store`] | stores a received snapshot before it is installed |
 //! | [`rebuild`] | rebuilds a storage that has lost data, from the local snapshot and log |
 //! | [`repair`] | rebuilds a quarantined storage from a peer's snapshot |
 //! | [`replay`] | applies archived entries outside any cluster |
@@ -29,22 +29,22 @@
 //! to apply is fatal to the node.
 
 mod admission;
+mod applied_metadata;
 pub(crate) mod attempts;
 mod builder;
 pub(crate) mod checkpoints;
+mod chunk_assembler;
 mod digests;
 pub(crate) mod files;
 pub(crate) mod history;
-mod keeper;
 mod machine;
-mod mark;
-mod pieces;
 mod prepared;
 mod rebuild;
 mod repair;
 pub(crate) mod replay;
 pub(crate) mod reserve;
 mod run;
+mod snapshot_store;
 mod stream;
 mod verify;
 
@@ -66,14 +66,14 @@ use tokio::time::Instant;
 
 use crate::integrity::effects::EffectLog;
 
-use self::digests::LANDMARK;
+pub(crate) use self::applied_metadata::AppliedMetadata;
+pub use self::applied_metadata::MarkError;
+use self::chunk_assembler::ChunkAssembler;
+use self::digests::DIGEST_INTERVAL;
 use self::files::Files;
 use self::history::History;
 use self::machine::Machine;
 pub use self::machine::Progress;
-pub(crate) use self::mark::Mark;
-pub use self::mark::MarkError;
-use self::pieces::Pieces;
 use crate::integrity::quarantine::Quarantine;
 
 use crate::TypeConfig;
@@ -92,9 +92,9 @@ use crate::version;
 pub use self::builder::SnapshotBuilder;
 pub(crate) use self::builder::note_saved;
 pub(crate) use self::digests::Digests;
-pub(crate) use self::keeper::{Footprint, KeepError, Keeper, verified_mark};
 pub use self::rebuild::Rebuilder;
 pub(crate) use self::rebuild::is_corruption;
+pub(crate) use self::snapshot_store::{Footprint, SnapshotStore, StoreSnapshotError, verified_mark};
 
 /// The maximum size of a run's batches, unless one alone is larger. It bounds how long a read waits for a run.
 const MAX_RUN_BYTES: usize = 8 * 1024 * 1024;
@@ -127,8 +127,8 @@ pub enum OpenError {
 /// Applies committed entries to an adapter.
 pub struct KiwiStateMachine {
     shared: Arc<Machine>,
-    mark: Mark,
-    pieces: Pieces,
+    mark: AppliedMetadata,
+    pieces: ChunkAssembler,
     backup_source: Arc<Source>,
 }
 
@@ -147,20 +147,21 @@ impl KiwiStateMachine {
         let can_checkpoint = adapter.can_checkpoint(&path);
         let newest = files.newest();
         let mut applied = adapter.applied();
-        let found = Mark::of(&applied.position)?;
+        let found = AppliedMetadata::of(&applied.position)?;
         let snapshot = newest.as_ref().and_then(|(meta, _)| meta.last_log_id);
         let made = newest.as_ref().and_then(|(_, file)| std::fs::metadata(&file.path).ok()?.modified().ok());
         if let Some(Ok(made)) = made.map(|made| made.duration_since(UNIX_EPOCH)) {
-            builder::told_time(made);
+            builder::record_snapshot_time(made);
         }
         if let Some((meta, file)) = newest.filter(|(meta, _)| meta.last_log_id > found.applied) {
             tracing::info!(snapshot = %meta, "the storage is behind the newest snapshot and is restored from it");
             let stream = stream::open(&file.path, cluster_id.as_bytes()).map_err(OpenError::Restore)?;
             applied = adapter.install(stream).await.map_err(OpenError::Restore)?;
         }
-        let mark = Mark::of(&applied.position)?;
+        let mark = AppliedMetadata::of(&applied.position)?;
         version::check(mark.version)?;
-        let pieces = Pieces::of(&mark, &log).await.map_err(|error| OpenError::Log(Box::new(error)))?;
+        let pieces =
+            ChunkAssembler::of(&mark, &log).await.map_err(|error| OpenError::Log(Box::new(error)))?;
         log.reached_version(mark.version);
         log.applied(mark.applied.map_or(0, |applied| applied.index), &mark.membership);
         let watermark = Arc::<Watermark>::default();
@@ -242,7 +243,7 @@ impl KiwiStateMachine {
     }
 
     /// The last applied log ID and membership.
-    pub(crate) fn mark(&self) -> &Mark {
+    pub(crate) fn mark(&self) -> &AppliedMetadata {
         &self.mark
     }
 
@@ -252,8 +253,8 @@ impl KiwiStateMachine {
     }
 
     /// The handle that stores received snapshots.
-    pub(crate) fn keeper(&self) -> Keeper {
-        Keeper { shared: Arc::clone(&self.shared) }
+    pub(crate) fn keeper(&self) -> SnapshotStore {
+        SnapshotStore { shared: Arc::clone(&self.shared) }
     }
 
     /// The recent running digests of scripts.
@@ -324,7 +325,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
-        let mark = Mark::of(&self.shared.adapter.applied().position);
+        let mark = AppliedMetadata::of(&self.shared.adapter.applied().position);
         let mark = mark.map_err(|error| StorageIOError::read_state_machine(AnyError::error(error)))?;
         Ok((mark.applied, mark.membership))
     }
@@ -346,7 +347,8 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
             }
             run_bytes += more;
             let index = entry.log_id.index;
-            let ends_run = index.is_multiple_of(LANDMARK) || self.shared.checkpointer.is_awaited(index);
+            let ends_run =
+                index.is_multiple_of(DIGEST_INTERVAL) || self.shared.checkpointer.is_awaited(index);
             run.push(entry);
             if ends_run {
                 self.apply_run(std::mem::take(&mut run), &mut replies).await?;
@@ -388,7 +390,8 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         self.shared.effects.forget_upto(u64::MAX);
         let installed =
             self.install(stream, &snapshot.path).await.map_err(|error| failed(AnyError::new(&error)))?;
-        let mark = Mark::of(&installed.position).map_err(|error| failed(AnyError::error(error)))?;
+        let mark =
+            AppliedMetadata::of(&installed.position).map_err(|error| failed(AnyError::error(error)))?;
         if mark.applied != meta.last_log_id {
             let error = format!(
                 "the snapshot was announced for {:?} but is for {:?}",
@@ -404,7 +407,7 @@ impl RaftStateMachine<TypeConfig> for KiwiStateMachine {
         builder::note_saved(activity, activity.changes());
         let applied = mark.applied;
         // Snapshots are never taken during a chunked write, so no chunks are pending.
-        (self.mark, self.pieces) = (mark, Pieces::default());
+        (self.mark, self.pieces) = (mark, ChunkAssembler::default());
         if has_bug(Bug::DedupLostInSnapshot) {
             self.mark.tickets = Default::default();
         }

@@ -4,9 +4,9 @@ use adapter::{Batch, Run};
 use openraft::EntryPayload;
 
 use super::admission::Admission;
+use super::applied_metadata::{AppliedMetadata, MarkError};
+use super::chunk_assembler::ChunkAssembler;
 use super::history;
-use super::mark::{Mark, MarkError};
-use super::pieces::Pieces;
 use crate::types::{Entry, LogId, StoredMembership};
 
 /// A run, and the metadata needed to map its replies back to entries.
@@ -26,8 +26,8 @@ impl Prepared {
     /// there are no entries. `pieces` holds the chunks of the mark's upload.
     pub(super) fn new(
         entries: Vec<Entry>,
-        mark: &mut Mark,
-        pieces: &mut Pieces,
+        mark: &mut AppliedMetadata,
+        pieces: &mut ChunkAssembler,
     ) -> Result<Option<Self>, MarkError> {
         let Some(last) = entries.last().map(|entry| entry.log_id) else { return Ok(None) };
         let mut has_batch = Vec::with_capacity(entries.len());
@@ -65,8 +65,8 @@ impl Prepared {
 fn commands(
     batch: Batch,
     log_id: LogId,
-    mark: &mut Mark,
-    pieces: &mut Pieces,
+    mark: &mut AppliedMetadata,
+    pieces: &mut ChunkAssembler,
 ) -> Result<Option<(Batch, Admission)>, MarkError> {
     let (label, inner) = batch.unwrapped().unzip();
     let Some(mut batch) = pieces.take(mark, log_id, inner.unwrap_or(batch))? else { return Ok(None) };

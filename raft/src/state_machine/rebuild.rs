@@ -13,9 +13,9 @@ use adapter::snapshot::{Header, SnapshotWriter};
 use adapter::{Applied, Batch};
 use openraft::RaftLogReader;
 
+use super::applied_metadata::{AppliedMetadata, MarkError};
+use super::chunk_assembler::ChunkAssembler;
 use super::machine::Machine;
-use super::mark::{Mark, MarkError};
-use super::pieces::Pieces;
 use super::prepared::Prepared;
 use super::stream;
 use crate::failure;
@@ -51,7 +51,11 @@ pub(crate) fn is_corruption(error: &adapter::StorageError) -> bool {
 impl Machine {
     /// Suspends the storage if the error reports corruption and there is a peer to rebuild it from. Otherwise returns the
     /// error.
-    pub(super) fn suspend_if_corrupt(&self, error: RebuildError, mark: &Mark) -> Result<(), RebuildError> {
+    pub(super) fn suspend_if_corrupt(
+        &self,
+        error: RebuildError,
+        mark: &AppliedMetadata,
+    ) -> Result<(), RebuildError> {
         let has_peers = mark.membership.membership().nodes().count() > 1;
         if !matches!(&error, RebuildError::Storage(error) if has_peers && is_corruption(error)) {
             return Err(error);
@@ -88,7 +92,7 @@ impl Rebuilder {
         }
         let before = self.shared.adapter.applied().position;
         let Err(error) = rebuild(&self.shared, reason).await else { return Ok(()) };
-        self.shared.suspend_if_corrupt(error, &Mark::of(&before)?).inspect_err(|error| {
+        self.shared.suspend_if_corrupt(error, &AppliedMetadata::of(&before)?).inspect_err(|error| {
             // The next run must not be applied to a storage that has stopped halfway.
             if self.shared.adapter.applied().position != before {
                 self.shared.quarantine.suspend();
@@ -116,8 +120,8 @@ pub(super) async fn rebuild(shared: &Machine, reason: &str) -> Result<(), Rebuil
 /// A rebuild in progress, which replays the log on top of the newest snapshot.
 pub(super) struct Replay<'m> {
     shared: &'m Machine,
-    mark: Mark,
-    pieces: Pieces,
+    mark: AppliedMetadata,
+    pieces: ChunkAssembler,
 }
 
 impl<'m> Replay<'m> {
@@ -133,7 +137,7 @@ impl<'m> Replay<'m> {
             }
         };
         shared.adapter.listeners().set_replaying(true);
-        Ok(Self { shared, mark, pieces: Pieces::default() })
+        Ok(Self { shared, mark, pieces: ChunkAssembler::default() })
     }
 
     pub(super) fn applied(&self) -> Option<LogId> {
@@ -182,7 +186,7 @@ impl<'m> Replay<'m> {
 }
 
 /// Resets the storage to the newest snapshot, or empties it if there is none.
-async fn install(shared: &Machine) -> Result<Mark, RebuildError> {
+async fn install(shared: &Machine) -> Result<AppliedMetadata, RebuildError> {
     let installed: Applied = match shared.files.newest() {
         Some((meta, file)) => {
             shared.watermark.raise(meta.last_log_id.map_or(0, |last| last.index));
@@ -193,5 +197,5 @@ async fn install(shared: &Machine) -> Result<Mark, RebuildError> {
             shared.adapter.install(Box::new(Cursor::new(nothing))).await?
         }
     };
-    Ok(Mark::of(&installed.position)?)
+    Ok(AppliedMetadata::of(&installed.position)?)
 }

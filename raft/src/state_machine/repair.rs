@@ -10,8 +10,8 @@ use std::sync::atomic::Ordering;
 use adapter::{StorageError, failpoint};
 
 use super::files;
-use super::keeper::Keeper;
 use super::rebuild::{RebuildError, Replay};
+use super::snapshot_store::SnapshotStore;
 use crate::host;
 use crate::integrity::evidence;
 use crate::integrity::fetch::{self, Wanted};
@@ -19,7 +19,7 @@ use crate::integrity::quarantine::Fault;
 use crate::network::pool::Pool;
 use crate::types::LogId;
 
-impl Keeper {
+impl SnapshotStore {
     /// Keeps the content of the suspended storage in the data directory, if it can be read.
     pub(crate) async fn keep_evidence(&self, data_dir: &Path) -> Result<(), RebuildError> {
         let turn = Arc::clone(&self.shared.turn).lock_owned().await;

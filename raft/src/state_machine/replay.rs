@@ -7,8 +7,8 @@ use adapter::{Adapter, Batch, StorageError};
 use bytes::Bytes;
 use openraft::EntryPayload;
 
-use super::mark::{Mark, MarkError};
-use super::pieces::Pieces;
+use super::applied_metadata::{AppliedMetadata, MarkError};
+use super::chunk_assembler::ChunkAssembler;
 use super::prepared::Prepared;
 use crate::backup::Point;
 use crate::types::Entry;
@@ -27,16 +27,16 @@ pub enum ReplayError {
 /// Applies archived entries to a storage that was restored from a backup.
 pub struct Replay {
     adapter: Arc<dyn Adapter>,
-    mark: Mark,
-    pieces: Pieces,
+    mark: AppliedMetadata,
+    pieces: ChunkAssembler,
 }
 
 impl Replay {
     /// Continues from the storage's position.
     pub fn new(adapter: Arc<dyn Adapter>) -> Result<Self, ReplayError> {
-        let mark = Mark::of(&adapter.applied().position)?;
+        let mark = AppliedMetadata::of(&adapter.applied().position)?;
         crate::version::check(mark.version).map_err(MarkError::from)?;
-        Ok(Self { adapter, mark, pieces: Pieces::default() })
+        Ok(Self { adapter, mark, pieces: ChunkAssembler::default() })
     }
 
     /// The index and running hash of the last applied entry.
@@ -74,8 +74,8 @@ impl Replay {
 /// Finds the commands of consecutive entries without applying them.
 #[derive(Default)]
 pub struct EntryCommands {
-    mark: Mark,
-    pieces: Pieces,
+    mark: AppliedMetadata,
+    pieces: ChunkAssembler,
 }
 
 impl EntryCommands {

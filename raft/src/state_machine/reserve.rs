@@ -37,9 +37,9 @@ impl Reserve {
 }
 
 /// A writer that respects a [`Reserve`].
-pub(crate) struct Sparing<W>(pub(crate) W, pub(crate) Reserve);
+pub(crate) struct ReserveCheckingWriter<W>(pub(crate) W, pub(crate) Reserve);
 
-impl<W: Write> Write for Sparing<W> {
+impl<W: Write> Write for ReserveCheckingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.1.admit(bytes.len())?;
         self.0.write(bytes)

@@ -28,14 +28,14 @@ type Content = (u64, Vec<u8>, Vec<Vec<u8>>);
 
 /// Keeps every batch in memory.
 #[derive(Default)]
-struct Book {
+struct RecordingAdapter {
     content: Mutex<Content>,
     runs: AtomicUsize,
     writers: AtomicUsize,
     listeners: Listeners,
 }
 
-impl Book {
+impl RecordingAdapter {
     fn position(&self) -> Position {
         let content = self.content.lock().unwrap();
         Position { index: content.0, mark: content.1.clone().into() }
@@ -58,9 +58,9 @@ fn content(stream: impl Read) -> Result<Content, adapter::StorageError> {
     }
 }
 
-struct Page(Applied, Content);
+struct RecordedSnapshot(Applied, Content);
 
-impl Snapshot for Page {
+impl Snapshot for RecordedSnapshot {
     fn applied(&self) -> &Applied {
         &self.0
     }
@@ -82,7 +82,7 @@ impl Snapshot for Page {
 }
 
 #[async_trait]
-impl Adapter for Book {
+impl Adapter for RecordingAdapter {
     fn applied(&self) -> Applied {
         Applied { position: self.position(), now_ms: 0 }
     }
@@ -125,7 +125,7 @@ impl Adapter for Book {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, adapter::StorageError> {
-        Ok(Box::new(Page(self.applied(), self.content.lock().unwrap().clone())))
+        Ok(Box::new(RecordedSnapshot(self.applied(), self.content.lock().unwrap().clone())))
     }
 
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, adapter::StorageError> {
@@ -161,7 +161,7 @@ fn members(index: u64, ids: impl IntoIterator<Item = NodeId>) -> Entry {
     Entry { log_id: id(index), payload: EntryPayload::Membership(membership) }
 }
 
-async fn open(book: &Arc<Book>, directory: &Path) -> KiwiStateMachine {
+async fn open(book: &Arc<RecordingAdapter>, directory: &Path) -> KiwiStateMachine {
     KiwiStateMachine::open(book.clone(), directory, "ours", empty_log()).await.unwrap()
 }
 
@@ -331,7 +331,7 @@ async fn a_corrupt_snapshot_changes_nothing_and_is_not_kept() {
     machine.apply([write(1, 1)]).await.unwrap();
     let incoming = machine.begin_receiving_snapshot().await.unwrap();
     std::fs::write(&incoming.path, [0xff; 20]).unwrap();
-    let meta = files::meta(&Mark { applied: Some(id(9)), ..Mark::default() });
+    let meta = files::meta(&AppliedMetadata { applied: Some(id(9)), ..AppliedMetadata::default() });
     machine.install_snapshot(&meta, incoming).await.unwrap_err();
     assert_eq!(machine.applied_state().await.unwrap().0, Some(id(1)));
     assert!(machine.get_current_snapshot().await.unwrap().is_none());
@@ -358,7 +358,9 @@ async fn a_foreign_snapshot_is_refused_and_one_without_a_cluster_id_is_accepted(
     for (from, taken) in [("theirs", false), ("", true)] {
         let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let mut source =
-            KiwiStateMachine::open(Arc::<Book>::default(), there.path(), from, empty_log()).await.unwrap();
+            KiwiStateMachine::open(Arc::<RecordingAdapter>::default(), there.path(), from, empty_log())
+                .await
+                .unwrap();
         source.apply([write(1, 1)]).await.unwrap();
         let sent = source.get_snapshot_builder().await.build_snapshot().await.unwrap();
         let mut machine = open(&Arc::default(), here.path()).await;
@@ -368,7 +370,9 @@ async fn a_foreign_snapshot_is_refused_and_one_without_a_cluster_id_is_accepted(
         // The same check applies to a snapshot in the node's own directory.
         drop(source);
         let opened =
-            KiwiStateMachine::open(Arc::<Book>::default(), there.path(), "ours", empty_log()).await.map(drop);
+            KiwiStateMachine::open(Arc::<RecordingAdapter>::default(), there.path(), "ours", empty_log())
+                .await
+                .map(drop);
         if taken {
             installed.unwrap();
             opened.unwrap();

@@ -6,7 +6,7 @@ use std::path::Path;
 use adapter::StorageError;
 use adapter::snapshot::survey;
 
-use super::keeper::Keeper;
+use super::snapshot_store::SnapshotStore;
 use super::{checkpoints, files, stream};
 
 /// A reader that reports the size of each read to a callback.
@@ -18,7 +18,7 @@ impl<R: Read, P: FnMut(usize)> Read for Paced<R, P> {
     }
 }
 
-impl Keeper {
+impl SnapshotStore {
     /// Reads the newest snapshot and describes any corruption. Blocking.
     pub(crate) fn verify_snapshot(&self, pace: impl FnMut(usize)) -> Option<String> {
         let (_, snapshot) = self.shared.files.newest()?;

@@ -15,15 +15,15 @@ use tokio::runtime::Handle;
 use crate::task::boxed::Boxed;
 
 /// A future that runs inline when awaited, and is spawned if dropped before completion.
-pub(crate) struct Finishing(Option<Boxed<'static, ()>>);
+pub(crate) struct SpawnOnDrop(Option<Boxed<'static, ()>>);
 
-impl Finishing {
+impl SpawnOnDrop {
     pub(crate) fn new(work: impl Future<Output = ()> + Send + 'static) -> Self {
         Self(Some(Box::pin(work)))
     }
 }
 
-impl Future for Finishing {
+impl Future for SpawnOnDrop {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
@@ -36,7 +36,7 @@ impl Future for Finishing {
     }
 }
 
-impl Drop for Finishing {
+impl Drop for SpawnOnDrop {
     fn drop(&mut self) {
         // Without a runtime, the process is exiting.
         if let Some(rest) = self.0.take()
@@ -61,7 +61,7 @@ mod tests {
     async fn work_continues_after_its_caller_is_cancelled() {
         let (go, gone) = oneshot::channel::<()>();
         let (done, end) = oneshot::channel();
-        let work = Finishing::new(async move {
+        let work = SpawnOnDrop::new(async move {
             gone.await.unwrap();
             done.send(7).unwrap();
         });

@@ -6,10 +6,10 @@
 //! | [`log_clock`] | the time in log entries, which decides key expiry |
 //! | [`remote_clock`] | deadlines expressed in another process's clock |
 //! | [`alarm`] | a cheap timer for deadlines that rarely pass |
-//! | [`beat`] | shared ticks for periodic tasks |
+//! | [`aligned_tick`] | shared ticks for periodic tasks |
 
 pub(crate) mod alarm;
-pub(crate) mod beat;
+pub(crate) mod aligned_tick;
 pub(crate) mod boot_clock;
 pub(crate) mod log_clock;
 pub(crate) mod remote_clock;

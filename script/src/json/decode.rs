@@ -216,8 +216,8 @@ impl Parser<'_> {
                 Kind::Boolean(b) => Value::Boolean(b),
                 Kind::Null => Value::NULL,
                 Kind::ObjectBegin | Kind::ArrayBegin => match self.begin(&token, &mut open)? {
-                    Begun::Empty(table) => table,
-                    Begun::First(first) => {
+                    ValueStart::Empty(table) => table,
+                    ValueStart::First(first) => {
                         token = first;
                         continue;
                     }
@@ -238,7 +238,7 @@ impl Parser<'_> {
         }
     }
 
-    fn begin(&mut self, token: &Token, open: &mut Vec<Open>) -> mlua::Result<Begun> {
+    fn begin(&mut self, token: &Token, open: &mut Vec<Open>) -> mlua::Result<ValueStart> {
         let depth = open.len() as i32 + 1;
         if depth > self.most {
             let text = format!("Found too many nested data structures ({depth}) at character {}", self.at);
@@ -248,17 +248,17 @@ impl Parser<'_> {
         let first = self.next();
         match (&token.kind, &first.kind) {
             (Kind::ObjectBegin, Kind::ObjectEnd) | (Kind::ArrayBegin, Kind::ArrayEnd) => {
-                return Ok(Begun::Empty(Value::Table(table)));
+                return Ok(ValueStart::Empty(Value::Table(table)));
             }
             _ => {}
         }
         if matches!(token.kind, Kind::ArrayBegin) {
             open.push(Open { table, key: None, count: 0 });
-            return Ok(Begun::First(first));
+            return Ok(ValueStart::First(first));
         }
         let key = self.key(first)?;
         open.push(Open { table, key: Some(key), count: 0 });
-        Ok(Begun::First(self.next()))
+        Ok(ValueStart::First(self.next()))
     }
 
     /// A key and the colon after it.
@@ -307,7 +307,7 @@ struct Open {
     count: i64,
 }
 
-enum Begun {
+enum ValueStart {
     Empty(Value),
     /// The token of its first value.
     First(Token),

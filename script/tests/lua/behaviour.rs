@@ -3,16 +3,16 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
 use bytes::Bytes;
-use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Prices, Reply, Room, Script};
+use script::{Aborted, CostModel, Failed, Host, Interpreter, Limits, LogLevel, Reply, Script, StateKind};
 
-use crate::support::{Nowhere, eval};
+use crate::support::{StubHost, eval};
 
 fn new() -> Interpreter {
     Interpreter::new(Limits::default()).unwrap()
 }
 
 fn run(ours: &mut Interpreter, script: &str) -> Reply {
-    eval(ours, script, Room::Warm, &mut Nowhere::default())
+    eval(ours, script, StateKind::Warm, &mut StubHost::default())
 }
 
 fn text(reply: &Reply) -> String {
@@ -43,7 +43,7 @@ fn results_do_not_depend_on_earlier_scripts() {
     ];
     for script in scripts {
         let first = text(&run(&mut young, script));
-        let fresh = eval(&mut young, script, Room::Fresh, &mut Nowhere::default());
+        let fresh = eval(&mut young, script, StateKind::Fresh, &mut StubHost::default());
         assert_eq!(first, text(&run(&mut old, script)), "{script}");
         assert_eq!(first, text(&fresh), "{script}");
     }
@@ -52,12 +52,12 @@ fn results_do_not_depend_on_earlier_scripts() {
 #[test]
 fn math_random_depends_only_on_the_seed() {
     let draw = |seed, room| {
-        let mut host = Nowhere { seed, ..Nowhere::default() };
+        let mut host = StubHost { seed, ..StubHost::default() };
         text(&eval(&mut new(), "return {math.random(1e9), math.random(1e9)}", room, &mut host))
     };
-    let drawn: std::collections::HashSet<_> = (0..100).map(|seed| draw(seed, Room::Warm)).collect();
+    let drawn: std::collections::HashSet<_> = (0..100).map(|seed| draw(seed, StateKind::Warm)).collect();
     assert_eq!(drawn.len(), 100);
-    assert_eq!(draw(5, Room::Warm), draw(5, Room::Fresh));
+    assert_eq!(draw(5, StateKind::Warm), draw(5, StateKind::Fresh));
 }
 
 #[test]
@@ -110,13 +110,13 @@ fn a_script_that_needs_more_room_gets_the_same_reply_in_a_fresh_state() {
     let mut ours = new();
     let big = "local t = {} for i = 1, 100000 do t[i] = 'value' .. i end return #t";
     let script = Script::parse(Bytes::from_static(big.as_bytes())).unwrap();
-    let mut host = Nowhere::default();
-    assert!(matches!(ours.eval(&script, &[], &[], Room::Warm, &mut host), Err(Failed::NeedsRoom)));
-    assert_eq!(ours.eval(&script, &[], &[], Room::Fresh, &mut host).unwrap(), Reply::Integer(100_000));
+    let mut host = StubHost::default();
+    assert!(matches!(ours.eval(&script, &[], &[], StateKind::Warm, &mut host), Err(Failed::NeedsRoom)));
+    assert_eq!(ours.eval(&script, &[], &[], StateKind::Fresh, &mut host).unwrap(), Reply::Integer(100_000));
     assert_eq!(run(&mut ours, "return 1"), Reply::Integer(1));
     // Garbage is collected during the run.
     let garbage = "for i = 1, 2e6 do local x = {i} end return 1";
-    assert_eq!(eval(&mut ours, garbage, Room::Fresh, &mut host), Reply::Integer(1));
+    assert_eq!(eval(&mut ours, garbage, StateKind::Fresh, &mut host), Reply::Integer(1));
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn an_abort_by_the_host_cannot_be_caught() {
         "coroutine.wrap(function() pcall(redis.call, 'x') end)() return 1",
     ] {
         let script = Script::parse(Bytes::from_static(script.as_bytes())).unwrap();
-        let result = ours.eval(&script, &[], &[], Room::Warm, &mut Refuses);
+        let result = ours.eval(&script, &[], &[], StateKind::Warm, &mut Refuses);
         assert!(matches!(result, Err(Failed::Aborted)), "{result:?}");
     }
     assert_eq!(run(&mut ours, "return 1"), Reply::Integer(1));
@@ -240,8 +240,8 @@ fn functions_see_keys_and_arguments_and_keep_no_state() {
     let names: Vec<_> = library.functions().iter().map(|f| (f.name.clone(), f.flags.no_writes)).collect();
     assert_eq!(names[..2], [("f".into(), false), ("g".into(), true)]);
     let mut ours = new();
-    for room in [Room::Warm, Room::Warm, Room::Fresh] {
-        let mut host = Nowhere::default();
+    for room in [StateKind::Warm, StateKind::Warm, StateKind::Fresh] {
+        let mut host = StubHost::default();
         let mut call =
             |function: &[u8]| ours.call_function(&library, function, &[b"k"], &[b"a"], room, &mut host);
         let reply = call(b"f").unwrap();
@@ -268,8 +268,8 @@ fn a_library_without_state_is_not_run_again_for_each_call() {
     .unwrap();
     // Registering the functions alone takes ten times as many.
     let mut ours = Interpreter::new(Limits { instructions: 1000, ..Limits::default() }).unwrap();
-    for room in [Room::Warm, Room::Warm, Room::Fresh] {
-        let reply = ours.call_function(&library, b"f299", &[], &[], room, &mut Nowhere::default());
+    for room in [StateKind::Warm, StateKind::Warm, StateKind::Fresh] {
+        let reply = ours.call_function(&library, b"f299", &[], &[], room, &mut StubHost::default());
         assert_eq!(reply.unwrap(), Reply::Integer(301));
     }
 }
@@ -289,7 +289,8 @@ fn no_kind_of_state_lasts_from_call_to_call() {
     ] {
         let (library, mut ours) = (load(&format!("#!lua name=lib\n{code}")).unwrap(), new());
         for _ in 0..3 {
-            let reply = ours.call_function(&library, b"f", &[], &[], Room::Warm, &mut Nowhere::default());
+            let reply =
+                ours.call_function(&library, b"f", &[], &[], StateKind::Warm, &mut StubHost::default());
             assert_eq!(reply.unwrap(), Reply::Integer(1), "{code}");
         }
     }
@@ -319,7 +320,7 @@ fn metering_changes_no_result_and_no_error_message() {
         ]
         .map(str::to_owned),
     );
-    let mut legacy = Interpreter::new(Limits { prices: Prices::Legacy, ..Limits::default() }).unwrap();
+    let mut legacy = Interpreter::new(Limits { prices: CostModel::Legacy, ..Limits::default() }).unwrap();
     for script in scripts {
         assert_eq!(run(&mut new(), &script), run(&mut legacy, &script), "{script:.200}");
     }
@@ -348,9 +349,9 @@ fn time_of_a_small_script() {
         if tonumber(ARGV[2]) < 5 then return 0 end return 1";
     let script = Script::parse(Bytes::from_static(limiter.as_bytes())).unwrap();
     let mut ours = new();
-    let mut host = Nowhere::default();
-    for room in [Room::Warm, Room::Fresh] {
-        let count = if room == Room::Warm { 100_000 } else { 500 };
+    let mut host = StubHost::default();
+    for room in [StateKind::Warm, StateKind::Fresh] {
+        let count = if room == StateKind::Warm { 100_000 } else { 500 };
         let start = std::time::Instant::now();
         for _ in 0..count {
             ours.eval(&script, &[b"key"], &[b"10", b"7"], room, &mut host).unwrap();

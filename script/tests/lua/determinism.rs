@@ -5,9 +5,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use script::{Aborted, Host, Interpreter, Limits, LogLevel, Reply, Room};
+use script::{Aborted, Host, Interpreter, Limits, LogLevel, Reply, StateKind};
 
-use crate::support::{Maker, eval};
+use crate::support::{ScriptGenerator, eval};
 
 /// Records a script's calls. Its replies depend only on the arguments.
 #[derive(Default)]
@@ -67,7 +67,7 @@ const PLACES: &[&str] = &[
     "{string.byte(('x'):rep(2000), 1, -1)}",
 ];
 
-fn script(maker: &mut Maker) -> String {
+fn script(maker: &mut ScriptGenerator) -> String {
     let place = maker.pick(PLACES).replace("@V", &maker.value(2)).replace("@N", &maker.number());
     let other = maker.expression(1);
     // `os.clock` exposes any difference in the instruction count.
@@ -77,7 +77,7 @@ fn script(maker: &mut Maker) -> String {
     )
 }
 
-fn run(ours: &mut Interpreter, script: &str, room: Room) -> (String, Vec<Vec<Vec<u8>>>) {
+fn run(ours: &mut Interpreter, script: &str, room: StateKind) -> (String, Vec<Vec<Vec<u8>>>) {
     let mut host = Recorder::default();
     let reply = format!("{:?}", eval(ours, script, room, &mut host));
     (reply, host.0)
@@ -90,7 +90,7 @@ fn calls_near_the_lua_stack_limit_do_not_panic() {
     std::panic::set_hook(Box::new(|_| PANICKED.store(true, Ordering::Relaxed)));
     let mut old = Interpreter::new(Limits::default()).unwrap();
     for n in 0..600 {
-        run(&mut old, &format!("return {n}"), Room::Warm);
+        run(&mut old, &format!("return {n}"), StateKind::Warm);
     }
     let calls = [
         "redis.call('x', unpack(t))",
@@ -108,9 +108,9 @@ fn calls_near_the_lua_stack_limit_do_not_panic() {
         for count in [7000, 7400, 7900, 7960, 7980, 7990 + at] {
             let fill = format!("local t = {{}} for i = 1, {count} do t[i] = 'v' .. i end");
             let script = format!("{fill} return {{pcall(function() return {call} end)}}");
-            let expected = run(&mut old, &script, Room::Warm);
+            let expected = run(&mut old, &script, StateKind::Warm);
             assert!(!PANICKED.load(Ordering::Relaxed), "{count}: {call}");
-            assert_eq!(run(&mut old, &script, Room::Fresh), expected, "{count}: {call}");
+            assert_eq!(run(&mut old, &script, StateKind::Fresh), expected, "{count}: {call}");
         }
     }
 }
@@ -120,7 +120,7 @@ fn random_scripts_behave_the_same_in_old_new_and_fresh_states() {
     let limits = Limits::default();
     let mut old = Interpreter::new(limits).unwrap();
     let mut young = Interpreter::new(limits).unwrap();
-    let mut maker = Maker(20_261_218);
+    let mut maker = ScriptGenerator(20_261_218);
     for count in 0..1000 {
         let script = script(&mut maker);
         // Some scripts hit the instruction limit at a random point.
@@ -131,10 +131,10 @@ fn random_scripts_behave_the_same_in_old_new_and_fresh_states() {
         }
         old.limit(Limits { instructions, ..limits });
         young.limit(Limits { instructions, ..limits });
-        let expected = run(&mut old, &script, Room::Warm);
-        assert_eq!(run(&mut young, &script, Room::Warm), expected, "{script}");
+        let expected = run(&mut old, &script, StateKind::Warm);
+        assert_eq!(run(&mut young, &script, StateKind::Warm), expected, "{script}");
         if count % 5 == 0 {
-            assert_eq!(run(&mut young, &script, Room::Fresh), expected, "fresh: {script}");
+            assert_eq!(run(&mut young, &script, StateKind::Fresh), expected, "fresh: {script}");
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Runs scripts in Redis and in this interpreter, and compares the replies.
 
-use crate::support::{Maker, Pair};
+use crate::support::{Pair, ScriptGenerator};
 
 /// Scripts, one per line.
 const CASES: &str = include_str!("../cases.lua");
 
 /// Prefixes of scripts whose replies are expected to differ, with the reasons.
-const MEANT: &[(&str, &str)] = &[
+const EXPECTED_DIFFERENCES: &[(&str, &str)] = &[
     ("[7.2]", "Redis 7.0 does otherwise than 7.2, which is followed"),
     ("[tail]", "the call is a tail call of a function that is Lua here and C there, so its line is lost"),
     ("[quirk]", "an accident of Redis's error handler, or of a function called without its arguments"),
@@ -29,8 +29,8 @@ fn compare_cases(pair: &mut Pair) {
     let mut count = 0;
     for script in CASES.lines().filter(|line| !line.is_empty() && !line.starts_with("-- ")) {
         count += 1;
-        let meant = MEANT.iter().any(|(beginning, _)| script.starts_with(beginning));
-        let code = MEANT.iter().fold(script, |code, (mark, _)| code.trim_start_matches(mark));
+        let meant = EXPECTED_DIFFERENCES.iter().any(|(beginning, _)| script.starts_with(beginning));
+        let code = EXPECTED_DIFFERENCES.iter().fold(script, |code, (mark, _)| code.trim_start_matches(mark));
         match pair.compare(&code.replace("\\n\\\\", "\n")) {
             Some(difference) if !meant => differences.push(difference),
             None if meant => differences.push(format!("no difference any more: {script}")),
@@ -50,7 +50,7 @@ fn random_scripts_have_the_replies_that_redis_gives() {
     let mut pair = Pair::start();
     pair.hello();
     let mut differences = Vec::new();
-    let mut maker = Maker(20_240_705);
+    let mut maker = ScriptGenerator(20_240_705);
     for _ in 0..6000 {
         let script = format!("return {}", maker.expression(2));
         if let Some(difference) = pair.compare(&script).filter(|_| !is_meant(&script)) {

@@ -4,9 +4,9 @@
 
 use std::time::Instant;
 
-use script::{Failed, Interpreter, Limits, Room, Script};
+use script::{Failed, Interpreter, Limits, Script, StateKind};
 
-use crate::support::{Nowhere, Server, cpu_time};
+use crate::support::{Server, StubHost, cpu_time};
 
 /// With `--nocapture` this prints the time that each script takes in Redis and here.
 #[test]
@@ -24,9 +24,9 @@ fn heavy_scripts_have_the_replies_that_redis_gives() {
         let expected = redis.call(&[b"EVAL", source.as_bytes(), b"0", json.as_bytes()]);
         let (in_redis, began) = (began.elapsed(), cpu_time());
         let script = Script::parse(source.as_bytes().into()).unwrap();
-        let mut run = |room| ours.eval(&script, &[], &[json.as_bytes()], room, &mut Nowhere::default());
-        let reply = match run(Room::Warm) {
-            Err(Failed::NeedsRoom) => run(Room::Fresh),
+        let mut run = |room| ours.eval(&script, &[], &[json.as_bytes()], room, &mut StubHost::default());
+        let reply = match run(StateKind::Warm) {
+            Err(Failed::NeedsRoom) => run(StateKind::Fresh),
             reply => reply,
         };
         println!("{in_redis:>8.0?} {:>8.0?} {source}", cpu_time() - began);

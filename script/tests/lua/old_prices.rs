@@ -5,9 +5,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use script::{Failed, Interpreter, Limit, Limits, Prices, Room, Script};
+use script::{CostModel, Failed, Interpreter, Limit, Limits, Script, StateKind};
 
-use crate::support::Nowhere;
+use crate::support::StubHost;
 
 /// A script, and the smallest instruction limit within which it finishes.
 const COUNTS: &[(&str, u64)] = &[
@@ -40,11 +40,11 @@ const LIBRARY: (&str, u64) = (
     2_387_977,
 );
 
-fn finishes(instructions: u64, run: impl Fn(&mut Interpreter, Room) -> Result<(), Failed>) -> bool {
-    let limits = Limits { instructions, memory: 32 << 20, prices: Prices::Legacy, ..Limits::default() };
+fn finishes(instructions: u64, run: impl Fn(&mut Interpreter, StateKind) -> Result<(), Failed>) -> bool {
+    let limits = Limits { instructions, memory: 32 << 20, prices: CostModel::Legacy, ..Limits::default() };
     let mut interpreter = Interpreter::new(limits).unwrap();
-    let result = match run(&mut interpreter, Room::Warm) {
-        Err(Failed::NeedsRoom) => run(&mut interpreter, Room::Fresh),
+    let result = match run(&mut interpreter, StateKind::Warm) {
+        Err(Failed::NeedsRoom) => run(&mut interpreter, StateKind::Fresh),
         result => result,
     };
     match result {
@@ -54,7 +54,7 @@ fn finishes(instructions: u64, run: impl Fn(&mut Interpreter, Room) -> Result<()
     }
 }
 
-fn costs(count: u64, name: &str, run: impl Fn(&mut Interpreter, Room) -> Result<(), Failed>) {
+fn costs(count: u64, name: &str, run: impl Fn(&mut Interpreter, StateKind) -> Result<(), Failed>) {
     assert_eq!([count - 1, count].map(|limit| finishes(limit, &run)), [false, true], "{name}");
 }
 
@@ -63,13 +63,13 @@ fn old_entries_stop_at_the_same_instruction() {
     for (source, count) in COUNTS {
         let script = Script::parse(source.as_bytes().into()).unwrap();
         costs(*count, source, |interpreter, room| {
-            interpreter.eval(&script, &[b"k"], &[b"a", b"b", b"c"], room, &mut Nowhere::default()).map(drop)
+            interpreter.eval(&script, &[b"k"], &[b"a", b"b", b"c"], room, &mut StubHost::default()).map(drop)
         });
     }
     let (source, count) = LIBRARY;
     let library = Interpreter::new(Limits::default()).unwrap().load(source.into()).unwrap();
     costs(count, source, |interpreter, room| {
-        interpreter.call_function(&library, b"f", &[b"k"], &[], room, &mut Nowhere::default()).map(drop)
+        interpreter.call_function(&library, b"f", &[b"k"], &[], room, &mut StubHost::default()).map(drop)
     });
 }
 
@@ -82,16 +82,19 @@ fn a_call_takes_as_many_strings_as_in_that_release() {
     let interpreter = |prices| Interpreter::new(Limits { prices, ..Limits::LOAD }).unwrap();
     let script = |prices, count| {
         let script = Script::parse(body(count).into()).unwrap();
-        interpreter(prices).eval(&script, &[], &[], Room::Fresh, &mut Nowhere::default())
+        interpreter(prices).eval(&script, &[], &[], StateKind::Fresh, &mut StubHost::default())
     };
     let function = |prices, count| {
         let code = format!("#!lua name=l\nredis.register_function('f', function() {} end)", body(count));
         let mut interpreter = interpreter(prices);
         let library = interpreter.load(code.into()).unwrap();
-        interpreter.call_function(&library, b"f", &[], &[], Room::Fresh, &mut Nowhere::default())
+        interpreter.call_function(&library, b"f", &[], &[], StateKind::Fresh, &mut StubHost::default())
     };
-    assert!(script(Prices::Legacy, 7976).is_ok());
-    assert!(matches!(script(Prices::Legacy, 7977), Err(Failed::OverLimit(Limit::Memory))));
-    let most = (7960..8000).rfind(|count| function(Prices::Legacy, *count).is_ok()).unwrap();
-    assert_eq!([script(Prices::Current, 7976).is_ok(), function(Prices::Current, most).is_ok()], [true; 2]);
+    assert!(script(CostModel::Legacy, 7976).is_ok());
+    assert!(matches!(script(CostModel::Legacy, 7977), Err(Failed::OverLimit(Limit::Memory))));
+    let most = (7960..8000).rfind(|count| function(CostModel::Legacy, *count).is_ok()).unwrap();
+    assert_eq!(
+        [script(CostModel::Current, 7976).is_ok(), function(CostModel::Current, most).is_ok()],
+        [true; 2]
+    );
 }

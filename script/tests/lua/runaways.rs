@@ -5,30 +5,30 @@
 
 use std::time::Duration;
 
-use script::{Interpreter, Limits, Prices, Reply, Room};
+use script::{CostModel, Interpreter, Limits, Reply, StateKind};
 
-use crate::support::{Nowhere, cpu_time, eval};
+use crate::support::{StubHost, cpu_time, eval};
 
 /// The CPU time allowed for five million instructions. They take about a fifth of it, and less in a release build.
-const MOST: Duration = Duration::from_millis(1500);
+const MAX_CPU_TIME: Duration = Duration::from_millis(1500);
 
 fn ends(name: &str, script: &str, expected: &str) {
-    for prices in [Prices::Legacy, Prices::Current] {
+    for prices in [CostModel::Legacy, CostModel::Current] {
         ends_under(prices, &format!("{name} {prices:?}"), script, expected);
     }
 }
 
-fn ends_under(prices: Prices, name: &str, script: &str, expected: &str) {
+fn ends_under(prices: CostModel, name: &str, script: &str, expected: &str) {
     let mut ours = Interpreter::new(Limits { instructions: 5_000_000, prices, ..Limits::default() }).unwrap();
-    for room in [Room::Warm, Room::Fresh] {
+    for room in [StateKind::Warm, StateKind::Fresh] {
         let start = cpu_time();
-        let reply = format!("{:?}", eval(&mut ours, script, room, &mut Nowhere::default()));
+        let reply = format!("{:?}", eval(&mut ours, script, room, &mut StubHost::default()));
         let took = cpu_time() - start;
         assert!(reply.contains(expected), "{name} {room:?}: {reply}");
         println!("{took:?} {name} {room:?}");
-        assert!(took < MOST, "{name} {room:?} took {took:?}");
+        assert!(took < MAX_CPU_TIME, "{name} {room:?} took {took:?}");
     }
-    let next = eval(&mut ours, "return 1 + 1", Room::Warm, &mut Nowhere::default());
+    let next = eval(&mut ours, "return 1 + 1", StateKind::Warm, &mut StubHost::default());
     assert_eq!(next, Reply::Integer(2), "{name}");
 }
 
@@ -127,7 +127,7 @@ fn library_functions_count_their_work() {
         "Instructions",
     );
     ends_under(
-        Prices::Current,
+        CostModel::Current,
         "equal long strings",
         "local a, b = ('x'):rep(4000000), ('y'):rep(4000000) while true do local c = a .. b end",
         "OverLimit",
@@ -154,14 +154,14 @@ fn operations_on_long_strings_are_charged_by_length() {
 /// Counted instead of timed: the time of such copies depends on the machine's memory bandwidth.
 #[test]
 fn a_loop_over_a_very_long_string_copies_a_bounded_number_of_bytes() {
-    for (prices, most) in [(Prices::Legacy, 2_000_000_000), (Prices::Current, 200_000_000)] {
+    for (prices, most) in [(CostModel::Legacy, 2_000_000_000), (CostModel::Current, 200_000_000)] {
         let limits = Limits { instructions: 5_000_000, prices, ..Limits::default() };
         let mut ours = Interpreter::new(limits).unwrap();
         for length in [1_000_000, 4_000_000, 8_000_000, 15_000_000] {
             let script =
                 format!("local s = ('x'):rep({length}) while true do local t = s .. 'a' redis.call('x') end");
-            for room in [Room::Warm, Room::Fresh] {
-                let mut host = Nowhere::default();
+            for room in [StateKind::Warm, StateKind::Fresh] {
+                let mut host = StubHost::default();
                 let reply = format!("{:?}", eval(&mut ours, &script, room, &mut host));
                 let case = format!("{prices:?} {room:?}: {} copies of {length} bytes, {reply}", host.calls);
                 assert!(reply.contains("Instructions") && host.calls * length <= most, "{case}");
@@ -172,7 +172,8 @@ fn a_loop_over_a_very_long_string_copies_a_bounded_number_of_bytes() {
 
 #[test]
 fn a_long_string_is_paid_for_wherever_it_is_used() {
-    let ends = |name: &str, script: &str, expected: &str| ends_under(Prices::Current, name, script, expected);
+    let ends =
+        |name: &str, script: &str, expected: &str| ends_under(CostModel::Current, name, script, expected);
     let long = "local a, b = ('x'):rep(1e6) .. 'a', ('x'):rep(1e6) .. 'b' ";
     for each in [
         "local c = a >= b",
@@ -201,7 +202,7 @@ fn decoders_stop_at_the_memory_limit() {
         "return pcall(cjson.decode, '[' .. ('[],'):rep(4e5))",
         "return pcall(cmsgpack.unpack, '\\221\\1\\0\\0\\0' .. ('\\144'):rep(4e5))",
     ] {
-        let reply = format!("{:?}", eval(&mut ours, script, Room::Warm, &mut Nowhere::default()));
+        let reply = format!("{:?}", eval(&mut ours, script, StateKind::Warm, &mut StubHost::default()));
         assert!(reply.contains("Memory"), "{script}: {reply}");
     }
 }

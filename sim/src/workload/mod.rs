@@ -36,7 +36,7 @@ const BUDGET: usize = 1_000_000;
 /// that link's delay.
 const SLACK: Duration = Duration::from_millis(250);
 /// A client keeps running after the faults until it has this many replies, so that its history is meaningful.
-const LEAST_REPLIES: usize = 10;
+const MIN_REPLIES: usize = 10;
 /// The number of the client that reads at the end.
 const LAST_READER: u32 = 900;
 
@@ -104,7 +104,7 @@ impl Load {
 
 /// Whether a client makes another call. One that is never answered never stops, which fails the seed.
 fn goes_on(stop: &AtomicBool, history: &impl History) -> bool {
-    !stop.load(Ordering::Relaxed) || history.count()[0] < LEAST_REPLIES
+    !stop.load(Ordering::Relaxed) || history.count()[0] < MIN_REPLIES
 }
 
 fn join<T>(world: &mut World, clients: Vec<Task<Vec<T>>>) -> Result<Vec<T>> {

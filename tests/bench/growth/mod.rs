@@ -14,7 +14,7 @@ use tests::cluster::Cluster;
 
 use crate::data::Data;
 use crate::operation::Operation;
-use crate::others::{Others, Watch};
+use crate::others::{ExternalLoad, Watch};
 use crate::report::Sample;
 use crate::systems::{self, System, Target};
 use crate::{Load, Options, preload};
@@ -49,7 +49,7 @@ struct Row {
 
 /// Runs the selected measurements.
 pub(crate) fn measure(options: &Options, time: Duration) -> ExitCode {
-    let mut others = Others::default();
+    let mut others = ExternalLoad::default();
     fs::create_dir_all(&options.charts).unwrap();
     let draw = |name: &str, axes: (&str, &str), lines: &[Line]| {
         chart::draw(&options.charts.join(name).with_extension("svg"), axes, lines);
@@ -100,7 +100,7 @@ fn samples(
     clients: usize,
     data: Data,
     time: Duration,
-    others: &mut Others,
+    others: &mut ExternalLoad,
 ) -> Vec<(String, Sample)> {
     let loads = [(Operation::Get, 1), (Operation::Set, 1), (Operation::Set, 16)];
     let measure = |(operation, pipeline)| {
@@ -140,7 +140,7 @@ fn start(nodes: usize, settings: &[(&str, &str)]) -> (Cluster, System) {
     (cluster, system)
 }
 
-fn by_nodes(time: Duration, others: &mut Others) -> Vec<Row> {
+fn by_nodes(time: Duration, others: &mut ExternalLoad) -> Vec<Row> {
     let measure = |nodes| {
         let (_cluster, system) = start(nodes, &[]);
         let samples = samples(&system, CLIENTS, Data::default(), time, others);
@@ -149,7 +149,7 @@ fn by_nodes(time: Duration, others: &mut Others) -> Vec<Row> {
     [1, 3, 5, 7].into_iter().map(measure).collect()
 }
 
-fn by_connections(time: Duration, others: &mut Others) -> Vec<Row> {
+fn by_connections(time: Duration, others: &mut ExternalLoad) -> Vec<Row> {
     let measure = |connections| {
         // Use a new cluster each time, because reuse of freed memory would hide the cost of a connection.
         let (_cluster, system) = start(3, &[("limits.max_clients", "12000")]);
@@ -183,7 +183,7 @@ fn idle(system: &System, connections: usize) -> f64 {
     after.saturating_sub(before) as f64 / connections as f64
 }
 
-fn by_values(time: Duration, others: &mut Others) -> Vec<Row> {
+fn by_values(time: Duration, others: &mut ExternalLoad) -> Vec<Row> {
     let measure = |value: usize| {
         let (_cluster, system) = systems::nodes(3, &[]);
         let data = Data { keys: (BYTES / value as u64).min(Data::default().keys), value };

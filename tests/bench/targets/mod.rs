@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::others::Others;
+use crate::others::ExternalLoad;
 
 use self::table::Table;
 
@@ -129,7 +129,7 @@ impl Plan<'_> {
 pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<usize>) -> ExitCode {
     let plan = Plan { options, seconds, rounds };
     let is_selected = |part| options.targets.contains(&part) || options.targets.contains(&Part::All);
-    let (mut table, mut others) = (Table::default(), Others::default());
+    let (mut table, mut others) = (Table::default(), ExternalLoad::default());
     if is_selected(Part::Scaling) {
         scaling::measure(&plan, &mut table);
     }

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 use crate::data::{Data, Keys};
 use crate::operation::Operation;
-use crate::others::{Others, Watch};
+use crate::others::{ExternalLoad, Watch};
 use crate::report::median;
 use crate::resp;
 use crate::systems::{System, Systems};
@@ -114,7 +114,7 @@ pub(super) struct Sample {
     pub(super) cpu: f64,
 }
 
-pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut Others) {
+pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut ExternalLoad) {
     let title = format!("Rates: three nodes beside one Redis with appendfsync always, {CLIENTS} clients");
     table.start(&title, &["pipeline", "ops/s", "Redis ops/s", "CPU µs per node", "Redis CPU µs", "ratio"]);
     for row in ROWS.iter().filter(|row| plan.includes(row.name)) {
@@ -124,7 +124,12 @@ pub(super) fn measure(plan: &Plan, table: &mut Table, others: &mut Others) {
     }
 }
 
-fn compare(plan: &Plan, row: &Row, systems: &[System], others: &mut Others) -> Result<Measured, String> {
+fn compare(
+    plan: &Plan,
+    row: &Row,
+    systems: &[System],
+    others: &mut ExternalLoad,
+) -> Result<Measured, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let pids: Vec<u32> = systems.iter().flat_map(|system| system.pids.clone()).collect();
     let mut samples = [Vec::new(), Vec::new()];

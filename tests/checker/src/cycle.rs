@@ -7,13 +7,13 @@ pub(super) type Edges<E> = Vec<Vec<(usize, E)>>;
 
 /// The nodes of the shortest cycle, each with its outgoing edge. Empty if the graph is acyclic.
 pub(super) fn shortest<E: Copy>(edges: &Edges<E>) -> Vec<(usize, E)> {
-    let is_left = behind_circles(edges);
+    let is_left = reachable_from_cycles(edges);
     let nodes = (0..edges.len()).filter(|node| is_left[*node]);
     nodes.filter_map(|node| around(edges, &is_left, node)).min_by_key(Vec::len).unwrap_or_default()
 }
 
 /// Marks the nodes on or reachable from a cycle, by repeatedly removing nodes without incoming edges.
-fn behind_circles<E>(edges: &Edges<E>) -> Vec<bool> {
+fn reachable_from_cycles<E>(edges: &Edges<E>) -> Vec<bool> {
     let mut arriving = vec![0usize; edges.len()];
     edges.iter().flatten().for_each(|(to, _)| arriving[*to] += 1);
     let mut free: Vec<usize> = (0..edges.len()).filter(|node| arriving[*node] == 0).collect();

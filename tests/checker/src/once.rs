@@ -89,8 +89,8 @@ struct Group<'a> {
     increments: Vec<(i64, &'a OnceOperation)>,
     /// The counter's final value.
     counter: Option<i64>,
-    queue: Passages<'a>,
-    slot: Passages<'a>,
+    queue: QueueHistory<'a>,
+    slot: QueueHistory<'a>,
 }
 
 impl<'a> Group<'a> {
@@ -139,7 +139,7 @@ impl<'a> Group<'a> {
 
 /// The pushes and pops of one queue.
 #[derive(Default)]
-struct Passages<'a> {
+struct QueueHistory<'a> {
     put: BTreeMap<i64, &'a OnceOperation>,
     taken: BTreeMap<i64, &'a OnceOperation>,
     /// The pops that found the queue empty.
@@ -148,7 +148,7 @@ struct Passages<'a> {
     left: Option<Vec<i64>>,
 }
 
-impl<'a> Passages<'a> {
+impl<'a> QueueHistory<'a> {
     fn put(&mut self, element: i64, by: &'a OnceOperation) -> Result<(), String> {
         self.put.insert(element, by).map_or(Ok(()), |_| Err(format!("{element} was put in by two")))
     }
@@ -189,7 +189,7 @@ impl<'a> Passages<'a> {
             }
         }
         self.check_order()?;
-        self.check_in_vain()
+        self.check_empty_pops()
     }
 
     /// Checks FIFO order: an element pushed strictly before another is not popped strictly after it.
@@ -208,7 +208,7 @@ impl<'a> Passages<'a> {
     }
 
     /// Checks that no element was in the queue throughout a pop that returned nothing.
-    fn check_in_vain(&self) -> Result<(), String> {
+    fn check_empty_pops(&self) -> Result<(), String> {
         for operation in &self.in_vain {
             let was_there = |(element, put): &(&i64, &&OnceOperation)| {
                 let is_later = |taken: &&OnceOperation| operation.completed < taken.invoked;

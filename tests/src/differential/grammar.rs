@@ -251,30 +251,30 @@ pub fn name(rule: &str) -> &str {
 
 /// Generates a call from a rule, deterministically for a seed. `$payload` expands to one of `payloads`.
 pub fn generate(rule: &str, seed: u64, payloads: &[Vec<u8>]) -> Call {
-    let mut maker = Maker { rng: SmallRng::seed_from_u64(seed), payloads, call: Vec::new() };
+    let mut maker = CallGenerator { rng: SmallRng::seed_from_u64(seed), payloads, call: Vec::new() };
     let tokens: Vec<&str> = rule.split_ascii_whitespace().collect();
     maker.sequence(&tokens);
     // A wrong score would make the lexicographic order of these sets unspecified.
     if !rule.contains("$y") && maker.rng.random_ratio(1, WRONG) {
-        maker.spoil();
+        maker.mutate();
     }
     maker.call
 }
 
 /// Like `generate`, but without mutation. Individual arguments may still be invalid.
 pub fn generate_well_formed(rule: &str, seed: u64) -> Call {
-    let mut maker = Maker { rng: SmallRng::seed_from_u64(seed), payloads: &[], call: Vec::new() };
+    let mut maker = CallGenerator { rng: SmallRng::seed_from_u64(seed), payloads: &[], call: Vec::new() };
     maker.sequence(&rule.split_ascii_whitespace().collect::<Vec<_>>());
     maker.call
 }
 
-struct Maker<'a> {
+struct CallGenerator<'a> {
     rng: SmallRng,
     payloads: &'a [Vec<u8>],
     call: Call,
 }
 
-impl Maker<'_> {
+impl CallGenerator<'_> {
     fn sequence(&mut self, mut tokens: &[&str]) {
         while let Some((first, rest)) = tokens.split_first() {
             let inside = &rest[..closing(tokens)];
@@ -320,7 +320,7 @@ impl Maker<'_> {
     }
 
     /// Mutates the call so that it is invalid, or at least unusual.
-    fn spoil(&mut self) {
+    fn mutate(&mut self) {
         if self.call.len() < 2 {
             return self.call.push(b"abc".to_vec());
         }

@@ -16,7 +16,7 @@ use crate::ports;
 use crate::raw;
 
 /// How long the server may take to start, or to answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SERVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A `redis-server` without persistence that listens on a Unix socket in a temporary directory. Killed on drop.
 pub struct RedisServer {
@@ -81,11 +81,13 @@ impl RedisServer {
         let stream = loop {
             match UnixStream::connect(self.dir.path().join("socket")) {
                 Ok(stream) => break stream,
-                Err(error) if started.elapsed() > PATIENCE => panic!("redis-server does not listen: {error}"),
+                Err(error) if started.elapsed() > SERVER_TIMEOUT => {
+                    panic!("redis-server does not listen: {error}")
+                }
                 Err(_) => sleep(Duration::from_millis(10)),
             }
         };
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(SERVER_TIMEOUT)).unwrap();
         let mut connection = Connection { stream, protocol, received: Vec::new() };
         connection.call(&call(&[b"HELLO", protocol.number().to_string().as_bytes()]));
         connection
@@ -169,7 +171,7 @@ impl Connection {
                 self.received.drain(..used);
                 return frame;
             }
-            assert!(self.read(PATIENCE), "an answer from redis-server");
+            assert!(self.read(SERVER_TIMEOUT), "an answer from redis-server");
         }
     }
 

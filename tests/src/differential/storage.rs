@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::Call;
-use crate::cluster::PATIENCE;
+use crate::cluster::WAIT_TIMEOUT;
 use crate::engine::{self, Engine};
 use crate::kiwi::Kiwi;
 
@@ -39,7 +39,7 @@ pub trait Storage {
 }
 
 /// An adapter and the resources that must outlive it.
-struct Called<A> {
+struct AdapterFixture<A> {
     is_settled: fn(&A) -> bool,
     name: &'static str,
     adapter: A,
@@ -67,7 +67,7 @@ pub fn on(engine: Engine) -> Box<dyn Storage> {
 }
 
 /// A Kiwi adapter with local values and the cache disabled, so that most reads reach Kiwi.
-fn on_kiwi(engine: Engine) -> Called<KiwiAdapter> {
+fn on_kiwi(engine: Engine) -> AdapterFixture<KiwiAdapter> {
     let dir = tempfile::tempdir().unwrap();
     // Disable the 10 ms batching delay, which is too slow for this many sequential commands.
     let kiwi = Kiwi::start(engine, &dir.path().join("kiwi"), &["--without", "batcher"]);
@@ -80,7 +80,7 @@ fn on_kiwi(engine: Engine) -> Called<KiwiAdapter> {
     };
     let open = |dir: &Path| KiwiAdapter::open(&dir.join("index"), &config, false).unwrap();
     let storage = called(engine.name(), open, dir, Some(kiwi));
-    Called { is_settled: KiwiAdapter::is_caught_up, ..storage }
+    AdapterFixture { is_settled: KiwiAdapter::is_caught_up, ..storage }
 }
 
 fn called<A: Adapter>(
@@ -88,7 +88,7 @@ fn called<A: Adapter>(
     open: impl FnOnce(&Path) -> A,
     dir: TempDir,
     kiwi: Option<Kiwi>,
-) -> Called<A> {
+) -> AdapterFixture<A> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let adapter = {
         let _inside = runtime.enter();
@@ -96,10 +96,10 @@ fn called<A: Adapter>(
     };
     adapter.listeners().hash_effects(true);
     let index = adapter.applied().position.index;
-    Called { is_settled: |_| true, name, adapter, runtime, index, _dir: dir, _kiwi: kiwi }
+    AdapterFixture { is_settled: |_| true, name, adapter, runtime, index, _dir: dir, _kiwi: kiwi }
 }
 
-impl<A: Adapter> Storage for Called<A> {
+impl<A: Adapter> Storage for AdapterFixture<A> {
     fn name(&self) -> &'static str {
         self.name
     }
@@ -131,7 +131,7 @@ impl<A: Adapter> Storage for Called<A> {
     }
 
     fn settle(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while !(self.is_settled)(&self.adapter) {
             assert!(Instant::now() < deadline, "{}", self.adapter.health().detail);
             std::thread::sleep(Duration::from_millis(1));

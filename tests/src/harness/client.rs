@@ -14,9 +14,9 @@ use crate::raw::encode;
 use super::history::{Operation, Outcome};
 
 /// How long a client waits for a connection.
-const CONNECTS: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a client waits for a reply before it calls the outcome unknown.
-const GIVES_UP: Duration = Duration::from_secs(3);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The backoff after a rejection. Without a leader, rejections are immediate, and retries would flood the node.
 const AFTER_REFUSAL: Duration = Duration::from_millis(10);
 /// The backoff after a failed connection attempt.
@@ -45,7 +45,7 @@ pub struct Connection {
 impl Connection {
     /// Connects and authenticates. `patience` is the read and write timeout.
     pub fn open(address: SocketAddr, patience: Duration) -> std::io::Result<Self> {
-        let stream = TcpStream::connect_timeout(&address, CONNECTS)?;
+        let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
         stream.set_read_timeout(Some(patience))?;
         stream.set_write_timeout(Some(patience))?;
         stream.set_nodelay(true)?;
@@ -172,7 +172,7 @@ pub struct Client {
 
 /// The outcome of a call, with its node and timing.
 #[derive(Clone, Debug)]
-pub struct Told {
+pub struct CallResult {
     /// The slot of the node.
     pub node: usize,
     /// Before the request was sent.
@@ -197,16 +197,16 @@ impl Client {
 
     /// Calls the current node, or returns `None` if connecting fails. After a rejection or an unknown outcome, the
     /// client moves to the next node.
-    pub fn call(&mut self, args: &[&str]) -> Option<Told> {
+    pub fn call(&mut self, args: &[&str]) -> Option<CallResult> {
         self.ask(|connection| connection.call(args))
     }
 
     /// Pipelines requests to the current node with [`Connection::call_all`].
-    pub fn call_all(&mut self, requests: &[Request]) -> Option<Told> {
+    pub fn call_all(&mut self, requests: &[Request]) -> Option<CallResult> {
         self.ask(|connection| connection.call_all(requests))
     }
 
-    fn ask(&mut self, ask: impl FnOnce(&mut Connection) -> Answer) -> Option<Told> {
+    fn ask(&mut self, ask: impl FnOnce(&mut Connection) -> Answer) -> Option<CallResult> {
         let (node, mut connection) = self.open.take().or_else(|| self.connect())?;
         let invoked = self.shared.now();
         let answer = ask(&mut connection);
@@ -219,7 +219,7 @@ impl Client {
             Answer::Refused(_) => sleep(AFTER_REFUSAL),
             Answer::Lost(_) => {}
         }
-        Some(Told { node, invoked, completed, answer })
+        Some(CallResult { node, invoked, completed, answer })
     }
 
     /// Disconnects from the current node.
@@ -239,7 +239,7 @@ impl Client {
     fn open_next(&self) -> Option<(usize, Connection)> {
         let members = self.shared.members.read().ok()?.clone();
         let (node, address) = *members.get(self.turn % members.len().max(1))?;
-        let mut connection = Connection::open(address, GIVES_UP).ok()?;
+        let mut connection = Connection::open(address, REPLY_TIMEOUT).ok()?;
         if let Some(greeting) = &self.greeting {
             let words: Vec<&str> = greeting.split(' ').collect();
             if !matches!(connection.call(&words), Answer::Reply(Frame::Status(_))) {
@@ -255,7 +255,7 @@ pub fn remember<C, R>(
     client: u32,
     key: String,
     call: C,
-    told: Told,
+    told: CallResult,
     reply: impl FnOnce(&Frame) -> Option<R>,
 ) -> Result<Operation<C, R>, String>
 where
@@ -269,6 +269,6 @@ where
         Answer::Refused(_) => Outcome::Fail,
         Answer::Lost(_) => Outcome::Unknown,
     };
-    let Told { node, invoked, completed, .. } = told;
+    let CallResult { node, invoked, completed, .. } = told;
     Ok(Operation { client, node, key, call, invoked, completed, outcome })
 }

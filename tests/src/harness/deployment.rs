@@ -16,7 +16,7 @@ use raft::status::{MemberStatus, NodeStatus, Role};
 
 use super::client::{Answer, Connection, Shared};
 use super::failure::{Failure, Result};
-use super::ground::{Disk, Ground};
+use super::ground::{Disk, HostCapabilities};
 use super::process::Process;
 use crate::clock_shim::WallClock;
 use crate::cluster::{SECRET, beside_tests, binary};
@@ -27,11 +27,11 @@ use crate::netns::Network;
 use crate::ports;
 
 /// The timeout for waits whose duration is not under test.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long an operator's command may take.
-const OPERATOR_PATIENCE: Duration = Duration::from_secs(12);
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(12);
 /// The timeout for a status query. A paused node never replies.
-const LOOKS: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(50);
 /// Empty slots for nodes that join later.
 const SPARE_SLOTS: usize = 2;
@@ -104,7 +104,7 @@ pub struct Deployment {
 
 impl Deployment {
     /// Starts `nodes` nodes with their files in `dir`, and waits for a leader.
-    pub fn start(engine: Engine, nodes: usize, ground: &Ground, dir: &Path) -> Result<Self> {
+    pub fn start(engine: Engine, nodes: usize, ground: &HostCapabilities, dir: &Path) -> Result<Self> {
         let count = nodes + SPARE_SLOTS;
         let network =
             if ground.network { Some(Network::new(count).map_err(Failure::Machine)?) } else { None };
@@ -293,7 +293,7 @@ impl Deployment {
 
     /// Sends an operator command to a node.
     pub fn ask(&self, slot: usize, words: &str) -> std::result::Result<Frame, String> {
-        self.ask_within(slot, words, OPERATOR_PATIENCE)
+        self.ask_within(slot, words, OPERATOR_TIMEOUT)
     }
 
     /// Sends a command to a node with the given timeout.
@@ -308,7 +308,7 @@ impl Deployment {
 
     /// A node's `RAFT.STATUS` reply.
     pub fn table(&self, slot: usize) -> Option<Vec<MemberStatus>> {
-        let frame = self.ask_within(slot, "RAFT.STATUS", LOOKS).ok()?;
+        let frame = self.ask_within(slot, "RAFT.STATUS", STATUS_TIMEOUT).ok()?;
         serde_json::from_slice(frame.bytes()?).ok()
     }
 
@@ -335,11 +335,14 @@ impl Deployment {
 
     /// Tries a command on each running node except `not`, until it succeeds.
     pub fn operate(&mut self, words: &str, not: Option<usize>) -> Result<Frame> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let mut said = String::new();
         while Instant::now() < deadline {
             for slot in self.members() {
-                if Some(slot) == not || !self.runs(slot) || self.ask_within(slot, "PING", LOOKS).is_err() {
+                if Some(slot) == not
+                    || !self.runs(slot)
+                    || self.ask_within(slot, "PING", STATUS_TIMEOUT).is_err()
+                {
                     continue;
                 }
                 match self.ask(slot, words) {
@@ -354,10 +357,10 @@ impl Deployment {
 
     /// Polls until the condition holds. Fails on timeout.
     pub fn until(&mut self, what: &str, mut is: impl FnMut(&mut Self) -> bool) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while !is(self) {
             if Instant::now() >= deadline {
-                return Err(Failure::Broken(format!("in vain waited {PATIENCE:?} for {what}")));
+                return Err(Failure::Broken(format!("in vain waited {WAIT_TIMEOUT:?} for {what}")));
             }
             sleep(POLL);
         }
@@ -377,7 +380,7 @@ impl Slot {
     fn new(
         index: usize,
         network: Option<&Network>,
-        ground: &Ground,
+        ground: &HostCapabilities,
         dir: &Path,
         disk_size: &str,
     ) -> Result<Self> {

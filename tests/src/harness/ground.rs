@@ -13,7 +13,7 @@ use crate::engine::Engine;
 use crate::netns::Network;
 
 /// The available fault injection facilities.
-pub struct Ground {
+pub struct HostCapabilities {
     /// Network namespaces, and queues that slow a link.
     pub network: bool,
     /// Small disks that can be filled.
@@ -26,7 +26,7 @@ pub struct Ground {
     pub missing: Vec<String>,
 }
 
-impl Ground {
+impl HostCapabilities {
     /// Whether this machine and this engine allow a fault.
     pub fn allows(&self, kind: Kind, engine: Engine) -> bool {
         use Kind::*;

@@ -13,9 +13,9 @@ use super::checker::{
     Verdict, collections, expiry, levels, once, queues, register, revisions, transactions, transfers,
 };
 use super::client::{Client, Shared};
-use super::deployment::{Deployment, PATIENCE, ask};
+use super::deployment::{Deployment, WAIT_TIMEOUT, ask};
 use super::failure::{Failure, Result};
-use super::ground::Ground;
+use super::ground::HostCapabilities;
 use super::history::{Operation, Outcome};
 use super::plan::{Kind, Plan, Round};
 use super::record::Record;
@@ -34,7 +34,7 @@ const BUDGET: usize = 1_000_000;
 /// The TTL tolerance for clock error and rounding.
 const SLACK: Duration = Duration::from_millis(250);
 /// The minimum number of replies per workload for a round to be conclusive.
-const LEAST: usize = 30;
+const MIN_REPLIES: usize = 30;
 /// The number of the client that makes the final reads.
 const LAST_READER: u32 = 900;
 
@@ -105,7 +105,7 @@ impl Run {
         let mut record = Record::new(&options.dir)?;
         let dir = options.dir.join("nodes");
         std::fs::create_dir_all(&dir)?;
-        let ground = Ground::explore(&dir)?;
+        let ground = HostCapabilities::explore(&dir)?;
         options.kinds.retain(|kind| ground.allows(*kind, options.engine));
         if options.kinds.is_empty() {
             return Err(Failure::Machine("none of the faults is possible here".to_owned()));
@@ -198,7 +198,7 @@ impl Run {
             evidence.push(seen);
         }
         let recovered = self.recover(round)?;
-        self.serve_who_waits(round.number)?;
+        self.check_blocked_clients(round.number)?;
         self.deployment.until_answered(WARM)?;
         Ok((evidence, recovered))
     }
@@ -237,7 +237,7 @@ impl Run {
     }
 
     /// Blocks a client on every node at once, and checks that a push through another node wakes each.
-    fn serve_who_waits(&self, round: usize) -> Result<()> {
+    fn check_blocked_clients(&self, round: usize) -> Result<()> {
         let members = self.deployment.members();
         let waits = |slot: usize| {
             self.deployment.ask_within(slot, &format!("BLPOP waits{round}:{slot} 0"), self.options.recovery)
@@ -324,7 +324,7 @@ impl Run {
 
     /// Retries a read until it succeeds.
     fn read(&mut self, slot: usize, words: &str) -> Result<Frame> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let address = self.deployment.slots[slot].address();
         loop {
             match ask(address, words, PROBE) {
@@ -369,7 +369,7 @@ fn counts(histories: &Histories) -> Result<[usize; 3]> {
     let mut all = [0; 3];
     for (name, history) in histories.all() {
         let counts = history.count();
-        if counts[0] < LEAST {
+        if counts[0] < MIN_REPLIES {
             return Err(Failure::Undecided(format!("of {name} hardly anything was answered: {counts:?}")));
         }
         all.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);

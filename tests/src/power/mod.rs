@@ -19,7 +19,7 @@ use rand::rngs::SmallRng;
 pub use self::control::Trigger;
 use self::control::{Control, Field};
 use self::file_system::FileSystem;
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, WAIT_TIMEOUT};
 use crate::engine::Engine;
 use crate::{process, shim};
 
@@ -82,7 +82,7 @@ impl Power {
     pub fn wait_for_trigger(cluster: &Cluster, node: usize) {
         let start = Instant::now();
         while !process::hangs(cluster.pid(node)) {
-            assert!(start.elapsed() < PATIENCE, "node {} did not reach its trigger", node + 1);
+            assert!(start.elapsed() < WAIT_TIMEOUT, "node {} did not reach its trigger", node + 1);
             std::thread::sleep(Duration::from_millis(2));
         }
     }

@@ -18,7 +18,7 @@ use tests::differential::server::{Connection, RedisServer};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::raw::Client;
 use tests::solo::Solo;
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 
 /// Scenarios whose steps are separated by `|`. A step is a client's letter and a command. A leading `!` spreads the
 /// clients over the nodes; the other scenarios are deterministic only on one node.
@@ -373,7 +373,7 @@ fn every_element_is_delivered_once_though_clients_hang_up_and_nodes_die() {
         // Pushes and pops with an unknown outcome.
         let (in_doubt, lost_pops) = (Mutex::new(BTreeSet::new()), AtomicU64::new(0));
         thread::scope(|scope| {
-            let _stops = StopsAll(&stop);
+            let _stops = StopGuard(&stop);
             for number in 0..3 {
                 let (ports, stop, next, pushed, in_doubt) = (&ports, &stop, &next, &pushed, &in_doubt);
                 scope.spawn(move || {

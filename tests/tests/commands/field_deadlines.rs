@@ -11,7 +11,7 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use tests::ask::{ask, connect, wait_for, words};
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::differential::{Call, show, storage};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 
@@ -132,7 +132,7 @@ fn expire_through_a_failover(engine: Engine) {
     let wait = |more| {
         let (begun, target) = (Instant::now(), done.load(Ordering::Relaxed) + more);
         while done.load(Ordering::Relaxed) < target {
-            assert!(begun.elapsed() < PATIENCE, "writes are answered");
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "writes are answered");
             thread::sleep(Duration::from_millis(5));
         }
     };

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use adapter::batch::{Batch, CommandBuffer};
 use adapter::command::{self, Spec};
 use adapter::embedded::EmbeddedAdapter;
-use adapter::events::{Class, Event, Listener, Wants};
+use adapter::events::{Class, Event, EventInterest, Listener};
 use adapter::memory::MemoryAdapter;
 use adapter::{Adapter, Position, Reply, Run};
 use bytes::Bytes;
@@ -70,8 +70,8 @@ fn words(line: &str) -> Call {
 struct Ear(Mutex<Vec<Event>>);
 
 impl Listener for Ear {
-    fn wants(&self) -> Wants {
-        Wants { notifications: true, ..Wants::default() }
+    fn wants(&self) -> EventInterest {
+        EventInterest { notifications: true, ..EventInterest::default() }
     }
 
     fn hear(&self, events: &[Event]) {

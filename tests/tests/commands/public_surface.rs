@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use redis::Value;
 use tests::ask::text_of;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 
 /// A reply as RESP2 shows it in one line.
@@ -51,7 +51,7 @@ fn check(cluster: &Cluster, index: usize, expected: &[(&str, &str)]) {
 }
 
 fn until(cluster: &Cluster, index: usize, line: &str, pattern: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let reply = ask(&mut cluster.connect(index), line);
         if is_like(&reply, pattern) {

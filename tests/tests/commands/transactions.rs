@@ -9,7 +9,7 @@ use tests::ask::{self, ask, text_of};
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
 use tests::solo::Solo;
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 
 /// Transactions whose outcomes are known, and those whose outcomes are not.
 #[derive(Default)]
@@ -51,7 +51,7 @@ fn transfer(engine: Engine) {
     let connect = |node: usize| ask::connect(ports[node % 3]);
     thread::scope(|scope| {
         // Stop the workers even if this thread panics, because the scope joins them.
-        let _stops = StopsAll(&stop);
+        let _stops = StopGuard(&stop);
         for number in 0..6 {
             let (told, stop, connect) = (&told, &stop, &connect);
             scope.spawn(move || {

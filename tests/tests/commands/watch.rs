@@ -16,7 +16,7 @@ use tests::differential::call;
 use tests::differential::server::RedisServer;
 use tests::engine::{self, Engine};
 use tests::raw::Client;
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 
 fn start(engine: Engine) -> Cluster {
     let cluster = Cluster::start(&[engine; 3]);
@@ -175,7 +175,7 @@ fn count(engine: Engine) {
     let (done, unknown, stop) = (Mutex::new(BTreeSet::new()), AtomicU64::new(0), AtomicBool::new(false));
     let connect = |number: usize| ask::connect(ports[number % 3]);
     thread::scope(|scope| {
-        let _stops = StopsAll(&stop);
+        let _stops = StopGuard(&stop);
         let mut clients = Vec::new();
         for number in 0..6 {
             let (done, unknown, stop, connect) = (&done, &unknown, &stop, &connect);

@@ -13,7 +13,7 @@ use redis::cluster::ClusterClientBuilder;
 use redis::cluster_read_routing::RandomReplicaStrategy;
 use redis::{Commands, RedisResult};
 use serde_json::Value;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 
 /// Writers per client. Each may have one command in flight when the leader dies.
@@ -89,7 +89,7 @@ impl Tour {
 /// Waits until a follower has served a read to a READONLY client.
 fn wait_for_reads_from_replicas(cluster: &Cluster) {
     let leader = cluster.leader();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let reads = |index: usize| -> bool {
         let list: String = redis::cmd("CLIENT").arg("LIST").query(&mut cluster.connect(index)).unwrap();
         list.lines().any(|line| line.contains(" cmd=get "))
@@ -209,7 +209,7 @@ impl RedisRs {
 
     fn wait_for(&self, more: usize) {
         let acknowledged = || self.report.lock().unwrap().acknowledged.len();
-        let (target, deadline) = (acknowledged() + more, Instant::now() + PATIENCE);
+        let (target, deadline) = (acknowledged() + more, Instant::now() + WAIT_TIMEOUT);
         while acknowledged() < target {
             assert!(
                 Instant::now() < deadline,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine::Embedded;
 use tests::raw::Client;
 use tests::solo::is_closed;
@@ -75,7 +75,7 @@ fn a_paused_leader_drops_the_commands_of_clients_that_have_left() {
     cluster.signal(leader, Signal::SIGCONT);
 
     assert_eq!(format!("{:?}", staying.receive()), "+PONG");
-    assert!(is_closed(&leaving, PATIENCE) && is_closed(&late, PATIENCE));
+    assert!(is_closed(&leaving, WAIT_TIMEOUT) && is_closed(&late, WAIT_TIMEOUT));
     retrying.check(&[("INCR jobs", ":2")]);
 }
 

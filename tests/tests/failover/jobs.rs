@@ -11,7 +11,7 @@ use redis::{Connection, RedisResult};
 use tests::ask::{ask, connect, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, Engine};
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 
 use super::rounds;
 
@@ -74,12 +74,12 @@ fn run(
         wait_for("new jobs to be consumed", || received.lock().unwrap().last() > Some(&goal));
     };
     thread::scope(|scope| {
-        let _drain = StopsAll(&drain);
+        let _drain = StopGuard(&drain);
         for _ in 0..10 {
             scope.spawn(consume);
         }
         thread::scope(|scope| {
-            let _stop = StopsAll(&stop);
+            let _stop = StopGuard(&stop);
             scope.spawn(|| count(&produce));
             for counter in &COUNTERS {
                 scope.spawn(|| count(counter));

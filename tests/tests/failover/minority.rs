@@ -2,7 +2,7 @@
 
 use nix::sys::signal::Signal;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine::Embedded;
 use tests::raw::Client;
 use tests::solo::is_closed;
@@ -26,7 +26,7 @@ fn an_isolated_leader_reports_failure_lists_its_peers_and_disconnects_waiting_cl
 
     cluster.isolate(leader);
     client.await_info("replication", "role:slave");
-    assert!(waiting.iter().all(|client| is_closed(client, PATIENCE)));
+    assert!(waiting.iter().all(|client| is_closed(client, WAIT_TIMEOUT)));
     assert!(client.ask("ROLE").starts_with(r#"["slave""#));
     assert!(client.ask("CLUSTER INFO").contains("cluster_state:fail"));
     assert!(client.call(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", b"mymaster"]).items().is_empty());
@@ -61,8 +61,8 @@ fn retryable_replies_distinguish_rejected_from_unknown_and_an_undelivered_job_is
     signal_others(Signal::SIGSTOP);
     assert!(consumer.try_ask("BLPOP jobs 0").is_err(), "an unknown outcome closes the connection");
     idle.check(&[("INCR n", "-LOADING No raft leader")]);
-    assert!(is_closed(&idle, PATIENCE), "a client of the former leader looks for the new one");
-    assert!(is_closed(&caching, PATIENCE), "its cache would go stale");
+    assert!(is_closed(&idle, WAIT_TIMEOUT), "a client of the former leader looks for the new one");
+    assert!(is_closed(&caching, WAIT_TIMEOUT), "its cache would go stale");
     let mut client = connect();
     client.check(&[
         ("INCR n", "-LOADING No raft leader"),

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use redis::{Connection, Value};
 use tests::ask::{ask, text_of};
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::ports;
 
 const THREE: [Engine; 3] = [Engine::Embedded; 3];
 
 /// A node in `CLUSTER SLOTS`: host, port, id and metadata.
-type Shown = (String, u16, String, Vec<String>);
+type SlotsNode = (String, u16, String, Vec<String>);
 
 /// A command's reply or error as text. An error starts with its code.
 fn error_of(connection: &mut Connection, line: &str) -> String {
@@ -28,7 +28,7 @@ fn error_of(connection: &mut Connection, line: &str) -> String {
 
 /// Waits until every node knows every member's client address.
 fn wait_for_addresses(cluster: &Cluster) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let expected: Vec<String> = cluster.ports().iter().map(|port| format!("127.0.0.1:{port}")).collect();
     for index in 0..cluster.nodes.len() {
         loop {
@@ -107,7 +107,7 @@ fn a_forwarded_client_sees_latency_but_no_error_during_a_failover() {
         let leader = cluster.leader();
         let follower = (leader + 1) % 3;
         let mut connection = cluster.connect(follower);
-        connection.set_read_timeout(Some(PATIENCE)).unwrap();
+        connection.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         cluster.kill(leader);
         let killed = Instant::now();
         let (mut done, mut unknown, mut moved, mut slowest) = (0, 0, 0, Duration::ZERO);
@@ -124,7 +124,10 @@ fn a_forwarded_client_sees_latency_but_no_error_during_a_failover() {
                 Err(error) => panic!("{routing}: {error}"),
             }
             slowest = slowest.max(began.elapsed());
-            assert!(killed.elapsed() < PATIENCE, "{routing}: {done} done, {unknown} unknown, {moved} moved");
+            assert!(
+                killed.elapsed() < WAIT_TIMEOUT,
+                "{routing}: {done} done, {unknown} unknown, {moved} moved"
+            );
             if moved > 0 && done == 0 && killed.elapsed() > Duration::from_secs(4) {
                 panic!("{routing}: still moved");
             }
@@ -156,7 +159,8 @@ fn without_a_majority_a_command_waits_and_is_rejected() {
     assert!(began.elapsed() > Duration::from_millis(900), "{:?}", began.elapsed());
     let info: String = ask(&mut connection, "CLUSTER INFO").unwrap();
     assert!(info.starts_with("cluster_state:fail\r\n"), "{info}");
-    let slots: Vec<(i64, i64, Shown, Shown, Shown)> = ask(&mut connection, "CLUSTER SLOTS").unwrap();
+    let slots: Vec<(i64, i64, SlotsNode, SlotsNode, SlotsNode)> =
+        ask(&mut connection, "CLUSTER SLOTS").unwrap();
     let named = [slots[0].2.1, slots[0].3.1, slots[0].4.1];
     assert!(cluster.ports().iter().all(|port| named.contains(port)), "{named:?}");
 }
@@ -214,12 +218,12 @@ fn every_cluster_command_replies_as_in_redis() {
     }
     let at_leader = error_of(&mut cluster.connect(leader), "CLUSTER FAILOVER");
     assert_eq!(at_leader, "ERR You should send CLUSTER FAILOVER to a replica");
-    shows_what_is_there(&cluster, leader, follower, &names);
+    check_topology(&cluster, leader, follower, &names);
     let help: Vec<String> = ask(&mut connection, "CLUSTER HELP").unwrap();
     assert!(help.contains(&"MYSHARDID".to_owned()));
 }
 
-fn shows_what_is_there(cluster: &Cluster, leader: usize, follower: usize, names: &[String]) {
+fn check_topology(cluster: &Cluster, leader: usize, follower: usize, names: &[String]) {
     let mut connection = cluster.connect(follower);
     let shard: Vec<String> = (0..3)
         .map(|index| ask::<String>(&mut cluster.connect(index), "CLUSTER MYSHARDID").unwrap())
@@ -244,7 +248,8 @@ fn shows_what_is_there(cluster: &Cluster, leader: usize, follower: usize, names:
         "{server}"
     );
 
-    let slots: Vec<(i64, i64, Shown, Shown, Shown)> = ask(&mut connection, "CLUSTER SLOTS").unwrap();
+    let slots: Vec<(i64, i64, SlotsNode, SlotsNode, SlotsNode)> =
+        ask(&mut connection, "CLUSTER SLOTS").unwrap();
     let [(first, last, master, one, two)] = &slots[..] else { panic!("{slots:?}") };
     assert_eq!((*first, *last), (0, 16383));
     let shown = |index: usize| {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE, binary};
+use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
 use tests::engine::Engine::Embedded;
 use tests::history::Writers;
 
@@ -172,7 +172,7 @@ fn ctl_changes_membership_and_transfers_leadership() {
         member.map_or_else(|| "none".to_owned(), |member| member["membership"].as_str().unwrap().to_owned())
     };
     let until = |id: u64, wanted: &str| {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while membership(0, id) != wanted {
             assert!(Instant::now() < deadline, "node {id} is never {wanted}");
             sleep(Duration::from_millis(50));

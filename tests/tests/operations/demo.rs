@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use tests::cluster::{PATIENCE, beside_tests, binary};
+use tests::cluster::{WAIT_TIMEOUT, beside_tests, binary};
 use tests::engine::{self, Engine};
 use tests::process::Parent;
 
@@ -54,7 +54,7 @@ fn run_demo(engine: Engine) {
         lines.by_ref().map(Result::unwrap).take_while(|line| !line.contains("Ctrl-C")).collect();
     assert_eq!(said.iter().filter(|line| line.contains("its Kiwi")).count(), 3, "{said:?}");
     let () = redis::cmd("SET").arg("greeting").arg("hello").query(&mut connect(port)).unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     for kiwi in port + 1000..port + 1003 {
         let mut kiwi = connect(kiwi);
         while redis::cmd("GET").arg("greeting").query::<Option<String>>(&mut kiwi).unwrap().is_none() {

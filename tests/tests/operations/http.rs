@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use raft_proxy::metrics::catalog::{CATALOG, Kind, Scope};
 use serde_json::json;
-use tests::cluster::{Cluster, PATIENCE, SECRET};
+use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::history::Writers;
 use tests::http::{self, Answer};
@@ -19,7 +19,7 @@ fn start(engines: &[Engine], settings: &[(&str, &str)]) -> Cluster {
 }
 
 fn wait_until_ready(cluster: &Cluster, index: usize) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !http::try_get(cluster.http(index), "/readyz").is_ok_and(|answer| answer.status == 200) {
         assert!(Instant::now() < deadline, "{}", cluster.log(index));
         std::thread::sleep(Duration::from_millis(50));
@@ -47,7 +47,7 @@ fn probes_distinguish_a_serving_node_from_one_without_a_majority() {
 
     cluster.kill(0);
     cluster.kill(1);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let unready = loop {
         let answer = http::get(cluster.http(2), "/readyz");
         if answer.status == 503 {
@@ -76,7 +76,7 @@ fn probes_distinguish_a_serving_node_from_one_without_a_majority() {
 fn a_node_that_waits_for_its_peers_is_live_but_not_ready() {
     let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_http();
     cluster.launch(0);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while http::try_get(cluster.http(0), "/livez").is_err() {
         assert!(Instant::now() < deadline, "{}", cluster.log(0));
         std::thread::sleep(Duration::from_millis(20));
@@ -244,7 +244,7 @@ fn idle_connections_are_evicted_for_a_new_request() {
     let idle: Vec<TcpStream> = (0..256).map(|_| TcpStream::connect(address).unwrap()).collect();
     assert_eq!(http::get(address, "/livez").status, 200);
     let mut oldest = &idle[0];
-    oldest.set_read_timeout(Some(PATIENCE)).unwrap();
+    oldest.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     assert!(matches!(oldest.read(&mut [0; 1]), Ok(0) | Err(_)), "it was not closed");
     drop(idle);
     assert_eq!(http::get(address, "/livez").status, 200);
@@ -295,7 +295,7 @@ fn check_catalog(engine: Engine) {
     cluster.kill(away);
     let before = cluster.status(leader).unwrap().last_log;
     let mut client = cluster.connect(leader);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while cluster.status(leader).unwrap().purged <= before {
         let () = redis::cmd("SET").arg("k").arg("v".repeat(16 * 1024)).query(&mut client).unwrap();
         assert!(Instant::now() < deadline, "the log is not purged");
@@ -436,7 +436,7 @@ fn metrics_move_under_load() {
         .filter_map(|kind| alone.values.get(&format!("raft_proxy_error_replies_total{{kind=\"{kind}\"}}")))
         .sum();
     assert!(told >= 1.0);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while Scrape::of(cluster.http(follower)).value("raft_proxy_has_quorum") != 0.0 {
         assert!(Instant::now() < deadline);
         std::thread::sleep(Duration::from_millis(100));

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE, SECRET, binary};
+use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
 use tests::engine::Engine::Embedded;
 use tests::http;
 use tests::netns::Network;
@@ -26,12 +26,12 @@ fn text(output: &Output) -> String {
 }
 
 /// A node in its own network namespace, so that the test is a remote client.
-struct Elsewhere {
+struct RemoteNode {
     cluster: Cluster,
     network: Network,
 }
 
-impl Elsewhere {
+impl RemoteNode {
     fn new() -> Self {
         let network = Network::require(1);
         let mut cluster = Cluster::prepare(&[Embedded], &[]);
@@ -70,7 +70,7 @@ impl Elsewhere {
     /// Sends commands and QUIT as a remote client, and returns the reply lines.
     fn say(&self, lines: &[&str]) -> Vec<String> {
         let mut stream = TcpStream::connect(self.address()).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         // The node may already have rejected and closed the connection.
         let _ = stream.write_all(format!("{}\r\nQUIT\r\n", lines.join("\r\n")).as_bytes());
         let mut answer = Vec::new();
@@ -81,7 +81,7 @@ impl Elsewhere {
 
 #[test]
 fn a_node_without_a_password_serves_its_own_machine_only() {
-    let node = Elsewhere::new();
+    let node = RemoteNode::new();
     let http = node.cluster.http(0).to_owned();
     let denied = "-DENIED Redis is running in protected mode because protected mode is enabled and no password is set for \
                   the default user. In this mode connections are only accepted from the loopback interface.";

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use redis::Value;
 use serde_json::json;
 use tests::ask::{ask, text_of, wait_for, words};
-use tests::cluster::{Cluster, PATIENCE, SECRET, binary};
+use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
 use tests::engine::Engine::Embedded;
 use tests::http;
 
@@ -23,13 +23,13 @@ const HELLO_BYTES: usize = 52;
 const SOON: Duration = Duration::from_secs(3);
 
 /// A fake peer that records the bytes of each TCP connection, and also listens on UDP.
-struct Stranger {
+struct FakePeer {
     port: u16,
     said: Arc<Mutex<Vec<Vec<u8>>>>,
     datagrams: UdpSocket,
 }
 
-impl Stranger {
+impl FakePeer {
     /// Starts a listener that replies to each read with `answer`, which may be empty.
     fn start(answer: &'static [u8]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -95,7 +95,7 @@ fn an_unauthenticated_peer_address_receives_only_the_hello() {
     let () = words(&format!("SET k {value}")).query(&mut cluster.connect(leader)).unwrap();
     // The fake peer replies like an HTTP server, or not at all.
     for answer in [&b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"[..], b""] {
-        let stranger = Stranger::start(answer);
+        let stranger = FakePeer::start(answer);
         let (address, port) = (stranger.address(), stranger.port);
         let node = (leader + 1) % 3;
         for command in [
@@ -144,9 +144,9 @@ fn an_unauthenticated_peer_address_receives_only_the_hello() {
 }
 
 /// A node process outside the test's cluster, killed on drop.
-struct Alone(Child);
+struct ExtraNode(Child);
 
-impl Alone {
+impl ExtraNode {
     /// Starts a node that waits to join, with an extra environment variable.
     fn start(cluster: &mut Cluster, name: &str, value: &str) -> (usize, Self) {
         let index = cluster.add(Embedded);
@@ -159,7 +159,7 @@ impl Alone {
     }
 }
 
-impl Drop for Alone {
+impl Drop for ExtraNode {
     fn drop(&mut self) {
         // Both fail only if the process has already exited.
         let _ = self.0.kill();
@@ -175,12 +175,12 @@ fn a_wrong_address_is_reported_with_the_reason_within_three_seconds() {
     other.launch_all();
     let http = cluster.http(0).to_owned();
     let (guesses, _guesses) =
-        Alone::start(&mut cluster, "RAFT_PROXY_CLUSTER_SECRET", "a-secret-that-is-another-one");
-    let (speaks_newer, _speaks_newer) = Alone::start(&mut cluster, "SPEAK_PEER_VERSIONS", "3-4");
-    let (waits, _waits) = Alone::start(&mut cluster, "NOTHING", "");
+        ExtraNode::start(&mut cluster, "RAFT_PROXY_CLUSTER_SECRET", "a-secret-that-is-another-one");
+    let (speaks_newer, _speaks_newer) = ExtraNode::start(&mut cluster, "SPEAK_PEER_VERSIONS", "3-4");
+    let (waits, _waits) = ExtraNode::start(&mut cluster, "NOTHING", "");
     let raft = |cluster: &Cluster, index: usize| format!("127.0.0.1:{}", cluster.nodes[index].raft_port);
     let resp = format!("127.0.0.1:{}", cluster.nodes[0].port);
-    let silent = Stranger::start(b"");
+    let silent = FakePeer::start(b"");
     let nobody = {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.local_addr().unwrap().to_string()
@@ -318,7 +318,7 @@ fn garbage_on_the_raft_port_closes_the_connection_with_rate_limited_logging() {
     cluster.launch_all();
     for _ in 0..12 {
         let mut stream = TcpStream::connect(("127.0.0.1", cluster.nodes[0].raft_port)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         // The input is shorter than a hello, and the node rejects it without waiting for more.
         stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
         let mut answer = Vec::new();
@@ -340,7 +340,7 @@ fn cross_site_requests_change_nothing_on_a_node_without_a_password() {
     let mut cluster = Cluster::prepare(&[Embedded], &[]).with_http();
     cluster.launch_all();
     let address = cluster.http(0).to_owned();
-    let stranger = Stranger::start(b"");
+    let stranger = FakePeer::start(b"");
     let body = json!({ "raft": stranger.address() }).to_string();
     let page = ("Origin", "https://evil.example");
     let rebound = ("Host", "evil.example:9640");
@@ -385,13 +385,13 @@ fn cross_site_requests_change_nothing_on_a_node_without_a_password() {
     assert!(stranger.heard().is_empty());
     // An HTTP request to the client port, where a line of the body would be an inline command.
     let mut resp = TcpStream::connect(("127.0.0.1", cluster.nodes[0].port)).unwrap();
-    resp.set_read_timeout(Some(PATIENCE)).unwrap();
+    resp.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let _ = resp.write_all(
         b"POST / HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: text/plain\r\n\r\nSET from-a-page 1\r\n",
     );
     let _ = resp.read_to_end(&mut Vec::new());
     let mut resp = TcpStream::connect(("127.0.0.1", cluster.nodes[0].port)).unwrap();
-    resp.set_read_timeout(Some(PATIENCE)).unwrap();
+    resp.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let _ = resp.write_all(b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\nSET from-a-page 1\r\n");
     let _ = resp.read_to_end(&mut Vec::new());
     let there: i64 = words("EXISTS from-a-page").query(&mut cluster.connect(0)).unwrap();

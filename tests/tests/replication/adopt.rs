@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use redis::{Connection, Value, cmd};
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, Engine};
 use tests::process;
 
@@ -204,7 +204,7 @@ impl Nodes {
 
     /// Waits until a node starts or stops replying `LOADING`.
     fn wait_for_loading(&self, index: usize, loading: bool) {
-        let deadline = Instant::now() + PATIENCE * 2;
+        let deadline = Instant::now() + WAIT_TIMEOUT * 2;
         while self.is_loading(index) != loading {
             assert!(Instant::now() < deadline, "{}", self.cluster.log(0));
             sleep(Duration::from_millis(2));
@@ -259,7 +259,7 @@ fn adopt_all_kinds(engine: Engine) {
     assert_eq!(ask(&mut kiwi, &["LLEN", "big list"]), Ok(Value::Int(5000)));
     assert_eq!(ask(&mut kiwi, &["EXISTS", "__raft_proxy__:mark:0"]), Ok(Value::Int(1)));
     assert_eq!(ask(&mut kiwi, &["EXISTS", "__raft_proxy__:adopted"]), Ok(Value::Int(0)));
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while nodes.cluster.status(0).unwrap().snapshot == 0 {
         assert!(Instant::now() < deadline, "it is the first snapshot");
         sleep(Duration::from_millis(50));

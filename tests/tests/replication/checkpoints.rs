@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::ledger::Ledgers;
 use tests::process;
@@ -70,7 +70,7 @@ fn a_crash_while_a_checkpoint_is_made_loses_nothing() {
         cluster.nodes[index].stop_at = None;
         let began = Instant::now();
         while !process::hangs(cluster.pid(index)) {
-            assert!(began.elapsed() < PATIENCE, "{step} was not reached\n{}", cluster.log(index));
+            assert!(began.elapsed() < WAIT_TIMEOUT, "{step} was not reached\n{}", cluster.log(index));
             writers.wait_for(20);
         }
         cluster.kill(index);

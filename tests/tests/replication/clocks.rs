@@ -176,12 +176,12 @@ fn a_cluster_started_with_one_wrong_clock_uses_the_majority_time_and_reports_the
 }
 
 /// A node without a cluster.
-struct Alone {
+struct StandaloneNode {
     child: Child,
     port: u16,
 }
 
-impl Alone {
+impl StandaloneNode {
     fn start(dir: &std::path::Path, shim: &ClockShim, clock: &WallClock) -> Self {
         let port = ports::free();
         let child = Command::new(binary())
@@ -202,7 +202,7 @@ impl Alone {
     }
 }
 
-impl Drop for Alone {
+impl Drop for StandaloneNode {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -214,7 +214,7 @@ fn a_standalone_nodes_clock_jumps_expire_nothing_early_and_nothing_late() {
     let dir = tempfile::tempdir().unwrap();
     let shim = ClockShim::build(dir.path());
     let clock = shim.clock(dir.path().join("wall-clock"));
-    let node = Alone::start(dir.path(), &shim, &clock);
+    let node = StandaloneNode::start(dir.path(), &shim, &clock);
     let mut connection = node.connect();
     do_ok(&mut connection, "SET held owner EX 600");
     for ahead in [HOUR, -HOUR, 0] {

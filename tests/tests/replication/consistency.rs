@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use redis::{Connection, RedisResult};
 use tests::ask::words;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
+use tests::consistency_workload::{ConsistencyWorkload, LEVELS};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
-use tests::promises::{LEVELS, Promises};
 
 /// Enables lease reads and shortens the five-second request timeout.
 const SETTINGS: [(&str, &str); 2] = [("raft.lease_reads", "true"), ("raft.request_timeout", "1s")];
@@ -111,7 +111,7 @@ fn cut_off(engine: Engine, cut: &str) {
 
 /// Retries a write until it is acknowledged, since an election may be in progress.
 fn set(connection: &mut Connection, value: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while let Err(error) = ask(connection, &format!("SET k {value}")) {
         assert!(Instant::now() < deadline, "{error}");
     }
@@ -155,7 +155,7 @@ fn pause(engine: Engine, paused: &str) {
 }
 
 fn ask_until_served(connection: &mut Connection, line: &str) -> String {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         match ask(connection, line) {
             Ok(answer) => return answer,
@@ -213,7 +213,7 @@ fn every_level_keeps_its_promise_on_every_node_while_leaders_are_cut_off_paused_
 
 fn keep_promises(engine: Engine) {
     let mut cluster = start(engine);
-    let promises = Promises::start(cluster.ports());
+    let promises = ConsistencyWorkload::start(cluster.ports());
     promises.wait_for(50);
     for fault in [Fault::CutOff, Fault::Paused, Fault::Killed, Fault::Stopped] {
         let leader = cluster.leader();

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use tests::ask::ask;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::ledger::Ledgers;
 use tests::process;
@@ -197,7 +197,7 @@ fn crash_while_logging(speaks: Option<u16>, steps: &[&str]) {
         let began = Instant::now();
         let mut connection = cluster.connect((index + 1) % 3);
         while !process::hangs(cluster.pid(index)) {
-            assert!(began.elapsed() < PATIENCE, "{step} was not reached\n{}", cluster.log(index));
+            assert!(began.elapsed() < WAIT_TIMEOUT, "{step} was not reached\n{}", cluster.log(index));
             // Its outcome may be unknown.
             let _ = ask::<String>(&mut connection, &format!("SET filler {filler}"));
         }
@@ -266,7 +266,7 @@ fn flush_and_rename(connection: &mut redis::Connection, value: &str) {
 
 /// Waits until the node has refilled its Kiwi after an earlier data loss.
 fn wait_until_filled(cluster: &Cluster, index: usize) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let is_filled = |info: &String| {
         ["storage_state:up", "storage_refilling:0", "storage_rebuilding:0"]
             .iter()
@@ -285,7 +285,7 @@ fn wait_until_filled(cluster: &Cluster, index: usize) {
 /// Returns whether the node reaches its failpoint in time. Requests snapshots if needed, because the write rate may be
 /// too low to trigger them.
 fn stops(cluster: &Cluster, index: usize, step: &str) -> bool {
-    let deadline = Instant::now() + PATIENCE / 2;
+    let deadline = Instant::now() + WAIT_TIMEOUT / 2;
     let mut requested = Instant::now();
     while Instant::now() < deadline {
         if process::hangs(cluster.pid(index)) {

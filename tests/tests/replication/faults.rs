@@ -6,7 +6,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use raft::status::Role;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 use tests::process;
@@ -292,5 +292,5 @@ fn close_on_failure_disconnects_a_client_when_the_quorum_is_lost() {
     client.say("PING");
     client.say("SET k w");
     assert_eq!(format!("{:?}", client.receive()), "+PONG");
-    assert!(is_closed(&client, PATIENCE));
+    assert!(is_closed(&client, WAIT_TIMEOUT));
 }

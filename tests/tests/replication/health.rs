@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use raft::health::{Fault, HealthView, LinkState, MemberState};
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::http;
 use tests::netns::Network;
@@ -35,7 +35,7 @@ fn state(view: &HealthView, id: u64) -> MemberState {
 
 /// Waits until the views of all `nodes` satisfy `seen`. Returns every view observed while waiting.
 fn wait_for(cluster: &Cluster, nodes: &[usize], seen: impl Fn(&HealthView) -> bool) -> Vec<HealthView> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let mut all = Vec::new();
     loop {
         let views: Vec<HealthView> = nodes.iter().filter_map(|index| try_view(cluster, *index)).collect();

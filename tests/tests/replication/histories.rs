@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use tests::engine::{self, Engine};
 use tests::harness::deployment::Deployment;
 use tests::harness::failure::Failure;
-use tests::harness::ground::Ground;
+use tests::harness::ground::HostCapabilities;
 use tests::harness::nemesis;
 use tests::harness::plan::{KINDS, Kind, Planned, Target};
 use tests::harness::runner::{Options, Run};
@@ -113,7 +113,7 @@ fn undo(deployment: &mut Deployment, kind: Kind, undo: impl FnOnce(&mut Deployme
 fn a_fault_that_does_not_last_fails_verification() {
     let _machine = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = tempfile::tempdir().unwrap();
-    let ground = Ground::explore(dir.path()).unwrap();
+    let ground = HostCapabilities::explore(dir.path()).unwrap();
     let mut deployment = Deployment::start(Engine::Embedded, 3, &ground, dir.path()).unwrap();
     undo(&mut deployment, Kind::Pause, |deployment, slot| {
         deployment.signal(slot, Signal::SIGCONT).unwrap();

@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 use tests::kiwi::Kiwi;
@@ -120,7 +120,7 @@ fn kill_the_leaders_kiwi(engine: Engine) {
     let mut there = cluster.connect(leader);
     let refused = redis::cmd("GET").arg("k").query::<String>(&mut there).unwrap_err();
     assert!(refused.to_string().contains("the storage"), "{refused}");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let next = loop {
         let next = cluster.leader();
         if next != leader {
@@ -228,10 +228,10 @@ fn compare_while_installing(engine: Engine) {
 
 #[test]
 fn a_foreign_kiwi_is_rejected_and_keeps_its_data() {
-    engine::on_each_kiwi(put_others_in_a_kiwis_place);
+    engine::on_each_kiwi(use_foreign_kiwis);
 }
 
-fn put_others_in_a_kiwis_place(engine: Engine) {
+fn use_foreign_kiwis(engine: Engine) {
     let mut cluster = Cluster::start(&[engine; 3]);
     let victim = (cluster.leader() + 1) % 3;
     let () = redis::cmd("SET").arg("k").arg("v").query(&mut cluster.connect(victim)).unwrap();
@@ -259,10 +259,10 @@ fn put_others_in_a_kiwis_place(engine: Engine) {
 
 #[test]
 fn kiwi_status_is_reported_over_resp_and_to_prometheus() {
-    engine::on_each_kiwi(ask_how_it_stands);
+    engine::on_each_kiwi(check_kiwi_status);
 }
 
-fn ask_how_it_stands(engine: Engine) {
+fn check_kiwi_status(engine: Engine) {
     let mut cluster =
         Cluster::prepare(&[engine], &[("storage.keep_values", "0"), ("storage.cache_size", "1MiB")]);
     let http = ports::free();

@@ -15,14 +15,14 @@ use tests::engine::{self, Engine};
 use tests::process;
 
 /// Fields per command.
-const AT_ONCE: u64 = 500;
+const FIELDS_PER_COMMAND: u64 = 500;
 /// Commands that are sent together.
 const PIPELINE: u64 = 16;
 /// How long any of the steps may take.
-const PATIENCE: Duration = Duration::from_secs(1800);
+const STEP_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The allowed memory growth per step, mostly caching by RocksDB and the allocator. Ten million fields in memory would
 /// take well over 1 GiB.
-const MOST_MORE_MIB: u64 = 400;
+const MAX_GROWTH_MIB: u64 = 400;
 
 /// Small caches, so that other memory use stands out, and a short log, so that catch-up needs a snapshot.
 const SETTINGS: [(&str, &str); 8] = [
@@ -89,7 +89,7 @@ impl Huge {
 /// Fills the stream and adds a consumer group with some pending entries.
 fn fill_stream(connection: &mut redis::Connection, count: u64) {
     let numbers: Vec<u64> = (0..count).collect();
-    for some in numbers.chunks((AT_ONCE * PIPELINE) as usize) {
+    for some in numbers.chunks((FIELDS_PER_COMMAND * PIPELINE) as usize) {
         let mut pipe = redis::pipe();
         for number in some {
             pipe.cmd("XADD").arg("huge").arg(number + 1).arg("value").arg(value(*number)).ignore();
@@ -115,11 +115,11 @@ fn fill_hash(connection: &mut redis::Connection, count: u64) {
         let mut pipe = redis::pipe();
         for _ in 0..PIPELINE {
             let command = pipe.cmd("HSET").arg("huge");
-            for number in next..(next + AT_ONCE).min(count) {
+            for number in next..(next + FIELDS_PER_COMMAND).min(count) {
                 command.arg(field(number)).arg(value(number));
             }
             command.ignore();
-            next += AT_ONCE;
+            next += FIELDS_PER_COMMAND;
             if next >= count {
                 break;
             }
@@ -150,7 +150,7 @@ impl Watch {
     fn end(self) {
         let peak = memory(self.pid, "VmHWM").unwrap();
         println!("{}: {} MiB before, {peak} MiB at most", self.name, self.before);
-        assert!(peak <= self.before + MOST_MORE_MIB, "{} held {peak} MiB", self.name);
+        assert!(peak <= self.before + MAX_GROWTH_MIB, "{} held {peak} MiB", self.name);
     }
 }
 
@@ -172,7 +172,7 @@ fn run_watched(command: &mut Command) -> u64 {
 
 fn connect(cluster: &Cluster, index: usize) -> redis::Connection {
     let connection = cluster.connect(index);
-    connection.set_read_timeout(Some(PATIENCE)).unwrap();
+    connection.set_read_timeout(Some(STEP_TIMEOUT)).unwrap();
     connection
 }
 
@@ -183,7 +183,7 @@ fn digest(cluster: &Cluster, index: usize) -> (u64, String) {
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     let began = Instant::now();
     while !is_so() {
-        assert!(began.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
+        assert!(began.elapsed() < STEP_TIMEOUT, "{what}: not within {STEP_TIMEOUT:?}");
         sleep(Duration::from_millis(200));
     }
     println!("{what}: {:?}", began.elapsed());
@@ -236,7 +236,7 @@ fn move_huge(engine: Engine, huge: Huge) {
     let most = run_watched(Command::new(binary()).args(["backup", "--from", &from]).arg(&file));
     println!("backup: {most} MiB at most, a file of {} MiB", fs::metadata(&file).unwrap().len() >> 20);
     dumping.end();
-    assert!(most <= MOST_MORE_MIB);
+    assert!(most <= MAX_GROWTH_MIB);
     let kept = tempfile::tempdir().unwrap();
     let copy = kept.path().join("backup");
     fs::copy(&file, &copy).unwrap();
@@ -252,7 +252,7 @@ fn restore(engine: Engine, huge: Huge, file: &Path, content: &str, count: u64) {
     restore.args(serve.get_args().filter(|arg| *arg != "serve" && *arg != "--until-stdin-closes"));
     let most = run_watched(&mut restore);
     println!("restore: {most} MiB at most");
-    assert!(most <= MOST_MORE_MIB);
+    assert!(most <= MAX_GROWTH_MIB);
     cluster.launch_each();
     let starting = Watch::begin("a node, restored", cluster.pid(0));
     wait_until("it leads", || cluster.status(0).is_some_and(|status| status.leader == Some(status.id)));

@@ -14,9 +14,9 @@ use tests::engine::{self, Engine};
 
 const MIB: usize = 1 << 20;
 /// The timeout for the largest command.
-const PATIENCE: Duration = Duration::from_secs(300);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 /// The maximum latency of another client's small write.
-const MOST: Duration = Duration::from_millis(1500);
+const MAX_WRITE_LATENCY: Duration = Duration::from_millis(1500);
 
 /// Pseudorandom bytes in which no two chunks are equal.
 fn bytes(length: usize, seed: u64) -> Vec<u8> {
@@ -28,8 +28,8 @@ fn bytes(length: usize, seed: u64) -> Vec<u8> {
 
 fn connect(cluster: &Cluster, index: usize) -> Connection {
     let connection = cluster.connect(index);
-    connection.set_read_timeout(Some(PATIENCE)).unwrap();
-    connection.set_write_timeout(Some(PATIENCE)).unwrap();
+    connection.set_read_timeout(Some(COMMAND_TIMEOUT)).unwrap();
+    connection.set_write_timeout(Some(COMMAND_TIMEOUT)).unwrap();
     connection
 }
 
@@ -73,7 +73,7 @@ fn a_value_of_64_mib_causes_no_election_and_does_not_block_other_writes() {
         for (name, index) in [("through the leader", leader), ("through a follower", (leader + 1) % 3)] {
             let mut connection = connect(&cluster, index);
             let (most, ()) = beside_a_writer(&cluster, || set(&mut connection, name, &value).unwrap());
-            assert!(most < MOST, "{name}: a small write took {most:?}");
+            assert!(most < MAX_WRITE_LATENCY, "{name}: a small write took {most:?}");
             for reader in 0..3 {
                 let mut reader = connect(&cluster, reader);
                 let found: Vec<u8> = redis::cmd("GET").arg(name).query(&mut reader).unwrap();
@@ -114,7 +114,7 @@ fn many_arguments(connection: &mut Connection, count: u64) {
 }
 
 /// Waits until some chunks of a large value are in the log.
-fn wait_for_pieces(cluster: &Cluster, index: usize, before: u64) {
+fn wait_for_chunks(cluster: &Cluster, index: usize, before: u64) {
     wait_for("some pieces are in the log", || {
         cluster.status(index).is_some_and(|status| status.last_log >= before + 8)
     });
@@ -131,7 +131,7 @@ fn a_large_write_is_atomic_when_nodes_are_killed() {
     let before = cluster.status(follower).unwrap().last_log;
     thread::scope(|scope| {
         let setting = scope.spawn(|| set(&mut connection, "first", &value));
-        wait_for_pieces(&cluster, follower, before);
+        wait_for_chunks(&cluster, follower, before);
         cluster.kill(follower);
         cluster.launch(follower);
         setting.join().unwrap().unwrap();
@@ -147,7 +147,7 @@ fn a_large_write_is_atomic_when_nodes_are_killed() {
     let before = cluster.status(leader).unwrap().last_log;
     let outcome = thread::scope(|scope| {
         let setting = scope.spawn(|| set(&mut connection, "second", &value));
-        wait_for_pieces(&cluster, leader, before);
+        wait_for_chunks(&cluster, leader, before);
         cluster.kill(leader);
         setting.join().unwrap()
     });
@@ -191,7 +191,7 @@ fn a_value_of_500_mb_takes_less_than_four_times_its_size() {
         let peaks: Vec<u64> = (0..3).map(|node| memory(cluster.pid(node), "VmHWM")).collect();
         println!("{name}: {:?}, a small write took {most:?} at most, peaks {peaks:?} MiB", began.elapsed());
         assert!(peaks.iter().all(|peak| *peak < 4 * 477), "{peaks:?} MiB");
-        assert!(most < MOST, "a small write took {most:?}");
+        assert!(most < MAX_WRITE_LATENCY, "a small write took {most:?}");
         let length: usize = redis::cmd("STRLEN").arg(name).query(&mut connection).unwrap();
         assert_eq!(length, value.len());
     }

@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 use tests::kiwi::Kiwi;
 
 /// A snapshot every few hundred entries.
-const OFTEN: [(&str, &str); 2] = [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
+const FREQUENT_SNAPSHOTS: [(&str, &str); 2] =
+    [("raft.snapshot_log_bytes", "64KiB"), ("raft.keep_entries", "10")];
 
 /// A way for a Kiwi to lose data without its node being notified.
 #[derive(Clone, Copy, Debug)]
@@ -104,7 +105,7 @@ fn is_unmarked_flush(cluster: &Cluster, victim: usize, flushes: impl Fn(&Cluster
 /// Waits for the rebuild, and checks that reads return the correct value or an error until then.
 fn wait_until_rebuilt(cluster: &Cluster, victim: usize) {
     let mut client = cluster.connect(victim);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let seen: Result<Option<String>, _> = redis::cmd("GET").arg("early").query(&mut client);
         let is_right = seen.as_ref().map(|value| value.as_deref() == Some("value"));
@@ -124,7 +125,7 @@ fn a_kiwi_that_was_flushed_is_refilled() {
 
 #[test]
 fn a_kiwi_that_was_wiped_is_filled_from_snapshot_and_log() {
-    engine::on_each_kiwi(|engine| recovers_from(Loss::Wiped, engine, &OFTEN));
+    engine::on_each_kiwi(|engine| recovers_from(Loss::Wiped, engine, &FREQUENT_SNAPSHOTS));
 }
 
 #[test]
@@ -134,7 +135,7 @@ fn an_older_copy_of_a_kiwi_is_noticed_and_replaced() {
 
 #[test]
 fn a_read_detects_a_value_deleted_directly_from_kiwi() {
-    engine::on_each_kiwi(|engine| recovers_from(Loss::OneKeyRemoved, engine, &OFTEN));
+    engine::on_each_kiwi(|engine| recovers_from(Loss::OneKeyRemoved, engine, &FREQUENT_SNAPSHOTS));
 }
 
 #[test]

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use raft::status::Role;
 use tests::ask::wait_for;
-use tests::cluster::{Cluster, PATIENCE, SECRET, binary};
+use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
 use tests::engine::Engine;
 use tests::process;
 
 const THREE: [Engine; 3] = [Engine::Embedded; 3];
 /// For tests of the refusal that a wiped member gets if it may not rejoin under a new id.
-const BY_HAND: [(&str, &str); 1] = [("cluster.rejoin", "false")];
+const NO_REJOIN: [(&str, &str); 1] = [("cluster.rejoin", "false")];
 
 fn data(cluster: &Cluster, index: usize) -> PathBuf {
     cluster.nodes[index].dir.join("data")
@@ -49,7 +49,7 @@ fn refused(cluster: &Cluster, index: usize) -> String {
     command.stdin(Stdio::piped()).stdout(out.try_clone().unwrap()).stderr(out);
     let mut child = command.spawn().unwrap();
     let so_far = || format!("node {} was not refused:\n{}", index + 1, fs::read_to_string(&said).unwrap());
-    let status = process::wait_for_end(&mut child, PATIENCE, so_far);
+    let status = process::wait_for_end(&mut child, WAIT_TIMEOUT, so_far);
     let text = fs::read_to_string(&said).unwrap();
     assert_eq!(status.code(), Some(1), "{text}");
     text
@@ -74,7 +74,7 @@ fn one_of_two_is_refused(cluster: &mut Cluster, reasons: [&str; 2]) {
 
 /// Waits until a node's log contains `text`.
 fn wait_for_line(cluster: &Cluster, index: usize, text: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !cluster.log(index).contains(text) {
         assert!(Instant::now() < deadline, "{text:?} was not said:\n{}", cluster.log(index));
         sleep(Duration::from_millis(10));
@@ -103,7 +103,7 @@ fn write_without_the_third(cluster: &mut Cluster) {
 
 /// Waits until every member's data directory id is recorded, which happens together with its addresses.
 fn wait_for_data_ids(cluster: &Cluster) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let known = |index: usize| {
         let members = cluster.members(index).unwrap_or_default();
         members.len() == cluster.nodes.len() && members.iter().all(|member| !member.resp.is_empty())
@@ -117,7 +117,7 @@ fn wait_for_data_ids(cluster: &Cluster) {
 
 #[test]
 fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
-    let mut cluster = Cluster::start_with(&THREE, &BY_HAND);
+    let mut cluster = Cluster::start_with(&THREE, &NO_REJOIN);
     write_without_the_third(&mut cluster);
     fs::remove_dir_all(data(&cluster, 0)).unwrap();
     // The second node is still opening its data when the wiped node queries it.
@@ -147,7 +147,7 @@ fn a_wiped_member_and_one_that_is_starting_do_not_make_a_new_cluster() {
 
 #[test]
 fn a_wiped_member_is_rejected_when_all_nodes_start_at_once() {
-    let mut cluster = Cluster::start_with(&THREE, &BY_HAND);
+    let mut cluster = Cluster::start_with(&THREE, &NO_REJOIN);
     write_without_the_third(&mut cluster);
     fs::remove_dir_all(data(&cluster, 0)).unwrap();
     cluster.launch(1);
@@ -314,7 +314,7 @@ fn a_lost_or_stale_storage_is_rebuilt_if_the_log_is_intact() {
         let noise = tests::seed::noise(4096);
         let () = redis::cmd("SET").arg(key).arg(noise).query(&mut connection).unwrap();
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while cluster.status(victim).unwrap().purged < 100 {
         assert!(Instant::now() < deadline, "{:?}", cluster.status(victim));
         sleep(Duration::from_millis(20));

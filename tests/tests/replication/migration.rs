@@ -3,13 +3,13 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
 /// Waits until a node's storage is healthy, of the given kind, and nearly caught up.
 fn wait_for_storage(cluster: &Cluster, index: usize, kind: &str) {
-    let deadline = Instant::now() + PATIENCE * 2;
+    let deadline = Instant::now() + WAIT_TIMEOUT * 2;
     loop {
         let status = cluster.status(index);
         let is_there = |applied: u64| {

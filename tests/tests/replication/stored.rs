@@ -19,7 +19,7 @@ type Settings = &'static [(&'static str, &'static str)];
 const CRASHED: &str = "crashed";
 
 /// The fixture directories, each with its engine and required settings.
-const KEPT: [(&str, Engine, Settings); 4] = [
+const FIXTURES: [(&str, Engine, Settings); 4] = [
     ("member", Engine::Embedded, &[]),
     (CRASHED, Engine::Embedded, &[]),
     ("alone", Engine::Embedded, &[("cluster.enabled", "false")]),
@@ -135,7 +135,7 @@ fn generate_fixtures() {
     let name = std::env::var("STORED_AS").expect("STORED_AS names the version");
     let version = stored().join(name);
     fs::create_dir_all(&version).unwrap();
-    for (kept, engine, settings) in KEPT {
+    for (kept, engine, settings) in FIXTURES {
         let mut cluster = Cluster::prepare(&[engine], settings);
         if kept == "member" {
             cluster = with_archive_and_history(cluster);
@@ -212,7 +212,7 @@ fn survives_finalization_and_conversion(cluster: &mut Cluster, expected: &str) {
 #[test]
 fn directories_of_earlier_versions_open_with_all_their_data() {
     for version in versions() {
-        for (kept, engine, settings) in KEPT {
+        for (kept, engine, settings) in FIXTURES {
             if kept == CRASHED && version.ends_with("0.1.0") {
                 continue;
             }

@@ -38,7 +38,7 @@ const NAME: &str = "raft.adopt";
 const NOT_EMPTY: Stop =
     Stop::text("ERR the cluster is not empty, so it cannot adopt data; FLUSHALL deletes its data");
 const ANOTHER: Stop = Stop::text("ERR another adoption has replaced this one");
-const OUT_OF_TURN: Stop = Stop::text("ERR a batch of the adopted data is missing");
+const OUT_OF_ORDER: Stop = Stop::text("ERR a batch of the adopted data is missing");
 const COMPLETE: Stop = Stop::text("ERR the adoption is already complete");
 
 /// The commands of this group.
@@ -187,7 +187,7 @@ fn begins(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, node
 }
 
 /// Returns the state if it belongs to the attempt `token`.
-fn mine(state: Option<State>, token: u64) -> Outcome<State> {
+fn state_of_attempt(state: Option<State>, token: u64) -> Outcome<State> {
     state.filter(|state| state.token == token).ok_or(ANOTHER)
 }
 
@@ -198,12 +198,12 @@ fn loads(
     number: u64,
     args: &[&[u8]],
 ) -> Outcome<()> {
-    let state = mine(state, token)?;
+    let state = state_of_attempt(state, token)?;
     if number < state.next {
         return Ok(());
     }
     if number > state.next || state.complete {
-        return Err(OUT_OF_TURN);
+        return Err(OUT_OF_ORDER);
     }
     for piece in op::parse(args)? {
         piece.apply(keyspace)?;
@@ -212,9 +212,9 @@ fn loads(
 }
 
 fn ends(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, loads: u64) -> Outcome<()> {
-    let state = mine(state, token)?;
+    let state = state_of_attempt(state, token)?;
     if state.next != loads {
-        return Err(OUT_OF_TURN);
+        return Err(OUT_OF_ORDER);
     }
     State { complete: true, ..state }.write(keyspace)
 }
@@ -222,8 +222,8 @@ fn ends(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64, loads:
 fn opens(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> Outcome<()> {
     // A retry: the keyspace is already open.
     let Some(state) = state else { return Ok(()) };
-    if !mine(Some(state), token)?.complete {
-        return Err(OUT_OF_TURN);
+    if !state_of_attempt(Some(state), token)?.complete {
+        return Err(OUT_OF_ORDER);
     }
     keyspace.remove(KEY).map(drop)
 }
@@ -231,7 +231,11 @@ fn opens(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> Ou
 fn aborts(keyspace: &mut dyn KeyspaceMut, state: Option<State>, token: u64) -> Outcome<()> {
     let Some(state) = state else { return Ok(()) };
     // Keep complete data, because the source storage may already have been cleared.
-    if mine(Some(state), token)?.complete { keyspace.remove(KEY).map(drop) } else { keyspace.clear() }
+    if state_of_attempt(Some(state), token)?.complete {
+        keyspace.remove(KEY).map(drop)
+    } else {
+        keyspace.clear()
+    }
 }
 
 fn malformed() -> Stop {

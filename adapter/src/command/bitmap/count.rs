@@ -1,6 +1,6 @@
 //! BITCOUNT and BITPOS.
 
-use super::pieces;
+use super::chunks;
 use crate::Reply;
 use crate::command::arg::{int, is, meta_of};
 use crate::command::string::range::clip;
@@ -64,7 +64,7 @@ pub(super) fn bitcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
     };
     let Some((first, end)) = bits else { return Ok(Reply::Integer(0)) };
     let mut count = 0;
-    pieces::visit(keyspace, call.key(), first / 8, end.div_ceil(8), &mut |at, piece| {
+    chunks::visit(keyspace, call.key(), first / 8, end.div_ceil(8), &mut |at, piece| {
         count += ones(piece);
         // Only the outer bytes of the range can lie partly outside.
         for edge in
@@ -134,7 +134,7 @@ fn clip_each(start: i64, end: i64, len: u64) -> Option<(u64, u64)> {
 fn find(keyspace: &dyn Keyspace, key: &[u8], wanted: bool, first: u64, end: u64) -> Outcome<Option<u64>> {
     let mut found = None;
     let uninteresting = if wanted { 0x00 } else { 0xff };
-    pieces::visit(keyspace, key, first / 8, end.div_ceil(8), &mut |at, piece| {
+    chunks::visit(keyspace, key, first / 8, end.div_ceil(8), &mut |at, piece| {
         let mut rest = &piece[..];
         while let Some(index) = rest.iter().position(|byte| *byte != uninteresting) {
             let byte_at = at + (piece.len() - rest.len() + index) as u64;

@@ -1,6 +1,6 @@
 //! BITOP.
 
-use super::pieces;
+use super::chunks;
 use crate::Reply;
 use crate::command::arg::{is, meta_of};
 use crate::command::{Call, recent, text};
@@ -106,7 +106,7 @@ pub(super) fn bitop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
             _ if index > 0 && operation.singles_out_first() => Operation::Or,
             _ => operation,
         };
-        pieces::visit(&*keyspace, key, 0, len, &mut |at, piece| {
+        chunks::visit(&*keyspace, key, 0, len, &mut |at, piece| {
             let at = at as usize;
             step.apply(&mut result[at..], seen.get_mut(at..).unwrap_or_default(), piece);
             Flow::Continue(())

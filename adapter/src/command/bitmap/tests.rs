@@ -77,7 +77,7 @@ fn counts_and_positions_are_those_of_redis() {
 #[test]
 fn bit_ranges_across_chunks_match_a_naive_scan() {
     let mut keyspace = MemoryKeyspace::new(0);
-    let len = 3 * super::super::string::range::PIECE + 5;
+    let len = 3 * super::super::string::range::SCAN_CHUNK_BYTES + 5;
     let value: Vec<u8> = (0..len).map(|at| if at % 40_000 == 39_999 { 0x24 } else { 0 }).collect();
     keyspace.string_put(b"k", &value, None).unwrap();
     let is_one = |bit: &u64| value[(bit / 8) as usize] >> (7 - bit % 8) & 1 == 1;

@@ -4,7 +4,7 @@
 //! does a command that the replica lacks. Apart from field deadlines, only commands of Redis 7.0 are used.
 //!
 //! A replica keeps expired keys and fields until its primary deletes them. The storage reports these itself
-//! ([`Gathered`](crate::events::Gathered)), because no read shows them.
+//! ([`EventBuffer`](crate::events::EventBuffer)), because no read shows them.
 
 mod recorder;
 mod streams;

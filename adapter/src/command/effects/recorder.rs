@@ -11,12 +11,12 @@ use crate::command::number::format_f64;
 use crate::command::scripting::library_name;
 use crate::effects::{Effects, Gap, unix_ms};
 use crate::error::Outcome;
-use crate::events::{Class, Gathered};
+use crate::events::{Class, EventBuffer};
 use crate::keyspace::following::{Following, Replay};
 use crate::keyspace::forward::{forward, forward_reads};
 use crate::keyspace::{
     CLOCK_OFFSET, ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FUNCTIONS,
-    FieldMeta, FieldMetaVisitor, FieldVisitor, Flow, KeyVisitor, Keyspace, KeyspaceMut, Kind, MOST_DATABASES,
+    FieldMeta, FieldMetaVisitor, FieldVisitor, Flow, KeyVisitor, Keyspace, KeyspaceMut, Kind, MAX_DATABASES,
     MemberVisitor, Meta, NameVisitor, Order, PairVisitor, Point, RecordVisitor, SHARED_STATE, ScoreStart,
     ScoreVisitor,
 };
@@ -59,7 +59,7 @@ impl Output<'_> {
     /// Whether a change that involves database `other` is sent to replicas. A change between hidden databases is
     /// skipped; one between a hidden and a client database is a gap.
     fn reaches(&mut self, other: u8) -> bool {
-        let [own, other] = [self.database, other].map(|database| database < MOST_DATABASES);
+        let [own, other] = [self.database, other].map(|database| database < MAX_DATABASES);
         if own != other {
             self.effects.fail(Gap::Inexpressible);
         }
@@ -154,7 +154,7 @@ impl KeyspaceMut for Recorder<'_> {
         fn set_revision(revision: u64) -> ();
         fn set_order(order: Order) -> ();
         fn set_cluster_version(version: u16) -> ();
-        fn gathered() -> &mut Gathered;
+        fn gathered() -> &mut EventBuffer;
         fn notify(class: Class, name: &'static str, key: &[u8]) -> ();
         fn notify_of_change(class: Class, name: &'static str, key: &[u8]) -> ();
         fn publish(channel: &[u8], message: &[u8], sharded: bool) -> ();

@@ -19,7 +19,7 @@ pub use state::{Link, Phase, Setup, Source, State};
 
 use super::{Flags, Group, Handler, Keys, Spec, acl, generic};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::{Following, Keyspace, MOST_DATABASES, SHARED_STATE};
+use crate::keyspace::{Following, Keyspace, MAX_DATABASES, SHARED_STATE};
 use crate::{Adapter, Reply};
 
 /// The cluster version from which a cluster can follow.
@@ -59,7 +59,7 @@ pub async fn read(adapter: &dyn Adapter) -> Outcome<Option<State>> {
 
 /// Refuses reads and scripts of clients while the copy is incomplete.
 pub(super) fn admit_read(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
-    if keyspace.following()? != Following::Loading || keyspace.selected() >= MOST_DATABASES {
+    if keyspace.following()? != Following::Loading || keyspace.selected() >= MAX_DATABASES {
         return Ok(());
     }
     let reads = match spec.handler {
@@ -75,7 +75,7 @@ pub(super) fn intercept_write(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<O
     // The order matters: `selected` is charged to a script's budget.
     if keyspace.following()? == Following::No
         || !spec.flags.has(Flags::WRITE)
-        || keyspace.selected() >= MOST_DATABASES
+        || keyspace.selected() >= MAX_DATABASES
     {
         return Ok(None);
     }

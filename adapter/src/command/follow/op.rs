@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::replay::{self, Halt};
 use super::state::{Link, Phase, Setup, Source, State};
 use super::{CHANGE, MALFORMED, decode, encode};
-use crate::command::random::Chance;
-use crate::command::{Call, ReadRoom, adoption};
+use crate::command::random::SeededRng;
+use crate::command::{Call, ReadBudget, adoption};
 use crate::error::Outcome;
 use crate::keyspace::{KeyspaceMut, SHARED_STATE};
 use crate::{CommandBuffer, Reply};
@@ -143,10 +143,10 @@ impl Steps {
 }
 
 /// `raft.source op [step …]`
-pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut ReadRoom) -> Outcome<Reply> {
+pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut ReadBudget) -> Outcome<Reply> {
     let before = State::read(keyspace)?;
     let mut state = before.clone().unwrap_or_default();
-    let mut tokens = (0..).map(|number| Chance::call_seed(!call.seed, number));
+    let mut tokens = (0..).map(|number| SeededRng::call_seed(!call.seed, number));
     let verdict = match decode(call.arg(1))? {
         Op::Start(..) if keyspace.is_loading()? => return Err(adoption::LOADING),
         Op::Start(_, addresses) if addresses.is_empty() => return Err(MALFORMED),

@@ -4,10 +4,10 @@ use super::op::Head;
 use super::state::Source;
 use super::{MALFORMED, decode};
 use crate::Reply;
-use crate::command::random::Chance;
-use crate::command::{self, Flags, Handler, ReadRoom, Spec, arg};
+use crate::command::random::SeededRng;
+use crate::command::{self, Flags, Handler, ReadBudget, Spec, arg};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::{KeyspaceMut, MOST_DATABASES, Replay, SHARED_STATE};
+use crate::keyspace::{KeyspaceMut, MAX_DATABASES, Replay, SHARED_STATE};
 use crate::reserved::RESERVED;
 
 /// The maximum characters of a command name or error that a failure reason quotes.
@@ -54,7 +54,7 @@ pub(super) fn run(
             if head.end.is_none() && !std::mem::replace(&mut is_marked, true) {
                 keyspace.mark();
             }
-            match run_step(keyspace, head.database, args, is_shard, Chance::call_seed(seed, number)) {
+            match run_step(keyspace, head.database, args, is_shard, SeededRng::call_seed(seed, number)) {
                 // The later steps still run, to find out which values they are missing.
                 Err(Stop::Pending) => is_pending = true,
                 Err(stop) => return Err(stop),
@@ -82,7 +82,7 @@ pub(super) fn flush(keyspace: &mut dyn KeyspaceMut) -> Outcome<()> {
     replaying(keyspace, |keyspace| {
         keyspace.set_replay(Some(Replay::Now));
         for args in [&[&b"FUNCTION"[..], b"FLUSH"][..], &[b"FLUSHALL"]] {
-            command::run_in_entry(keyspace, Some(0), args, 0, &mut ReadRoom::default())?;
+            command::run_in_entry(keyspace, Some(0), args, 0, &mut ReadBudget::default())?;
         }
         Ok(())
     })
@@ -105,7 +105,7 @@ fn parse<'a, 'b>(mut rest: &'a [&'b [u8]]) -> Outcome<Vec<Step<'a, 'b>>> {
     while let [head, tail @ ..] = rest {
         let head: Head = decode(head)?;
         let (args, tail) = tail.split_at_checked(head.args).ok_or(MALFORMED)?;
-        if head.database >= MOST_DATABASES && !args.is_empty() || tail.is_empty() && head.end.is_none() {
+        if head.database >= MAX_DATABASES && !args.is_empty() || tail.is_empty() && head.end.is_none() {
             return Err(MALFORMED);
         }
         steps.push((head, args));
@@ -134,7 +134,8 @@ fn run_step(
         Err(reason) => return Ok(Some(Halt::Failed(reason))),
     };
     keyspace.set_replay(Some(if has_absolute_deadline(spec, args) { Replay::Epoch } else { Replay::Now }));
-    let reply = match command::run_in_entry(keyspace, Some(database), args, seed, &mut ReadRoom::default()) {
+    let reply = match command::run_in_entry(keyspace, Some(database), args, seed, &mut ReadBudget::default())
+    {
         Err(Stop::Error(text)) => Reply::Error(text),
         outcome => outcome?,
     };

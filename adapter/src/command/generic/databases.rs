@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::Reply;
 use crate::keyspace::{
-    DatabaseKey, DatabaseSize, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Meta, Point, gather,
+    DatabaseKey, DatabaseSize, Flow, Keyspace, KeyspaceMut, Kind, MAX_DATABASES, Meta, Point, gather,
 };
 
 pub(super) const SAME_OBJECT: Stop = Stop::text("ERR source and destination objects are the same");
@@ -23,7 +23,7 @@ pub fn number_of_database(bytes: &[u8], databases: u8) -> Outcome<u8> {
 
 /// Parses a database index at apply time, when the node's `databases` limit has already been checked.
 pub(super) fn database(bytes: &[u8]) -> Outcome<u8> {
-    number_of_database(bytes, MOST_DATABASES)
+    number_of_database(bytes, MAX_DATABASES)
 }
 
 /// Parses a number that must fit a C `int`, as in Redis.
@@ -95,7 +95,7 @@ pub(super) fn meta_in(keyspace: &dyn KeyspaceMut, database: u8, key: &[u8]) -> O
 pub(super) fn swapdb(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let one = c_int(call.arg(1)).map_err(|_| Stop::text("ERR invalid first DB index"))?;
     let other = c_int(call.arg(2)).map_err(|_| Stop::text("ERR invalid second DB index"))?;
-    let (one, other) = (in_range(one, MOST_DATABASES)?, in_range(other, MOST_DATABASES)?);
+    let (one, other) = (in_range(one, MAX_DATABASES)?, in_range(other, MAX_DATABASES)?);
     if one != other {
         keyspace.swap(one, other)?;
     }
@@ -106,7 +106,7 @@ pub(super) fn swapdb(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
 pub(super) fn flushdb(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     check_mode(call)?;
     let selected = keyspace.selected();
-    let is_others = |size: &DatabaseSize| size.database != selected && size.database < MOST_DATABASES;
+    let is_others = |size: &DatabaseSize| size.database != selected && size.database < MAX_DATABASES;
     if keyspace.database_sizes()?.iter().any(is_others) {
         keyspace.clear_database()?;
         return Ok(Reply::OK);
@@ -117,13 +117,13 @@ pub(super) fn flushdb(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
 /// `FLUSHALL [ASYNC | SYNC]`
 pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     check_mode(call)?;
-    let (own, selected) = (own_content(keyspace)?, keyspace.selected());
+    let (own, selected) = (hidden_keys(keyspace)?, keyspace.selected());
     keyspace.clear()?;
     for own in own {
         keyspace.select(own.key.database);
         match own.value {
-            OwnValue::String(value) => keyspace.string_put(&own.key.key, &value, own.deadline)?,
-            OwnValue::SortedSet(members) => {
+            HiddenValue::String(value) => keyspace.string_put(&own.key.key, &value, own.deadline)?,
+            HiddenValue::SortedSet(members) => {
                 for (member, score) in members {
                     keyspace.zset_put(&own.key.key, &member, score)?;
                 }
@@ -135,25 +135,25 @@ pub(super) fn flushall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outco
 }
 
 /// A key in a hidden database.
-struct Own {
+struct HiddenKey {
     key: DatabaseKey,
-    value: OwnValue,
+    value: HiddenValue,
     /// Only strings have an expiry time.
     deadline: Option<u64>,
 }
 
-enum OwnValue {
+enum HiddenValue {
     String(Bytes),
     SortedSet(Vec<(Vec<u8>, f64)>),
 }
 
 /// Reads the hidden databases, which hold a few strings and sorted sets. FLUSHALL clears the whole storage and writes
 /// them back, which is much cheaper than clearing each client database.
-fn own_content(keyspace: &dyn Keyspace) -> Outcome<Vec<Own>> {
+fn hidden_keys(keyspace: &dyn Keyspace) -> Outcome<Vec<HiddenKey>> {
     let mut found = Vec::new();
     let selected = keyspace.selected();
     for DatabaseSize { database, .. } in keyspace.database_sizes()? {
-        if database >= MOST_DATABASES {
+        if database >= MAX_DATABASES {
             keyspace.select(database);
             keyspace.visit_keys(Point(0), &mut |_, key, meta| {
                 let key = DatabaseKey { database, key: Bytes::copy_from_slice(key) };
@@ -170,11 +170,11 @@ fn own_content(keyspace: &dyn Keyspace) -> Outcome<Vec<Own>> {
                 members.push((member.to_vec(), score));
                 Flow::Continue(())
             })?;
-            OwnValue::SortedSet(members)
+            HiddenValue::SortedSet(members)
         } else {
-            OwnValue::String(keyspace.string(&key.key)?.unwrap_or_default())
+            HiddenValue::String(keyspace.string(&key.key)?.unwrap_or_default())
         };
-        Ok(Own { key, value, deadline })
+        Ok(HiddenKey { key, value, deadline })
     }));
     keyspace.select(selected);
     contents

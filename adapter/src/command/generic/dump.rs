@@ -193,7 +193,7 @@ fn decode(keyspace: &mut dyn KeyspaceMut, key: &[u8], body: &[u8], dialect: Dial
     value::visit(body, dialect, &mut |mut item| {
         if let Item::TimedField(_, _, deadline) = &mut item {
             let converted = to_log_time(&*keyspace, deadline.cast_signed(), true)?;
-            *deadline = converted.unsigned_abs().min(hash::LAST_DEADLINE);
+            *deadline = converted.unsigned_abs().min(hash::MAX_FIELD_DEADLINE);
         }
         if matches!(item, Item::TimedField(_, _, deadline) if deadline <= now_ms) {
             return Ok(());

@@ -18,7 +18,7 @@ const NO_KEY: Reply = Reply::Integer(-2);
 
 /// The format of a command's time argument.
 #[derive(Clone, Copy)]
-struct Form {
+struct TimeFormat {
     /// The command's name, for its error.
     name: &'static str,
     /// Milliseconds per unit.
@@ -29,25 +29,25 @@ struct Form {
 
 /// `EXPIRE key seconds [NX | XX | GT | LT]`
 pub(super) fn expire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "expire", unit: 1000, relative: true })
+    set(keyspace, call, TimeFormat { name: "expire", unit: 1000, relative: true })
 }
 
 /// `PEXPIRE key milliseconds [NX | XX | GT | LT]`
 pub(super) fn pexpire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "pexpire", unit: 1, relative: true })
+    set(keyspace, call, TimeFormat { name: "pexpire", unit: 1, relative: true })
 }
 
 /// `EXPIREAT key unix-time-seconds [NX | XX | GT | LT]`
 pub(super) fn expireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "expireat", unit: 1000, relative: false })
+    set(keyspace, call, TimeFormat { name: "expireat", unit: 1000, relative: false })
 }
 
 /// `PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]`
 pub(super) fn pexpireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "pexpireat", unit: 1, relative: false })
+    set(keyspace, call, TimeFormat { name: "pexpireat", unit: 1, relative: false })
 }
 
-fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<Reply> {
+fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: TimeFormat) -> Outcome<Reply> {
     let condition = Condition::parse(call.from(3))?;
     let now = keyspace.now_ms();
     let deadline = to_log_time(&*keyspace, form.deadline(call.int(2)?, now)?, !form.relative)?;
@@ -68,7 +68,7 @@ fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<R
     Ok(Reply::Integer(1))
 }
 
-impl Form {
+impl TimeFormat {
     /// Converts the argument to an absolute time in milliseconds, which may be negative.
     fn deadline(self, number: i64, now: u64) -> Outcome<i64> {
         let base = if self.relative { i64::try_from(now).ok() } else { Some(0) };

@@ -1,7 +1,7 @@
 //! Finding keys: KEYS, SCAN, RANDOMKEY.
 
 use crate::Reply;
-use crate::command::random::{Chance, pick_one};
+use crate::command::random::{SeededRng, pick_one};
 use crate::command::scan::{self, Pager};
 use crate::command::{Call, glob};
 use crate::error::Outcome;
@@ -38,7 +38,7 @@ pub(super) fn scan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
 
 /// `RANDOMKEY`
 pub(super) fn randomkey(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    let picked = pick_one(&mut Chance::new(call.seed), &mut |from, each| {
+    let picked = pick_one(&mut SeededRng::new(call.seed), &mut |from, each| {
         keyspace.visit_keys(from, &mut |point, key, _| each(point, key))
     })?;
     Ok(Reply::bulk_or_null(picked))

@@ -14,9 +14,9 @@ const NO_LFU: Stop = Stop::text(
 );
 
 /// The longest text of a 64-bit integer.
-const LONGEST_INTEGER: u64 = 20;
+const MAX_INTEGER_LEN: u64 = 20;
 /// The longest string that Redis allocates together with its header.
-const LONGEST_EMBEDDED: u64 = 44;
+const MAX_EMBSTR_LEN: u64 = 44;
 /// The maximum size of a list with the listpack encoding (`list-max-listpack-size -2`).
 const LIST_LISTPACK_BYTES: usize = 8 * 1024;
 
@@ -78,10 +78,10 @@ pub(super) fn encoding(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
 }
 
 fn string(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<&'static str> {
-    if meta.len > LONGEST_EMBEDDED {
+    if meta.len > MAX_EMBSTR_LEN {
         return Ok("raw");
     }
-    if meta.len > LONGEST_INTEGER {
+    if meta.len > MAX_INTEGER_LEN {
         return Ok("embstr");
     }
     let value = keyspace.string(key)?.unwrap_or_default();

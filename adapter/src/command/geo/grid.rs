@@ -15,7 +15,7 @@ pub(super) const FINEST: u32 = 26;
 
 /// A position in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Place {
+pub(super) struct Coordinates {
     /// From -180 to 180.
     pub(super) longitude: f64,
     /// From -85.05112878 to 85.05112878.
@@ -45,14 +45,14 @@ pub(super) struct Cell {
 
 /// A bounding box in degrees.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Borders {
+pub(super) struct BoundingBox {
     pub(super) west: f64,
     pub(super) east: f64,
     pub(super) south: f64,
     pub(super) north: f64,
 }
 
-impl Place {
+impl Coordinates {
     /// Whether the position is within the bounds that scores can encode.
     pub(super) fn is_covered(self) -> bool {
         let is_in = |value: f64, (least, greatest): (f64, f64)| least <= value && value <= greatest;
@@ -73,7 +73,7 @@ impl Place {
             _ => 0,
         };
         let borders =
-            SCORES.borders(Cell { column: gathered(number >> 1), row: gathered(number), step: FINEST });
+            SCORES.borders(Cell { column: even_bits(number >> 1), row: even_bits(number), step: FINEST });
         let middle = |one: f64, other: f64, (least, greatest)| ((one + other) / 2.0).clamp(least, greatest);
         Self {
             longitude: middle(borders.west, borders.east, SCORES.longitude),
@@ -99,12 +99,12 @@ impl Place {
     }
 
     /// The bounding box that extends `north` metres to the north and south, and `east` metres to the east and west.
-    pub(super) fn borders_around(self, north: f64, east: f64) -> Borders {
+    pub(super) fn borders_around(self, north: f64, east: f64) -> BoundingBox {
         let latitude = north / RADIUS / RADIAN;
         // Use the poleward edge, where degrees of longitude are shortest.
         let edge = if self.latitude < 0.0 { self.latitude - latitude } else { self.latitude + latitude };
         let longitude = east / RADIUS / cos(edge * RADIAN) / RADIAN;
-        Borders {
+        BoundingBox {
             west: self.longitude - longitude,
             east: self.longitude + longitude,
             south: self.latitude - latitude,
@@ -115,7 +115,7 @@ impl Place {
 
 impl Grid {
     /// The cell that contains a position, which must be within the grid.
-    pub(super) fn cell(&self, place: Place, step: u32) -> Cell {
+    pub(super) fn cell(&self, place: Coordinates, step: u32) -> Cell {
         let index = |value: f64, (least, greatest): (f64, f64)| {
             ((value - least) / (greatest - least) * (1_u64 << step) as f64) as u32
         };
@@ -127,11 +127,11 @@ impl Grid {
     }
 
     /// The bounding box of a cell.
-    pub(super) fn borders(&self, cell: Cell) -> Borders {
+    pub(super) fn borders(&self, cell: Cell) -> BoundingBox {
         let border = |index: u32, (least, greatest): (f64, f64)| {
             least + f64::from(index) / (1_u64 << cell.step) as f64 * (greatest - least)
         };
-        Borders {
+        BoundingBox {
             west: border(cell.column, self.longitude),
             east: border(cell.column.wrapping_add(1), self.longitude),
             south: border(cell.row, self.latitude),
@@ -171,7 +171,7 @@ impl Cell {
     }
 }
 
-/// The masks of [`spread`] and [`gathered`]: groups of 1, 2, 4, 8 and 16 bits, with as much space between them.
+/// The masks of [`spread`] and [`even_bits`]: groups of 1, 2, 4, 8 and 16 bits, with as much space between them.
 const GROUPS: [(u32, u64); 5] = [
     (1, 0x5555_5555_5555_5555),
     (2, 0x3333_3333_3333_3333),
@@ -186,7 +186,7 @@ fn spread(number: u32) -> u64 {
 }
 
 /// Extracts the even bits of a number; the inverse of `spread`.
-fn gathered(number: u64) -> u32 {
+fn even_bits(number: u64) -> u32 {
     let bits = GROUPS.iter().fold(number, |bits, (size, mask)| {
         let bits = bits & mask;
         bits | bits >> size

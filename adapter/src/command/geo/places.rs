@@ -1,6 +1,6 @@
 //! GEOADD, GEODIST, GEOHASH, GEOPOS.
 
-use super::grid::{FINEST, GEOHASHES, Place};
+use super::grid::{Coordinates, FINEST, GEOHASHES};
 use super::read;
 use crate::Reply;
 use crate::command::arg::{is, meta_of};
@@ -56,16 +56,16 @@ pub(super) fn geopos(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
 }
 
 /// The positions of the members; `None` for a missing member.
-fn places(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<Vec<Option<Place>>> {
+fn places(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<Vec<Option<Coordinates>>> {
     if meta_of(keyspace, key, Kind::SortedSet)?.is_none() {
         return Ok(vec![None; members.len()]);
     }
     let scores = gather(members.iter().map(|member| keyspace.zset_score(key, member)))?;
-    Ok(scores.into_iter().map(|score| score.map(Place::of_score)).collect())
+    Ok(scores.into_iter().map(|score| score.map(Coordinates::of_score)).collect())
 }
 
 /// The standard 11-character base-32 geohash. A score has only 52 bits, so the last character is always 0.
-fn geohash_of(place: Place) -> [u8; 11] {
+fn geohash_of(place: Coordinates) -> [u8; 11] {
     const DIGITS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
     let number = GEOHASHES.cell(place, FINEST).number();
     let mut text = [DIGITS[0]; 11];

@@ -1,6 +1,6 @@
 //! The polygon of `BYPOLYGON`. Its edges are straight in longitude and latitude, as in Valkey.
 
-use super::grid::{Cell, FINEST, Place, RADIAN, SCORES};
+use super::grid::{Cell, Coordinates, FINEST, RADIAN, SCORES};
 use super::read;
 use super::trigonometry::{asin, cos, sin};
 use crate::command::arg::{is, parse_i64};
@@ -11,9 +11,9 @@ const TOO_FEW: Stop = Stop::text("ERR GEOSEARCH BYPOLYGON must have at least 3 v
 /// A closed polygon.
 #[derive(Clone, Debug)]
 pub(super) struct Polygon {
-    vertices: Vec<Place>,
+    vertices: Vec<Coordinates>,
     /// Distances are measured from here.
-    center: Place,
+    center: Coordinates,
 }
 
 impl Polygon {
@@ -33,7 +33,7 @@ impl Polygon {
     }
 
     /// The distance of a position from the center in metres, if it is inside by the even-odd rule.
-    pub(super) fn distance(&self, place: Place) -> Option<f64> {
+    pub(super) fn distance(&self, place: Coordinates) -> Option<f64> {
         let previous = self.vertices.last().into_iter().chain(&self.vertices);
         let crossings = self.vertices.iter().zip(previous).filter(|(from, to)| {
             let (east, north) = (to.longitude - from.longitude, to.latitude - from.latitude);
@@ -46,7 +46,7 @@ impl Polygon {
     /// At most nine cells that cover the polygon.
     pub(super) fn cells(&self) -> Vec<Cell> {
         let corner = |pick: fn(f64, f64) -> f64| {
-            let corner = self.vertices.iter().copied().reduce(|one, other| Place {
+            let corner = self.vertices.iter().copied().reduce(|one, other| Coordinates {
                 longitude: pick(one.longitude, other.longitude),
                 latitude: pick(one.latitude, other.latitude),
             });
@@ -59,12 +59,12 @@ impl Polygon {
 }
 
 /// The point on the surface above the mean of the vertices in space.
-fn centroid(vertices: &[Place]) -> Place {
+fn centroid(vertices: &[Coordinates]) -> Coordinates {
     let (x, y, z) = vertices.iter().fold((0.0, 0.0, 0.0), |(x, y, z), vertex| {
         let (longitude, latitude) = (vertex.longitude * RADIAN, vertex.latitude * RADIAN);
         (x + cos(latitude) * cos(longitude), y + cos(latitude) * sin(longitude), z + sin(latitude))
     });
-    Place { longitude: degrees(y, x), latitude: degrees(z, (x * x + y * y).sqrt()) }
+    Coordinates { longitude: degrees(y, x), latitude: degrees(z, (x * x + y * y).sqrt()) }
 }
 
 /// `atan2` in degrees. It takes the arcsine of the shorter side, where that function is precise.

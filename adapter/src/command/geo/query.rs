@@ -3,7 +3,7 @@
 //! Checks run in the same order as in Redis, so that a command with several faults gets the same error. Members are
 //! therefore looked up during parsing.
 
-use super::grid::Place;
+use super::grid::Coordinates;
 use super::polygon::Polygon;
 use super::read;
 use super::shape::{Area, Extent, Shape};
@@ -18,7 +18,7 @@ const NO_PLACE: Stop = Stop::text("ERR could not decode requested zset member");
 
 /// The syntax of a search command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum Syntax {
     /// `GEORADIUS key longitude latitude radius unit …`
     Radius,
     /// `GEORADIUSBYMEMBER key member radius unit …`
@@ -94,27 +94,27 @@ pub(super) fn keys_of_radius(args: &[&[u8]]) -> Vec<usize> {
 pub(super) fn parse<'a>(
     keyspace: &dyn Keyspace,
     call: &Call<'a>,
-    form: Form,
+    form: Syntax,
     may_store: bool,
 ) -> Outcome<Query<'a>> {
-    let key = call.arg(if form == Form::SearchStore { 2 } else { 1 });
+    let key = call.arg(if form == Syntax::SearchStore { 2 } else { 1 });
     let is_there = meta_of(keyspace, key, Kind::SortedSet)?.is_some();
     let mut parser = Parser { keyspace, key, is_there, may_store, form, options: Options::default() };
     let options = match form {
-        Form::Radius => {
+        Syntax::Radius => {
             parser.options.center = Some(read::place(call.arg(2), call.arg(3))?);
             parser.options.shape = Some(circle(call.arg(4), call.arg(5))?);
             6
         }
-        Form::RadiusByMember => {
+        Syntax::RadiusByMember => {
             if is_there {
                 parser.options.center = parser.place_of(call.arg(2))?;
                 parser.options.shape = Some(circle(call.arg(3), call.arg(4))?);
             }
             5
         }
-        Form::Search => 2,
-        Form::SearchStore => {
+        Syntax::Search => 2,
+        Syntax::SearchStore => {
             parser.options.store = Some(call.arg(1));
             3
         }
@@ -129,7 +129,7 @@ pub(super) fn parse<'a>(
 
 #[derive(Default)]
 struct Options<'a> {
-    center: Option<Place>,
+    center: Option<Coordinates>,
     shape: Option<Shape>,
     polygon: Option<Polygon>,
     from_member: bool,
@@ -147,23 +147,23 @@ struct Parser<'k, 'a> {
     key: &'a [u8],
     is_there: bool,
     may_store: bool,
-    form: Form,
+    form: Syntax,
     options: Options<'a>,
 }
 
 impl<'a> Parser<'_, 'a> {
     /// The position of a member; `None` if the key does not exist.
-    fn place_of(&self, member: &[u8]) -> Outcome<Option<Place>> {
+    fn place_of(&self, member: &[u8]) -> Outcome<Option<Coordinates>> {
         if !self.is_there {
             return Ok(None);
         }
         let score = self.keyspace.zset_score(self.key, member)?.ok_or(NO_PLACE)?;
-        Ok(Some(Place::of_score(score)))
+        Ok(Some(Coordinates::of_score(score)))
     }
 
     /// Parses one option and returns the number of operands consumed.
     fn option(&mut self, word: &[u8], rest: &[&'a [u8]]) -> Outcome<usize> {
-        let is_search = matches!(self.form, Form::Search | Form::SearchStore);
+        let is_search = matches!(self.form, Syntax::Search | Syntax::SearchStore);
         let may_store = self.may_store && !is_search;
         let has_box = self.options.shape.is_some_and(|shape| matches!(shape.extent, Extent::Box { .. }));
         let options = &mut self.options;
@@ -188,7 +188,7 @@ impl<'a> Parser<'_, 'a> {
                 options.distances = is(word, "storedist");
                 return Ok(1);
             }
-            _ if self.form == Form::SearchStore && is(word, "storedist") => options.distances = true,
+            _ if self.form == Syntax::SearchStore && is(word, "storedist") => options.distances = true,
             [member, ..] if takes_center && !options.from_place && is(word, "frommember") => {
                 options.from_member = true;
                 self.options.center = self.place_of(member)?;
@@ -223,12 +223,13 @@ impl<'a> Parser<'_, 'a> {
         let Self { key, form, options, .. } = self;
         let name = || text::shown(call.arg(0));
         if options.store.is_some() && options.with != With::default() {
-            let what = if form == Form::SearchStore { "GEOSEARCHSTORE" } else { "STORE option in GEORADIUS" };
+            let what =
+                if form == Syntax::SearchStore { "GEOSEARCHSTORE" } else { "STORE option in GEORADIUS" };
             return Err(Stop::say(format!(
                 "ERR {what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
             )));
         }
-        if matches!(form, Form::Search | Form::SearchStore) && options.polygon.is_none() {
+        if matches!(form, Syntax::Search | Syntax::SearchStore) && options.polygon.is_none() {
             if !(options.from_member || options.from_place) {
                 return Err(Stop::say(format!(
                     "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {}",

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::grid::Place;
+use super::grid::Coordinates;
 use crate::Reply;
 use crate::command::arg::{self, is, parse_f64};
 use crate::error::{Outcome, Stop};
@@ -10,12 +10,12 @@ use crate::error::{Outcome, Stop};
 const BAD_UNIT: Stop = Stop::text("ERR unsupported unit provided. please use M, KM, FT, MI");
 
 /// Parses and validates a longitude and latitude.
-pub(super) fn place(longitude: &[u8], latitude: &[u8]) -> Outcome<Place> {
-    let place = Place { longitude: arg::float(longitude)?, latitude: arg::float(latitude)? };
+pub(super) fn place(longitude: &[u8], latitude: &[u8]) -> Outcome<Coordinates> {
+    let place = Coordinates { longitude: arg::float(longitude)?, latitude: arg::float(latitude)? };
     if place.is_covered() {
         return Ok(place);
     }
-    let Place { longitude, latitude } = place;
+    let Coordinates { longitude, latitude } = place;
     Err(Stop::say(format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}")))
 }
 
@@ -37,7 +37,7 @@ pub(super) fn distance(distance: f64) -> Reply {
 }
 
 /// Formats longitude and latitude with up to 17 decimal places.
-pub(super) fn coordinates(place: Place) -> Reply {
+pub(super) fn coordinates(place: Coordinates) -> Reply {
     let written = |degrees: f64| {
         let text = format!("{degrees:.17}");
         let text = text.trim_end_matches('0').trim_end_matches('.');

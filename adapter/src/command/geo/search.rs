@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::grid::{Cell, Place};
-use super::query::{self, Form, Order, Query, With};
+use super::grid::{Cell, Coordinates};
+use super::query::{self, Order, Query, Syntax, With};
 use super::read;
 use super::shape::Area;
 use crate::Reply;
@@ -22,34 +22,34 @@ const EDGE_WORK: u64 = 16;
 /// [ASC | DESC] [COUNT count [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]`, or with `BYPOLYGON count longitude latitude …`
 /// for the center and the shape.
 pub(super) fn geosearch(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    answer(keyspace, &query::parse(keyspace, call, Form::Search, false)?)
+    answer(keyspace, &query::parse(keyspace, call, Syntax::Search, false)?)
 }
 
 /// `GEORADIUS_RO key longitude latitude radius unit …`
 pub(super) fn georadius_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    answer(keyspace, &query::parse(keyspace, call, Form::Radius, false)?)
+    answer(keyspace, &query::parse(keyspace, call, Syntax::Radius, false)?)
 }
 
 /// `GEORADIUSBYMEMBER_RO key member radius unit …`
 pub(super) fn georadiusbymember_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    answer(keyspace, &query::parse(keyspace, call, Form::RadiusByMember, false)?)
+    answer(keyspace, &query::parse(keyspace, call, Syntax::RadiusByMember, false)?)
 }
 
 /// `GEOSEARCHSTORE destination source … [STOREDIST]`
 pub(super) fn geosearchstore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let query = query::parse(keyspace, call, Form::SearchStore, false)?;
+    let query = query::parse(keyspace, call, Syntax::SearchStore, false)?;
     store(keyspace, &query, "geosearchstore")
 }
 
 /// `GEORADIUS key longitude latitude radius unit … [STORE key | STOREDIST key]`
 pub(super) fn georadius(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let query = query::parse(keyspace, call, Form::Radius, true)?;
+    let query = query::parse(keyspace, call, Syntax::Radius, true)?;
     store(keyspace, &query, "georadiusstore")
 }
 
 /// `GEORADIUSBYMEMBER key member radius unit … [STORE key | STOREDIST key]`
 pub(super) fn georadiusbymember(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    let query = query::parse(keyspace, call, Form::RadiusByMember, true)?;
+    let query = query::parse(keyspace, call, Syntax::RadiusByMember, true)?;
     store(keyspace, &query, "georadiusstore")
 }
 
@@ -57,7 +57,7 @@ pub(super) fn georadiusbymember(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>)
 struct Found {
     member: Bytes,
     score: f64,
-    place: Place,
+    place: Coordinates,
     /// In the unit of the shape.
     distance: f64,
 }
@@ -133,7 +133,7 @@ fn visit(
             return Flow::Break(());
         }
         keyspace.count_work(DISTANCE_WORK + area.edges() * EDGE_WORK);
-        let place = Place::of_score(score);
+        let place = Coordinates::of_score(score);
         if let Some(distance) = area.distance(place) {
             found.push(Found { member: Bytes::copy_from_slice(member), score, place, distance });
         }

@@ -1,6 +1,6 @@
 //! The area that is searched.
 
-use super::grid::{Cell, FINEST, Place, SCORES};
+use super::grid::{Cell, Coordinates, FINEST, SCORES};
 use super::polygon::Polygon;
 
 /// Half the length of the equator in metres, the base for estimating a geohash step.
@@ -10,14 +10,14 @@ const HALF_EQUATOR: f64 = 20_037_726.37;
 #[derive(Debug)]
 pub(super) enum Area {
     /// A circle or box around a center.
-    Around(Place, Shape),
+    Around(Coordinates, Shape),
     /// A polygon.
     Inside(Polygon),
 }
 
 impl Area {
     /// The distance of a position from the center in metres, if it is inside the area.
-    pub(super) fn distance(&self, place: Place) -> Option<f64> {
+    pub(super) fn distance(&self, place: Coordinates) -> Option<f64> {
         match self {
             Self::Around(center, shape) => shape.distance(*center, place),
             Self::Inside(polygon) => polygon.distance(place),
@@ -73,9 +73,9 @@ pub(super) enum Extent {
 
 impl Shape {
     /// The distance of a position from the center in metres, if it is inside the shape.
-    pub(super) fn distance(&self, center: Place, place: Place) -> Option<f64> {
+    pub(super) fn distance(&self, center: Coordinates, place: Coordinates) -> Option<f64> {
         if let Extent::Box { width, height } = self.extent {
-            let beside = Place { longitude: center.longitude, latitude: place.latitude };
+            let beside = Coordinates { longitude: center.longitude, latitude: place.latitude };
             if center.distance_north(place) > height * self.unit / 2.0
                 || place.distance(beside) > width * self.unit / 2.0
             {
@@ -90,7 +90,7 @@ impl Shape {
     }
 
     /// The cells that cover the shape, in Redis's search order: the center's cell, then its neighbours.
-    pub(super) fn cells(&self, center: Place) -> Vec<Cell> {
+    pub(super) fn cells(&self, center: Coordinates) -> Vec<Cell> {
         /// The `(east, north)` offsets of a cell and its neighbours.
         const AROUND: [(i32, i32); 9] =
             [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)];
@@ -133,7 +133,7 @@ impl Shape {
     }
 
     /// The step of cells that are about as large as the shape.
-    fn step(&self, center: Place) -> u32 {
+    fn step(&self, center: Coordinates) -> u32 {
         let reach = match self.extent {
             Extent::Circle(radius) => radius,
             Extent::Box { width, height } => {

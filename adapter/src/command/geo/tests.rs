@@ -3,7 +3,7 @@
 
 use std::f64::consts::PI;
 
-use super::grid::{FINEST, Place, SCORES};
+use super::grid::{Coordinates, FINEST, SCORES};
 use super::query::keys_of_radius;
 use super::trigonometry::{asin, cos, sin};
 use crate::memory::transcript::replay;
@@ -16,9 +16,11 @@ fn geo_commands_match_redis_7_2() {
 #[test]
 fn a_score_decodes_to_the_center_of_its_cell() {
     for number in 0..1000 {
-        let place =
-            Place { longitude: f64::from(number) * 0.359 - 179.0, latitude: f64::from(number) * 0.17 - 85.0 };
-        let middle = Place::of_score(place.score() as f64);
+        let place = Coordinates {
+            longitude: f64::from(number) * 0.359 - 179.0,
+            latitude: f64::from(number) * 0.17 - 85.0,
+        };
+        let middle = Coordinates::of_score(place.score() as f64);
         assert_eq!(middle.score(), place.score());
         assert!((middle.longitude - place.longitude).abs() < 360.0 / f64::from(1 << FINEST));
         let borders = SCORES.borders(SCORES.cell(place, 3));

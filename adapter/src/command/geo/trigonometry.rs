@@ -13,10 +13,10 @@ use rustc_apfloat::ieee::{Double, Quad};
 use rustc_apfloat::{Float, FloatConvert};
 
 /// A double-double: the unevaluated sum of a double and a much smaller correction.
-type Parts = (f64, f64);
+type DoubleDouble = (f64, f64);
 
-const HALF_TURN: Parts = (PI, 1.224_646_799_147_353_2e-16);
-const QUARTER_TURN: Parts = (FRAC_PI_2, 6.123_233_995_736_766e-17);
+const HALF_TURN: DoubleDouble = (PI, 1.224_646_799_147_353_2e-16);
+const QUARTER_TURN: DoubleDouble = (FRAC_PI_2, 6.123_233_995_736_766e-17);
 
 /// From this angle on, the sine is derived from the nearest table entry.
 const TABLE_FROM: f64 = 0.25;
@@ -56,23 +56,23 @@ pub(super) fn asin(sine: f64) -> f64 {
 }
 
 /// Fast2Sum: the exact sum as a double-double. `small` must have the smaller magnitude.
-fn sum(great: f64, small: f64) -> Parts {
+fn sum(great: f64, small: f64) -> DoubleDouble {
     let sum = great + small;
     (sum, small - (sum - great))
 }
 
 /// A table entry: the sine as a double-double, and the cosine.
-struct Known {
-    sine: Parts,
+struct TableEntry {
+    sine: DoubleDouble,
     cosine: f64,
 }
 
-static TABLE: LazyLock<Vec<Known>> = LazyLock::new(|| {
+static TABLE: LazyLock<Vec<TableEntry>> = LazyLock::new(|| {
     let last = (FRAC_PI_2 * DENSITY).round() as u32;
-    (0..=last).map(|index| Known::new(f64::from(index) / DENSITY)).collect()
+    (0..=last).map(|index| TableEntry::new(f64::from(index) / DENSITY)).collect()
 });
 
-impl Known {
+impl TableEntry {
     fn new(angle: f64) -> Self {
         let quad =
             |number: f64| -> Quad { Double::from_bits(number.to_bits().into()).convert(&mut false).value };
@@ -100,7 +100,7 @@ impl Known {
 }
 
 /// The sine of an angle between 0 and π/2.
-fn sine((high, low): Parts) -> Parts {
+fn sine((high, low): DoubleDouble) -> DoubleDouble {
     if high < TABLE_FROM {
         let square = high * high;
         let series = [
@@ -125,7 +125,7 @@ fn sine((high, low): Parts) -> Parts {
 }
 
 /// The arcsine of a number between 0 and 1/2: a series estimate refined by Newton's method.
-fn arcsine((high, low): Parts) -> Parts {
+fn arcsine((high, low): DoubleDouble) -> DoubleDouble {
     let square = high * high;
     let series = [1.0 / 6.0, 3.0 / 40.0, 5.0 / 112.0, 35.0 / 1152.0, 63.0 / 2816.0, 231.0 / 13_312.0];
     let series = series.iter().rev().fold(0.0, |sum, factor| sum * square + factor);

@@ -1,6 +1,6 @@
 //! HGETEX, HSETEX and HGETDEL of Redis 8, which access fields and also expire or delete them.
 
-use super::expire::Form;
+use super::expire::TimeFormat;
 use super::named::{self, BAD_COUNT};
 use crate::Reply;
 use crate::command::arg::{int, is, meta_of, parse_i64};
@@ -40,7 +40,7 @@ pub(super) fn hgetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
     let key = call.key();
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     let now = keyspace.now_ms();
-    let Options { time, fields, .. } = Options::parse(&*keyspace, call.from(2), Wording::HGETEX, now)?;
+    let Options { time, fields, .. } = Options::parse(&*keyspace, call.from(2), Syntax::HGETEX, now)?;
     if meta.is_none() {
         return Ok(Reply::Array(vec![Reply::Null; fields.len()]));
     }
@@ -70,7 +70,7 @@ pub(super) fn hgetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
 pub(super) fn hsetex(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, now) = (call.key(), keyspace.now_ms());
     let Options { time, condition, must_exist, fields: pairs } =
-        Options::parse(&*keyspace, call.from(2), Wording::HSETEX, now)?;
+        Options::parse(&*keyspace, call.from(2), Syntax::HSETEX, now)?;
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     if must_exist.is_some_and(|must_exist| must_exist != meta.is_some()) {
         return Ok(Reply::Integer(0));
@@ -131,7 +131,7 @@ enum Condition {
 
 /// The syntax differences between HGETEX and HSETEX.
 #[derive(Clone, Copy)]
-struct Wording {
+struct Syntax {
     name: &'static str,
     /// Arguments per field: 1 for a name, 2 for a name and value.
     width: usize,
@@ -140,7 +140,7 @@ struct Wording {
     has_conditions: bool,
 }
 
-impl Wording {
+impl Syntax {
     const HGETEX: Self = Self { name: "hgetex", width: 1, other_time: "PERSIST", has_conditions: false };
     const HSETEX: Self = Self { name: "hsetex", width: 2, other_time: "KEEPTTL", has_conditions: true };
 
@@ -150,10 +150,10 @@ impl Wording {
     }
 
     /// The time format that `EX`, `PX`, `EXAT` or `PXAT` selects.
-    fn form(self, option: &[u8]) -> Option<Form> {
+    fn form(self, option: &[u8]) -> Option<TimeFormat> {
         let forms = [("ex", 1000, true), ("px", 1, true), ("exat", 1000, false), ("pxat", 1, false)];
         let (_, unit, relative) = forms.into_iter().find(|(name, ..)| is(option, name))?;
-        Some(Form { name: self.name, unit, relative })
+        Some(TimeFormat { name: self.name, unit, relative })
     }
 }
 
@@ -170,7 +170,7 @@ struct Options<'a, 'b> {
 }
 
 impl<'a, 'b> Options<'a, 'b> {
-    fn parse(keyspace: &dyn Keyspace, mut args: Args<'a, 'b>, wording: Wording, now: u64) -> Outcome<Self> {
+    fn parse(keyspace: &dyn Keyspace, mut args: Args<'a, 'b>, wording: Syntax, now: u64) -> Outcome<Self> {
         let (mut time, mut condition, mut must_exist, mut fields) = (None, None, None, None);
         let has_key_conditions = wording.has_conditions && recent::enabled(keyspace);
         while let [option, rest @ ..] = args {
@@ -211,7 +211,7 @@ impl<'a, 'b> Options<'a, 'b> {
 }
 
 /// Parses the count after `FIELDS`, and splits the rest into the fields and the remaining arguments.
-fn take_fields<'a, 'b>(args: Args<'a, 'b>, wording: Wording) -> Outcome<(Args<'a, 'b>, Args<'a, 'b>)> {
+fn take_fields<'a, 'b>(args: Args<'a, 'b>, wording: Syntax) -> Outcome<(Args<'a, 'b>, Args<'a, 'b>)> {
     let (count, rest) = args.split_first().ok_or(TOO_FEW)?;
     let count = parse_i64(count).and_then(|count| i32::try_from(count).ok()).filter(|count| *count > 0);
     let count = usize::try_from(count.ok_or(BAD_NUMBER)?).map_err(|_| BAD_NUMBER)?;

@@ -11,7 +11,7 @@ use crate::events::Class;
 use crate::keyspace::{FieldMeta, Keyspace, KeyspaceMut, Kind, gather};
 
 /// The maximum expiry time of a field in Unix milliseconds. Redis limits it to 46 bits.
-pub(crate) const LAST_DEADLINE: u64 = (1 << 46) - 1;
+pub(crate) const MAX_FIELD_DEADLINE: u64 = (1 << 46) - 1;
 
 const NEGATIVE: Stop = Stop::text("ERR invalid expire time, must be >= 0");
 
@@ -24,7 +24,7 @@ const DELETED: Reply = Reply::Integer(2);
 
 /// The format of a command's time argument.
 #[derive(Clone, Copy)]
-pub(super) struct Form {
+pub(super) struct TimeFormat {
     /// The command's name, for its error.
     pub(super) name: &'static str,
     /// Milliseconds per unit.
@@ -35,25 +35,25 @@ pub(super) struct Form {
 
 /// `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hexpire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "hexpire", unit: 1000, relative: true })
+    set(keyspace, call, TimeFormat { name: "hexpire", unit: 1000, relative: true })
 }
 
 /// `HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hpexpire(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "hpexpire", unit: 1, relative: true })
+    set(keyspace, call, TimeFormat { name: "hpexpire", unit: 1, relative: true })
 }
 
 /// `HEXPIREAT key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hexpireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "hexpireat", unit: 1000, relative: false })
+    set(keyspace, call, TimeFormat { name: "hexpireat", unit: 1000, relative: false })
 }
 
 /// `HPEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field …]`
 pub(super) fn hpexpireat(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
-    set(keyspace, call, Form { name: "hpexpireat", unit: 1, relative: false })
+    set(keyspace, call, TimeFormat { name: "hpexpireat", unit: 1, relative: false })
 }
 
-fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: Form) -> Outcome<Reply> {
+fn set(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, form: TimeFormat) -> Outcome<Reply> {
     let key = call.key();
     let meta = meta_of(&*keyspace, key, Kind::Hash)?;
     let now = keyspace.now_ms();
@@ -108,16 +108,18 @@ pub(in crate::command) fn has_recent_conditions(args: &[&[u8]]) -> bool {
     args.get(3..).and_then(free_form).is_some()
 }
 
-impl Form {
+impl TimeFormat {
     /// Converts the argument to an expiry time in log time.
     pub(super) fn deadline(self, keyspace: &dyn Keyspace, number: i64, now: u64) -> Outcome<u64> {
         let number = u64::try_from(number).map_err(|_| NEGATIVE)?;
         let base = if self.relative { now } else { 0 };
         let deadline = number.checked_mul(self.unit).and_then(|time| time.checked_add(base));
         let deadline = deadline
-            .filter(|deadline| *deadline <= LAST_DEADLINE)
+            .filter(|deadline| *deadline <= MAX_FIELD_DEADLINE)
             .ok_or_else(|| Stop::say(format!("ERR invalid expire time in '{}' command", self.name)))?;
-        Ok(to_log_time(keyspace, deadline.cast_signed(), !self.relative)?.cast_unsigned().min(LAST_DEADLINE))
+        Ok(to_log_time(keyspace, deadline.cast_signed(), !self.relative)?
+            .cast_unsigned()
+            .min(MAX_FIELD_DEADLINE))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::Reply;
 use crate::command::arg::{int, is, meta_of};
-use crate::command::random::{self, Chance};
+use crate::command::random::{self, SeededRng};
 use crate::command::scan::{self, Pager};
 use crate::command::{Call, text};
 use crate::error::{Outcome, Stop};
@@ -67,7 +67,7 @@ pub(super) fn hscan(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 /// `HRANDFIELD key [count [WITHVALUES]]`: a negative count picks with repeats.
 pub(super) fn hrandfield(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let key = call.key();
-    let chance = &mut Chance::new(call.seed);
+    let chance = &mut SeededRng::new(call.seed);
     let visit: &mut random::Visit<'_> =
         &mut |from, each| keyspace.hash_visit(key, from, &mut |point, field, _| each(point, field));
     let Some((count, with_values)) = parse_count(call.from(2))? else {

@@ -1,6 +1,6 @@
 //! PFADD, PFCOUNT, PFMERGE.
 
-use super::sketch::{LONGEST_SPARSE, Registers, Sketch, count};
+use super::sketch::{MAX_SPARSE_BYTES, Registers, Sketch, count};
 use super::stored::{self, Stored};
 use super::{REGISTERS, counts};
 use crate::Reply;
@@ -16,13 +16,13 @@ pub(super) fn pfadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
     let mut changed = old.is_none();
     let mut sketch = old.as_ref().map_or_else(Sketch::new, |old| old.sketch.clone());
     if !sketch.is_dense() {
-        keyspace.count_work(elements.len() as u64 * LONGEST_SPARSE as u64);
+        keyspace.count_work(elements.len() as u64 * MAX_SPARSE_BYTES as u64);
     }
     for element in elements {
         changed |= sketch.add(element)?;
     }
     if changed {
-        sketch.outdate_count();
+        sketch.invalidate_count();
         stored::write(keyspace, key, old.as_ref(), &sketch)?;
     }
     Ok(Reply::Integer(i64::from(changed)))
@@ -32,7 +32,7 @@ pub(super) fn pfadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<
 pub(super) fn pfcount(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let sketches = read_all(keyspace, call.from(1))?;
     if let [Some(only)] = &sketches[..]
-        && let Some(count) = only.sketch.noted_count()
+        && let Some(count) = only.sketch.cached_count()
     {
         return Ok(Reply::count(count));
     }
@@ -53,7 +53,7 @@ pub(super) fn pfmerge(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     for (register, value) in registers.into_iter().enumerate().filter(|(_, value)| *value > 0) {
         sketch.raise(register, value)?;
     }
-    sketch.outdate_count();
+    sketch.invalidate_count();
     stored::write(keyspace, call.key(), old, &sketch)?;
     keyspace.notify(Class::String, "pfadd", call.key());
     Ok(Reply::OK)

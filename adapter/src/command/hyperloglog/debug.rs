@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::sketch::{LONGEST_SPARSE, Sketch};
+use super::sketch::{MAX_SPARSE_BYTES, Sketch};
 use super::{REGISTERS, stored};
 use crate::Reply;
 use crate::command::arg::is;
@@ -47,7 +47,7 @@ fn decode(sketch: &Sketch) -> Outcome<Reply> {
 /// The number of elements that the self-test adds. Redis adds ten million and blocks all clients meanwhile.
 const ELEMENTS: u64 = 10_000;
 /// The work charged for the self-test, roughly the bytes that it scans.
-const WORK: u64 = ELEMENTS * LONGEST_SPARSE as u64;
+const WORK: u64 = ELEMENTS * MAX_SPARSE_BYTES as u64;
 
 /// `PFSELFTEST`: checks that the sparse and dense encodings agree and that estimates are within the error bound.
 pub(super) fn pfselftest(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
@@ -70,7 +70,7 @@ fn check(elements: u64, sparse: &Sketch, dense: &Sketch) -> Outcome<()> {
     if sparse.registers()? != dense.registers()? {
         return Err(Stop::text("ERR TESTFAILED dense/sparse disagree"));
     }
-    if sparse.is_dense() && elements < LONGEST_SPARSE as u64 / 4 {
+    if sparse.is_dense() && elements < MAX_SPARSE_BYTES as u64 / 4 {
         return Err(Stop::text("ERR TESTFAILED sparse encoding not used"));
     }
     // Allow six standard errors, plus one for a collision at low cardinality.

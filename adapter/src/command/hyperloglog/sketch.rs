@@ -19,7 +19,7 @@ const MAGIC: &[u8] = b"HYLL";
 /// Bytes of the header.
 const HEADER: usize = 16;
 /// The offset of the encoding byte.
-const FORM: usize = 4;
+const ENCODING_OFFSET: usize = 4;
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 /// The offset of the cached cardinality.
@@ -28,9 +28,9 @@ const COUNT: usize = 8;
 const OUTDATED: u8 = 0x80;
 
 /// A sparse sketch that would exceed this size is converted to dense (`hll-sparse-max-bytes`).
-pub(super) const LONGEST_SPARSE: usize = 3000;
+pub(super) const MAX_SPARSE_BYTES: usize = 3000;
 /// The maximum size of a valid sketch: a two-byte opcode per register.
-pub(super) const LONGEST: usize = HEADER + 2 * REGISTERS;
+pub(super) const MAX_BYTES: usize = HEADER + 2 * REGISTERS;
 
 /// All registers, a byte for each.
 pub(super) type Registers = [u8; REGISTERS];
@@ -46,22 +46,22 @@ impl Sketch {
     /// An empty sparse sketch.
     pub(super) fn new() -> Self {
         let mut header = [0; HEADER];
-        header[..FORM].copy_from_slice(MAGIC);
-        header[FORM] = SPARSE;
+        header[..ENCODING_OFFSET].copy_from_slice(MAGIC);
+        header[ENCODING_OFFSET] = SPARSE;
         Self { header, body: sparse::zeros(REGISTERS) }
     }
 
     /// Parses a string value. Sparse opcodes are validated only when the registers are read.
     pub(super) fn parse(value: &[u8]) -> Outcome<Self> {
         let (header, body) = value.split_first_chunk::<HEADER>().ok_or(NOT_A_SKETCH)?;
-        let is_whole = match header[FORM] {
+        let is_whole = match header[ENCODING_OFFSET] {
             DENSE => body.len() == dense::SIZE,
             form => form == SPARSE,
         };
         if !header.starts_with(MAGIC) || !is_whole {
             return Err(NOT_A_SKETCH);
         }
-        if value.len() > LONGEST {
+        if value.len() > MAX_BYTES {
             return Err(CORRUPTED);
         }
         Ok(Self { header: *header, body: body.to_vec() })
@@ -73,7 +73,7 @@ impl Sketch {
     }
 
     pub(super) fn is_dense(&self) -> bool {
-        self.header[FORM] == DENSE
+        self.header[ENCODING_OFFSET] == DENSE
     }
 
     /// The runs of a sparse sketch.
@@ -82,13 +82,13 @@ impl Sketch {
     }
 
     /// The cardinality cached in the header, unless it is stale.
-    pub(super) fn noted_count(&self) -> Option<u64> {
+    pub(super) fn cached_count(&self) -> Option<u64> {
         let (_, count) = self.header.split_last_chunk::<{ HEADER - COUNT }>()?;
         (count[7] & OUTDATED == 0).then_some(u64::from_le_bytes(*count))
     }
 
     /// Marks the cached cardinality as stale.
-    pub(super) fn outdate_count(&mut self) {
+    pub(super) fn invalidate_count(&mut self) {
         self.header[HEADER - 1] |= OUTDATED;
     }
 
@@ -101,10 +101,12 @@ impl Sketch {
     /// Raises a register to a non-zero value. Returns whether it changed.
     pub(super) fn raise(&mut self, register: usize, value: u8) -> Outcome<bool> {
         if !self.is_dense() {
-            match sparse::raise(&mut self.body, register, value, LONGEST_SPARSE - HEADER).ok_or(CORRUPTED)? {
+            match sparse::raise(&mut self.body, register, value, MAX_SPARSE_BYTES - HEADER)
+                .ok_or(CORRUPTED)?
+            {
                 Raised::No => return Ok(false),
                 Raised::Yes => {
-                    self.outdate_count();
+                    self.invalidate_count();
                     return Ok(true);
                 }
                 Raised::TooMuch => self.make_dense()?,
@@ -123,7 +125,7 @@ impl Sketch {
         for (register, value) in registers.into_iter().enumerate().filter(|(_, value)| *value > 0) {
             dense::raise(&mut self.body, register, value);
         }
-        self.header[FORM] = DENSE;
+        self.header[ENCODING_OFFSET] = DENSE;
         Ok(())
     }
 

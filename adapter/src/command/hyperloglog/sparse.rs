@@ -12,13 +12,13 @@
 use std::fmt;
 
 /// The largest register value that the sparse encoding can hold.
-const MOST_VALUE: u8 = 32;
+const MAX_VALUE: u8 = 32;
 /// The longest run of a value.
-const LONGEST_RUN: usize = 4;
+const MAX_VALUE_RUN: usize = 4;
 /// The longest run of zeros in one byte.
-const LONGEST_SHORT: usize = 64;
+const MAX_SHORT_ZERO_RUN: usize = 64;
 /// The number of opcodes scanned for mergeable runs after a change.
-const JOINED: usize = 5;
+const MERGE_WINDOW: usize = 5;
 
 /// Neighbouring registers with the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ fn read(body: &[u8]) -> Option<Run> {
 fn write(len: usize, value: u8, out: &mut Vec<u8>) {
     let stored = (len - 1) as u16;
     match value {
-        0 if len <= LONGEST_SHORT => out.push(stored as u8),
+        0 if len <= MAX_SHORT_ZERO_RUN => out.push(stored as u8),
         0 => out.extend((stored | 0x4000).to_be_bytes()),
         _ => out.push(0x80 | (value - 1) << 2 | stored as u8),
     }
@@ -99,7 +99,7 @@ pub(super) enum Raised {
 /// Raises a register to a non-zero `value`, without growing `body` beyond `room` bytes. Returns `None` if no run covers
 /// the register.
 pub(super) fn raise(body: &mut Vec<u8>, register: usize, value: u8, room: usize) -> Option<Raised> {
-    if value > MOST_VALUE {
+    if value > MAX_VALUE {
         return Some(Raised::TooMuch);
     }
     let (mut before, mut at, mut first) = (0, 0, 0);
@@ -128,13 +128,13 @@ pub(super) fn raise(body: &mut Vec<u8>, register: usize, value: u8, room: usize)
     Some(Raised::Yes)
 }
 
-/// Merges adjacent runs of equal value that fit in one opcode, scanning `JOINED` opcodes from `at`.
+/// Merges adjacent runs of equal value that fit in one opcode, scanning `MERGE_WINDOW` opcodes from `at`.
 fn join(body: &mut Vec<u8>, mut at: usize) {
-    for _ in 0..JOINED {
+    for _ in 0..MERGE_WINDOW {
         let Some(run) = read(&body[at..]) else { return };
         let next = read(&body[at + run.size..]).filter(|next| next.value == run.value && run.value > 0);
         match next {
-            Some(next) if run.len + next.len <= LONGEST_RUN => {
+            Some(next) if run.len + next.len <= MAX_VALUE_RUN => {
                 let mut joined = Vec::with_capacity(1);
                 write(run.len + next.len, run.value, &mut joined);
                 body.splice(at..at + 2, joined);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::sketch::{LONGEST, Sketch};
+use super::sketch::{MAX_BYTES, Sketch};
 use crate::command::arg::meta_of;
 use crate::error::Outcome;
 use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
@@ -19,7 +19,7 @@ pub(super) struct Stored {
 pub(super) fn read(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Stored>> {
     let Some(meta) = meta_of(keyspace, key, Kind::String)? else { return Ok(None) };
     // Read one extra byte to detect an oversized value.
-    let value = keyspace.string_range(key, 0, LONGEST as u64 + 1)?;
+    let value = keyspace.string_range(key, 0, MAX_BYTES as u64 + 1)?;
     Ok(Some(Stored { sketch: Sketch::parse(&value)?, value, deadline: meta.deadline }))
 }
 

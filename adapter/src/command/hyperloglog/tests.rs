@@ -3,7 +3,7 @@
 
 use proptest::prelude::*;
 
-use super::sketch::{LONGEST_SPARSE, Sketch};
+use super::sketch::{MAX_SPARSE_BYTES, Sketch};
 use super::{REGISTERS, counts, dense};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
@@ -25,7 +25,7 @@ fn a_sketch_becomes_dense_when_it_would_be_longer_than_redis_allows() {
         }
         longest = longest.max(sketch.to_bytes().len());
     }
-    assert!((LONGEST_SPARSE - 3..=LONGEST_SPARSE).contains(&longest), "{longest}");
+    assert!((MAX_SPARSE_BYTES - 3..=MAX_SPARSE_BYTES).contains(&longest), "{longest}");
     assert_eq!(sketch.to_bytes().len(), 16 + dense::SIZE);
 }
 

@@ -7,7 +7,7 @@ use rustc_apfloat::ieee::X87DoubleExtended;
 use super::literal::{self, Literal};
 
 /// The longest text that Redis reads as a long double, bytes (`MAX_LONG_DOUBLE_CHARS` - 1).
-const LONGEST: usize = 5 * 1024 - 1;
+const MAX_LEN: usize = 5 * 1024 - 1;
 
 /// The maximum decimal places that Redis prints (`%.17Lf`).
 const FRACTION_DIGITS: u32 = 17;
@@ -33,7 +33,7 @@ impl Extended {
     /// Parses a number like Redis's `string2ld`. Rejects trailing text, whitespace, NaN, overflow and underflow to
     /// zero. `inf` is accepted.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
-        if bytes.len() > LONGEST {
+        if bytes.len() > MAX_LEN {
             return None;
         }
         let (negative, literal) = literal::read(bytes)?;
@@ -165,6 +165,6 @@ mod tests {
         {
             assert_eq!(Extended::parse(text.as_bytes()), None, "{text}");
         }
-        assert_eq!(Extended::parse(&b"0".repeat(LONGEST + 1)), None);
+        assert_eq!(Extended::parse(&b"0".repeat(MAX_LEN + 1)), None);
     }
 }

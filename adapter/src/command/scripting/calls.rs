@@ -1,6 +1,6 @@
 //! Records the commands that scripts call, for command statistics and `MONITOR`.
 //!
-//! Every node runs a script, but only the process that proposed it (`Terms::origin`) reports its calls. Other nodes
+//! Every node runs a script, but only the process that proposed it (`ScriptContext::origin`) reports its calls. Other nodes
 //! neither count nor time them. Calls are reported once the script can no longer be rolled back.
 
 use std::collections::BTreeMap;
@@ -14,16 +14,16 @@ use crate::command::Spec;
 use crate::events::Report;
 
 /// Once a run has recorded this many argument bytes for `MONITOR`, further calls are only counted.
-const MOST_SHOWN: usize = 8 << 20;
+const MAX_MONITOR_BYTES: usize = 8 << 20;
 
 /// The maximum number of distinct error codes, and of ACL denials, recorded per run.
-const MOST_ERRORS: usize = 32;
+const MAX_ERRORS: usize = 32;
 
 /// The calls made by one run of a script.
 #[derive(Clone, Debug, Default)]
 pub struct Calls {
     /// Statistics per command.
-    pub counted: Vec<Tally>,
+    pub counted: Vec<CallStats>,
     /// The database and arguments of each call; empty unless the observer is monitoring.
     pub shown: Vec<(u8, Vec<Bytes>)>,
     /// Error replies by error code, excluding an error that became the script's own reply.
@@ -51,7 +51,7 @@ pub struct Denial {
 
 /// Call statistics for one command.
 #[derive(Clone, Copy, Debug)]
-pub struct Tally {
+pub struct CallStats {
     /// The command, or the subcommand.
     pub spec: &'static Spec,
     /// Calls executed.
@@ -88,7 +88,7 @@ pub fn observe(observer: Arc<dyn Observer>) {
 }
 
 /// Passes the calls of a run to the observer.
-pub(crate) fn tell(calls: &Calls) {
+pub(crate) fn report(calls: &Calls) {
     if let Some(observer) = &*OBSERVER.read().unwrap_or_else(PoisonError::into_inner) {
         observer.hear(calls);
     }
@@ -96,7 +96,7 @@ pub(crate) fn tell(calls: &Calls) {
 
 impl Report for Calls {
     fn deliver(&self) {
-        tell(self);
+        report(self);
     }
 }
 
@@ -110,7 +110,7 @@ impl Calls {
 
     fn count_last_error(&mut self) {
         if let Some(word) = self.last_error.take()
-            && (self.errors.len() < MOST_ERRORS || self.errors.contains_key(&word))
+            && (self.errors.len() < MAX_ERRORS || self.errors.contains_key(&word))
         {
             *self.errors.entry(word).or_default() += 1;
         }
@@ -128,7 +128,7 @@ impl Calls {
 
     /// Records an ACL denial.
     pub(super) fn deny(&mut self, user: &User, denied: Denied, called: Called<'_, '_>) {
-        if self.denials.len() < MOST_ERRORS {
+        if self.denials.len() < MAX_ERRORS {
             let object = Bytes::copy_from_slice(&denied.object(called));
             self.denials.push(Denial { denied, object, user: user.name.clone() });
         }
@@ -140,10 +140,10 @@ impl Calls {
         self.tally(spec).refused += 1;
     }
 
-    fn tally(&mut self, spec: &'static Spec) -> &mut Tally {
+    fn tally(&mut self, spec: &'static Spec) -> &mut CallStats {
         let known = self.counted.iter().rposition(|tally| std::ptr::eq(tally.spec, spec));
         let place = known.unwrap_or_else(|| {
-            self.counted.push(Tally { spec, times: 0, failed: 0, refused: 0, took: Duration::ZERO });
+            self.counted.push(CallStats { spec, times: 0, failed: 0, refused: 0, took: Duration::ZERO });
             self.counted.len() - 1
         });
         &mut self.counted[place]
@@ -168,9 +168,13 @@ impl Calls {
         tally.times += 1;
         tally.failed += u64::from(error.is_some());
         tally.took += began.elapsed();
-        if self.shows && self.bytes < MOST_SHOWN {
+        if self.shows && self.bytes < MAX_MONITOR_BYTES {
             self.bytes += args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum::<usize>();
             self.shown.push((database, args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect()));
         }
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::CallStats as Tally;

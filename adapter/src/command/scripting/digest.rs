@@ -55,18 +55,18 @@ pub(crate) fn decode(stored: Option<&[u8]>) -> Option<u64> {
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
-    use crate::command::{ReadRoom, run_in_entry};
+    use crate::command::{ReadBudget, run_in_entry};
     use crate::keyspace::Keyspace;
     use crate::memory::MemoryKeyspace;
 
     /// The digest after these calls.
-    fn behind(calls: &[&[&str]]) -> u64 {
+    fn digest_after(calls: &[&[&str]]) -> u64 {
         let mut keyspace = MemoryKeyspace::new(1000);
         keyspace.set_revision(1);
         for call in calls {
             let args: Vec<&[u8]> = call.iter().map(|arg| arg.as_bytes()).collect();
             // Some are meant to fail.
-            let _ = run_in_entry(&mut keyspace, Some(0), &args, 5, &mut ReadRoom::default());
+            let _ = run_in_entry(&mut keyspace, Some(0), &args, 5, &mut ReadBudget::default());
             assert_eq!(keyspace.selected(), 0);
         }
         keyspace.select(DIGEST);
@@ -78,13 +78,13 @@ mod tests {
     #[test]
     fn the_digest_covers_the_arguments_and_database_of_each_write() {
         let all = [
-            behind(&[]),
-            behind(&[SET]),
-            behind(&[SET, SET]),
-            behind(&[&["EVAL", "redis.call('SET', KEYS[1], ARGV[1])", "1", "kv", ""]]),
-            behind(&[&["EVAL", "redis.call('SET', 'k', 'v') redis.call('SET', 'k', 'v')", "0"]]),
-            behind(&[&["EVAL", "redis.call('SELECT', 1) redis.call('SET', 'k', 'v')", "0"]]),
-            behind(&[&["EVAL", "redis.call('SET', 'k', 'v') error('an error of its own')", "0"]]),
+            digest_after(&[]),
+            digest_after(&[SET]),
+            digest_after(&[SET, SET]),
+            digest_after(&[&["EVAL", "redis.call('SET', KEYS[1], ARGV[1])", "1", "kv", ""]]),
+            digest_after(&[&["EVAL", "redis.call('SET', 'k', 'v') redis.call('SET', 'k', 'v')", "0"]]),
+            digest_after(&[&["EVAL", "redis.call('SELECT', 1) redis.call('SET', 'k', 'v')", "0"]]),
+            digest_after(&[&["EVAL", "redis.call('SET', 'k', 'v') error('an error of its own')", "0"]]),
         ];
         let (last, others) = all.split_last().unwrap();
         assert_eq!(*last, all[1], "what is written counts, not what is answered");
@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn reads_rollbacks_and_plain_commands_leave_the_digest_unchanged() {
         let endless = "redis.call('SET', 'k', 'w') while true do end";
-        let before = behind(&[SET]);
+        let before = digest_after(&[SET]);
         for call in [
             &["EVAL", "return redis.call('GET', 'k')", "0"][..],
             &["EVAL", "return redis.pcall('INCR', 'k')", "0"],
@@ -106,7 +106,7 @@ mod tests {
             &["SCRIPT", "FLUSH"],
             &["FUNCTION", "FLUSH"],
         ] {
-            assert_eq!(behind(&[SET, call]), before, "{call:?}");
+            assert_eq!(digest_after(&[SET, call]), before, "{call:?}");
         }
     }
 }

@@ -1,22 +1,22 @@
 //! Execution of EVAL, EVALSHA, FCALL and their read-only variants.
 
 use bytes::Bytes;
-use script::{Failed, Library, Room, Script};
+use script::{Failed, Library, Script, StateKind};
 
 use super::calls::{self, Calls};
 use super::clock::Clock;
+use super::context::{self, ScriptContext};
 use super::host::{Commands, Data};
-use super::terms::{self, Terms};
 use super::worker::{Worker, with_worker};
 use super::{WITH_SHARED_STATE, digest, evaluated, functions, scripts};
 use crate::Reply;
-use crate::command::{Call, ReadRoom, resolve, text};
+use crate::command::{Call, ReadBudget, resolve, text};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 
 /// The cluster version from which `FCALL` ignores the case of a function name.
 const WITH_CASELESS_FUNCTIONS: u16 = 4;
-/// The cluster version from which the reads of an abandoned attempt do not count against the [`ReadRoom`].
+/// The cluster version from which the reads of an abandoned attempt do not count against the [`ReadBudget`].
 const WITH_UNCOUNTED_ATTEMPTS: u16 = 6;
 
 const TOO_MANY_KEYS: Stop = Stop::text("ERR Number of keys can't be greater than number of args");
@@ -37,47 +37,51 @@ enum Named {
 }
 
 /// The script or function to run.
-enum Runs {
+enum Executable {
     Script(Script),
     Function(Library, Bytes),
 }
 
-pub(super) fn eval(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
-    run(Data::Write(keyspace), Named::Source, call, Terms::default(), room)
+pub(super) fn eval(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadBudget) -> Outcome<Reply> {
+    run(Data::Write(keyspace), Named::Source, call, ScriptContext::default(), room)
 }
 
 pub(super) fn evalsha(
     keyspace: &mut dyn KeyspaceMut,
     call: &Call<'_>,
-    room: &mut ReadRoom,
+    room: &mut ReadBudget,
 ) -> Outcome<Reply> {
-    run(Data::Write(keyspace), Named::Hash, call, Terms::default(), room)
+    run(Data::Write(keyspace), Named::Hash, call, ScriptContext::default(), room)
 }
 
-pub(super) fn fcall(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, room: &mut ReadRoom) -> Outcome<Reply> {
-    run(Data::Write(keyspace), Named::Function, call, Terms::default(), room)
+pub(super) fn fcall(
+    keyspace: &mut dyn KeyspaceMut,
+    call: &Call<'_>,
+    room: &mut ReadBudget,
+) -> Outcome<Reply> {
+    run(Data::Write(keyspace), Named::Function, call, ScriptContext::default(), room)
 }
 
 pub(super) fn eval_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    run(Data::Read(keyspace), Named::Source, call, terms::of_reads(), &mut ReadRoom::default())
+    run(Data::Read(keyspace), Named::Source, call, context::of_reads(), &mut ReadBudget::default())
 }
 
 pub(super) fn evalsha_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    run(Data::Read(keyspace), Named::Hash, call, terms::of_reads(), &mut ReadRoom::default())
+    run(Data::Read(keyspace), Named::Hash, call, context::of_reads(), &mut ReadBudget::default())
 }
 
 pub(super) fn fcall_ro(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    run(Data::Read(keyspace), Named::Function, call, terms::of_reads(), &mut ReadRoom::default())
+    run(Data::Read(keyspace), Named::Function, call, context::of_reads(), &mut ReadBudget::default())
 }
 
 /// `raft.script terms (EVAL | EVALSHA | FCALL | EVAL_RO | EVALSHA_RO | FCALL_RO) …`. The read-only variants are wrapped
 /// for users with restricted permissions.
-pub(super) fn under_terms(
+pub(super) fn run_with_context(
     keyspace: &mut dyn KeyspaceMut,
     call: &Call<'_>,
-    room: &mut ReadRoom,
+    room: &mut ReadBudget,
 ) -> Outcome<Reply> {
-    let (terms, args) = (Terms::decode(call.arg(1))?, call.from(2));
+    let (terms, args) = (ScriptContext::decode(call.arg(1))?, call.from(2));
     let name = resolve(args)?.name;
     let named = match name.strip_suffix("_ro").unwrap_or(name) {
         "eval" => Named::Source,
@@ -99,7 +103,7 @@ pub(super) fn reads_only(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Re
         _ => {
             let name = functions::registered(keyspace, script)?.ok_or(NO_SUCH_FUNCTION)?;
             let library = functions::find(keyspace, &name, worker)?.ok_or(NO_SUCH_FUNCTION)?;
-            Ok(Runs::Function(library, name).flags())
+            Ok(Executable::Function(library, name).flags())
         }
     });
     match flags {
@@ -113,8 +117,8 @@ fn run(
     mut data: Data<'_>,
     named: Named,
     call: &Call<'_>,
-    terms: Terms,
-    room: &mut ReadRoom,
+    terms: ScriptContext,
+    room: &mut ReadBudget,
 ) -> Outcome<Reply> {
     let split = keys_and_args(call, named);
     // As in Redis, a missing function is reported before a bad key count.
@@ -124,7 +128,7 @@ fn run(
         // The previous script on this thread may have had different limits.
         worker.interpreter.limit(terms.limits());
         let runs = find(&mut data, named, call.arg(1), terms.version, worker)?;
-        if let (Data::Write(keyspace), Runs::Script(script), WITH_SHARED_STATE..) =
+        if let (Data::Write(keyspace), Executable::Script(script), WITH_SHARED_STATE..) =
             (&mut data, &runs, terms.version)
         {
             let record_use = if named == Named::Hash { evaluated::touch } else { evaluated::used };
@@ -155,7 +159,13 @@ fn keys_and_args<'a>(call: &Call<'a>, named: Named) -> Outcome<KeysAndArgs<'a>> 
 }
 
 /// Looks up or compiles the script or function that a call names.
-fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &mut Worker) -> Outcome<Runs> {
+fn find(
+    data: &mut Data<'_>,
+    named: Named,
+    name: &[u8],
+    version: u16,
+    worker: &mut Worker,
+) -> Outcome<Executable> {
     match named {
         Named::Source => {
             let parsed = Script::parse(Bytes::copy_from_slice(name)).map_err(Failed::Reply);
@@ -166,9 +176,9 @@ fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &m
             if let (Data::Write(keyspace), ..WITH_SHARED_STATE) = (data, version) {
                 scripts::add_evaluated(&mut **keyspace, &script)?;
             }
-            Ok(Runs::Script(script))
+            Ok(Executable::Script(script))
         }
-        Named::Hash => scripts::find(data.view(), name, worker).map(Runs::Script),
+        Named::Hash => scripts::find(data.view(), name, worker).map(Executable::Script),
         Named::Function => {
             // Earlier cluster versions match the name case-sensitively.
             let name = match version {
@@ -178,12 +188,12 @@ fn find(data: &mut Data<'_>, named: Named, name: &[u8], version: u16, worker: &m
                 }
             };
             let library = functions::find(data.view(), &name, worker)?.ok_or(NO_SUCH_FUNCTION)?;
-            Ok(Runs::Function(library, name))
+            Ok(Executable::Function(library, name))
         }
     }
 }
 
-impl Runs {
+impl Executable {
     /// The declared flags; `None` for a script without a shebang.
     fn flags(&self) -> Option<script::Flags> {
         match self {
@@ -203,8 +213,8 @@ impl Runs {
         keys: &[&[u8]],
         args: &[&[u8]],
         seed: u64,
-        terms: Terms,
-        room: &mut ReadRoom,
+        terms: ScriptContext,
+        room: &mut ReadBudget,
     ) -> Outcome<Reply> {
         let flags = self.flags();
         let says_no_writes = flags.map(|flags| flags.no_writes);
@@ -212,7 +222,7 @@ impl Runs {
         if terms.is_full && allows_oom == Some(false) {
             return Err(text::OUT_OF_MEMORY);
         }
-        let terms = Terms { is_full: terms.is_full && allows_oom != Some(true), ..terms };
+        let terms = ScriptContext { is_full: terms.is_full && allows_oom != Some(true), ..terms };
         if !data.may_be_written() && says_no_writes == Some(false) {
             return Err(MAY_WRITE);
         }
@@ -246,13 +256,13 @@ impl Runs {
             settle(data, matches!(result, Ok(Some(_))));
             if let (Ok(Some(reply)), Some(mut told)) = (&result, told) {
                 told.end(reply.is_error());
-                tell(data, told);
+                report(data, told);
             }
             result
         };
-        match attempt(Room::Warm)? {
+        match attempt(StateKind::Warm)? {
             Some(reply) => Ok(reply),
-            None => Ok(attempt(Room::Fresh)?.unwrap_or(Reply::Null)),
+            None => Ok(attempt(StateKind::Fresh)?.unwrap_or(Reply::Null)),
         }
     }
 }
@@ -274,10 +284,10 @@ fn record(data: &mut Data<'_>, written: digest::Written, clock: Clock) -> Outcom
 }
 
 /// Reports the script's calls. Inside the log, they are delivered with the entry's other events.
-fn tell(data: &mut Data<'_>, told: Calls) {
+fn report(data: &mut Data<'_>, told: Calls) {
     match data.gathered() {
         Some(gathered) => gathered.called(told),
-        None => calls::tell(&told),
+        None => calls::report(&told),
     }
 }
 

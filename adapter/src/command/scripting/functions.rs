@@ -22,10 +22,10 @@ const BAD_FLUSH: Stop = Stop::text("ERR FUNCTION FLUSH only supports SYNC|ASYNC 
 const BAD_POLICY: Stop =
     Stop::text("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
 const TOO_MANY: Stop = Stop::text("ERR too many libraries: FUNCTION DELETE removes one");
-const DAMAGED: Stop = Stop::text("ERR a stored library is incomplete");
+const CORRUPT: Stop = Stop::text("ERR a stored library is incomplete");
 
 /// The maximum number of functions across all libraries.
-const MOST: u64 = 16 * 1024;
+const MAX_FUNCTIONS: u64 = 16 * 1024;
 /// The key prefixes of library sources and of function records.
 const LIBRARY: &[u8] = b"l";
 const FUNCTION: &[u8] = b"f";
@@ -109,8 +109,8 @@ pub(super) fn find(
 ) -> Outcome<Option<Library>> {
     in_database(keyspace, FUNCTIONS, || {
         let Some(place) = keyspace.string(&name_of(FUNCTION, function))? else { return Ok(None) };
-        let (hash, library) = place.split_first_chunk().ok_or(DAMAGED)?;
-        let source = || keyspace.string(&name_of(LIBRARY, library))?.ok_or(DAMAGED);
+        let (hash, library) = place.split_first_chunk().ok_or(CORRUPT)?;
+        let source = || keyspace.string(&name_of(LIBRARY, library))?.ok_or(CORRUPT);
         worker.library(*hash, source).map(Some)
     })
 }
@@ -147,14 +147,14 @@ fn libraries(keyspace: &dyn Keyspace, names: &[impl AsRef<[u8]>]) -> Outcome<Vec
 /// The name of the library that is recorded for a function.
 fn owner(keyspace: &dyn Keyspace, function: &[u8]) -> Outcome<Option<Bytes>> {
     let place = in_database(keyspace, FUNCTIONS, || keyspace.string(&name_of(FUNCTION, function)))?;
-    place.map(|place| place.get(HASH..).map(Bytes::copy_from_slice).ok_or(DAMAGED)).transpose()
+    place.map(|place| place.get(HASH..).map(Bytes::copy_from_slice).ok_or(CORRUPT)).transpose()
 }
 
 /// The names of the libraries that decide whether `new` can be added: those with the name of a new library or
 /// function, or all of them if there may be too many functions afterwards.
 fn affected(keyspace: &dyn Keyspace, new: &[Library]) -> Outcome<Vec<Vec<u8>>> {
     let functions: Vec<&Function> = new.iter().flat_map(Library::functions).collect();
-    let room = MOST.saturating_sub(functions.len() as u64);
+    let room = MAX_FUNCTIONS.saturating_sub(functions.len() as u64);
     let records = in_database(keyspace, FUNCTIONS, || keyspace.key_count())?;
     if records > room && names(keyspace, FUNCTION)?.len() as u64 > room {
         return names(keyspace, LIBRARY);
@@ -217,7 +217,7 @@ fn put(keyspace: &mut dyn KeyspaceMut, new: Vec<Library>, policy: Policy) -> Out
             return Err(Stop::say(format!("ERR Function {name} already exists")));
         }
     }
-    if owners.len() as u64 > MOST {
+    if owners.len() as u64 > MAX_FUNCTIONS {
         return Err(TOO_MANY);
     }
     let selected = keyspace.selected();

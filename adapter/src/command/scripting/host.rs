@@ -7,20 +7,20 @@ use script::{Aborted, Host, LogLevel};
 use super::WITH_SHARED_STATE;
 use super::calls::Calls;
 use super::clock::Clock;
+use super::context::ScriptContext;
 use super::digest::Written;
 use super::metered::Metered;
-use super::terms::Terms;
 use crate::Reply;
 use crate::command::generic::{sort_for_script, sort_ro_for_script};
 use crate::command::pubsub::publish_uncounted;
-use crate::command::random::Chance;
+use crate::command::random::SeededRng;
 use crate::command::zset::zscan_in_hash_order;
 use crate::command::{
-    self, Call, Flags, Group, Handler, ReadRoom, Spec, arg, generic, lookup, recent, stream, subscribers,
+    self, Call, Flags, Group, Handler, ReadBudget, Spec, arg, generic, lookup, recent, stream, subscribers,
     text,
 };
 use crate::error::{Outcome, Stop, StorageError};
-use crate::events::Gathered;
+use crate::events::EventBuffer;
 use crate::keyspace::{Keyspace, KeyspaceMut};
 use crate::reserved::RESERVED;
 
@@ -38,9 +38,9 @@ const WITH_SCRIPT_SORT: u16 = 4;
 const WITH_WAIT: u16 = 4;
 
 /// The cluster version from which scripts may call all blocking commands. In a script they return at once.
-const WITH_ALL_THAT_WAIT: u16 = 4;
+const WITH_ALL_BLOCKING: u16 = 4;
 /// The blocking commands that scripts may not call before that version.
-const NOT_BEFORE: [&str; 6] = ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
+const LEGACY_NOSCRIPT: [&str; 6] = ["blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"];
 
 /// `INFO` in a script: the fields that are equal on all nodes. Changing it needs a new cluster version.
 const INFO: &str = "# Server\r\nredis_version:7.4.0\r\n\r\n# Replication\r\nrole:master\r\n";
@@ -68,7 +68,7 @@ impl Data<'_> {
     }
 
     /// The event buffer of the log entry; `None` outside the log.
-    pub(super) fn gathered(&mut self) -> Option<&mut Gathered> {
+    pub(super) fn gathered(&mut self) -> Option<&mut EventBuffer> {
         match self {
             Self::Read(_) => None,
             Self::ReadInLog(keyspace) | Self::Write(keyspace) => Some(keyspace.gathered()),
@@ -79,8 +79,8 @@ impl Data<'_> {
 /// Runs the commands of one run of a script.
 pub(super) struct Commands<'r, 'k> {
     data: &'r mut Data<'k>,
-    room: &'r mut ReadRoom,
-    terms: Terms,
+    room: &'r mut ReadBudget,
+    terms: ScriptContext,
     /// The script declares `no-writes`, which applies even if `data` is writable.
     is_read_only: bool,
     seed: u64,
@@ -101,8 +101,8 @@ pub(super) struct Commands<'r, 'k> {
 impl<'r, 'k> Commands<'r, 'k> {
     pub(super) fn new(
         data: &'r mut Data<'k>,
-        room: &'r mut ReadRoom,
-        terms: Terms,
+        room: &'r mut ReadBudget,
+        terms: ScriptContext,
         is_read_only: bool,
         seed: u64,
     ) -> Self {
@@ -128,11 +128,11 @@ impl<'r, 'k> Commands<'r, 'k> {
         if command::version_of(spec, args) > self.terms.version {
             return Err(UNKNOWN);
         }
-        self.admit(spec, args).inspect_err(|stop| self.tell_refusal(spec, stop))?;
-        let seed = Chance::call_seed(self.seed, self.calls);
+        self.admit(spec, args).inspect_err(|stop| self.record_rejection(spec, stop))?;
+        let seed = SeededRng::call_seed(self.seed, self.calls);
         self.calls += 1;
         if spec.handler.may_write() {
-            self.admit_write(spec, args).inspect_err(|stop| self.tell_refusal(spec, stop))?;
+            self.admit_write(spec, args).inspect_err(|stop| self.record_rejection(spec, stop))?;
         }
         let began = self.told.is_some().then(|| (Instant::now(), self.data.view().selected()));
         let reply = self.run_allowed(spec, args, seed);
@@ -147,7 +147,7 @@ impl<'r, 'k> Commands<'r, 'k> {
     }
 
     /// Counts a call that was refused.
-    fn tell_refusal(&mut self, spec: &'static Spec, stop: &Stop) {
+    fn record_rejection(&mut self, spec: &'static Spec, stop: &Stop) {
         if let (Some(told), Stop::Error(text)) = (&mut self.told, stop) {
             told.refuse(spec, text);
         }
@@ -158,7 +158,7 @@ impl<'r, 'k> Commands<'r, 'k> {
         if !spec.arity_allows(args.len()) {
             return Err(ARITY);
         }
-        let is_too_early = self.terms.version < WITH_ALL_THAT_WAIT && NOT_BEFORE.contains(&spec.name)
+        let is_too_early = self.terms.version < WITH_ALL_BLOCKING && LEGACY_NOSCRIPT.contains(&spec.name)
             || self.terms.version < recent::VERSION && spec.name == "waitaof";
         if spec.flags.has(Flags::NOSCRIPT) || is_too_early {
             return Err(NOT_ALLOWED);

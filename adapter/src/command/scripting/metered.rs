@@ -10,7 +10,7 @@ use std::ops::{Deref, DerefMut};
 use bytes::Bytes;
 
 use crate::error::Outcome;
-use crate::events::{Class, Gathered};
+use crate::events::{Class, EventBuffer};
 use crate::keyspace::{
     ContentVisitor, DatabaseKey, DatabaseSize, Direction, ElementVisitor, End, FieldMeta, FieldMetaVisitor,
     Flow, KeyVisitor, Keyspace, KeyspaceMut, Kind, MemberVisitor, Meta, NameVisitor, Order, PairVisitor,
@@ -24,7 +24,7 @@ const ITEM: u64 = 10;
 /// Bytes read, written or moved per Lua instruction.
 const BYTES: u64 = 32;
 /// A string write beyond this offset is also charged for its zero padding. Also caps the cost of a range removal.
-const FAR: u64 = 64 * 1024;
+const BULK_THRESHOLD: u64 = 64 * 1024;
 
 /// The cluster version from which sorted set rank lookups have a fixed cost, however the storage implements them.
 const WITH_RANKS: u16 = 5;
@@ -308,7 +308,7 @@ where
         fn stream_remove(key: &[u8], name: &[u8]) -> Outcome<()>;
     }
 
-    fn gathered(&mut self) -> &mut Gathered {
+    fn gathered(&mut self) -> &mut EventBuffer {
         self.inner.gathered()
     }
 
@@ -335,7 +335,7 @@ where
     }
 
     fn string_write(&mut self, key: &[u8], offset: u64, bytes: &[u8]) -> Outcome<()> {
-        if offset > FAR {
+        if offset > BULK_THRESHOLD {
             let len = self.inner.meta(key)?.map_or(0, |meta| meta.len);
             self.count(offset.saturating_sub(len) / BYTES);
         }
@@ -392,7 +392,7 @@ where
 
     fn stream_remove_range(&mut self, key: &[u8], from: &[u8], to: &[u8], count: u64) -> Outcome<()> {
         // Large ranges are removed in bulk, so the cost is capped.
-        self.count(STEP + ITEM * count.min(FAR / ITEM));
+        self.count(STEP + ITEM * count.min(BULK_THRESHOLD / ITEM));
         self.inner.stream_remove_range(key, from, to, count)
     }
 }

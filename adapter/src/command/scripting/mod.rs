@@ -11,7 +11,7 @@
 //! | [`evaluated`] | eviction of the scripts that EVAL has cached |
 //! | [`clock`] | TIME in a script |
 //! | [`functions`] | FUNCTION, and the replicated libraries |
-//! | [`terms`] | a script's limits and permissions, as recorded in the log |
+//! | [`context`] | a script's limits and permissions, as recorded in the log |
 //! | [`digest`] | a hash of all script writes, to detect divergence |
 //!
 //! Every node runs each script from the log. Time and randomness come from the log entry, and resource use is metered
@@ -21,6 +21,7 @@
 
 pub mod calls;
 mod clock;
+mod context;
 pub(crate) mod digest;
 mod eval;
 mod evaluated;
@@ -28,14 +29,13 @@ mod functions;
 mod host;
 mod metered;
 mod scripts;
-mod terms;
 #[cfg(test)]
 mod tests;
 mod worker;
 
+pub use context::{ScriptContext, limit_reads};
 pub use eval::{is_reading_run, is_run};
 pub(in crate::command) use functions::library_name;
-pub use terms::{Terms, limit_reads};
 
 use crate::command::arg::is;
 use crate::command::{Flags, Group, Keys, Spec, in_database, in_database_mut, resolve};
@@ -96,7 +96,7 @@ pub(super) static COMMANDS: &[Spec] = &[
         .syntax("function numkeys [key...] [arg...]")
         .key("RO access")
         .note("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"),
-    Spec::nested(SCRIPT, -5, G, eval::under_terms).keys(Keys::Found(keys_under_terms)).with(
+    Spec::nested(SCRIPT, -5, G, eval::run_with_context).keys(Keys::Found(keys_of_wrapped_script)).with(
         Flags::INTERNAL,
         "7.2.0",
         DEPENDS,
@@ -159,7 +159,7 @@ static SUB_SCRIPT: &[Spec] = &[
         .syntax("[flush-type(ASYNC | SYNC)@6.2.0]")
         .tips("request_policy:all_nodes response_policy:all_succeeded")
         .history(&[("6.2.0", "Added the `ASYNC` and `SYNC` flushing mode modifiers.")]),
-    Spec { flags: LOOK, ..Spec::read("help", 2, G, scripts::help).keys(Keys::None) }
+    Spec { flags: ANY_STATE, ..Spec::read("help", 2, G, scripts::help).keys(Keys::None) }
         .with(NONE, "5.0.0", "O(1)", HELP),
     Spec { flags: Flags::NOSCRIPT, ..Spec::read("kill", 2, G, scripts::kill).keys(Keys::None) }
         .with(NONE, "2.6.0", "O(1)", "Terminates a server-side Lua script during execution.")
@@ -179,7 +179,7 @@ static SUB_SCRIPT: &[Spec] = &[
     .tips("request_policy:all_nodes response_policy:all_succeeded"),
 ];
 
-const LOOK: Flags = Flags::LOADING.or(Flags::STALE);
+const ANY_STATE: Flags = Flags::LOADING.or(Flags::STALE);
 /// The flags of commands that modify libraries.
 const CHANGES: Flags = Flags::NOSCRIPT.or(Flags::WRITE);
 
@@ -205,7 +205,7 @@ static SUB_FUNCTION: &[Spec] = &[
         )
         .syntax("[flush-type(ASYNC | SYNC)]")
         .tips("request_policy:all_shards response_policy:all_succeeded"),
-    Spec { flags: LOOK, ..Spec::read("help", 2, G, functions::help).keys(Keys::None) }
+    Spec { flags: ANY_STATE, ..Spec::read("help", 2, G, functions::help).keys(Keys::None) }
         .with(NONE, "7.0.0", "O(1)", HELP),
     Spec { flags: Flags::NOSCRIPT, ..Spec::read("kill", 2, G, functions::kill).keys(Keys::None) }
         .with(NONE, "7.0.0", "O(1)", "Terminates a function during execution.")
@@ -247,7 +247,7 @@ static SUB_FUNCTION: &[Spec] = &[
 ];
 
 /// The keys of the script's command in `raft.script terms …`.
-fn keys_under_terms(args: &[&[u8]]) -> Vec<usize> {
+fn keys_of_wrapped_script(args: &[&[u8]]) -> Vec<usize> {
     let inner = args.get(2..).unwrap_or_default();
     let keys = resolve(inner).map(|spec| spec.key_indices(inner)).unwrap_or_default();
     keys.into_iter().map(|index| index + 2).collect()
@@ -269,3 +269,7 @@ fn is_flush(options: &[&[u8]]) -> bool {
         _ => false,
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::ScriptContext as Terms;

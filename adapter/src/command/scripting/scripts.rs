@@ -17,11 +17,11 @@ pub(super) const NOT_BUSY: Stop = Stop::text("NOTBUSY No scripts in execution ri
 
 /// Before cluster version 5, EVAL stops caching once this many scripts are stored. Applications that interpolate values
 /// into their scripts would otherwise fill the disks.
-const MOST_EVALUATED: u64 = 1024;
+const MAX_EVALUATED: u64 = 1024;
 /// Before cluster version 5, EVAL does not cache larger scripts.
-const MOST_EVALUATED_BYTES: usize = 64 * 1024;
+const MAX_EVALUATED_BYTES: usize = 64 * 1024;
 /// The maximum number of scripts that SCRIPT LOAD stores.
-const MOST: u64 = 64 * 1024;
+const MAX_LOADED: u64 = 64 * 1024;
 
 const HELP: &[&str] = &[
     "SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -61,8 +61,8 @@ pub(super) fn find(keyspace: &dyn Keyspace, name: &[u8], worker: &mut Worker) ->
 pub(super) fn add_evaluated(keyspace: &mut dyn KeyspaceMut, script: &Script) -> Outcome<()> {
     let selected = keyspace.selected();
     keyspace.select(SCRIPTS);
-    let is_small = script.body().len() <= MOST_EVALUATED_BYTES;
-    let result = if is_small { add(keyspace, script, MOST_EVALUATED) } else { Ok(false) };
+    let is_small = script.body().len() <= MAX_EVALUATED_BYTES;
+    let result = if is_small { add(keyspace, script, MAX_EVALUATED) } else { Ok(false) };
     keyspace.select(selected);
     result.map(drop)
 }
@@ -90,7 +90,7 @@ pub(super) fn load(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
         worker.keep(&script);
         Ok(script)
     })?;
-    let most = MOST + evaluated::count(keyspace)?;
+    let most = MAX_LOADED + evaluated::count(keyspace)?;
     let is_kept =
         in_database_mut(keyspace, SCRIPTS, |keyspace| match evaluated::contains(keyspace, script.sha())? {
             true if keyspace.key_count()? >= most => Ok(false),

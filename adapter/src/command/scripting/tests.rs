@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
-use super::Terms;
+use super::ScriptContext;
 use super::worker::with_worker;
 use crate::Reply;
 use crate::acl::User;
-use crate::command::{ReadRoom, read, run_in_entry};
+use crate::command::{ReadBudget, read, run_in_entry};
 use crate::error::{Outcome, Stop};
 use crate::keyspace::{Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
@@ -21,7 +21,7 @@ fn keyspace() -> MemoryKeyspace {
 
 fn call(keyspace: &mut MemoryKeyspace, args: &[&str]) -> Outcome<Reply> {
     let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
-    run_in_entry(keyspace, Some(0), &args, 5, &mut ReadRoom::default())
+    run_in_entry(keyspace, Some(0), &args, 5, &mut ReadBudget::default())
 }
 
 fn says(outcome: Outcome<Reply>) -> String {
@@ -56,7 +56,9 @@ fn a_script_reads_and_writes_and_is_found_by_its_hash_from_then_on() {
 fn a_script_that_exceeds_a_limit_is_rolled_back() {
     let mut keyspace = keyspace();
     call(&mut keyspace, &["SET", "k", "v"]).unwrap();
-    let terms = String::from_utf8(Terms { instructions: 1_000_000, ..Terms::default() }.encode()).unwrap();
+    let terms =
+        String::from_utf8(ScriptContext { instructions: 1_000_000, ..ScriptContext::default() }.encode())
+            .unwrap();
     let endless = "redis.call('SET', KEYS[1], 'w') redis.call('FLUSHALL') redis.call('SET', 'l', 'w') while true do end";
     let text = says(call(&mut keyspace, &["raft.script", &terms, "EVAL", endless, "1", "k"]));
     assert_eq!(text, "ERR script ran for too long and was stopped; nothing of it was kept");
@@ -82,7 +84,9 @@ fn a_script_is_charged_for_the_work_of_its_commands() {
     call(&mut keyspace, &["SETRANGE", "string", "10000000", "x"]).unwrap();
     call(&mut keyspace, &["PFADD", "sketch", "a"]).unwrap();
     call(&mut keyspace, &["PFDEBUG", "TODENSE", "sketch"]).unwrap();
-    let terms = String::from_utf8(Terms { instructions: 2_000_000, ..Terms::default() }.encode()).unwrap();
+    let terms =
+        String::from_utf8(ScriptContext { instructions: 2_000_000, ..ScriptContext::default() }.encode())
+            .unwrap();
     let mut run = |source: &str, times: &str| {
         let args = ["raft.script", &terms, "EVAL", source, "0", times];
         call(&mut keyspace, &args).map(|_| ())
@@ -195,12 +199,12 @@ fn functions_are_loaded_called_listed_dumped_and_restored() {
     assert_eq!(says(call(&mut keyspace, &["FUNCTION", "DELETE", "lib"])), "ERR Library not found");
     assert_eq!(says(call(&mut keyspace, &["FCALL", "get", "1", "k"])), "ERR Function not found");
     let restore: [&[u8]; 3] = [b"FUNCTION", b"RESTORE", &payload];
-    let restored = run_in_entry(&mut keyspace, Some(0), &restore, 5, &mut ReadRoom::default());
+    let restored = run_in_entry(&mut keyspace, Some(0), &restore, 5, &mut ReadBudget::default());
     assert_eq!(restored.unwrap(), Reply::OK);
     assert_eq!(call(&mut keyspace, &["FCALL", "get", "1", "k"]).unwrap(), Reply::bulk(b"v"));
     for cut in 0..payload.len() {
         let restore: [&[u8]; 4] = [b"FUNCTION", b"RESTORE", &payload[..cut], b"REPLACE"];
-        assert!(run_in_entry(&mut keyspace, Some(0), &restore, 5, &mut ReadRoom::default()).is_err());
+        assert!(run_in_entry(&mut keyspace, Some(0), &restore, 5, &mut ReadBudget::default()).is_err());
     }
 }
 
@@ -265,7 +269,7 @@ fn function_errors_match_redis() {
     call(&mut keyspace, &["FUNCTION", "LOAD", LIBRARY]).unwrap();
     let Reply::Bulk(payload) = read(&keyspace, &[b"FUNCTION", b"DUMP"], 1).unwrap() else { panic!() };
     let restore: [&[u8]; 3] = [b"FUNCTION", b"RESTORE", &payload];
-    let restored = run_in_entry(&mut keyspace, Some(0), &restore, 5, &mut ReadRoom::default());
+    let restored = run_in_entry(&mut keyspace, Some(0), &restore, 5, &mut ReadBudget::default());
     assert_eq!(says(restored), "ERR Library lib already exists");
     for (line, text) in [
         (
@@ -294,8 +298,9 @@ fn script_contexts_round_trip_and_malformed_ones_are_rejected() {
     for (version, origin, is_full) in [(3, 0, false), (4, 0, false), (4, origin, true)] {
         for user in [None, Some(Arc::new(User::of_everybody("pw")))] {
             let user = user.filter(|_| version > 3);
-            let terms = Terms { databases: 16, instructions: 5, memory: 6, version, origin, is_full, user };
-            assert_eq!(Terms::decode(&terms.encode()).unwrap(), terms);
+            let terms =
+                ScriptContext { databases: 16, instructions: 5, memory: 6, version, origin, is_full, user };
+            assert_eq!(ScriptContext::decode(&terms.encode()).unwrap(), terms);
         }
     }
     for text in [
@@ -313,23 +318,23 @@ fn script_contexts_round_trip_and_malformed_ones_are_rejected() {
         "1 -2 3",
         "1  2 3",
     ] {
-        assert!(Terms::decode(text.as_bytes()).is_err(), "{text}");
+        assert!(ScriptContext::decode(text.as_bytes()).is_err(), "{text}");
     }
 }
 
 #[test]
 fn the_logged_context_decides_what_a_script_may_do() {
     let mut keyspace = keyspace();
-    let mut under = |terms: Terms, source: &str| {
+    let mut under = |terms: ScriptContext, source: &str| {
         let terms = String::from_utf8(terms.encode()).unwrap();
         call(&mut keyspace, &["raft.script", &terms, "EVAL", source, "0"])
     };
     let pops = "return redis.pcall('BLPOP', 'none', 0)";
-    let text = says(under(Terms { version: 3, ..Terms::default() }, pops));
+    let text = says(under(ScriptContext { version: 3, ..ScriptContext::default() }, pops));
     assert_eq!(text, "ERR This Redis command is not allowed from script");
-    assert_eq!(under(Terms { version: 4, ..Terms::default() }, pops).unwrap(), Reply::Null);
+    assert_eq!(under(ScriptContext { version: 4, ..ScriptContext::default() }, pops).unwrap(), Reply::Null);
 
-    let full = Terms { is_full: true, ..Terms::default() };
+    let full = ScriptContext { is_full: true, ..ScriptContext::default() };
     let oom = "OOM command not allowed when used memory > 'maxmemory'.";
     for (source, is_refused) in [
         ("return redis.pcall('SET', 'k', 'v')", true),
@@ -349,7 +354,7 @@ fn the_callers_acl_applies_to_scripts_including_read_only_ones() {
     let mut keyspace = keyspace();
     let mut ann = User::new(b"ann");
     ann.set(&[b"~a", b"+@all", b"-set"]).unwrap();
-    let terms = Terms { user: Some(Arc::new(ann)), ..Terms::default() };
+    let terms = ScriptContext { user: Some(Arc::new(ann)), ..ScriptContext::default() };
     let terms = String::from_utf8(terms.encode()).unwrap();
     let mut run = |name: &str, inner: &str| {
         let source = format!("return redis.pcall({inner})");
@@ -390,9 +395,9 @@ fn the_reads_of_an_abandoned_attempt_do_not_count_from_version_6() {
     for (version, fits) in [(5, false), (6, true)] {
         let mut keyspace = keyspace();
         call(&mut keyspace, &["SET", "k", &"x".repeat(1000)]).unwrap();
-        let terms = Terms { version, ..Terms::default() }.encode();
+        let terms = ScriptContext { version, ..ScriptContext::default() }.encode();
         let args: [&[u8]; 5] = [b"raft.script", &terms, b"EVAL", source.as_bytes(), b"0"];
-        let reply = run_in_entry(&mut keyspace, Some(0), &args, 5, &mut ReadRoom(1900));
+        let reply = run_in_entry(&mut keyspace, Some(0), &args, 5, &mut ReadBudget(1900));
         assert_eq!(matches!(reply, Ok(Reply::Integer(4_000_000))), fits, "{version}: {reply:?}");
     }
 }

@@ -12,7 +12,7 @@ use crate::Reply;
 use crate::error::{Outcome, Stop, StorageError};
 
 /// The capacity of a worker's script cache.
-const MOST_KEPT: usize = 512;
+const MAX_CACHED: usize = 512;
 /// The size of a worker's library cache. Each library and function counts `OVERHEAD` bytes on top of the source.
 const LIBRARY_BYTES: u64 = 8 << 20;
 const OVERHEAD: usize = 128;
@@ -62,7 +62,7 @@ impl Worker {
         Ok(Self {
             interpreter,
             scripts: HashMap::new(),
-            libraries: Cache::with_weighter(MOST_KEPT, LIBRARY_BYTES, LibraryBytes),
+            libraries: Cache::with_weighter(MAX_CACHED, LIBRARY_BYTES, LibraryBytes),
             #[cfg(test)]
             loads: 0,
             is_broken: false,
@@ -139,7 +139,7 @@ fn kept<T: Clone>(
         return Ok(found.clone());
     }
     let made = make()?;
-    if all.len() >= MOST_KEPT {
+    if all.len() >= MAX_CACHED {
         all.clear();
     }
     all.insert(name, made.clone());

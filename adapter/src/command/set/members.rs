@@ -11,7 +11,7 @@ use crate::keyspace::{Flow, Keyspace, KeyspaceMut, Kind, gather};
 pub(super) fn sadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (key, members) = (call.key(), call.from(2));
     if meta_of(keyspace, key, Kind::Set)?.is_some() {
-        learn(keyspace, key, members)?;
+        prefetch(keyspace, key, members)?;
     }
     let mut added = 0;
     for member in members {
@@ -26,7 +26,7 @@ pub(super) fn srem(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     if meta_of(keyspace, key, Kind::Set)?.is_none() {
         return Ok(Reply::Integer(0));
     }
-    learn(keyspace, key, members)?;
+    prefetch(keyspace, key, members)?;
     let mut removed = 0;
     for member in members {
         removed += u64::from(keyspace.set_remove(key, member)?);
@@ -36,7 +36,7 @@ pub(super) fn srem(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
 
 /// Prefetches the members, because a remote storage can fetch only before a command's first write. A single member
 /// needs no prefetch: its change is the first write.
-fn learn(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<()> {
+fn prefetch(keyspace: &dyn Keyspace, key: &[u8], members: &[&[u8]]) -> Outcome<()> {
     if members.len() > 1 {
         gather(members.iter().map(|member| keyspace.set_has(key, member)))?;
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::command::arg;
-use crate::command::random::{Chance, Visit, pick_distinct, pick_with_repeats};
+use crate::command::random::{SeededRng, Visit, pick_distinct, pick_with_repeats};
 use crate::error::{Outcome, Stop};
 
 pub(in crate::command) fn parse(count: &[u8]) -> Outcome<i64> {
@@ -17,7 +17,7 @@ pub(in crate::command) fn parse(count: &[u8]) -> Outcome<i64> {
 
 /// Picks `|count|` random members from a collection of `len` members.
 pub(in crate::command) fn pick(
-    chance: &mut Chance,
+    chance: &mut SeededRng,
     len: u64,
     count: i64,
     visit: &mut Visit<'_>,

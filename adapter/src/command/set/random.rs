@@ -2,7 +2,7 @@
 
 use crate::Reply;
 use crate::command::arg::{self, meta_of};
-use crate::command::random::{self, Chance};
+use crate::command::random::{self, SeededRng};
 use crate::command::scan::{self, Pager};
 use crate::command::{Call, text};
 use crate::error::Outcome;
@@ -22,7 +22,7 @@ pub(super) fn spop(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     let Some(meta) = meta_of(keyspace, key, Kind::Set)? else {
         return Ok(if count.is_some() { Reply::Set(Vec::new()) } else { Reply::Null });
     };
-    let mut chance = Chance::new(call.seed);
+    let mut chance = SeededRng::new(call.seed);
     let Some(count) = count else {
         let member = random::pick_one(&mut chance, &mut |from, each| keyspace.set_visit(key, from, each))?;
         if let Some(member) = &member {
@@ -55,7 +55,7 @@ pub(super) fn srandmember(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<R
     let Some(meta) = meta_of(keyspace, key, Kind::Set)? else {
         return Ok(if count.is_some() { Reply::Array(Vec::new()) } else { Reply::Null });
     };
-    let mut chance = Chance::new(call.seed);
+    let mut chance = SeededRng::new(call.seed);
     let visit = &mut |from, each: &mut random::NameVisitor<'_>| keyspace.set_visit(key, from, each);
     match count {
         None => Ok(Reply::bulk_or_null(random::pick_one(&mut chance, visit)?)),

@@ -1,7 +1,7 @@
 //! XADD, XTRIM.
 
-use super::entries::{self, Kept, Trim};
-use super::id::{Wanted, parse};
+use super::entries::{self, Trim, TrimStrategy};
+use super::id::{RequestedId, parse};
 use super::idempotence::{Message, Tracker, iid_of_content};
 use super::references::{self, Policy};
 use super::{Head, Id};
@@ -29,9 +29,9 @@ const NOT_AUTOMATIC: Stop =
     Stop::text("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
 const TOO_LARGE: Stop = Stop::text("ERR Elements are too large to be stored");
 /// The maximum total size of an entry's fields and values.
-const MOST_BYTES: usize = 1 << 30;
+const MAX_ENTRY_BYTES: usize = 1 << 30;
 /// The default `LIMIT` of approximate (`~`) trimming.
-const ROUGH_LIMIT: u64 = 10_000;
+const DEFAULT_TRIM_LIMIT: u64 = 10_000;
 
 /// The options of XADD and XTRIM.
 #[derive(Default)]
@@ -40,11 +40,11 @@ struct Options<'a> {
     /// `IDMP pid iid`, or `IDMPAUTO pid`.
     producer: Option<(&'a [u8], Option<&'a [u8]>)>,
     no_new_stream: bool,
-    kept: Option<Kept>,
+    kept: Option<TrimStrategy>,
     is_rough: bool,
     limit: Option<u64>,
     /// The id argument of XADD; `None` if it is missing.
-    id: Option<Wanted>,
+    id: Option<RequestedId>,
 }
 
 impl<'a> Options<'a> {
@@ -55,7 +55,7 @@ impl<'a> Options<'a> {
         while let [word, rest @ ..] = words {
             words = rest;
             if adds && *word == b"*" {
-                options.id = Some(Wanted::Any);
+                options.id = Some(RequestedId::Any);
                 break;
             } else if (is(word, "maxlen") || is(word, "minid")) && !rest.is_empty() {
                 words = options.parse_kept(is(word, "maxlen"), rest)?;
@@ -76,9 +76,9 @@ impl<'a> Options<'a> {
                 options.set_producer(rest[0], None)?;
                 words = &rest[1..];
             } else if adds {
-                options.id = Some(Wanted::parse(word)?);
+                options.id = Some(RequestedId::parse(word)?);
                 // Redis replicates an idempotent XADD with the whole id that it has chosen.
-                if options.producer.is_some() && matches!(options.id, Some(Wanted::At(_))) {
+                if options.producer.is_some() && matches!(options.id, Some(RequestedId::At(_))) {
                     return Err(NOT_AUTOMATIC);
                 }
                 break;
@@ -113,9 +113,9 @@ impl<'a> Options<'a> {
         self.kept = Some(if is_len {
             arg::int(words[0])?;
             let len = arg::int_at_least(words[0], 0, "ERR The MAXLEN argument must be >= 0.")?;
-            Kept::Last(len.unsigned_abs())
+            TrimStrategy::Last(len.unsigned_abs())
         } else {
-            Kept::From(parse(words[0], 0)?)
+            TrimStrategy::From(parse(words[0], 0)?)
         });
         Ok(&words[1..])
     }
@@ -132,7 +132,7 @@ impl<'a> Options<'a> {
     /// Trims a stream if the options say so; returns the number of removed entries. The head is not saved.
     fn trim(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head) -> Outcome<u64> {
         let Some(to) = self.kept else { return Ok(0) };
-        let roughly = self.is_rough.then(|| self.limit.unwrap_or(ROUGH_LIMIT));
+        let roughly = self.is_rough.then(|| self.limit.unwrap_or(DEFAULT_TRIM_LIMIT));
         references::trim(keyspace, key, head, Trim { to, roughly }, self.policy.unwrap_or_default())
     }
 }
@@ -148,7 +148,7 @@ pub(in crate::command) fn has_recent_options(adds: bool, words: &[&[u8]]) -> boo
 /// added nothing, and so with `*` instead of an id.
 pub(in crate::command) fn is_unapplied_duplicate(words: &[&[u8]]) -> bool {
     let parsed = Options::parse(true, true, words);
-    parsed.is_ok_and(|(options, _)| options.producer.is_some() && options.id == Some(Wanted::Any))
+    parsed.is_ok_and(|(options, _)| options.producer.is_some() && options.id == Some(RequestedId::Any))
 }
 
 /// `XADD key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMP pid iid | IDMPAUTO pid] [MAXLEN|MINID [=|~] threshold [LIMIT count]]
@@ -158,7 +158,7 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     let Some(wanted) = options.id.filter(|_| !fields.is_empty() && fields.len().is_multiple_of(2)) else {
         return Err(text::wrong_arity("xadd"));
     };
-    if wanted == Wanted::Exactly(Id::MIN) {
+    if wanted == RequestedId::Exactly(Id::MIN) {
         return Err(ZERO);
     }
     let key = call.key();
@@ -174,14 +174,14 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
     let mut tracker = Tracker::default();
     if let (Some(message), Some(_)) = (message, found) {
         tracker = Tracker::find(keyspace, key)?.unwrap_or_default();
-        if let (Wanted::Any, Some(id)) = (wanted, tracker.entry_of(keyspace, key, message)?) {
+        if let (RequestedId::Any, Some(id)) = (wanted, tracker.entry_of(keyspace, key, message)?) {
             tracker.duplicates = tracker.duplicates.saturating_add(1);
             tracker.save(keyspace, key)?;
             return Ok(Reply::Bulk(id.text()));
         }
     }
     let id = new_id(&head, wanted, to_unix_time(&*keyspace)?(keyspace.now_ms()))?;
-    if fields.iter().map(|field| field.len()).sum::<usize>() > MOST_BYTES {
+    if fields.iter().map(|field| field.len()).sum::<usize>() > MAX_ENTRY_BYTES {
         return Err(TOO_LARGE);
     }
     // The stream must exist before its first entry is written.
@@ -203,14 +203,14 @@ pub(super) fn xadd(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<R
 }
 
 /// The id that a new entry gets.
-fn new_id(head: &Head, wanted: Wanted, now_ms: u64) -> Outcome<Id> {
+fn new_id(head: &Head, wanted: RequestedId, now_ms: u64) -> Outcome<Id> {
     let behind_last = head.last.next().ok_or(EXHAUSTED)?;
     let id = match wanted {
-        Wanted::Any if now_ms > head.last.ms => Id { ms: now_ms, seq: 0 },
-        Wanted::Any => behind_last,
-        Wanted::At(ms) if ms == head.last.ms && behind_last.ms == ms => behind_last,
-        Wanted::At(ms) => Id { ms, seq: 0 },
-        Wanted::Exactly(id) => id,
+        RequestedId::Any if now_ms > head.last.ms => Id { ms: now_ms, seq: 0 },
+        RequestedId::Any => behind_last,
+        RequestedId::At(ms) if ms == head.last.ms && behind_last.ms == ms => behind_last,
+        RequestedId::At(ms) => Id { ms, seq: 0 },
+        RequestedId::Exactly(id) => id,
     };
     if id > head.last { Ok(id) } else { Err(TOO_SMALL) }
 }

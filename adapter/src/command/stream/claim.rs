@@ -17,7 +17,7 @@ const AUTO_COUNT: u64 = 100;
 /// XAUTOCLAIM scans at most this many times `COUNT` pending entries.
 const ATTEMPTS: u64 = 10;
 /// The cap on XAUTOCLAIM's `COUNT`, because every node holds all claimed entries in memory at once.
-const MOST_CLAIMED: u64 = 16 * 1024;
+const MAX_CLAIMED: u64 = 16 * 1024;
 
 fn number(text: &[u8], error: &'static str) -> Outcome<i64> {
     arg::parse_i64(text).ok_or(Stop::text(error))
@@ -138,12 +138,12 @@ pub(super) fn xclaim(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome
 
 /// Reads `[COUNT count] [JUSTID]`.
 fn parse_auto(mut words: &[&[u8]]) -> Outcome<(u64, bool)> {
-    const MOST: i64 = i64::MAX / 16;
+    const MAX_COUNT: i64 = i64::MAX / 16;
     let (mut count, mut only_ids) = (AUTO_COUNT, false);
     while let [word, rest @ ..] = words {
         words = rest;
         if is(word, "count") && !rest.is_empty() {
-            let given = arg::parse_i64(rest[0]).filter(|count| (1..=MOST).contains(count));
+            let given = arg::parse_i64(rest[0]).filter(|count| (1..=MAX_COUNT).contains(count));
             count = given.ok_or(Stop::text("ERR COUNT must be > 0"))?.unsigned_abs();
             words = &rest[1..];
         } else if is(word, "justid") {
@@ -152,7 +152,7 @@ fn parse_auto(mut words: &[&[u8]]) -> Outcome<(u64, bool)> {
             return Err(text::SYNTAX);
         }
     }
-    Ok((count.min(MOST_CLAIMED), only_ids))
+    Ok((count.min(MAX_CLAIMED), only_ids))
 }
 
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`
@@ -213,13 +213,13 @@ impl Search {
                     return Ok(id);
                 }
                 self.attempts -= 1;
-                self.look_at(keyspace, open, key, id, pending)?;
+                self.try_claim(keyspace, open, key, id, pending)?;
             }
         }
         Ok(Id::MIN)
     }
 
-    fn look_at(
+    fn try_claim(
         &mut self,
         keyspace: &mut dyn KeyspaceMut,
         open: &mut OpenGroup<'_>,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::records::behind;
+use super::records::successor;
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Meta, STREAM_END};
 
@@ -25,7 +25,7 @@ pub(in crate::command) fn copy(
         let page = page(keyspace, from, &next)?;
         keyspace.select(target);
         let Some((last, _)) = page.last() else { return Ok(()) };
-        next = behind(last.to_vec());
+        next = successor(last.to_vec());
         for (name, record) in &page {
             keyspace.stream_put(to, name, record)?;
         }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Id;
-use super::records::{Head, behind, damaged, entry_name, id_of, pack_fields, unpack_fields};
+use super::records::{Head, corrupt, entry_name, id_of, pack_fields, successor, unpack_fields};
 use crate::Reply;
 use crate::error::Outcome;
 use crate::keyspace::{Direction, Flow, Keyspace, KeyspaceMut};
@@ -48,7 +48,7 @@ fn visit(
     if head.len == 0 || from > to {
         return Ok(());
     }
-    let (from, to) = (entry_name(from), behind(entry_name(to)));
+    let (from, to) = (entry_name(from), successor(entry_name(to)));
     let mut failed = Ok(());
     keyspace.stream_visit(key, &from, &to, range.direction, &mut |name, record| match id_of(name) {
         Ok(id) => each(id, record),
@@ -188,7 +188,7 @@ pub(super) fn delete(keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head
 
 /// Removes an entry that exists, as trimming does: it does not count as deleted.
 pub(super) fn remove(keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head, id: Id) -> Outcome<()> {
-    head.len = head.len.checked_sub(1).ok_or_else(damaged)?;
+    head.len = head.len.checked_sub(1).ok_or_else(corrupt)?;
     keyspace.stream_remove(key, &entry_name(id))
 }
 
@@ -201,7 +201,7 @@ pub(super) fn find_first(keyspace: &dyn Keyspace, key: &[u8], head: &mut Head) -
 /// The trimming options of XADD and XTRIM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Trim {
-    pub(super) to: Kept,
+    pub(super) to: TrimStrategy,
     /// The `LIMIT` of approximate (`~`) trimming, which removes whole nodes of 100 entries, or all entries. 0 is no
     /// limit.
     pub(super) roughly: Option<u64>,
@@ -209,7 +209,7 @@ pub(super) struct Trim {
 
 /// The entries that trimming keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kept {
+pub(super) enum TrimStrategy {
     /// `MAXLEN`: the last N entries.
     Last(u64),
     /// `MINID`: the entries from this id on.
@@ -217,7 +217,7 @@ pub(super) enum Kept {
 }
 
 /// The granularity of approximate trimming: Redis's default `stream-node-max-entries`.
-const TOGETHER: u64 = 100;
+const NODE_ENTRIES: u64 = 100;
 
 impl Trim {
     /// The most entries that one call removes.
@@ -229,20 +229,20 @@ impl Trim {
     pub(super) fn run(&self, keyspace: &mut dyn KeyspaceMut, key: &[u8], head: &mut Head) -> Outcome<u64> {
         let limit = self.limit();
         let excess = match self.to {
-            Kept::Last(len) => head.len.saturating_sub(len).min(limit),
-            Kept::From(id) if id > head.last => head.len.min(limit),
-            Kept::From(id) => match id.previous() {
+            TrimStrategy::Last(len) => head.len.saturating_sub(len).min(limit),
+            TrimStrategy::From(id) if id > head.last => head.len.min(limit),
+            TrimStrategy::From(id) => match id.previous() {
                 Some(to) => count(keyspace, key, head, &Range { to, count: limit, ..Range::ALL })?,
                 None => 0,
             },
         };
         let is_part = self.roughly.is_some() && excess < head.len;
-        let count = if is_part { whole_hundreds(head, excess) } else { excess };
+        let count = if is_part { round_to_nodes(head, excess) } else { excess };
         if count == 0 {
             return Ok(0);
         }
         let first = first_left(keyspace, key, head, count)?;
-        let end = first.map_or_else(|| behind(entry_name(head.last)), entry_name);
+        let end = first.map_or_else(|| successor(entry_name(head.last)), entry_name);
         keyspace.stream_remove_range(key, &entry_name(head.first), &end, count)?;
         head.len -= count;
         head.first = first.unwrap_or_default();
@@ -250,15 +250,15 @@ impl Trim {
     }
 }
 
-/// Rounds `excess` down so that the number of entries ever removed becomes a multiple of `TOGETHER`.
-fn whole_hundreds(head: &Head, excess: u64) -> u64 {
+/// Rounds `excess` down so that the number of entries ever removed becomes a multiple of `NODE_ENTRIES`.
+fn round_to_nodes(head: &Head, excess: u64) -> u64 {
     let gone = head.added.saturating_sub(head.len);
-    (gone.saturating_add(excess) / TOGETHER * TOGETHER).saturating_sub(gone)
+    (gone.saturating_add(excess) / NODE_ENTRIES * NODE_ENTRIES).saturating_sub(gone)
 }
 
 /// The first entry that remains after removing `count` entries, if any. Scans from the nearer end.
 fn first_left(keyspace: &dyn Keyspace, key: &[u8], head: &Head, count: u64) -> Outcome<Option<Id>> {
-    let left = head.len.checked_sub(count).ok_or_else(damaged)?;
+    let left = head.len.checked_sub(count).ok_or_else(corrupt)?;
     if left == 0 {
         return Ok(None);
     }
@@ -268,5 +268,5 @@ fn first_left(keyspace: &dyn Keyspace, key: &[u8], head: &Head, count: u64) -> O
         let backward = Range { direction: Direction::Backward, ..Range::ALL };
         nth_id(keyspace, key, head, &backward, left - 1)?
     };
-    found.map(Some).ok_or_else(damaged)
+    found.map(Some).ok_or_else(corrupt)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::records::{self, Consumer, Group, Part, Pending, behind, damaged, id_of, name_of_consumer};
+use super::records::{self, Consumer, Group, Part, Pending, corrupt, id_of, name_of_consumer, successor};
 use super::{Head, Id};
 use crate::error::Outcome;
 use crate::events::Class;
@@ -78,10 +78,10 @@ impl<'a> OpenGroup<'a> {
     ) -> Outcome<&mut Consumer> {
         if !self.consumers.contains_key(&number) {
             let name = name_of(keyspace, self.key, &self.group, number)?;
-            let found = consumer(keyspace, self.key, &self.group, &name)?.ok_or_else(damaged)?;
+            let found = consumer(keyspace, self.key, &self.group, &name)?.ok_or_else(corrupt)?;
             self.consumers.insert(number, (name, found));
         }
-        self.consumers.get_mut(&number).map(|(_, consumer)| consumer).ok_or_else(damaged)
+        self.consumers.get_mut(&number).map(|(_, consumer)| consumer).ok_or_else(corrupt)
     }
 
     /// Removes a consumer and its pending entries, and returns how many it had.
@@ -93,13 +93,13 @@ impl<'a> OpenGroup<'a> {
             self.has_lost_first |= id == self.group.first_pending;
         }
         let (from, to) = (Part::Owned(number, Id::MIN), Part::Owned(number, Id::MAX));
-        let (from, to) = (from.name(self.group.number), behind(to.name(self.group.number)));
+        let (from, to) = (from.name(self.group.number), successor(to.name(self.group.number)));
         keyspace.stream_remove_range(self.key, &from, &to, pending)?;
-        let (name, _) = self.consumers.remove(&number).ok_or_else(damaged)?;
+        let (name, _) = self.consumers.remove(&number).ok_or_else(corrupt)?;
         keyspace.stream_remove(self.key, &Part::Consumer(&name).name(self.group.number))?;
         keyspace.stream_remove(self.key, &Part::Name(number).name(self.group.number))?;
-        self.group.pending = self.group.pending.checked_sub(pending).ok_or_else(damaged)?;
-        self.group.consumers = self.group.consumers.checked_sub(1).ok_or_else(damaged)?;
+        self.group.pending = self.group.pending.checked_sub(pending).ok_or_else(corrupt)?;
+        self.group.consumers = self.group.consumers.checked_sub(1).ok_or_else(corrupt)?;
         Ok(pending)
     }
 
@@ -154,7 +154,7 @@ impl<'a> OpenGroup<'a> {
     /// Removes an entry from the PEL.
     pub(super) fn remove(&mut self, keyspace: &mut dyn KeyspaceMut, id: Id, before: Pending) -> Outcome<()> {
         self.disown(keyspace, id, before)?;
-        self.group.pending = self.group.pending.checked_sub(1).ok_or_else(damaged)?;
+        self.group.pending = self.group.pending.checked_sub(1).ok_or_else(corrupt)?;
         self.has_lost_first |= id == self.group.first_pending;
         keyspace.stream_remove(self.key, &Part::Pending(id).name(self.group.number))
     }
@@ -162,7 +162,7 @@ impl<'a> OpenGroup<'a> {
     fn disown(&mut self, keyspace: &mut dyn KeyspaceMut, id: Id, before: Pending) -> Outcome<()> {
         let Some(consumer) = before.owner() else { return Ok(()) };
         let owner = self.consumer(keyspace, consumer)?;
-        owner.pending = owner.pending.checked_sub(1).ok_or_else(damaged)?;
+        owner.pending = owner.pending.checked_sub(1).ok_or_else(corrupt)?;
         keyspace.stream_remove(self.key, &Part::Owned(consumer, id).name(self.group.number))
     }
 
@@ -173,7 +173,7 @@ impl<'a> OpenGroup<'a> {
         } else if self.has_lost_first {
             // Advance the start of the PEL, so that later scans skip the tombstones of acknowledged entries.
             let first = page(keyspace, self.key, &self.group, self.group.first_pending, 1)?;
-            self.group.first_pending = first.first().ok_or_else(damaged)?.0;
+            self.group.first_pending = first.first().ok_or_else(corrupt)?.0;
         }
         for (name, consumer) in self.consumers.values() {
             let place = Part::Consumer(name).name(self.group.number);
@@ -196,7 +196,7 @@ pub(super) fn consumer(
 
 /// The name of a consumer.
 fn name_of(keyspace: &dyn Keyspace, key: &[u8], group: &Group, consumer: u64) -> Outcome<Bytes> {
-    keyspace.stream_get(key, &Part::Name(consumer).name(group.number))?.ok_or_else(damaged)
+    keyspace.stream_get(key, &Part::Name(consumer).name(group.number))?.ok_or_else(corrupt)
 }
 
 /// The name of the consumer that owns a pending entry; empty if the entry is released.
@@ -251,14 +251,14 @@ pub(in crate::command) fn page(
         return Ok(Vec::new());
     }
     let from = Part::Pending(from.max(group.first_pending)).name(group.number);
-    let to = behind(Part::Pending(Id::MAX).name(group.number));
+    let to = successor(Part::Pending(Id::MAX).name(group.number));
     decoded(keyspace, key, (&from, &to), count, |name, stored| Ok((id_of(name)?, Pending::decode(stored)?)))
 }
 
 /// The last entry that is pending.
 pub(super) fn last_pending(keyspace: &dyn Keyspace, key: &[u8], group: &Group) -> Outcome<Option<Id>> {
     let from = Part::Pending(group.first_pending).name(group.number);
-    let to = behind(Part::Pending(Id::MAX).name(group.number));
+    let to = successor(Part::Pending(Id::MAX).name(group.number));
     let mut last = Ok(None);
     keyspace.stream_visit(key, &from, &to, Direction::Backward, &mut |name, _| {
         last = id_of(name).map(Some);
@@ -277,7 +277,7 @@ pub(in crate::command) fn ids_of(
     count: u64,
 ) -> Outcome<Vec<Id>> {
     let from = Part::Owned(consumer, from.max(group.first_pending)).name(group.number);
-    let to = behind(Part::Owned(consumer, Id::MAX).name(group.number));
+    let to = successor(Part::Owned(consumer, Id::MAX).name(group.number));
     decoded(keyspace, key, (&from, &to), count, |name, _| id_of(name))
 }
 
@@ -291,7 +291,7 @@ pub(super) fn page_of(
     count: u64,
 ) -> Outcome<Vec<(Id, Pending)>> {
     let ids = ids_of(keyspace, key, group, consumer, from, count)?;
-    let known = |id| Ok((id, pending(keyspace, key, group, id)?.ok_or_else(damaged)?));
+    let known = |id| Ok((id, pending(keyspace, key, group, id)?.ok_or_else(corrupt)?));
     ids.into_iter().map(known).collect()
 }
 

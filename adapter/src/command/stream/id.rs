@@ -9,7 +9,7 @@ const INVALID: Stop = Stop::text("ERR Invalid stream ID specified as stream comm
 const INVALID_START: Stop = Stop::text("ERR invalid start ID for the interval");
 const INVALID_END: Stop = Stop::text("ERR invalid end ID for the interval");
 /// The maximum length of an id argument, as in Redis.
-const LONGEST: usize = 127;
+const MAX_ID_BYTES: usize = 127;
 
 /// The id of an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -63,7 +63,7 @@ impl Id {
 
 /// The id argument of XADD.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum RequestedId {
     /// `*`
     Any,
     /// `ms-*`
@@ -72,11 +72,11 @@ pub(super) enum Wanted {
     Exactly(Id),
 }
 
-impl Wanted {
+impl RequestedId {
     pub(super) fn parse(text: &[u8]) -> Outcome<Self> {
         match c_string(text) {
             b"*" => Ok(Self::Any),
-            [ms @ .., b'-', b'*'] if text.len() <= LONGEST && !ms.contains(&b'-') => {
+            [ms @ .., b'-', b'*'] if text.len() <= MAX_ID_BYTES && !ms.contains(&b'-') => {
                 number(ms).map(Self::At).ok_or(INVALID)
             }
             _ => parse(text, 0).map(Self::Exactly),
@@ -91,7 +91,7 @@ pub(super) fn parse(text: &[u8], seq: u64) -> Outcome<Id> {
 
 /// Like `parse`, but also accepts `-` and `+` for the smallest and largest ids.
 pub(super) fn parse_any(text: &[u8], seq: u64) -> Outcome<Id> {
-    if text.len() > LONGEST {
+    if text.len() > MAX_ID_BYTES {
         return Err(INVALID);
     }
     let text = c_string(text);
@@ -166,8 +166,8 @@ mod tests {
             assert_eq!(parse(text.as_bytes(), 7).ok(), expected, "{text}");
         }
         assert_eq!((parse_any(b"-", 0).unwrap(), parse_any(b"+", 0).unwrap()), (Id::MIN, Id::MAX));
-        assert_eq!(Wanted::parse(b"5-*").unwrap(), Wanted::At(5));
-        assert!(Wanted::parse(b"5-6-*").is_err());
+        assert_eq!(RequestedId::parse(b"5-*").unwrap(), RequestedId::At(5));
+        assert!(RequestedId::parse(b"5-6-*").is_err());
     }
 
     #[test]

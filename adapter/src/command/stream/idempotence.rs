@@ -16,7 +16,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::id::parse;
-use super::records::{behind, damaged, id_of, pack, unpack};
+use super::records::{corrupt, id_of, pack, successor, unpack};
 use super::{Head, Id, entries};
 use crate::Reply;
 use crate::command::arg::{self, is};
@@ -106,7 +106,7 @@ impl Tracker {
     pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Self>> {
         const NUMBERS: usize = 6 * 8;
         let Some(stored) = keyspace.stream_get(key, TRACKER)? else { return Ok(None) };
-        let numbers = unpack(stored.get(..NUMBERS).ok_or_else(damaged)?)?;
+        let numbers = unpack(stored.get(..NUMBERS).ok_or_else(corrupt)?)?;
         let [duration, max_size, added, duplicates, producers, messages] = numbers;
         Ok(Some(Self {
             duration,
@@ -181,7 +181,7 @@ impl Tracker {
         if self.producers < 2 {
             return Ok(());
         }
-        let (from, mut next) = (behind([PRODUCERS, &self.swept].concat()), Bytes::new());
+        let (from, mut next) = (successor([PRODUCERS, &self.swept].concat()), Bytes::new());
         keyspace.stream_visit(key, &from, MESSAGES, Direction::Forward, &mut |name, _| {
             next = Bytes::copy_from_slice(&name[PRODUCERS.len()..]);
             Flow::Break(())
@@ -214,7 +214,7 @@ impl Tracker {
     fn shorten(&mut self, keyspace: &mut dyn KeyspaceMut, key: &[u8], queue: &mut Queue<'_>) -> Outcome<()> {
         while queue.first < queue.next {
             let place = queue.name(queue.first);
-            let iid = keyspace.stream_get(key, &place)?.ok_or_else(damaged)?;
+            let iid = keyspace.stream_get(key, &place)?.ok_or_else(corrupt)?;
             let message = Message { pid: queue.pid, iid: &iid };
             if queue.next - queue.first <= self.max_size && self.entry_of(keyspace, key, message)?.is_some() {
                 break;
@@ -222,7 +222,7 @@ impl Tracker {
             keyspace.stream_remove(key, &message.name())?;
             keyspace.stream_remove(key, &place)?;
             queue.first += 1;
-            self.messages = self.messages.checked_sub(1).ok_or_else(damaged)?;
+            self.messages = self.messages.checked_sub(1).ok_or_else(corrupt)?;
         }
         Ok(())
     }
@@ -231,7 +231,7 @@ impl Tracker {
         let name = [PRODUCERS, queue.pid].concat();
         let now = (queue.first < queue.next).then_some([queue.first, queue.next]);
         let producers = self.producers + u64::from(now.is_some());
-        self.producers = producers.checked_sub(queue.stored.is_some().into()).ok_or_else(damaged)?;
+        self.producers = producers.checked_sub(queue.stored.is_some().into()).ok_or_else(corrupt)?;
         match now {
             _ if now == queue.stored => Ok(()),
             Some(numbers) => keyspace.stream_put(key, &name, &pack(numbers)),

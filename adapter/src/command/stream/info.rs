@@ -15,7 +15,7 @@ use crate::keyspace::{Direction, Keyspace};
 /// Entries per radix tree node in Redis. Used only to emulate the `radix-tree-*` fields.
 const NODE: u64 = 100;
 /// The default `COUNT` of `XINFO STREAM … FULL`.
-const SHOWN: u64 = 10;
+const DEFAULT_FULL_COUNT: u64 = 10;
 
 const HELP: &[&str] = &[
     "XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -62,9 +62,9 @@ pub(super) fn stream(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     let head = Head::find(keyspace, key)?.ok_or(text::NO_SUCH_KEY)?;
     let full = match call.from(3) {
         [] => None,
-        [word] if is(word, "full") => Some(SHOWN),
+        [word] if is(word, "full") => Some(DEFAULT_FULL_COUNT),
         [word, option, count] if is(word, "full") && is(option, "count") => {
-            Some(u64::try_from(arg::int(count)?).unwrap_or(SHOWN))
+            Some(u64::try_from(arg::int(count)?).unwrap_or(DEFAULT_FULL_COUNT))
         }
         _ => return Err(text::bad_words("XINFO", call.arg(1))),
     };

@@ -1,6 +1,6 @@
 //! Recognizes the [records](super::records) of a stream by their names, for code that sees them outside a command.
 
-use super::records::{Consumer, Group, Pending, damaged};
+use super::records::{Consumer, Group, Pending, corrupt};
 use super::{Head, Id};
 use crate::error::Outcome;
 
@@ -23,7 +23,7 @@ pub(in crate::command) enum Name<'a> {
 
 impl<'a> Name<'a> {
     pub(in crate::command) fn parse(name: &'a [u8]) -> Outcome<Self> {
-        let id = |bytes: &[u8]| bytes.try_into().map(Id::from_bytes).map_err(|_| damaged());
+        let id = |bytes: &[u8]| bytes.try_into().map(Id::from_bytes).map_err(|_| corrupt());
         Ok(match name {
             [0] => Self::Head,
             [0, ..] => Self::Idempotence,
@@ -39,13 +39,13 @@ impl<'a> Name<'a> {
                 }
                 _ => Self::Index,
             },
-            _ => return Err(damaged()),
+            _ => return Err(corrupt()),
         })
     }
 }
 
 fn number(bytes: &[u8]) -> Outcome<(u64, &[u8])> {
-    let (number, rest) = bytes.split_first_chunk().ok_or_else(damaged)?;
+    let (number, rest) = bytes.split_first_chunk().ok_or_else(corrupt)?;
     Ok((u64::from_be_bytes(*number), rest))
 }
 

@@ -60,7 +60,7 @@ pub(super) fn group_of(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Grou
 }
 
 /// The filter of an extended XPENDING call.
-struct Asked<'a> {
+struct PendingQuery<'a> {
     from: Id,
     to: Id,
     count: u64,
@@ -68,7 +68,7 @@ struct Asked<'a> {
     consumer: Option<&'a [u8]>,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> PendingQuery<'a> {
     /// Reads `[IDLE min-idle-time] start end count [consumer]`.
     fn parse(words: &[&'a [u8]]) -> Outcome<Self> {
         let (least_idle, words) = match words {
@@ -88,7 +88,7 @@ pub(super) fn xpending(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
     if !matches!(call.args.len(), 3 | 6..=9) {
         return Err(text::SYNTAX);
     }
-    let asked = if call.args.len() > 3 { Some(Asked::parse(call.from(3))?) } else { None };
+    let asked = if call.args.len() > 3 { Some(PendingQuery::parse(call.from(3))?) } else { None };
     let group = group_of(keyspace, call)?;
     match asked {
         Some(asked) => list(keyspace, call.key(), &group, &asked),
@@ -113,7 +113,7 @@ fn summary(keyspace: &dyn Keyspace, key: &[u8], group: &Group) -> Outcome<Reply>
     ]))
 }
 
-fn list(keyspace: &dyn Keyspace, key: &[u8], group: &Group, asked: &Asked<'_>) -> Outcome<Reply> {
+fn list(keyspace: &dyn Keyspace, key: &[u8], group: &Group, asked: &PendingQuery<'_>) -> Outcome<Reply> {
     let consumer = match asked.consumer {
         Some(name) => match group::consumer(keyspace, key, group, name)? {
             Some(consumer) => Some(consumer.number),

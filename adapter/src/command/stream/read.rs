@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::entries::{self, Entry, Range};
 use super::group::{self, OpenGroup};
 use super::id::parse;
-use super::records::{Group, Pending, damaged, unpack_fields};
+use super::records::{Group, Pending, corrupt, unpack_fields};
 use super::{Head, Id, idle};
 use crate::Reply;
 use crate::command::arg::{self, is};
@@ -32,10 +32,10 @@ const NO_NEW: Stop = Stop::text(
     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
 );
 /// The caps on entries and bytes that one XREADGROUP delivers per stream, because every node holds them in memory.
-const MOST_DELIVERED: (u64, usize) = (16 * 1024, 64 << 20);
+const MAX_DELIVERED: (u64, usize) = (16 * 1024, 64 << 20);
 
 /// The cap on a group's unread count, which limits how many blocked consumers are woken at once.
-const MOST_UNREAD: u64 = 128;
+const MAX_UNREAD: u64 = 128;
 
 /// The arguments of XREAD and XREADGROUP.
 #[derive(Clone, Copy, Debug)]
@@ -125,10 +125,10 @@ fn least_idle(text: &[u8]) -> Outcome<u64> {
 
 /// Parses a timeout in milliseconds; 0 means no timeout.
 fn timeout(text: &[u8]) -> Outcome<Option<Duration>> {
-    const MOST_MS: u64 = i64::MAX as u64 / 2;
+    const MAX_MS: u64 = i64::MAX as u64 / 2;
     let ms = arg::parse_i64(text).ok_or(Stop::text("ERR timeout is not an integer or out of range"))?;
     let ms = u64::try_from(ms).map_err(|_| Stop::text("ERR timeout is negative"))?;
-    if ms > MOST_MS {
+    if ms > MAX_MS {
         return Err(Stop::text("ERR timeout is out of range"));
     }
     Ok((ms > 0).then(|| Duration::from_millis(ms)))
@@ -174,19 +174,19 @@ pub(super) fn xread(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
     let places = args.keys.iter().zip(args.ids);
     let places = places.map(|(key, id)| {
         let head = Head::find(keyspace, key)?;
-        let behind = match (*id, &head) {
+        let after = match (*id, &head) {
             (b"+", None) if recent::enabled(keyspace) => Id::MIN,
             (b"+", Some(head)) if recent::enabled(keyspace) => {
                 entries::last_id(keyspace, key, head)?.and_then(Id::previous).unwrap_or(Id::MIN)
             }
-            _ => read_behind(head.as_ref(), id)?,
+            _ => read_after(head.as_ref(), id)?,
         };
-        Ok((*key, head, behind))
+        Ok((*key, head, after))
     });
     let places = places.collect::<Outcome<Vec<_>>>()?;
     let mut served = Vec::new();
-    for (key, head, behind) in places {
-        let (Some(head), Some(from)) = (head, behind.next()) else { continue };
+    for (key, head, after) in places {
+        let (Some(head), Some(from)) = (head, after.next()) else { continue };
         let range = Range { from, count: args.count, ..Range::ALL };
         let entries = entries::read(keyspace, key, &head, range)?;
         if !entries.is_empty() {
@@ -197,7 +197,7 @@ pub(super) fn xread(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
 }
 
 /// The id after which XREAD reads.
-pub(in crate::command) fn read_behind(head: Option<&Head>, id: &[u8]) -> Outcome<Id> {
+pub(in crate::command) fn read_after(head: Option<&Head>, id: &[u8]) -> Outcome<Id> {
     match id {
         b"$" => Ok(head.map_or(Id::MIN, |head| head.last)),
         b">" => Err(NO_NEW),
@@ -224,7 +224,7 @@ pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
         });
     }
     let mut served = Vec::new();
-    for (key, behind) in args.keys.iter().zip(places) {
+    for (key, after) in args.keys.iter().zip(places) {
         // Reload, because the call may name the same key twice.
         let (Some(head), Some(group)) = (Head::find(keyspace, key)?, Group::find(keyspace, key, name)?)
         else {
@@ -233,7 +233,7 @@ pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
         let mut open = OpenGroup::new(key, name, group);
         let caller = open.caller(keyspace, consumer)?;
         let delivery = Delivery { key, head: &head, caller, args: &args };
-        let entries = match behind {
+        let entries = match after {
             Some(id) => Some(delivery.again(keyspace, &mut open, id)?),
             None => delivery.of_available(keyspace, &mut open)?,
         };
@@ -243,13 +243,13 @@ pub(super) fn xreadgroup(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Out
     Ok(answer(served))
 }
 
-/// `raft.unread key`: for each group of a stream how many entries it has not read, counted up to [`MOST_UNREAD`].
+/// `raft.unread key`: for each group of a stream how many entries it has not read, counted up to [`MAX_UNREAD`].
 pub(super) fn unread(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
     let Some(head) = Head::find(keyspace, call.key())? else { return Err(text::NO_SUCH_KEY) };
     let groups = group::groups(keyspace, call.key())?.into_iter().map(|(name, group)| {
         let count = match group.last.next() {
             Some(from) => {
-                let unread = Range { from, count: MOST_UNREAD, ..Range::ALL };
+                let unread = Range { from, count: MAX_UNREAD, ..Range::ALL };
                 entries::count(keyspace, call.key(), &head, &unread)?
             }
             None => 0,
@@ -288,7 +288,7 @@ impl Delivery<'_> {
         keyspace: &mut dyn KeyspaceMut,
         open: &mut OpenGroup<'_>,
     ) -> Outcome<Option<Reply>> {
-        let (most, bytes) = MOST_DELIVERED;
+        let (most, bytes) = MAX_DELIVERED;
         let mut room = Range { count: self.args.count.min(most), bytes, ..Range::ALL };
         let mut replies = match self.args.claims {
             Some(least_idle) => self.of_idle(keyspace, open, least_idle, &mut room)?,
@@ -311,7 +311,7 @@ impl Delivery<'_> {
     ) -> Outcome<Vec<Reply>> {
         let (now_ms, mut replies) = (keyspace.now_ms(), Vec::new());
         for (id, before) in idle::longest(keyspace, self.key, &open.group, least_idle, room.count)? {
-            let record = entries::find(keyspace, self.key, id)?.ok_or_else(damaged)?;
+            let record = entries::find(keyspace, self.key, id)?.ok_or_else(corrupt)?;
             let count = Pending::count_after(keyspace, before.count);
             open.put(
                 keyspace,
@@ -360,9 +360,9 @@ impl Delivery<'_> {
     }
 
     /// Redelivers the consumer's pending entries after an id.
-    fn again(&self, keyspace: &mut dyn KeyspaceMut, open: &mut OpenGroup<'_>, behind: Id) -> Outcome<Reply> {
-        let Some(from) = behind.next() else { return Ok(Reply::Array(Vec::new())) };
-        let count = self.args.count.min(MOST_DELIVERED.0);
+    fn again(&self, keyspace: &mut dyn KeyspaceMut, open: &mut OpenGroup<'_>, after: Id) -> Outcome<Reply> {
+        let Some(from) = after.next() else { return Ok(Reply::Array(Vec::new())) };
+        let count = self.args.count.min(MAX_DELIVERED.0);
         let pending = group::page_of(keyspace, self.key, &open.group, self.caller, from, count)?;
         let (now_ms, mut replies, mut bytes) = (keyspace.now_ms(), Vec::new(), 0);
         for (id, before) in pending {
@@ -374,7 +374,7 @@ impl Delivery<'_> {
             open.put(keyspace, id, Some(before), Pending { delivered: now_ms, count, ..before })?;
             bytes += record.len();
             replies.push(entries::reply(&(id, record))?);
-            if bytes >= MOST_DELIVERED.1 {
+            if bytes >= MAX_DELIVERED.1 {
                 break;
             }
         }

@@ -50,7 +50,7 @@ impl Head {
     /// Loads a stream's metadata; `None` if the key is missing.
     pub(in crate::command) fn find(keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<Option<Self>> {
         let Some(meta) = meta_of(keyspace, key, Kind::Stream)? else { return Ok(None) };
-        let stored = keyspace.stream_get(key, HEAD)?.ok_or_else(damaged)?;
+        let stored = keyspace.stream_get(key, HEAD)?.ok_or_else(corrupt)?;
         Self::decode(&stored, meta.len).map(Some)
     }
 
@@ -205,7 +205,7 @@ const RELEASED: u64 = 1 << 63;
 
 impl Pending {
     /// The highest delivery count. `XNACK … FATAL` sets it.
-    pub(super) const MOST_DELIVERIES: u64 = i64::MAX as u64;
+    pub(super) const MAX_DELIVERIES: u64 = i64::MAX as u64;
 
     /// An entry without a consumer. Entries with a lower `order` are claimed first.
     pub(super) fn released(order: u64, count: u64) -> Self {
@@ -219,7 +219,7 @@ impl Pending {
 
     /// A delivery count after one more delivery.
     pub(super) fn count_after(keyspace: &dyn Keyspace, count: u64) -> u64 {
-        let most = if recent::enabled(keyspace) { Self::MOST_DELIVERIES } else { u64::MAX };
+        let most = if recent::enabled(keyspace) { Self::MAX_DELIVERIES } else { u64::MAX };
         count.saturating_add(1).min(most)
     }
 
@@ -247,11 +247,11 @@ pub(super) fn pack<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
 
 pub(super) fn unpack<const N: usize>(stored: &[u8]) -> Outcome<[u64; N]> {
     let (numbers, rest) = stored.as_chunks::<8>();
-    let numbers: [[u8; 8]; N] = numbers.try_into().map_err(|_| damaged())?;
-    if rest.is_empty() { Ok(numbers.map(u64::from_be_bytes)) } else { Err(damaged()) }
+    let numbers: [[u8; 8]; N] = numbers.try_into().map_err(|_| corrupt())?;
+    if rest.is_empty() { Ok(numbers.map(u64::from_be_bytes)) } else { Err(corrupt()) }
 }
 
-pub(in crate::command) fn damaged() -> Stop {
+pub(in crate::command) fn corrupt() -> Stop {
     Stop::Storage(StorageError::Corrupt("a stream record has an unknown format".to_owned()))
 }
 
@@ -262,7 +262,7 @@ pub(super) fn entry_name(id: Id) -> Vec<u8> {
 
 /// The id at the end of a name.
 pub(super) fn id_of(name: &[u8]) -> Outcome<Id> {
-    name.last_chunk().map(|bytes| Id::from_bytes(*bytes)).ok_or_else(damaged)
+    name.last_chunk().map(|bytes| Id::from_bytes(*bytes)).ok_or_else(corrupt)
 }
 
 /// The record name of a group.
@@ -325,7 +325,7 @@ pub(super) fn consumers(group: u64) -> (Vec<u8>, Vec<u8>) {
 }
 
 /// The immediate successor of `name` in byte order.
-pub(super) fn behind(mut name: Vec<u8>) -> Vec<u8> {
+pub(super) fn successor(mut name: Vec<u8>) -> Vec<u8> {
     name.push(0);
     name
 }
@@ -344,10 +344,10 @@ pub(super) fn pack_fields(fields: &[&[u8]]) -> Vec<u8> {
 pub(in crate::command) fn unpack_fields(record: &Bytes) -> Outcome<Vec<Bytes>> {
     let (mut rest, mut fields) = (record.clone(), Vec::new());
     while !rest.is_empty() {
-        let len = rest.first_chunk().map(|len| u32::from_be_bytes(*len) as usize).ok_or_else(damaged)?;
+        let len = rest.first_chunk().map(|len| u32::from_be_bytes(*len) as usize).ok_or_else(corrupt)?;
         let field = rest.split_off(4);
         if field.len() < len {
-            return Err(damaged());
+            return Err(corrupt());
         }
         fields.push(field.slice(..len));
         rest = field.slice(len..);

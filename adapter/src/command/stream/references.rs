@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::entries::{self, Kept, Range, Trim};
+use super::entries::{self, Range, Trim, TrimStrategy};
 use super::group::{self, OpenGroup};
-use super::records::{Group, damaged};
+use super::records::{Group, corrupt};
 use super::{Head, Id};
 use crate::command::arg::is;
 use crate::error::Outcome;
@@ -79,7 +79,7 @@ impl<'a> References<'a> {
             }
             if open.group.pending != group.pending {
                 open.close(keyspace)?;
-                *group = Group::find(keyspace, self.key, name)?.ok_or_else(damaged)?;
+                *group = Group::find(keyspace, self.key, name)?.ok_or_else(corrupt)?;
             }
         }
         Ok(())
@@ -100,8 +100,8 @@ pub(super) fn trim(
         return trim.run(keyspace, key, head);
     }
     let (excess, last) = match trim.to {
-        Kept::Last(len) => (head.len.saturating_sub(len), Id::MAX),
-        Kept::From(id) => (head.len, id.previous().unwrap_or(Id::MIN)),
+        TrimStrategy::Last(len) => (head.len.saturating_sub(len), Id::MAX),
+        TrimStrategy::From(id) => (head.len, id.previous().unwrap_or(Id::MIN)),
     };
     let most = excess.min(trim.limit());
     if most == 0 {
@@ -133,6 +133,6 @@ pub(super) fn trim(
         }
         references.forget(keyspace, &gone)?;
     }
-    Trim { to: Kept::Last(head.len - leading), roughly: None }.run(keyspace, key, head)?;
+    Trim { to: TrimStrategy::Last(head.len - leading), roughly: None }.run(keyspace, key, head)?;
     Ok(removed)
 }

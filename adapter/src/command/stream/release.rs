@@ -35,7 +35,7 @@ impl<'c, 'a> Options<'c, 'a> {
         let count = match mode {
             _ if is(mode, "silent") => Count::Decrement,
             _ if is(mode, "fail") => Count::Keep,
-            _ if is(mode, "fatal") => Count::Set(Pending::MOST_DELIVERIES),
+            _ if is(mode, "fatal") => Count::Set(Pending::MAX_DELIVERIES),
             _ => return Err(Stop::text("ERR mode must be SILENT, FAIL, or FATAL")),
         };
         let mut options = Self { count, ids: &[], force: false };

@@ -40,7 +40,7 @@ pub(super) const COMMAND: Spec = Spec::write("raft.xrestore", -4, command::Group
     .key("RW update");
 
 /// The consumer number of an entry whose owner is not known yet.
-const NOBODY: u64 = u64::MAX;
+const UNOWNED: u64 = u64::MAX;
 
 fn xrestore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (part, key) = (call.arg(2), call.key());
@@ -82,7 +82,7 @@ fn pending(keyspace: &mut dyn KeyspaceMut, key: &[u8], group: &[u8], words: &[&[
     let entries = entries.iter().map(|[id, delivered, count]| {
         Ok((
             parse(id, 0)?,
-            Pending { consumer: NOBODY, delivered: number(delivered)?, count: number(count)? },
+            Pending { consumer: UNOWNED, delivered: number(delivered)?, count: number(count)? },
         ))
     });
     let entries = entries.collect::<Outcome<Vec<_>>>()?;

@@ -8,7 +8,7 @@ use crate::error::{Outcome, Stop};
 use crate::keyspace::{KeyspaceMut, Kind, Meta};
 
 /// A value with more bytes cannot be a number, so it is rejected without being read.
-const LONGEST_NUMBER: u64 = 5 * 1024;
+const MAX_NUMBER_BYTES: u64 = 5 * 1024;
 
 pub(super) fn incr(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     add(keyspace, call.key(), 1)
@@ -58,7 +58,7 @@ pub(super) fn number<T>(
     parse: fn(&[u8]) -> Option<T>,
 ) -> Outcome<Option<T>> {
     let Some(meta) = meta else { return Ok(None) };
-    if meta.len > LONGEST_NUMBER {
+    if meta.len > MAX_NUMBER_BYTES {
         return Err(not_a_number);
     }
     let value = keyspace.string(key)?.unwrap_or_default();

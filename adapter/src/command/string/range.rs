@@ -10,7 +10,7 @@ use crate::keyspace::{Keyspace, KeyspaceMut, Kind};
 const OFFSET_OUT_OF_RANGE: Stop = Stop::text("ERR offset is out of range");
 
 /// The chunk size for scanning a large string, in bytes.
-pub(crate) const PIECE: u64 = 64 * 1024;
+pub(crate) const SCAN_CHUNK_BYTES: u64 = 64 * 1024;
 
 /// Converts `start` and `end` of GETRANGE and BITCOUNT to a half-open range; `None` if it is empty. Unlike in lists, an
 /// `end` before the first element is clamped to it: `GETRANGE k 0 -100` returns one byte.

@@ -20,13 +20,13 @@ enum By {
 
 /// The options implied by the command name. The arguments supply the rest.
 #[derive(Clone, Copy, Default)]
-struct Form {
+struct ImpliedOptions {
     by: Option<By>,
     direction: Option<Direction>,
     stores: bool,
 }
 
-impl Form {
+impl ImpliedOptions {
     const fn named(by: By, direction: Direction) -> Self {
         Self { by: Some(by), direction: Some(direction), stores: false }
     }
@@ -34,36 +34,36 @@ impl Form {
 
 /// `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`
 pub(super) fn zrange(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    range(keyspace, call, Form::default())
+    range(keyspace, call, ImpliedOptions::default())
 }
 
 /// `ZREVRANGE key start stop [WITHSCORES]`
 pub(super) fn zrevrange(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    range(keyspace, call, Form::named(By::Rank, Direction::Backward))
+    range(keyspace, call, ImpliedOptions::named(By::Rank, Direction::Backward))
 }
 
 /// `ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]`
 pub(super) fn zrangebyscore(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    range(keyspace, call, Form::named(By::Score, Direction::Forward))
+    range(keyspace, call, ImpliedOptions::named(By::Score, Direction::Forward))
 }
 
 /// `ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]`
 pub(super) fn zrevrangebyscore(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    range(keyspace, call, Form::named(By::Score, Direction::Backward))
+    range(keyspace, call, ImpliedOptions::named(By::Score, Direction::Backward))
 }
 
 /// `ZRANGEBYLEX key min max [LIMIT offset count]`
 pub(super) fn zrangebylex(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    range(keyspace, call, Form::named(By::Lex, Direction::Forward))
+    range(keyspace, call, ImpliedOptions::named(By::Lex, Direction::Forward))
 }
 
 /// `ZREVRANGEBYLEX key max min [LIMIT offset count]`
 pub(super) fn zrevrangebylex(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
-    range(keyspace, call, Form::named(By::Lex, Direction::Backward))
+    range(keyspace, call, ImpliedOptions::named(By::Lex, Direction::Backward))
 }
 
-fn range(keyspace: &dyn Keyspace, call: &Call<'_>, form: Form) -> Outcome<Reply> {
-    let wanted = Wanted::parse(call.from(2), form)?;
+fn range(keyspace: &dyn Keyspace, call: &Call<'_>, form: ImpliedOptions) -> Outcome<Reply> {
+    let wanted = RangeQuery::parse(call.from(2), form)?;
     let found = match meta_of(keyspace, call.key(), Kind::SortedSet)? {
         Some(meta) => wanted.collect(keyspace, call.key(), meta.len)?,
         None => Vec::new(),
@@ -74,7 +74,8 @@ fn range(keyspace: &dyn Keyspace, call: &Call<'_>, form: Form) -> Outcome<Reply>
 /// `ZRANGESTORE destination source min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]`
 pub(super) fn zrangestore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let (destination, source) = (call.arg(1), call.arg(2));
-    let wanted = Wanted::parse(call.from(3), Form { stores: true, ..Form::default() })?;
+    let wanted =
+        RangeQuery::parse(call.from(3), ImpliedOptions { stores: true, ..ImpliedOptions::default() })?;
     let found = match meta_of(keyspace, source, Kind::SortedSet)? {
         Some(meta) => wanted.collect(keyspace, source, meta.len)?,
         None => Vec::new(),
@@ -83,16 +84,16 @@ pub(super) fn zrangestore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Ou
 }
 
 /// A parsed range query.
-struct Wanted<'a> {
+struct RangeQuery<'a> {
     range: Range<'a>,
     direction: Direction,
     limit: Limit,
     with_scores: bool,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> RangeQuery<'a> {
     /// Reads the arguments from the first bound on.
-    fn parse(args: &[&'a [u8]], form: Form) -> Outcome<Self> {
+    fn parse(args: &[&'a [u8]], form: ImpliedOptions) -> Outcome<Self> {
         let [first, second, options @ ..] = args else { return Err(text::SYNTAX) };
         let mut options = options;
         let (mut by, mut direction, mut with_scores) = (form.by, form.direction, false);

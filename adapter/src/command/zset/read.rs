@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::Reply;
 use crate::command::arg::{is, meta_of};
 use crate::command::number::format_f64;
-use crate::command::random::{self, Chance};
+use crate::command::random::{self, SeededRng};
 use crate::command::scan::{self, Pager, ScanArgs};
 use crate::command::set::picks;
 use crate::command::{Call, text};
@@ -132,7 +132,7 @@ pub(super) fn zrandmember(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<R
     let Some(meta) = meta_of(keyspace, key, Kind::SortedSet)? else {
         return Ok(if count.is_some() { Reply::Array(Vec::new()) } else { Reply::Null });
     };
-    let mut chance = Chance::new(call.seed);
+    let mut chance = SeededRng::new(call.seed);
     let visit = &mut |from, each: &mut random::NameVisitor<'_>| {
         keyspace.zset_visit(key, from, &mut |point, member, _| each(point, member))
     };

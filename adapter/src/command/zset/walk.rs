@@ -12,7 +12,7 @@ use super::Scored;
 use super::bounds::{LexBound, LexRange, ScoreRange};
 
 /// Up to this many members are skipped by iterating. Larger offsets use the rank index.
-const NEAR: u64 = 16;
+const MAX_LINEAR_SKIP: u64 = 16;
 
 /// A selection of a sorted set's members.
 #[derive(Clone, Copy, Debug)]
@@ -68,7 +68,7 @@ pub(super) fn collect(
     limit: Limit,
 ) -> Outcome<Vec<Scored>> {
     let mut members = Vec::new();
-    if limit.skip > NEAR
+    if limit.skip > MAX_LINEAR_SKIP
         && let Some(ranks) = ranks_of(keyspace, key, len, range)?
     {
         let first = if direction == Direction::Forward { ranks.start } else { len - ranks.end };
@@ -164,7 +164,7 @@ pub(super) fn collect_ranks(
     let walked = if turned { opposite(direction) } else { direction };
     let mut skip = start.min(far);
     let mut first = None;
-    if skip > NEAR && keyspace.zset_is_ranked(key)? {
+    if skip > MAX_LINEAR_SKIP && keyspace.zset_is_ranked(key)? {
         first =
             keyspace.zset_select(key, if walked == Direction::Forward { skip } else { len - 1 - skip })?;
         skip = 0;

@@ -13,7 +13,7 @@ use crate::embedded::db::schema::{Family, KeyBuf};
 /// A scan that steps over no more tombstones than this, beyond the rows it returns, is not counted.
 const TOLERATED: u64 = 8;
 /// The minimum number of tombstones that scans must skip before a range is compacted.
-const LEAST_WASTE: u64 = 50_000;
+const MIN_SKIPPED_TOMBSTONES: u64 = 50_000;
 /// The approximate time to skip one tombstone.
 const STEP: Duration = Duration::from_nanos(200);
 /// This many deletes in a family are a burst.
@@ -22,11 +22,11 @@ const BURST: u64 = 16_384;
 const TRICKLE: u64 = 64;
 /// The maximum number of collections queued for conversion. A dropped request is repeated by the collection's next
 /// command.
-const MOST_CONVERSIONS: usize = 1024;
+const MAX_CONVERSIONS: usize = 1024;
 
 /// Pending compaction and conversion requests, and the counters that trigger them.
 #[derive(Default)]
-pub(crate) struct Chores {
+pub(crate) struct MaintenanceQueue {
     /// Tombstones that scans have stepped over since the last compaction.
     waste: AtomicU64,
     /// The duration of the last scan-triggered compaction, in units of `STEP`.
@@ -70,7 +70,7 @@ impl Deletes {
     }
 }
 
-impl Chores {
+impl MaintenanceQueue {
     /// Registers the thread to unpark when a request arrives.
     pub(crate) fn set_worker(&self, worker: &Thread) {
         self.worker.get_or_init(|| worker.clone()).unpark();
@@ -83,7 +83,7 @@ impl Chores {
             return;
         }
         let waste = self.waste.fetch_add(steps, Ordering::Relaxed) + steps;
-        if waste >= self.compaction_cost.load(Ordering::Relaxed).max(LEAST_WASTE) {
+        if waste >= self.compaction_cost.load(Ordering::Relaxed).max(MIN_SKIPPED_TOMBSTONES) {
             self.requests().compaction.get_or_insert_with(passed);
             self.wake();
         }
@@ -136,7 +136,7 @@ impl Chores {
     /// Requests that a collection is packed, or that the scores of a sorted set move from rows into a tree.
     pub(crate) fn request_conversion(&self, name: &[u8]) {
         let conversions = &mut self.requests().conversions;
-        if conversions.len() < MOST_CONVERSIONS && !conversions.contains(name) {
+        if conversions.len() < MAX_CONVERSIONS && !conversions.contains(name) {
             conversions.insert(name.to_vec());
             self.wake();
         }

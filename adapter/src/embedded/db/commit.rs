@@ -17,7 +17,7 @@ use crate::error::StorageError;
 
 /// From this many buffered bytes on, the buffer is written before the commit lock is taken, so that readers are not
 /// blocked.
-const MUCH: usize = 64 * 1024;
+const LARGE_BUFFER_BYTES: usize = 64 * 1024;
 /// The buffer holds at most this many times the size at which it should be sealed.
 const MAX_FILL: usize = 4;
 
@@ -289,7 +289,7 @@ impl Store {
 
     /// Writes a large buffer without blocking readers, so that a subsequent drain under the commit lock is short.
     pub(crate) fn write_ahead(&self) -> Result<(), StorageError> {
-        if self.buffered_bytes() < MUCH {
+        if self.buffered_bytes() < LARGE_BUFFER_BYTES {
             return Ok(());
         }
         self.seal_records()?;

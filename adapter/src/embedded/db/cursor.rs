@@ -29,13 +29,13 @@ impl Cursor<'_> {
     }
 
     /// Whether the iterator stopped because it skipped more tombstones than its options allow.
-    pub(super) fn has_given_up(&self) -> bool {
+    pub(super) fn hit_skip_limit(&self) -> bool {
         !self.inner.valid() && self.inner.status().is_err_and(|error| error.kind() == ErrorKind::Incomplete)
     }
 
     /// Distinguishes an error from the end of the range. RocksDB's iterator is invalid in both cases.
     pub(super) fn check(&self) -> Result<(), StorageError> {
-        if self.inner.valid() || self.has_given_up() {
+        if self.inner.valid() || self.hit_skip_limit() {
             return Ok(());
         }
         self.inner.status().map_err(self.faults.record("iterate"))

@@ -16,19 +16,19 @@
 //! | [`row`], [`rows`], [`row_cache`] | the rows in memory: those not yet written to RocksDB, and those read last |
 //! | [`scan`] | finding and scanning rows through memory and RocksDB |
 //! | [`chores`] | compactions and conversions that commands request |
-//! | [`merging`] | size estimates and manual compaction |
+//! | [`compaction`] | size estimates and manual compaction |
 //! | [`tombstones`] | bounding the cost of tombstones |
 //! | [`write_set`] | the content that was written since a snapshot |
 
 pub(crate) mod chores;
 pub(crate) mod commit;
 pub(crate) mod commit_lock;
+mod compaction;
 pub(crate) mod cursor;
 pub(crate) mod databases;
 pub(crate) mod entries;
 mod faults;
 pub(crate) mod key_range;
-mod merging;
 pub(crate) mod names;
 mod options;
 pub(crate) mod record;

@@ -16,7 +16,7 @@ const ARENA_BLOCKS: usize = 512;
 /// Records and rows arrive in large sorted batches ([`record_cache`](super::record_cache)), so each memtable insert
 /// starts its search at the previous insert position. RocksDB keeps one hint per prefix, and the empty prefix covers
 /// all keys. The C API has no setter for this option.
-const NEAR_THE_LAST: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.0";
+const INSERT_HINT_OPTION: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.0";
 /// The size of RocksDB's info log, bytes; two files are kept.
 const INFO_LOG: usize = 4 * 1024 * 1024;
 
@@ -58,7 +58,7 @@ pub(crate) fn family(config: &Storage, family: Family, cache: &Cache) -> Result<
     table.set_pin_top_level_index_and_filter(true);
     table.set_format_version(5);
 
-    let mut options = Options::default().get_options_from_string(NEAR_THE_LAST)?;
+    let mut options = Options::default().get_options_from_string(INSERT_HINT_OPTION)?;
     options.set_block_based_table_factory(&table);
     // The effective limit is that of all families together, set on the database.
     options.set_write_buffer_size(config.write_buffer_bytes);

@@ -9,9 +9,9 @@ use crate::embedded::db::store::Store;
 use crate::error::{Outcome, StorageError};
 
 /// Batches with fewer commands are not worth prefetching.
-const MANY: u32 = 16;
+const MIN_PREFETCH_COMMANDS: u32 = 16;
 /// From this many commands on, a batch's records do not fit into the CPU caches.
-const MOST_AHEAD: u32 = 4096;
+const MAX_PREFETCH_COMMANDS: u32 = 4096;
 
 impl Store {
     /// Looks up a record, in memory first.
@@ -46,7 +46,7 @@ impl Store {
 
     /// Prefetches the records of a batch's keys into the CPU caches.
     pub(crate) fn fetch_ahead(&self, batch: &Batch) -> Result<(), StorageError> {
-        if !(MANY..MOST_AHEAD).contains(&batch.count()) {
+        if !(MIN_PREFETCH_COMMANDS..MAX_PREFETCH_COMMANDS).contains(&batch.count()) {
             return Ok(());
         }
         let (mut commands, mut args, mut names) = (batch.commands(), Vec::new(), Vec::new());

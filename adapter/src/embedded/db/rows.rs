@@ -18,7 +18,7 @@ use crate::embedded::offload::dirty_log::DirtySet;
 /// Approximate memory overhead of an effect, bytes.
 const OVERHEAD: usize = 96;
 /// Up to this many effects of a run are always inserted one by one.
-const MANY: usize = 4096;
+const BULK_MERGE_THRESHOLD: usize = 4096;
 
 /// A put or a delete.
 #[derive(Clone, Debug)]
@@ -83,7 +83,7 @@ impl Generation {
             self.ranges.push((family, from, to));
         }
         for (family, effects) in Family::ALL.into_iter().zip(effects) {
-            if effects.len() > self.effects[family as usize].len().max(MANY) {
+            if effects.len() > self.effects[family as usize].len().max(BULK_MERGE_THRESHOLD) {
                 self.add_many(family, effects);
             } else {
                 effects.into_iter().for_each(|(key, effect)| self.apply(family, key, effect));

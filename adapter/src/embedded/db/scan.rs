@@ -32,7 +32,7 @@ pub(crate) struct Scan<'a> {
 
 /// The data source beneath the in-memory layers of a scan.
 #[derive(Clone, Copy)]
-pub(crate) enum Below<'a> {
+pub(crate) enum ScanBase<'a> {
     /// Only the layers are read.
     Nothing,
     /// RocksDB, at the snapshot if there is one.
@@ -70,7 +70,7 @@ impl Store {
         &'a self,
         scan: &Scan<'_>,
         layers: impl Iterator<Item = &'a Effects>,
-        below: Below<'a>,
+        below: ScanBase<'a>,
         visit: &mut Visitor<'_>,
     ) -> Outcome<Flow> {
         let Scan { family, range, direction } = *scan;
@@ -79,9 +79,9 @@ impl Store {
         }
         let skipped_before = tombstones_skipped();
         let stored = match below {
-            Below::Nothing => None,
-            Below::Stored(snapshot) => Some(self.cursor(snapshot, family, range, direction)?),
-            Below::StoredBriefly => {
+            ScanBase::Nothing => None,
+            ScanBase::Stored(snapshot) => Some(self.cursor(snapshot, family, range, direction)?),
+            ScanBase::StoredBriefly => {
                 let mut options = ReadOptions::default();
                 options.set_max_skippable_internal_keys(BRIEF_TOMBSTONES);
                 Some(self.cursor_with(options, None, family, range, direction)?)
@@ -161,7 +161,7 @@ impl Merge<'_> {
             if below.is_none()
                 && let Some(ended) = &self.stored
             {
-                if ended.has_given_up() {
+                if ended.hit_skip_limit() {
                     return Err(Stop::Pending);
                 }
                 self.stored = None;

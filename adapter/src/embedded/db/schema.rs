@@ -236,7 +236,7 @@ pub(crate) fn field_deadline_key(version: u64, deadline: u64, field: &[u8]) -> K
 }
 
 /// The exclusive upper bound of the index keys with this deadline.
-pub(crate) fn behind_field_deadline(version: u64, deadline: u64) -> KeyBuf {
+pub(crate) fn after_field_deadline(version: u64, deadline: u64) -> KeyBuf {
     match deadline.checked_add(1) {
         Some(later) => field_deadline_key(version, later, b""),
         None => version_start(version + 1),

@@ -12,7 +12,7 @@ use rocksdb::{
 };
 
 use super::faults::Faults;
-use crate::embedded::db::chores::Chores;
+use crate::embedded::db::chores::MaintenanceQueue;
 use crate::embedded::db::commit_lock::CommitLock;
 use crate::embedded::db::cursor::Cursor;
 use crate::embedded::db::key_range::KeyRange;
@@ -36,7 +36,7 @@ use crate::reserved::ADOPTION;
 const END: [u8; 9] = [0xff; 9];
 
 /// The largest generation of rows, bytes. A commit that bypasses the buffer waits until it is written.
-const MOST_BUFFERED_ROWS: usize = 32 * 1024 * 1024;
+const MAX_BUFFERED_ROW_BYTES: usize = 32 * 1024 * 1024;
 
 /// One generation of the data.
 pub(crate) struct Store {
@@ -67,7 +67,7 @@ pub(crate) struct Store {
     pub(super) seal_rows_at: usize,
     pub(super) row_cache: RowCache,
     pub(super) write_sets: WriteSets,
-    pub(super) chores: Chores,
+    pub(super) chores: MaintenanceQueue,
     pub(super) is_compacting: AtomicBool,
     /// Held while the buffer is sealed, and while what is sealed is written.
     pub(super) writing: Mutex<()>,
@@ -192,10 +192,10 @@ impl Store {
             commits: CommitLock::default(),
             records: RwLock::new(RecordCache::new(memory / 2)),
             layers: Mutex::default(),
-            seal_rows_at: (memory / 8).min(MOST_BUFFERED_ROWS),
+            seal_rows_at: (memory / 8).min(MAX_BUFFERED_ROW_BYTES),
             row_cache: RowCache::new(memory / 4),
             write_sets: WriteSets::default(),
-            chores: Chores::default(),
+            chores: MaintenanceQueue::default(),
             is_compacting: AtomicBool::new(false),
             writing: Mutex::default(),
             tombstones: Tombstones::default(),
@@ -510,7 +510,7 @@ impl Store {
         from: &[u8],
         to: &[u8],
     ) -> Result<(), StorageError> {
-        self.tombstones.lay(family, 0);
+        self.tombstones.add_range(family, 0);
         batch.delete_range_cf(&self.cf(family)?, from, to);
         Ok(())
     }
@@ -525,7 +525,7 @@ impl Store {
         }
         let buffered =
             self.db.property_int_value_cf(self.cf(family)?, "rocksdb.num-entries-active-mem-table");
-        self.tombstones.lay(family, buffered.ok().flatten().unwrap_or(0));
+        self.tombstones.add_range(family, buffered.ok().flatten().unwrap_or(0));
         batch.delete_range_cf(&self.cf(family)?, &b""[..], &END[..]);
         let beyond = KeyRange::from(KeyBuf::from_slice(&END));
         if self.cursor(None, family, &beyond, Direction::Forward)?.item().is_none() {
@@ -537,7 +537,7 @@ impl Store {
     }
 
     /// The work that commands have requested.
-    pub(crate) fn chores(&self) -> &Chores {
+    pub(crate) fn chores(&self) -> &MaintenanceQueue {
         &self.chores
     }
 

@@ -17,9 +17,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::embedded::db::schema::Family;
 
 /// Range tombstones in the write buffer of a family at which the buffers are flushed.
-const MOST_RANGES: u64 = 128;
+const MAX_RANGE_TOMBSTONES: u64 = 128;
 /// Clearing a family with this many memtable entries triggers a flush by itself.
-const MOST_COVERED: u64 = 64 * 1024;
+const MAX_COVERED_ENTRIES: u64 = 64 * 1024;
 
 /// The tombstone bookkeeping of a store.
 pub(crate) struct Tombstones {
@@ -59,14 +59,14 @@ impl Tombstones {
     }
 
     /// Counts a range tombstone, weighted by the number of memtable entries that it covers. Pass 0 if they are few.
-    pub(crate) fn lay(&self, family: Family, covered: u64) {
-        let weight = 1 + covered * MOST_RANGES / MOST_COVERED;
+    pub(crate) fn add_range(&self, family: Family, covered: u64) {
+        let weight = 1 + covered * MAX_RANGE_TOMBSTONES / MAX_COVERED_ENTRIES;
         self.ranges[family as usize].fetch_add(weight, Ordering::AcqRel);
     }
 
     /// Whether the memtables should be flushed. Returning true resets the counts.
     pub(crate) fn is_due(&self) -> bool {
-        let is_due = self.ranges.iter().any(|count| count.load(Ordering::Acquire) >= MOST_RANGES);
+        let is_due = self.ranges.iter().any(|count| count.load(Ordering::Acquire) >= MAX_RANGE_TOMBSTONES);
         if is_due {
             self.flushed();
         }
@@ -118,9 +118,9 @@ mod tests {
     #[test]
     fn a_clear_over_many_entries_is_due_for_a_flush_at_once() {
         let tombstones = Tombstones::default();
-        tombstones.lay(Family::Meta, 10);
+        tombstones.add_range(Family::Meta, 10);
         assert!(!tombstones.is_due());
-        tombstones.lay(Family::Meta, MOST_COVERED);
+        tombstones.add_range(Family::Meta, MAX_COVERED_ENTRIES);
         assert!(tombstones.is_due());
         assert!(!tombstones.is_due(), "once");
     }

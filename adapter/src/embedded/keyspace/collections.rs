@@ -5,7 +5,7 @@ use crate::embedded::db::schema::{
 };
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::members::Collection;
-use crate::embedded::keyspace::packing::{Put, Room};
+use crate::embedded::keyspace::packing::{PackLimit, Put};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::tree::TreeMut;
 use crate::embedded::keyspace::txn::Txn;
@@ -118,7 +118,7 @@ impl<'s> Txn<'s> {
         let set = self.open_existing(key)?.filter(|set| is_due(&set.record));
         let Some(mut set) = set.filter(|_| self.source.state.is_extended) else { return Ok(false) };
         let old = set.record;
-        self.pack_within(&mut set, Room::WHOLE)?;
+        self.pack_within(&mut set, PackLimit::WHOLE)?;
         if set.record.has_score_rows() {
             let (mut slice, mut bytes) = (Vec::new(), 0);
             let _ = self.source.scan(

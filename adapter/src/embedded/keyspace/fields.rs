@@ -7,7 +7,7 @@
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::split_name;
 use crate::embedded::db::schema::{
-    Family, TimedFields, behind_field_deadline, field_deadline_key, split_field_deadline_key,
+    Family, TimedFields, after_field_deadline, field_deadline_key, split_field_deadline_key,
 };
 use crate::embedded::error::damaged;
 use crate::embedded::keyspace::members::{Collection, timed_fields};
@@ -39,7 +39,7 @@ impl Txn<'_> {
         let deadline = before.and_then(|(deadline, _)| deadline);
         let has_expired = deadline.is_some_and(|deadline| deadline <= self.now_ms);
         if has_expired {
-            self.tell_of_expired_field(key);
+            self.notify_field_expired(key);
         }
         let kept = deadline.filter(|_| old_deadline == OldDeadline::Keep && !has_expired);
         let stored = Value::Inline(value).encode_until(kept);
@@ -148,7 +148,7 @@ impl Txn<'_> {
         // Fields often share a deadline. Seeking from this field avoids the tombstones of those removed before it.
         if hash.packed.is_none() {
             let after = field_deadline_key(hash.version, deadline, field);
-            let same = KeyRange::new(after, behind_field_deadline(hash.version, deadline));
+            let same = KeyRange::new(after, after_field_deadline(hash.version, deadline));
             if self.end_of(&same, Direction::Forward)?.is_some() {
                 return Ok(());
             }
@@ -179,7 +179,7 @@ impl Txn<'_> {
             None => {
                 // Scan only within the previous bounds. Outside them there are only tombstones.
                 let start = field_deadline_key(version, timed.first, b"");
-                let range = KeyRange::new(start, behind_field_deadline(version, timed.last));
+                let range = KeyRange::new(start, after_field_deadline(version, timed.last));
                 self.end_of(&range, Direction::Forward)?.zip(self.end_of(&range, Direction::Backward)?)
             }
         };

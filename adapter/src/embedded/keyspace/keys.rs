@@ -13,14 +13,14 @@ use crate::embedded::keyspace::txn::{Overlay, Txn};
 use crate::embedded::keyspace::typed::RecordValue;
 use crate::embedded::offload::value_ref::{NO_VALUE, Value};
 use crate::error::Outcome;
-use crate::events::{Before, Class, Gathered};
+use crate::events::{Before, Class, EventBuffer};
 use crate::keyspace::following::{Following, Replay};
 use crate::keyspace::{
-    CLOCK_OFFSET, Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MOST_DATABASES, Order, Point,
+    CLOCK_OFFSET, Direction, End, Flow, Keyspace, KeyspaceMut, Kind, MAX_DATABASES, Order, Point,
 };
 
 /// `FLUSHDB` deletes up to this many keys synchronously.
-const FEW: u64 = 512;
+const MAX_SYNC_FLUSH_KEYS: u64 = 512;
 /// From this many elements on, a collection is copied as raw rows.
 const BULK_ELEMENTS: u64 = 2048;
 /// From this many bytes on, a string is copied as raw rows.
@@ -86,7 +86,7 @@ impl Txn<'_> {
         if key.ends_with(CLOCK_OFFSET) {
             self.clock_offset.take();
         }
-        self.tell_of(key, old, new.is_some());
+        self.record_write(key, old, new.is_some());
         self.count_weight(key, old.as_ref(), new.as_ref());
         let (before, after) = (old.and_then(|old| old.deadline), new.and_then(|new| new.deadline));
         let (id, _) = split_name(key);
@@ -108,7 +108,7 @@ impl Txn<'_> {
     }
 
     /// Records a key change for the event listeners.
-    fn tell_of(&mut self, name: &[u8], old: Option<Record>, is_there: bool) {
+    fn record_write(&mut self, name: &[u8], old: Option<Record>, is_there: bool) {
         let Overlay { gathered, state, .. } = &mut self.source;
         let before = match old {
             None => Before::Nothing,
@@ -124,7 +124,7 @@ impl Txn<'_> {
     }
 
     /// Emits `hexpired` for a write that found an expired field.
-    pub(crate) fn tell_of_expired_field(&mut self, name: &[u8]) {
+    pub(crate) fn notify_field_expired(&mut self, name: &[u8]) {
         let (id, key) = split_name(name);
         if let Some(database) = self.source.state.databases.number(id) {
             self.source.gathered.notified(Class::Hash, "hexpired", database, key);
@@ -207,7 +207,7 @@ impl Txn<'_> {
         if databases.keys() == size.keys {
             self.source.gathered.frees_later(size.keys);
             self.source.clear();
-        } else if size.keys > FEW {
+        } else if size.keys > MAX_SYNC_FLUSH_KEYS {
             databases.drop_content(number);
             self.source.gathered.frees_later(size.keys);
         } else if size.keys > 0 {
@@ -267,7 +267,7 @@ impl KeyspaceMut for Txn<'_> {
         self.source.revision > 0
     }
 
-    fn gathered(&mut self) -> &mut Gathered {
+    fn gathered(&mut self) -> &mut EventBuffer {
         &mut self.source.gathered
     }
 
@@ -363,7 +363,7 @@ impl KeyspaceMut for Txn<'_> {
         self.clock_offset.take();
         self.source.gathered.changed_all(None);
         let sizes = self.source.state.databases.sizes().into_iter();
-        let of_clients = sizes.filter(|size| size.database < MOST_DATABASES).map(|size| size.keys);
+        let of_clients = sizes.filter(|size| size.database < MAX_DATABASES).map(|size| size.keys);
         self.source.gathered.frees_later(of_clients.sum());
         self.source.clear();
         Ok(())

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use crate::embedded::db::entries::{Entries, Entry, Malformed};
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{
-    Family, KeyBuf, Record, behind_field_deadline, field_deadline_key, member_key, member_start,
+    Family, KeyBuf, Record, after_field_deadline, field_deadline_key, member_key, member_start,
     split_field_deadline_key, split_member_key, version_start,
 };
 use crate::embedded::keyspace::reader::Reader;
@@ -137,7 +137,7 @@ impl<S: Reader> TypedKeyspace<S> {
             let Collection { record, version, .. } = hash;
             // Fields that expired before the first deadline have left tombstones.
             let start = field_deadline_key(*version, record.timed.first, b"");
-            let range = KeyRange::new(start, behind_field_deadline(*version, self.now_ms));
+            let range = KeyRange::new(start, after_field_deadline(*version, self.now_ms));
             let scanned = self.source.scan(Family::Scores, &range, Direction::Forward, &mut |place, _| {
                 let (deadline, field) = split_field_deadline_key(place)?;
                 visit(deadline, field)

@@ -1,7 +1,7 @@
 //! Writing the elements of hashes, sets and sorted sets, and moving them between the record and rows.
 //!
-//! A collection with an [`Order`] of its own is always packed. Any other is packed up to [`MOST_ELEMENTS`] and
-//! [`MOST_BYTES`], and again once it has shrunk to half of both, or fits and is read as a whole. That choice is local to
+//! A collection with an [`Order`] of its own is always packed. Any other is packed up to [`MAX_ELEMENTS`] and
+//! [`MAX_BYTES`], and again once it has shrunk to half of both, or fits and is read as a whole. That choice is local to
 //! a node and shows in no reply.
 
 use std::rc::Rc;
@@ -18,21 +18,21 @@ use crate::error::Outcome;
 use crate::keyspace::{Flow, Kind, Order, Point};
 
 /// The maximum number of elements in a packed collection.
-const MOST_ELEMENTS: u64 = 128;
+const MAX_ELEMENTS: u64 = 128;
 /// The maximum size of a packed collection.
-const MOST_BYTES: u64 = 8 * 1024;
+const MAX_BYTES: u64 = 8 * 1024;
 
 /// A bound on the size of a packed collection.
 #[derive(Clone, Copy)]
-pub(super) struct Room {
+pub(super) struct PackLimit {
     elements: u64,
     bytes: u64,
 }
 
-impl Room {
-    pub(super) const WHOLE: Self = Self { elements: MOST_ELEMENTS, bytes: MOST_BYTES };
+impl PackLimit {
+    pub(super) const WHOLE: Self = Self { elements: MAX_ELEMENTS, bytes: MAX_BYTES };
     /// For writes: a collection whose size hovers at the limit must not move with every command.
-    const HALF: Self = Self { elements: MOST_ELEMENTS / 2, bytes: MOST_BYTES / 2 };
+    const HALF: Self = Self { elements: MAX_ELEMENTS / 2, bytes: MAX_BYTES / 2 };
 
     pub(super) fn holds(self, record: &Record) -> bool {
         record.len <= self.elements && record.bytes <= self.bytes
@@ -44,7 +44,7 @@ impl Record {
     pub(super) fn could_be_packed(&self) -> bool {
         matches!(self.kind, Kind::Hash | Kind::Set | Kind::SortedSet)
             && !self.is_packed
-            && Room::WHOLE.holds(self)
+            && PackLimit::WHOLE.holds(self)
     }
 }
 
@@ -89,7 +89,7 @@ impl Txn<'_> {
         if collection.record.len == 0 {
             return self.save(key, old, None, NO_VALUE);
         }
-        self.pack_within(&mut collection, Room::HALF)?;
+        self.pack_within(&mut collection, PackLimit::HALF)?;
         if collection.record.has_score_rows() && self.source.state.is_extended {
             self.source.store().chores().request_conversion(key);
         }
@@ -109,7 +109,7 @@ impl Txn<'_> {
         record.count_bytes(put.replaces.map(|value| name + value), Some(name + given.len() as u64));
         record.order = record.order.after(record.kind, record.len, put.name, given);
         collection.record = record;
-        let fits = record.order != Order::Hash || Room::WHOLE.holds(&record);
+        let fits = record.order != Order::Hash || PackLimit::WHOLE.holds(&record);
         if fits { Ok(()) } else { self.unpack(collection) }
     }
 
@@ -189,7 +189,7 @@ impl Txn<'_> {
     }
 
     /// Moves the rows of a collection into its record, if they fit.
-    pub(super) fn pack_within(&mut self, collection: &mut Collection, room: Room) -> Outcome<()> {
+    pub(super) fn pack_within(&mut self, collection: &mut Collection, room: PackLimit) -> Outcome<()> {
         let record = collection.record;
         if record.is_packed || !room.holds(&record) || !self.source.state.is_extended {
             return Ok(());
@@ -216,7 +216,12 @@ impl Txn<'_> {
         elements.iter().for_each(|(_, name, stored)| entries::push(&mut body, name, stored));
         let version = collection.version;
         for family in record.families() {
-            self.source.dig_hole(*family, version_start(version), version_start(version + 1), record.len)?;
+            self.source.delete_live_range(
+                *family,
+                version_start(version),
+                version_start(version + 1),
+                record.len,
+            )?;
         }
         collection.record = Record { is_packed: true, ranked: 0, head: MIDDLE, ..collection.record };
         collection.packed = Some(Rc::new(body));

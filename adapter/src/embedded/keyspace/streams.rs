@@ -53,7 +53,7 @@ impl Txn<'_> {
             return Ok(());
         }
         let (lower, upper) = (record_key(version, from), record_key(version, to));
-        let removed = match self.source.dig_hole(Family::Elements, lower, upper, count)? {
+        let removed = match self.source.delete_live_range(Family::Elements, lower, upper, count)? {
             Some(bytes) => bytes,
             None if is_stream_entry(from) => old.average_bytes(count),
             None => count.saturating_mul(from.len() as u64 + ELEMENT_OVERHEAD),

@@ -15,17 +15,17 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValues, ValueId};
 use crate::embedded::offload::value_ref::{Value, ValuePointer};
 use crate::error::{Outcome, Stop};
-use crate::keyspace::following::Hold;
-use crate::keyspace::{DatabaseKey, Direction, Flow, Lookups, MOST_DATABASES, Point};
+use crate::keyspace::following::ReplayClock;
+use crate::keyspace::{DatabaseKey, Direction, Flow, Lookups, MAX_DATABASES, Point};
 
 /// The maximum number of expired keys that one command reports. A scan of a large keyspace can find many.
-const MOST_EXPIRED: usize = 1024;
+const MAX_EXPIRED: usize = 1024;
 
 /// Stored bytes, read as typed values at a point in time.
 pub(crate) struct TypedKeyspace<S> {
     pub(crate) source: S,
     pub(crate) now_ms: u64,
-    pub(super) hold: Hold,
+    pub(super) hold: ReplayClock,
     pub(super) database: Cell<u8>,
     /// Commands read a key's record and then its content, so the last record is cached.
     last: RefCell<LastRecord>,
@@ -101,7 +101,7 @@ impl<S> TypedKeyspace<S> {
         Self {
             source,
             now_ms,
-            hold: Hold::default(),
+            hold: ReplayClock::default(),
             database: Cell::new(0),
             last: RefCell::default(),
             expired: RefCell::default(),
@@ -168,7 +168,7 @@ impl<S> TypedKeyspace<S> {
         let database = self.database.get();
         let mut expired = self.expired.borrow_mut();
         let is_known = |known: &DatabaseKey| known.database == database && known.key == key;
-        if expired.len() < MOST_EXPIRED && !expired.iter().any(is_known) {
+        if expired.len() < MAX_EXPIRED && !expired.iter().any(is_known) {
             expired.push(DatabaseKey { database, key: Bytes::copy_from_slice(key) });
         }
     }
@@ -202,7 +202,7 @@ impl<S: Reader> TypedKeyspace<S> {
         last.forget();
         let record = self.source.get(Family::Meta, &meta_key(key), |bytes| last.read(bytes))?.transpose()?;
         last.is_of(key, record);
-        if self.database.get() < MOST_DATABASES {
+        if self.database.get() < MAX_DATABASES {
             let is_there = last.record.is_some_and(|record| !record.is_due(self.now_ms));
             let mut lookups = self.lookups.get();
             *(if is_there { &mut lookups.hits } else { &mut lookups.misses }) += 1;

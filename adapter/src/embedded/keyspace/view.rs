@@ -17,7 +17,7 @@ use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::names::name_of;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::{AllEffects, Effect, Layers, bounds};
-use crate::embedded::db::scan::{Below, Scan, Visitor};
+use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
 use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline, version_range};
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
@@ -39,11 +39,11 @@ const BYTES: u64 = 64;
 const PACKED: u64 = 16;
 /// The maximum bytes of buffered records and rows that a [detached](View::detached) view copies. Copying blocks
 /// commits.
-const MOST_COPIED: usize = 2 * 1024 * 1024;
+const MAX_COPIED_BYTES: usize = 2 * 1024 * 1024;
 
 /// How much work a view may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pace {
+pub(crate) enum ViewBudget {
     /// Unlimited. The calling thread may block.
     Unhurried,
     /// No more work than the [`BUDGET`].
@@ -71,7 +71,7 @@ pub(crate) struct StoreReader<'s> {
     store: &'s Store,
     remote: Option<&'s dyn RemoteValues>,
     isolation: Isolation<'s>,
-    pace: Pace,
+    pace: ViewBudget,
     spent: Cell<u64>,
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct StoreReader<'s> {
 pub(crate) type View<'s> = TypedKeyspace<StoreReader<'s>>;
 
 impl<'s> View<'s> {
-    fn isolated(store: &'s Store, now_ms: u64, pace: Pace, isolation: Isolation<'s>) -> Self {
+    fn isolated(store: &'s Store, now_ms: u64, pace: ViewBudget, isolation: Isolation<'s>) -> Self {
         Self::over(StoreReader { store, remote: None, isolation, pace, spent: Cell::new(0) }, now_ms)
     }
 
@@ -94,11 +94,11 @@ impl<'s> View<'s> {
                 used: Cell::new(!store.has_own_ids()),
             },
         };
-        Self::isolated(store, now_ms, Pace::Brief, isolation)
+        Self::isolated(store, now_ms, ViewBudget::Brief, isolation)
     }
 
     /// A view for a short command. Returns [`Stop::Pending`] if it needs a snapshot.
-    pub(crate) fn short(store: &'s Store, now_ms: u64, pace: Pace) -> Self {
+    pub(crate) fn short(store: &'s Store, now_ms: u64, pace: ViewBudget) -> Self {
         let isolation = Isolation::CommitsPinned { layers: OnceCell::new(), _commits: store.pin_commits() };
         Self::isolated(store, now_ms, pace, isolation)
     }
@@ -117,7 +117,7 @@ impl<'s> View<'s> {
         let mut add = |family: Family, key: &RowKey, effect: &Effect| {
             bytes += effect.size(key);
             copy[family as usize].entry(key.clone()).or_insert_with(|| effect.clone());
-            bytes <= MOST_COPIED
+            bytes <= MAX_COPIED_BYTES
         };
         for key in keys {
             let place = meta_key(&name_of(state.databases.id(database), key));
@@ -141,12 +141,12 @@ impl<'s> View<'s> {
             }
         }
         let isolation = Isolation::Detached(Box::new((store.raw_snapshot(), state, copy)));
-        Ok(Some(Self::isolated(store, now_ms, Pace::Unhurried, isolation).of(database)))
+        Ok(Some(Self::isolated(store, now_ms, ViewBudget::Unhurried, isolation).of(database)))
     }
 
     /// A view pinned at the first look-up, for as long as it lives.
     pub(crate) fn fixed(store: &'s Store, now_ms: u64) -> Self {
-        Self::isolated(store, now_ms, Pace::Unhurried, Isolation::Snapshot(OnceCell::new()))
+        Self::isolated(store, now_ms, ViewBudget::Unhurried, Isolation::Snapshot(OnceCell::new()))
     }
 
     /// Sets where remote values come from.
@@ -198,7 +198,7 @@ impl<'s> StoreReader<'s> {
     /// Counts work; stops a brief command that has done too much.
     fn spend(&self, work: u64) -> Outcome<()> {
         self.spent.set(self.spent.get() + work);
-        if self.pace == Pace::Brief && self.spent.get() > BUDGET { Err(Stop::Pending) } else { Ok(()) }
+        if self.pace == ViewBudget::Brief && self.spent.get() > BUDGET { Err(Stop::Pending) } else { Ok(()) }
     }
 
     /// Fails if database ids changed during a lock-free look-up, which may then have read another database's key.
@@ -212,7 +212,8 @@ impl<'s> StoreReader<'s> {
     }
 
     fn scan_pinned(&self, layers: &Layers, scan: &Scan<'_>, visit: &mut Visitor<'_>) -> Outcome<Flow> {
-        let below = if self.pace == Pace::Brief { Below::StoredBriefly } else { Below::Stored(None) };
+        let below =
+            if self.pace == ViewBudget::Brief { ScanBase::StoredBriefly } else { ScanBase::Stored(None) };
         self.store.scan(scan, layers.of(scan.family), below, &mut |key, value| {
             // The bytes of chunks are counted before they are read.
             let bytes = if scan.family == Family::Chunks { 0 } else { key.len() + value.len() };
@@ -280,7 +281,7 @@ impl Reader for StoreReader<'_> {
         match (&self.isolation, family) {
             (Isolation::Snapshot(_), _) => {
                 let snapshot = self.snapshot()?.map(|(snapshot, _)| snapshot);
-                self.store.scan(&scan, std::iter::empty(), Below::Stored(snapshot), visit)
+                self.store.scan(&scan, std::iter::empty(), ScanBase::Stored(snapshot), visit)
             }
             // Buffered records are unordered.
             (Isolation::SingleLookup { .. }, _) | (_, Family::Meta) => Err(Stop::Pending),
@@ -297,7 +298,7 @@ impl Reader for StoreReader<'_> {
                 self.store.scan(
                     &scan,
                     [&copy[family as usize]].into_iter(),
-                    Below::Stored(Some(snapshot)),
+                    ScanBase::Stored(Some(snapshot)),
                     visit,
                 )
             }

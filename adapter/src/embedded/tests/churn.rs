@@ -153,7 +153,7 @@ fn a_few_thousand_removals_do_not_rewrite_the_other_keys() {
     let node = Node::at(NEW);
     let store = node.adapter.store_for_tests();
     node.apply((0..20_000).map(|n| format!("SET key:{n} value")));
-    store.merge_files(|| false).unwrap();
+    store.compact_all(|| false).unwrap();
     let before = store.settled_files(Family::Meta).unwrap();
     node.apply((0..5000).map(|n| format!("DEL key:{n}")));
     node.flush();
@@ -362,7 +362,7 @@ fn a_brief_read_aborts_at_many_tombstones_and_a_slow_read_succeeds() {
 #[test]
 fn pops_that_read_ahead_see_what_the_same_run_has_changed() {
     let (node, memory) = (Node::at(NEW), crate::memory::MemoryAdapter::new());
-    let mut chance = crate::command::random::Chance::new(1);
+    let mut chance = crate::command::random::SeededRng::new(1);
     let calls = [
         "LPUSH l new#",
         "RPUSH l new#",

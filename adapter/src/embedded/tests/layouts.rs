@@ -10,7 +10,7 @@ use super::{MIB, copy_of, position, setup, wait};
 use crate::Reply;
 use crate::adapter::{Adapter, Run};
 use crate::batch::{Batch, CommandBuffer};
-use crate::command::random::Chance;
+use crate::command::random::SeededRng;
 use crate::embedded::EmbeddedAdapter;
 use crate::memory::MemoryAdapter;
 use crate::snapshot::Origin;
@@ -38,7 +38,7 @@ fn open(dir: &Path, record_cache_bytes: usize) -> EmbeddedAdapter {
 }
 
 /// Draws commands. Key `n` draws from `SPANS[n]` names, so its size wanders around one of the thresholds.
-struct Commands(Chance);
+struct Commands(SeededRng);
 
 const SPANS: [u64; 5] = [12, 100, 200, 800, 6000];
 
@@ -134,7 +134,7 @@ impl Commands {
 /// Applies `runs` runs, the first `old` of them before finalization.
 fn play(seed: u64, runs: u64, old: u64) {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let (memory, mut commands) = (MemoryAdapter::new(), Commands(Chance::new(seed)));
+    let (memory, mut commands) = (MemoryAdapter::new(), Commands(SeededRng::new(seed)));
     let replicas = [open(dirs[0].path(), MIB), open(dirs[1].path(), 256 * MIB)];
     let mut log = Vec::new();
     for index in 1..=runs {

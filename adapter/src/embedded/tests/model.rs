@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::{position, setup};
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::keyspace::view::{Pace, View};
+use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, End, Keyspace, KeyspaceMut, Kind, Order, Point, ScoreStart};
 use crate::memory::MemoryKeyspace;
@@ -319,11 +319,11 @@ fn buffer(txn: Txn<'_>, store: &Store, memory: &MemoryKeyspace) {
     };
     for key in (0..5).map(|key| [b'k', key]) {
         let expected = of_key(memory, &key);
-        assert_eq!(of_key(&View::short(store, now_ms, Pace::Unhurried), &key), expected);
+        assert_eq!(of_key(&View::short(store, now_ms, ViewBudget::Unhurried), &key), expected);
         assert_eq!(of_key(&View::detached(store, now_ms, 0, &[&key]).unwrap().unwrap(), &key), expected);
     }
     assert_eq!(
-        said(View::short(store, now_ms, Pace::Unhurried).due_keys(30, 3)),
+        said(View::short(store, now_ms, ViewBudget::Unhurried).due_keys(30, 3)),
         said(memory.due_keys(30, 3))
     );
 }

@@ -8,11 +8,11 @@ use crate::embedded::db::schema::Family;
 use crate::embedded::db::store::Setup;
 use crate::embedded::db::store::Store;
 use crate::embedded::keyspace::txn::Txn;
-use crate::embedded::keyspace::view::{Pace, View};
+use crate::embedded::keyspace::view::{View, ViewBudget};
 use crate::keyspace::{DatabaseKey, End, Keyspace, KeyspaceMut};
 
 /// Range tombstones in a write buffer at which it is flushed.
-const MOST_RANGES: u64 = 128;
+const MAX_RANGE_TOMBSTONES: u64 = 128;
 
 /// Counts the RocksDB entries that this thread iterates over during `work`.
 pub(super) fn steps<T>(work: impl FnOnce() -> T) -> (u64, T) {
@@ -62,7 +62,7 @@ fn the_cost_of_a_write_stays_bounded_over_a_thousand_flushalls() {
         });
         most = most.max(walked);
         let ranges = store.tombstones().most();
-        assert!(ranges < MOST_RANGES, "{ranges} range tombstones wait after {n} FLUSHALLs");
+        assert!(ranges < MAX_RANGE_TOMBSTONES, "{ranges} range tombstones wait after {n} FLUSHALLs");
     }
     // The limit on range tombstones forces flushes, so only recent deletions are skipped. Without it, the last round
     // would skip about 20,000 entries.
@@ -158,7 +158,7 @@ fn range_tombstones_stay_bounded_when_large_collections_are_removed() {
         });
         run(&store, &mut index, |txn| assert!(txn.remove(b"list").unwrap()));
         let ranges = store.tombstones().most();
-        assert!(ranges < MOST_RANGES, "{ranges} range tombstones wait after {n} lists");
+        assert!(ranges < MAX_RANGE_TOMBSTONES, "{ranges} range tombstones wait after {n} lists");
     }
 }
 
@@ -173,7 +173,7 @@ fn the_expiry_scan_does_not_revisit_old_tombstones() {
             txn.string_put(&n.to_be_bytes(), b"v", Some(n)).unwrap();
         }
     });
-    let due = || View::short(&store, KEYS, Pace::Unhurried).due_keys(KEYS, AT_ONCE).unwrap();
+    let due = || View::short(&store, KEYS, ViewBudget::Unhurried).due_keys(KEYS, AT_ONCE).unwrap();
     let (mut removed, mut most) = (0, 0);
     loop {
         let (walked, keys) = steps(due);

@@ -12,7 +12,7 @@ use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::schema::{Family, KeyBuf};
 use crate::embedded::keyspace::txn::speculative::ADOPTED;
-use crate::events::{Event, Listener, Wants};
+use crate::events::{Event, EventInterest, Listener};
 use crate::keyspace::{Direction, ORDERED_FROM_VERSION};
 
 const MANY: usize = 1 << 16;
@@ -38,11 +38,11 @@ fn commands(text: &str) -> CommandBuffer {
 }
 
 #[derive(Default)]
-struct Heard(Mutex<Vec<Event>>);
+struct EventLog(Mutex<Vec<Event>>);
 
-impl Listener for Heard {
-    fn wants(&self) -> Wants {
-        Wants { changes: true, notifications: true }
+impl Listener for EventLog {
+    fn wants(&self) -> EventInterest {
+        EventInterest { changes: true, notifications: true }
     }
 
     fn hear(&self, events: &[Event]) {
@@ -53,7 +53,7 @@ impl Listener for Heard {
 struct Node {
     adapter: EmbeddedAdapter,
     dir: TempDir,
-    heard: Arc<Heard>,
+    heard: Arc<EventLog>,
     index: u64,
 }
 
@@ -61,7 +61,7 @@ impl Node {
     fn open(dir: TempDir) -> Self {
         let adapter = EmbeddedAdapter::open(dir.path(), &setup().storage, false).unwrap();
         adapter.store_for_tests().keep_files();
-        let heard = Arc::<Heard>::default();
+        let heard = Arc::<EventLog>::default();
         adapter.listeners().add(heard.clone());
         Self { index: adapter.applied().position.index, adapter, dir, heard }
     }

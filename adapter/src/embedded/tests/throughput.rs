@@ -4,7 +4,7 @@
 #![allow(clippy::print_stdout, reason = "it is there to print")]
 
 use super::position;
-use crate::command::random::Chance;
+use crate::command::random::SeededRng;
 use crate::embedded::db::store::{Log, Setup, Store};
 use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::keyspace::view::View;
@@ -25,7 +25,7 @@ fn sets_and_gets_of_100_bytes_on_100_000_random_keys() {
     let dir = tempfile::tempdir().unwrap();
     let setup = Setup { storage: conf::Storage::default(), log: Log::Off, dirty_log: false };
     let store = Store::create(&dir.path().join("1"), &setup).unwrap();
-    let mut chance = Chance::new(1);
+    let mut chance = SeededRng::new(1);
     let value = [b'x'; 100];
     for round in 0..3 {
         let (mut run, mut commit) = (0, 0);

@@ -19,8 +19,8 @@ use crate::kiwi::client::{Request, bulk, scanned};
 
 /// The initial and maximum numbers of elements per page.
 const FIRST: u64 = 64;
-const MOST: u64 = 10_000;
-const MOST_OF_SET: u64 = 200_000;
+const MAX_PAGE_ELEMENTS: u64 = 10_000;
+const MAX_SET_PAGE_ELEMENTS: u64 = 200_000;
 /// How much smaller pages get after a truncated one.
 const SHRINK: u64 = 8;
 
@@ -54,7 +54,7 @@ impl Scanner {
         len: u64,
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ImportError> {
-        let mut most = if kind == Kind::Set { MOST_OF_SET } else { MOST };
+        let mut most = if kind == Kind::Set { MAX_SET_PAGE_ELEMENTS } else { MAX_PAGE_ELEMENTS };
         loop {
             match self.pages(kind, key, len, &mut most, pieces).await {
                 Err(ReadError::Truncated) if most > 1 => most = (most / SHRINK).max(1),

@@ -1,7 +1,7 @@
 //! `raft-proxy archive log`: one line for each command, with its position, time and database.
 
 use adapter::Batch;
-use adapter::keyspace::MOST_DATABASES;
+use adapter::keyspace::MAX_DATABASES;
 use clap::ArgMatches;
 use raft::backup::EntryCommands;
 
@@ -48,7 +48,7 @@ fn print(batch: &Batch, index: u64, time_ms: u64, wanted: &[u8]) -> Result<(), F
         number += 1;
         let database = commands.database().unwrap_or(0);
         // The other databases hold the cluster's own state.
-        if database < MOST_DATABASES && (wanted.is_empty() || args.iter().any(contains)) {
+        if database < MAX_DATABASES && (wanted.is_empty() || args.iter().any(contains)) {
             let shown: Vec<&[u8]> = args.iter().copied().map(without_password_hash).collect();
             println!("{index}:{number} {} db{database} {}", utc::rfc3339(time_ms), redacted::line(&shown));
         }

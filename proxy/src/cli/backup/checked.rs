@@ -22,17 +22,17 @@ pub(super) enum CheckError {
 }
 
 /// A writer that forwards and verifies a snapshot.
-pub(super) struct Checked<W> {
+pub(super) struct VerifyingWriter<W> {
     output: W,
     bytes: u64,
     pieces: Option<SyncSender<Vec<u8>>>,
     checking: Option<Checking>,
 }
 
-impl<W: Write> Checked<W> {
+impl<W: Write> VerifyingWriter<W> {
     pub(super) fn new(output: W) -> Self {
         let (pieces, received) = sync_channel(WAITING);
-        let checking = std::thread::spawn(move || survey(Pieces { received, piece: Vec::new(), at: 0 }));
+        let checking = std::thread::spawn(move || survey(ChunkReader { received, piece: Vec::new(), at: 0 }));
         Self { output, bytes: 0, pieces: Some(pieces), checking: Some(checking) }
     }
 
@@ -45,7 +45,7 @@ impl<W: Write> Checked<W> {
     }
 }
 
-impl<W: Write> Write for Checked<W> {
+impl<W: Write> Write for VerifyingWriter<W> {
     fn write(&mut self, piece: &[u8]) -> io::Result<usize> {
         self.output.write_all(piece)?;
         self.bytes += piece.len() as u64;
@@ -62,13 +62,13 @@ impl<W: Write> Write for Checked<W> {
 }
 
 /// Reads chunks from a channel, with EOF when the sender is dropped.
-struct Pieces {
+struct ChunkReader {
     received: Receiver<Vec<u8>>,
     piece: Vec<u8>,
     at: usize,
 }
 
-impl Read for Pieces {
+impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.at == self.piece.len() {
             let Ok(piece) = self.received.recv() else { return Ok(0) };
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn an_invalid_snapshot_is_forwarded_and_reported_as_corrupt() {
         let mut output = Vec::new();
-        let mut checked = Checked::new(&mut output);
+        let mut checked = VerifyingWriter::new(&mut output);
         for _ in 0..100 {
             checked.write_all(&[7; 100_000]).unwrap();
         }

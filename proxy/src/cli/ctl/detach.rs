@@ -9,12 +9,12 @@ use crate::cli::client::Client;
 use crate::cli::failure::Failure;
 
 /// `--timeout` bounds only the drain. Verifying takes as long as reading all data.
-const LONGEST: Duration = Duration::from_secs(7 * 86_400);
+const DETACH_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 
 pub(super) fn run(call: &Call<'_>) -> Result<(), Failure> {
     // A node that cannot be reached must fail within the usual time.
     call.client()?;
-    let mut client = Client::connect(call.address, &call.login, LONGEST)?;
+    let mut client = Client::connect(call.address, &call.login, DETACH_TIMEOUT)?;
     let reply = plain(&client.call(&["RAFT.NODE", "DETACH", &call.patience.as_secs().to_string()])?);
     let pairs = reply.as_array().into_iter().flat_map(|items| items.chunks_exact(2));
     let fields: Map<String, Value> =

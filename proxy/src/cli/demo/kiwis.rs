@@ -19,9 +19,9 @@ use crate::cli::private;
 /// How far above its node's client port a Kiwi's port is.
 pub(super) const PORT_OFFSET: u16 = 1_000;
 /// How long a Kiwi may take to start listening. If its port is in use, it keeps running without listening.
-const LISTENING: Duration = Duration::from_secs(20);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a Kiwi may take to shut down before it is killed.
-const STOPPING: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A Kiwi process, which is terminated on drop.
 pub(super) struct Kiwi {
@@ -83,16 +83,16 @@ impl Kiwi {
 
     /// Waits until the Kiwi listens, or `stop` is set.
     pub(super) fn wait(&mut self, stop: &AtomicBool) -> Result<(), Failure> {
-        let deadline = Instant::now() + LISTENING;
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         let what = loop {
             if TcpStream::connect(("127.0.0.1", self.port)).is_ok() || stop.load(Ordering::Relaxed) {
                 return Ok(());
             }
-            if let Some(status) = self.look()? {
+            if let Some(status) = self.poll_exit()? {
                 break ending(status);
             }
             if Instant::now() >= deadline {
-                break format!("does not listen after {}", conf::value::write_duration(LISTENING));
+                break format!("does not listen after {}", conf::value::write_duration(STARTUP_TIMEOUT));
             }
             std::thread::sleep(Duration::from_millis(20));
         };
@@ -102,7 +102,7 @@ impl Kiwi {
     }
 
     /// Returns the exit status if the process has exited since the last call.
-    pub(super) fn look(&mut self) -> Result<Option<ExitStatus>, Failure> {
+    pub(super) fn poll_exit(&mut self) -> Result<Option<ExitStatus>, Failure> {
         if self.ended {
             return Ok(None);
         }
@@ -130,7 +130,7 @@ impl Drop for Kiwi {
             // This fails harmlessly if the process has just exited.
             let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
         }
-        let deadline = Instant::now() + STOPPING;
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         while Instant::now() < deadline && matches!(self.child.try_wait(), Ok(None)) {
             std::thread::sleep(Duration::from_millis(20));
         }

@@ -13,7 +13,7 @@ use super::super::failure::Failure;
 /// How many leading bytes are read to detect a file's format.
 const SAMPLE: u64 = 512;
 /// A file of this size or more is rejected as a manifest.
-const MOST_MANIFEST_BYTES: u64 = 1 << 20;
+const MANIFEST_BYTES_LIMIT: u64 = 1 << 20;
 
 /// Signatures of other formats: the offset, the bytes, and the error message.
 const OTHER_FORMATS: &[(usize, &[u8], &str)] = &[
@@ -98,8 +98,8 @@ fn find_manifest(directory: &Path) -> Result<PathBuf, Failure> {
 /// The paths that a manifest lists.
 fn listed(manifest: &Path) -> Result<Vec<PathBuf>, Failure> {
     let mut text = Vec::new();
-    let read = File::open(manifest).and_then(|file| file.take(MOST_MANIFEST_BYTES).read_to_end(&mut text));
-    if read.map_err(Failure::because(manifest.display()))? as u64 == MOST_MANIFEST_BYTES {
+    let read = File::open(manifest).and_then(|file| file.take(MANIFEST_BYTES_LIMIT).read_to_end(&mut text));
+    if read.map_err(Failure::because(manifest.display()))? as u64 == MANIFEST_BYTES_LIMIT {
         return Err(refused(manifest, "the file is too large for an AOF manifest"));
     }
     let names = Manifest::parse(&text).map_err(Failure::because(manifest.display()))?.files;

@@ -8,7 +8,7 @@ use std::path::Path;
 use adapter::command::arg::{is, parse_i64};
 use adapter::command::number::format_u64;
 use adapter::command::replicated;
-use adapter::keyspace::MOST_DATABASES;
+use adapter::keyspace::MAX_DATABASES;
 use adapter::{aof, rdb};
 use bytes::Bytes;
 use indicatif::ProgressBar;
@@ -162,10 +162,10 @@ fn visit_aof(
         match &args[..] {
             [name, number] if is(name, "select") => {
                 let parsed = parse_i64(number).and_then(|number| u8::try_from(number).ok());
-                database = parsed.filter(|number| *number < MOST_DATABASES).ok_or_else(|| {
+                database = parsed.filter(|number| *number < MAX_DATABASES).ok_or_else(|| {
                     let number = rdb::shown(number);
                     origin.failure(format!(
-                        "database {number} is out of range: a cluster has at most {MOST_DATABASES}"
+                        "database {number} is out of range: a cluster has at most {MAX_DATABASES}"
                     ))
                 })?;
             }

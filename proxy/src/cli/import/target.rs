@@ -1,7 +1,7 @@
 //! The cluster that receives the data: its limits, and whether it is empty.
 
 use adapter::command::arg::MAX_STRING;
-use adapter::keyspace::MOST_DATABASES;
+use adapter::keyspace::MAX_DATABASES;
 use indicatif::HumanBytes;
 use redis_protocol::resp2::types::BytesFrame;
 
@@ -18,7 +18,7 @@ pub(super) struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { databases: MOST_DATABASES, argument_bytes: MAX_STRING, cluster_version: u16::MAX }
+        Self { databases: MAX_DATABASES, argument_bytes: MAX_STRING, cluster_version: u16::MAX }
     }
 }
 
@@ -37,7 +37,7 @@ impl Target {
         let mut connection = Connection::new(&cluster);
         let mut limits = Limits { databases: 1, ..Limits::default() };
         // Unlike CONFIG GET, this needs no administrative permission. It also waits for a new cluster's version.
-        while limits.databases < MOST_DATABASES {
+        while limits.databases < MAX_DATABASES {
             let mut select = Pipeline::default();
             select.select(limits.databases);
             match &connection.exchange(&select)?[0] {

@@ -19,7 +19,7 @@ use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
 
 /// The delay before a blocked `XREAD` retries a failed read.
-const ANOTHER_LOOK: Duration = Duration::from_millis(100);
+const READ_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The shortest and the longest pause between the local reads by which a blocked `XREADGROUP … CLAIM` finds claimable
 /// entries. The longest bounds the delay after `XNACK`, which does not change the key and so wakes no client.
 const CLAIM_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
@@ -37,7 +37,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             Err(stop) => return self.put(&Reply::from(stop)).await,
         };
         if !wait.takes() {
-            let reply = self.read_when_there(found, args, wait).await?;
+            let reply = self.run_blocking_xread(found, args, wait).await?;
             self.counts.end_group(&self.caller, began.elapsed());
             return self.put(&reply).await;
         }
@@ -217,7 +217,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     /// Blocking `XREAD`: reads now, and again whenever one of its keys changes on this node.
-    async fn read_when_there(
+    async fn run_blocking_xread(
         &mut self,
         found: Found,
         args: &[&[u8]],
@@ -274,7 +274,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     Ok(Some(error)) if wait.keys.len() == 1 && error == Reply::from(WRONG_TYPE) => {}
                     Ok(Some(reply)) => return Ok(reply),
                     // Stay blocked through transient errors, such as an election.
-                    Err(_) => look_again = Some(Instant::now() + ANOTHER_LOOK),
+                    Err(_) => look_again = Some(Instant::now() + READ_RETRY_DELAY),
                 }
             }
             if deadline.is_some_and(|deadline| deadline <= Instant::now()) {

@@ -1,12 +1,12 @@
 //! Batches consecutive commands of a pipeline into a group.
 //!
-//! The writes form one proposal, with the short reads between them inlined ([`riding`]). Reads after the last write
+//! The writes form one proposal, with the short reads between them inlined ([`inline_reads`]). Reads after the last write
 //! share one read barrier ([`Store::barrier`](store::Store::barrier)) and run on this node's storage.
 
 use std::sync::Arc;
 use std::time::Instant;
 
-use adapter::command::by::Author;
+use adapter::command::attribution::Attribution;
 use adapter::{CommandBuffer, ReadOutcome, Reply, Spec};
 use bytes::Bytes;
 use conf::Consistency;
@@ -14,11 +14,11 @@ use futures_util::{StreamExt, stream};
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::riding::{self, Rides};
+use super::inline_reads::{self, InlineKind};
 use super::time_slice::TimeSlice;
 use crate::connection::closed::Closed;
 use crate::connection::{Connection, store};
-use crate::front::in_log::InLog;
+use crate::local_commands::in_log::LogContext;
 use crate::resp::Requests;
 use crate::resp::errors::RespError;
 use crate::resp::lookup::Found;
@@ -27,7 +27,7 @@ use crate::resp::lookup::Found;
 const ENTRY_BYTES: usize = 1024 * 1024;
 
 /// The maximum number of reads inlined between two writes. More would delay other clients longer than an extra entry.
-const MOST_RIDING: usize = 64;
+const MAX_INLINE_READS: usize = 64;
 
 /// The number of concurrent reads, for a storage whose reads wait for another process.
 const READS_AT_ONCE: usize = 64;
@@ -61,15 +61,15 @@ impl<'a> Group<'a> {
         self.entry.bytes().len() + self.reply_bytes
     }
 
-    fn push(&mut self, spec: &Spec, in_log: &InLog, args: &[&[u8]]) {
+    fn push(&mut self, spec: &Spec, in_log: &LogContext, args: &[&[u8]]) {
         in_log.push(&mut self.entry, args);
-        self.grows |= riding::grows(spec);
+        self.grows |= inline_reads::grows(spec);
     }
 
     /// Whether the pending reads may be inlined, before their reply sizes are checked.
-    fn may_ride(&self) -> bool {
+    fn may_inline(&self) -> bool {
         !self.entry.is_empty()
-            && self.reads.len() <= MOST_RIDING
+            && self.reads.len() <= MAX_INLINE_READS
             && self.consistency.is_linearizable()
             && (!self.grows || self.reads.iter().all(|call| call.rides.may_follow_growth()))
     }
@@ -80,7 +80,7 @@ impl<'a> Group<'a> {
 pub(crate) struct ReadCall {
     pub(crate) found: Found,
     /// Whether the read can be inlined in a log entry.
-    pub(crate) rides: Rides,
+    pub(crate) rides: InlineKind,
     /// The index of the request.
     pub(crate) request: usize,
     /// The number of leading `RAFT.READ` arguments to skip.
@@ -135,7 +135,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         };
         if !group.reads.is_empty() {
             let bytes = args.iter().map(|arg| arg.len()).sum();
-            if !self.ride(group, bytes).await {
+            if !self.inline_pending_reads(group, bytes).await {
                 self.run_group(group).await?;
             }
         }
@@ -170,12 +170,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
 
     /// Inlines the group's trailing reads in its entry if all are eligible and fit, along with the next write. Returns
     /// whether it did. If any read needs a barrier, the others share it.
-    async fn ride(&mut self, group: &mut Group<'_>, write_bytes: usize) -> bool {
+    async fn inline_pending_reads(&mut self, group: &mut Group<'_>, write_bytes: usize) -> bool {
         let shared = Arc::clone(&self.caller.shared);
         let adapter = shared.handle.adapter();
         // With an external storage, each cache miss would stall this entry and all later ones. Outside the log, only
         // this connection waits.
-        if adapter.reads_wait() || !group.may_ride() {
+        if adapter.reads_wait() || !group.may_inline() {
             return false;
         }
         let (mut bytes, mut reply_bytes) = (group.bytes() + write_bytes, 0);
@@ -197,8 +197,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             self.counts.add(call.found);
             // Reads name no other database.
             let author =
-                call.tracks.then_some(Author { connection: self.caller.client.number, tracks: true });
-            InLog::of_read(self.caller.session.database).by(author).push(&mut group.entry, &args);
+                call.tracks.then_some(Attribution { connection: self.caller.client.number, tracks: true });
+            LogContext::of_read(self.caller.session.database).by(author).push(&mut group.entry, &args);
         }
         group.reply_bytes += reply_bytes;
         true

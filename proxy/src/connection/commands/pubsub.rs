@@ -21,7 +21,7 @@ use crate::resp::lookup::Found;
 use crate::session::Session;
 
 /// The maximum number of messages in flight per pipeline.
-const AT_ONCE: usize = 1024;
+const MAX_IN_FLIGHT: usize = 1024;
 
 const TOO_MANY: Reply = Reply::error("ERR the connection's subscriptions are larger than query_buffer_bytes");
 
@@ -169,7 +169,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         let published = self.publisher.pending.get_or_insert_with(none);
         published.receivers.push(receivers);
         // A subscriber receives its own message right after each reply.
-        if published.receivers.len() == AT_ONCE
+        if published.receivers.len() == MAX_IN_FLIGHT
             || self.caller.session.skip
             || self.caller.session.subscribed.is_some()
         {

@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use adapter::command::by::Author;
+use adapter::command::attribution::Attribution;
 use adapter::command::{once, revision, scripting};
 use adapter::{DatabaseKey, ReadCall, Reply, Stop, StorageError};
 use bytes::Bytes;
@@ -22,11 +22,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connection::Connection;
 use crate::connection::closed::Closed;
-use crate::front::databases;
-use crate::front::in_log::{InLog, script_reads_by_log, with_script_limits};
+use crate::local_commands::databases;
+use crate::local_commands::in_log::{LogContext, script_reads_by_log, with_script_limits};
 use crate::resp::errors::RespError;
 use crate::resp::lookup::{Found, named};
-use crate::session::transaction::{Queued, Transaction, says_what_is_tracked};
+use crate::session::transaction::{Queued, Transaction, is_tracking_command};
 use crate::session::{Watched, watched_bytes};
 use crate::stats::monitors::{Caller, is_shown, written};
 use crate::tracking::reads;
@@ -87,12 +87,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                 }
                 let connection = self.caller.client.number;
                 let author = match transaction.sets_tracking {
-                    true => Some(Author { connection, tracks: reads(found.spec) }),
+                    true => Some(Attribution { connection, tracks: reads(found.spec) }),
                     false => self.caller.session.tracker.author(connection, found.spec),
                 };
                 let (user, tracks) = (&self.caller.session.user, author.is_some_and(|author| author.tracks));
                 let reads_by_log = script_reads_by_log(found.spec, user, tracks);
-                match InLog::of(
+                match LogContext::of(
                     &self.caller.shared,
                     database,
                     found.spec,
@@ -127,9 +127,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
             return self.put(&ABORTED).await;
         }
         transaction.queued_by(&self.caller.session.user);
-        self.note_what_is_denied(exec, &mut transaction);
+        self.record_denials(exec, &mut transaction);
         let queued = std::mem::take(&mut transaction.queued);
-        let mut said = self.say_what_is_tracked(&queued).await.into_iter();
+        let mut said = self.run_tracking_commands(&queued).await.into_iter();
         for command in &queued {
             if let Queued::Data(found) | Queued::Message(found, ..) = command {
                 self.counts.add(*found);
@@ -173,7 +173,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
                     other => other,
                 }),
                 Queued::Answered(reply) => Some(reply),
-                Queued::Front(found, _) if says_what_is_tracked(&found) => said.next(),
+                Queued::Front(found, _) if is_tracking_command(&found) => said.next(),
                 Queued::Front(found, args) => {
                     let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
                     if let Some(stop) = self.caller.not_allowed_in(Place::Transaction, &exec, &found, &args) {
@@ -193,14 +193,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.put_exec(count, replies).await?;
         if is_early && transaction.authors.iter().flatten().any(|author| author.tracks) {
             // Unsubscribing flushes pending pushes, so an invalidation may have overtaken a value in this reply.
-            self.caller.shared.tracking.doubt(&self.caller.client);
+            self.caller.shared.tracking.invalidate_all(&self.caller.client);
         }
         Ok(())
     }
 
     /// Records ACL denials if the user's permissions changed after queueing. The transaction then goes through the log,
     /// which rejects the denied commands.
-    fn note_what_is_denied(&self, exec: Found, transaction: &mut Transaction) {
+    fn record_denials(&self, exec: Found, transaction: &mut Transaction) {
         if !transaction.has_other_rights() || transaction.data.is_empty() {
             return;
         }
@@ -243,11 +243,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
     }
 
     /// Runs the queued tracking commands first, because they determine which reads are tracked.
-    async fn say_what_is_tracked(&mut self, queued: &[Queued]) -> Vec<Reply> {
+    async fn run_tracking_commands(&mut self, queued: &[Queued]) -> Vec<Reply> {
         let mut replies = Vec::new();
         for command in queued {
             if let Queued::Front(found, args) = command
-                && says_what_is_tracked(found)
+                && is_tracking_command(found)
             {
                 let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
                 replies.extend(self.ask_front(*found, &args).await);
@@ -276,7 +276,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         // Revisions and multiple databases require the same cluster version.
         databases::learn_version(&self.caller.shared, WITH_REVISIONS).await.map_err(|error| error.reply())?;
         if !databases::has_several(&self.caller.shared) {
-            return Err(Reply::from(revision::NONE_KEPT));
+            return Err(Reply::from(revision::NO_REVISIONS));
         }
         let (watched, database) = (&self.caller.session.watched.keys, self.caller.session.database);
         let named = keys.iter().map(|key| DatabaseKey { database, key: Bytes::copy_from_slice(key) });

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Socket;
-use crate::clients::{Directive, Holdings, LARGE};
+use crate::clients::{Directive, LARGE, MemoryUsage};
 use crate::connection::caller::Caller;
 use crate::connection::closed::Closed;
 use crate::resp::Requests;
@@ -37,7 +37,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         let (reply, reply_capacity) = self.output.open_bytes();
         let (pieces, piece_bytes) = self.output.pieces();
         let running = self.running.unwrap_or_default();
-        let holdings = Holdings {
+        let holdings = MemoryUsage {
             query: self.parser.unparsed() + running.wire_bytes,
             query_free: self.parser.free(),
             arguments: self.parser.arg_bytes() + running.arg_bytes,

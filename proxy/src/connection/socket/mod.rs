@@ -5,11 +5,11 @@
 //! | [`waiting`] | waits for the client, with timeouts |
 //! | [`exchange`] | one wait: for input, for room to write, or for a request to close |
 //! | [`memory`] | accounts for the buffers, and throttles the client |
-//! | [`seat`] | the slot at the listener |
+//! | [`permit`] | the slot at the listener |
 
 mod exchange;
 mod memory;
-mod seat;
+mod permit;
 mod waiting;
 
 use adapter::Reply;
@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::exchange::Sending;
 use self::memory::Running;
-use self::seat::Seat;
+use self::permit::ConnectionPermit;
 use super::caller::Caller;
 use super::closed::Closed;
 use crate::clients::LARGE;
@@ -38,7 +38,7 @@ pub(crate) struct Socket<S> {
     parser: RequestParser,
     output: Output,
     sending: Sending,
-    pub(super) seat: Seat,
+    pub(super) seat: ConnectionPermit,
     /// The memory of the requests that are running.
     running: Option<Running>,
     /// The size of the output at which memory is counted again.
@@ -60,7 +60,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             parser: RequestParser::default(),
             output: Output::default(),
             sending: Sending::default(),
-            seat: Seat::new(slot),
+            seat: ConnectionPermit::new(slot),
             running: None,
             count_at: 0,
             written: Written::default(),

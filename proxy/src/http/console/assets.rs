@@ -1,6 +1,6 @@
 //! The console's files, embedded in the binary.
 
-use crate::http::answer::Answer;
+use crate::http::answer::HttpResponse;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
@@ -29,10 +29,10 @@ const ASSETS: &[(&str, &str, &str)] = assets![
 ];
 
 /// The file at a path, if there is one.
-pub(in crate::http) fn find(path: &str) -> Option<Answer> {
+pub(in crate::http) fn find(path: &str) -> Option<HttpResponse> {
     let path = if path.trim_end_matches('/') == "/ui" { "/ui/index.html" } else { path };
     let (_, media_type, content) = ASSETS.iter().find(|(known, ..)| *known == path)?;
-    Some(Answer::typed(media_type, (*content).to_owned()))
+    Some(HttpResponse::typed(media_type, (*content).to_owned()))
 }
 
 /// Whether a path names a file below `/ui`.

@@ -8,12 +8,12 @@ use adapter::clock::unix_ms;
 use hyper::StatusCode;
 use serde_json::{Map, Value, json};
 
-use crate::front::info;
-use crate::http::answer::{Answer, Failure};
-use crate::http::call::Call;
+use crate::http::answer::{Failure, HttpResponse};
+use crate::http::call::HttpRequest;
 use crate::http::credentials::{self, Login};
 use crate::http::timeline::Timeline;
 use crate::http::{audited, origin};
+use crate::local_commands::info;
 use crate::shared::Shared;
 use crate::stats::slow_log::Entry;
 
@@ -35,8 +35,8 @@ const ACTIONS: [&[&str]; 6] = [
 pub(in crate::http) async fn answer(
     shared: &Shared,
     timeline: &Timeline,
-    call: &Call,
-) -> Result<Answer, Failure> {
+    call: &HttpRequest,
+) -> Result<HttpResponse, Failure> {
     let (config, wants_slow_log) = (shared.config.load_full(), call.switch("slow_log")?);
     // Unlike a change, this does not wait for the cluster: the console must work without a quorum.
     let confirmed = credentials::confirmed(shared);
@@ -47,7 +47,7 @@ pub(in crate::http) async fn answer(
     audited::signed_in(shared, call, &login).await;
     let user = if matches!(login, Login::Wrong) { None } else { credentials::user(shared, &login) };
     let Some(user) = user else {
-        return Answer::json(&json!({ "user": null }));
+        return HttpResponse::json(&json!({ "user": null }));
     };
 
     // The slow log holds keys and values, so it is guarded like a change, also against DNS rebinding.
@@ -71,7 +71,7 @@ pub(in crate::http) async fn answer(
         Login::Certified(_) => "certificate",
         Login::None | Login::Wrong => "none",
     };
-    Answer::json(&json!({
+    HttpResponse::json(&json!({
         "user": { "name": printable(&user.name), "method": method },
         "denied": denied,
         "cluster": cluster,

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::answer::{Answer, Failure};
+use super::answer::{Failure, HttpResponse};
 use crate::metrics::history;
 use crate::shared::Shared;
 use event::{Event, Observer};
@@ -42,8 +42,8 @@ pub(super) struct Timeline(watch::Sender<Vec<Entry>>);
 
 impl Timeline {
     /// The answer to `GET /cluster/events`.
-    pub(super) fn answer(&self) -> Result<Answer, Failure> {
-        Answer::json(&serde_json::json!({ "events": *self.0.borrow() }))
+    pub(super) fn answer(&self) -> Result<HttpResponse, Failure> {
+        HttpResponse::json(&serde_json::json!({ "events": *self.0.borrow() }))
     }
 
     /// Changes when an entry is added, so that the console need not fetch them all to find out.

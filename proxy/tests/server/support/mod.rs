@@ -13,7 +13,7 @@ use adapter::snapshot::Digest;
 use adapter::{Adapter, Batch, CommandBuffer, Position, Run};
 use bytes::Bytes;
 use conf::ClusterConfig;
-use raft::backup::{Backups, Begun, TakeError};
+use raft::backup::{Backups, StartedBackup, TakeError};
 use raft::boxed::Boxed;
 use raft::checkpoint::{Checkpointer, DigestError};
 use raft::handle::{Change, ChangeError, Lead, Service};
@@ -197,7 +197,7 @@ impl Service for TestService {
         Box::pin(self.checkpointer.digest_at(index, Duration::from_millis(200)))
     }
 
-    fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>> {
+    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
         Box::pin(async {
             self.backups.begin(self.checkpointer.snapshot().await?, adapter::snapshot::Origin::anywhere())
         })

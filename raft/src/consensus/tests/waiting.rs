@@ -45,7 +45,7 @@ async fn one_of(voters: u64, directory: &Path) -> RaftConsensus {
     let leadership = Leadership::new(1, &raft, peers, &elections);
     let (busy, snapshots, clock) = (Arc::default(), Arc::default(), LogClock::new(0));
     let config = Live::new(config);
-    let means = Means {
+    let means = ConsensusDeps {
         raft,
         adapter,
         busy,
@@ -92,8 +92,9 @@ async fn the_wait_for_a_leader_ends_when_another_is_elected() {
     let directory = tempfile::tempdir().unwrap();
     let consensus = one_of(3, directory.path()).await;
     follow(&consensus, 2).await;
-    let patience = Patience { elsewhere: Duration::from_millis(40), nowhere: Duration::from_secs(60) };
-    for patience in [Patience::NONE, patience] {
+    let patience =
+        StaleLeaderTimeouts { elsewhere: Duration::from_millis(40), nowhere: Duration::from_secs(60) };
+    for patience in [StaleLeaderTimeouts::NONE, patience] {
         let mut lost = pin!(consensus.leadership.lost(2, patience));
         assert!(timeout(Duration::from_millis(60), &mut lost).await.is_err(), "it leads");
     }
@@ -101,7 +102,7 @@ async fn the_wait_for_a_leader_ends_when_another_is_elected() {
     assert!(timeout(Duration::from_millis(10), &mut waits).await.is_err());
     follow(&consensus, 3).await;
     let changed = Instant::now();
-    timeout(Duration::from_secs(10), consensus.leadership.lost(2, Patience::NONE)).await.unwrap();
+    timeout(Duration::from_secs(10), consensus.leadership.lost(2, StaleLeaderTimeouts::NONE)).await.unwrap();
     timeout(Duration::from_secs(10), waits).await.unwrap();
     assert!(changed.elapsed() >= patience.elsewhere, "the answer may be on its way");
     consensus.means.raft.shutdown().await.unwrap();

@@ -5,7 +5,7 @@ use openraft::storage::{RaftLogStorage, RaftStateMachine};
 
 use super::RecoverError;
 use crate::log_store::LogStore;
-use crate::state_machine::{KiwiStateMachine, Mark};
+use crate::state_machine::{AppliedMetadata, KiwiStateMachine};
 use crate::types::LogId;
 
 /// Makes a snapshot if the storage has applied entries that the log can no longer supply.
@@ -26,7 +26,7 @@ pub(super) async fn keep_storage(
     else {
         return Ok(());
     };
-    let applied = Mark::of(&adapter.applied().position).ok().and_then(|mark| mark.applied);
+    let applied = AppliedMetadata::of(&adapter.applied().position).ok().and_then(|mark| mark.applied);
     let mut kept = Ok(());
     if applied.is_some_and(|applied| applied.index >= lost_from) {
         kept = match KiwiStateMachine::open(adapter.clone(), data_dir, cluster_id, log.reader()).await {

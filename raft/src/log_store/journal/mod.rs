@@ -17,7 +17,7 @@
 //! durable when it was written (`synced`). If an invalid record is covered by another record's `synced`, the log is
 //! corrupt. Otherwise it is a torn tail.
 
-mod form;
+mod format;
 mod replay;
 
 use std::io::{self, ErrorKind};
@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 
 use adapter::durable_file;
 
-use self::form::{Header, Record};
+use self::format::{Header, Record};
 pub(super) use self::replay::{ReadError, replay};
 use super::append_file::AppendFile;
 use crate::data_dir::data_id::DataId;
@@ -71,7 +71,7 @@ impl Journal {
     ) -> io::Result<Self> {
         let End { last, which } = end.unwrap_or(End { last: 0, which: 1 });
         let which = 1 - which;
-        let header = Header { data, first: behind_a_gap(last), follows: last, kept: last };
+        let header = Header { data, first: after_gap(last), follows: last, kept: last };
         let file = AppendFile::start(&path(directory, which), header.encode(), size, syncs)?;
         durable_file::sync_directory(directory)?;
         Ok(Self {
@@ -134,14 +134,14 @@ impl Journal {
 }
 
 /// A record number above any that an earlier process may have used after `last`.
-fn behind_a_gap(last: u64) -> u64 {
+fn after_gap(last: u64) -> u64 {
     ((last >> 32) + 1) << 32
 }
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
-    use super::form::HEAD_BYTES;
+    use super::format::HEAD_BYTES;
     use super::*;
     use crate::log_store::blocks::BLOCK;
 

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use super::form::{Header, RECORD_MAGIC, Record};
+use super::format::{Header, RECORD_MAGIC, Record};
 use super::{End, path};
 use crate::data_dir::data_id::DataId;
 use crate::log_store::append_file::ALIGNMENT;

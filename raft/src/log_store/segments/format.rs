@@ -25,7 +25,7 @@ pub(super) const SECTOR: usize = 512;
 /// The bytes before a record's content.
 pub(super) const HEAD_BYTES: usize = 8 + 4 + 4 + 8;
 /// The maximum number of points in a segment's sparse index. More would not fit in a header.
-const MOST_POINTS: u64 = 32;
+const MAX_INDEX_POINTS: u64 = 32;
 
 /// Everything about the log except its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ pub(super) struct Layout {
 impl Layout {
     /// Notes a record that lies at `from..to` in a file whose records all begin before `size`.
     pub(super) fn add(&mut self, from: u64, to: u64, entries_before: u64, size: u64) {
-        if self.points.last().is_none_or(|(last, _)| from >= last + size.div_ceil(MOST_POINTS)) {
+        if self.points.last().is_none_or(|(last, _)| from >= last + size.div_ceil(MAX_INDEX_POINTS)) {
             self.points.push((from, entries_before));
         }
         self.bytes = to;
@@ -169,7 +169,7 @@ mod tests {
         for offset in (BLOCK as u64..size).step_by(BLOCK) {
             previous.add(offset, most, offset, size);
         }
-        assert_eq!(previous.points.len() as u64, MOST_POINTS);
+        assert_eq!(previous.points.len() as u64, MAX_INDEX_POINTS);
         let state =
             State { vote: Some(Vote::new_committed(most, most)), committed: id, purged: id, end: most };
         let header = Header {

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{Frame, FrameReader, MAX_QUESTIONS, PROTOCOL, Question, encode};
+use super::{Frame, FrameReader, MAX_IN_FLIGHT, PROTOCOL, RpcKind, encode};
 use crate::network::body::Outgoing;
 use crate::network::pool::{Connection, Proof};
 use crate::network::version::Version;
@@ -23,7 +23,7 @@ use crate::network::{MAX_IDLE_AGE, path};
 /// How long an upgrade may take.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before retrying a refused or failed upgrade. The peer may run a newer binary by then.
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
+const UPGRADE_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// A connection that has delivered no response this long after an abandoned request is presumed dead and replaced.
 /// openraft abandons a heartbeat much sooner, and reconnecting over a slow link takes several round trips.
 pub(crate) const SILENCE: Duration = Duration::from_millis(350);
@@ -44,11 +44,11 @@ enum State {
 
 impl FrameSlot {
     /// Starts a request. Returns `None` if there is no usable connection or too many requests are in flight.
-    pub(crate) fn begin(&self, is_outdated: impl Fn(&Proof) -> bool) -> Option<Asking> {
+    pub(crate) fn begin(&self, is_outdated: impl Fn(&Proof) -> bool) -> Option<PendingRequest> {
         let mut state = self.lock();
         let State::Open(frames) = &*state else { return None };
         if frames.answers.is_usable() && !is_outdated(&frames.proof) {
-            return Asking::begin(frames);
+            return PendingRequest::begin(frames);
         }
         *state = State::Closed;
         None
@@ -73,7 +73,7 @@ impl FrameSlot {
         let opened = timeout(UPGRADE_TIMEOUT, upgrade(connection)).await;
         *self.lock() = match opened {
             Ok(Some(frames)) => State::Open(Arc::new(frames)),
-            Ok(None) | Err(_) => State::Refused(Instant::now() + ASK_AGAIN_AFTER),
+            Ok(None) | Err(_) => State::Refused(Instant::now() + UPGRADE_RETRY_DELAY),
         };
     }
 
@@ -103,7 +103,7 @@ struct Frames {
     version: Version,
     proof: Proof,
     writer: SharedWriter,
-    answers: Arc<Answers>,
+    answers: Arc<PendingResponses>,
     _reader: AbortOnDropHandle<()>,
 }
 
@@ -120,14 +120,18 @@ impl Frames {
     fn start(stream: Stream, arrived: &[u8], version: Version, proof: Proof) -> Self {
         let (reader, writer) = tokio::io::split(stream);
         let writer = Arc::new(tokio::sync::Mutex::new(Writer { connection: writer, is_cut: false }));
-        let answers = Arc::new(Answers::new());
+        let answers = Arc::new(PendingResponses::new());
         let reading = read(FrameReader::new(reader, arrived), Arc::clone(&answers), Arc::clone(&writer));
         Self { version, proof, writer, answers, _reader: AbortOnDropHandle::new(tokio::spawn(reading)) }
     }
 }
 
 /// Dispatches responses to their requests until the peer closes the connection, then closes this side.
-async fn read(mut frames: FrameReader<ReadHalf<Stream>>, answers: Arc<Answers>, writer: SharedWriter) {
+async fn read(
+    mut frames: FrameReader<ReadHalf<Stream>>,
+    answers: Arc<PendingResponses>,
+    writer: SharedWriter,
+) {
     while let Ok(Some(frame)) = frames.next().await {
         answers.arrived(frame);
     }
@@ -136,7 +140,7 @@ async fn read(mut frames: FrameReader<ReadHalf<Stream>>, answers: Arc<Answers>, 
 }
 
 /// The requests that are awaiting a response.
-struct Answers(Mutex<Waiting>);
+struct PendingResponses(Mutex<Waiting>);
 
 struct Waiting {
     askers: HashMap<u32, oneshot::Sender<Frame>>,
@@ -152,7 +156,7 @@ struct Waiting {
     is_closed: bool,
 }
 
-impl Answers {
+impl PendingResponses {
     fn new() -> Self {
         let now = Instant::now();
         let askers = HashMap::new();
@@ -214,19 +218,19 @@ pub(crate) enum Unanswered {
 }
 
 /// A pending request. Dropping it before the response abandons it; see [`SILENCE`].
-pub(crate) struct Asking {
+pub(crate) struct PendingRequest {
     frames: Arc<Frames>,
     number: u32,
     began: Instant,
     answer: oneshot::Receiver<Frame>,
 }
 
-impl Asking {
+impl PendingRequest {
     /// Returns `None` if too many requests are in flight.
     fn begin(frames: &Arc<Frames>) -> Option<Self> {
         let (sender, answer) = oneshot::channel();
         let mut waiting = frames.answers.lock();
-        if waiting.askers.len() >= MAX_QUESTIONS {
+        if waiting.askers.len() >= MAX_IN_FLIGHT {
             return None;
         }
         let (number, began) = (waiting.last.wrapping_add(1), Instant::now());
@@ -244,7 +248,7 @@ impl Asking {
     /// Sends the request and waits for the response. Calls `leaves` just before writing the first byte.
     pub(crate) async fn ask(
         mut self,
-        question: Question,
+        question: RpcKind,
         body: &Outgoing,
         leaves: impl FnOnce(),
     ) -> Result<Frame, Unanswered> {
@@ -270,7 +274,7 @@ impl Asking {
     }
 }
 
-impl Drop for Asking {
+impl Drop for PendingRequest {
     fn drop(&mut self) {
         self.frames.answers.release(self.number, self.began);
     }
@@ -285,7 +289,7 @@ mod tests {
     const HEARTBEAT: Duration = Duration::from_millis(150);
 
     /// Starts a request and abandons it after a heartbeat interval.
-    async fn abandon(answers: &Answers, number: u32) {
+    async fn abandon(answers: &PendingResponses, number: u32) {
         advance(Duration::from_millis(1)).await;
         let began = Instant::now();
         answers.lock().askers.insert(number, oneshot::channel().0);
@@ -295,7 +299,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn late_responses_keep_a_connection_usable() {
-        let answers = Answers::new();
+        let answers = PendingResponses::new();
         for number in 1..10 {
             abandon(&answers, number).await;
             advance(HEARTBEAT).await;
@@ -306,7 +310,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn silence_counts_from_the_first_abandoned_request() {
-        let answers = Answers::new();
+        let answers = PendingResponses::new();
         for (number, is_usable) in [(1, true), (2, true), (3, false)] {
             abandon(&answers, number).await;
             assert_eq!(answers.is_usable(), is_usable, "question {number}");

@@ -35,7 +35,7 @@ pub(crate) const PROTOCOL: &str = "raft-frames";
 /// The longest body of a frame.
 pub(crate) const MAX_BODY_BYTES: usize = 64 << 10;
 /// The maximum number of requests in flight on one connection.
-pub(crate) const MAX_QUESTIONS: usize = 64;
+pub(crate) const MAX_IN_FLIGHT: usize = 64;
 
 const HEAD_BYTES: usize = 4 + 4 + 2;
 /// The buffer space reserved for each read.
@@ -43,7 +43,7 @@ const READ_BYTES: usize = 4 << 10;
 
 /// The RPCs that can be framed: those with a small response that are on the read or write path or decide elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Question {
+pub(crate) enum RpcKind {
     Append,
     Vote,
     PreVote,
@@ -52,28 +52,28 @@ pub(crate) enum Question {
 }
 
 /// Each RPC's wire kind and equivalent HTTP path.
-const QUESTIONS: [(Question, u16, &str); 5] = [
-    (Question::Append, 1, path::APPEND),
-    (Question::Vote, 2, path::VOTE),
-    (Question::PreVote, 3, path::PRE_VOTE),
-    (Question::Confirm, 4, path::CONFIRM),
-    (Question::ReadIndex, 5, path::READ_INDEX),
+const RPC_KINDS: [(RpcKind, u16, &str); 5] = [
+    (RpcKind::Append, 1, path::APPEND),
+    (RpcKind::Vote, 2, path::VOTE),
+    (RpcKind::PreVote, 3, path::PRE_VOTE),
+    (RpcKind::Confirm, 4, path::CONFIRM),
+    (RpcKind::ReadIndex, 5, path::READ_INDEX),
 ];
 
-impl Question {
+impl RpcKind {
     /// The framed RPC for an HTTP path, if there is one.
     pub(crate) fn at(path: &str) -> Option<Self> {
-        QUESTIONS.iter().find(|(_, _, at)| *at == path).map(|(question, ..)| *question)
+        RPC_KINDS.iter().find(|(_, _, at)| *at == path).map(|(question, ..)| *question)
     }
 
     /// The RPC with this wire kind.
     pub(crate) fn numbered(kind: u16) -> Option<Self> {
-        QUESTIONS.iter().find(|(_, number, _)| *number == kind).map(|(question, ..)| *question)
+        RPC_KINDS.iter().find(|(_, number, _)| *number == kind).map(|(question, ..)| *question)
     }
 
     /// The wire kind.
     pub(crate) fn kind(self) -> u16 {
-        QUESTIONS.iter().find(|(question, ..)| *question == self).map_or(0, |(_, number, _)| *number)
+        RPC_KINDS.iter().find(|(question, ..)| *question == self).map_or(0, |(_, number, _)| *number)
     }
 }
 
@@ -202,10 +202,10 @@ mod tests {
 
     #[test]
     fn each_rpc_maps_to_its_path_and_wire_kind() {
-        for (question, kind, path) in QUESTIONS {
-            assert_eq!((Question::at(path), Question::numbered(kind)), (Some(question), Some(question)));
+        for (question, kind, path) in RPC_KINDS {
+            assert_eq!((RpcKind::at(path), RpcKind::numbered(kind)), (Some(question), Some(question)));
             assert_eq!(question.kind(), kind);
         }
-        assert_eq!((Question::at(path::SNAPSHOT), Question::numbered(0)), (None, None));
+        assert_eq!((RpcKind::at(path::SNAPSHOT), RpcKind::numbered(0)), (None, None));
     }
 }

@@ -8,13 +8,13 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`strangers`] | tracks and evicts unauthenticated connections |
+//! | [`unauthenticated`] | tracks and evicts unauthenticated connections |
 //! | [`slots`] | limits the connections per member |
 //! | [`refusals`] | throttles, counts and logs refused connections |
 
 mod refusals;
 mod slots;
-mod strangers;
+mod unauthenticated;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,9 +25,9 @@ use tls::Stream;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 
-use self::refusals::{Refusals, Why};
+use self::refusals::{RefusalReason, Refusals};
 use self::slots::{Slot, Slots};
-use self::strangers::{Block, Strangers};
+use self::unauthenticated::{Block, PendingHandshakes};
 use super::credentials::{Credentials, Verdict};
 use super::handshake::{self, HandshakeError};
 use super::secret::Key;
@@ -58,7 +58,7 @@ struct Passed {
 }
 
 /// The outcome of an inbound handshake.
-type Ended = Result<Passed, Why>;
+type Ended = Result<Passed, RefusalReason>;
 
 /// Accepts, authenticates and serves peer connections. Dropping the future closes them all.
 pub(crate) async fn run<F, S>(credentials: Credentials, listener: PeerListener, serve: F)
@@ -66,10 +66,10 @@ where
     F: Fn(Stream, Caller) -> S,
     S: Future<Output = ()> + Send + 'static,
 {
-    let mut door = Door {
+    let mut door = Gate {
         credentials,
         slots: Slots::default(),
-        waiting: Strangers::default(),
+        waiting: PendingHandshakes::default(),
         refusals: Refusals::default(),
     };
     let (mut proving, mut serving) = (JoinSet::new(), JoinSet::new());
@@ -95,23 +95,23 @@ where
     }
 }
 
-struct Door {
+struct Gate {
     credentials: Credentials,
     slots: Slots,
-    waiting: Strangers,
+    waiting: PendingHandshakes,
     refusals: Refusals,
 }
 
-impl Door {
+impl Gate {
     fn admit(&mut self, stream: Socket, address: SocketAddr, proving: &mut JoinSet<Ended>) {
         let block = Block::of(address.ip());
         if let Some(gone) = self.waiting.make_room(block) {
-            self.refusals.refused(gone, Why::Crowded);
+            self.refusals.refused(gone, RefusalReason::Crowded);
         }
         let (greeted, delay) = (Arc::<AtomicBool>::default(), self.refusals.delay(address.ip()));
         let proof = prove(stream, self.credentials.clone(), self.slots.clone(), Arc::clone(&greeted), delay);
-        let task =
-            proving.spawn(async move { timeout(PROOF_TIMEOUT, proof).await.unwrap_or(Err(Why::Silent)) });
+        let task = proving
+            .spawn(async move { timeout(PROOF_TIMEOUT, proof).await.unwrap_or(Err(RefusalReason::Silent)) });
         self.waiting.add(task, address, greeted);
     }
 
@@ -139,7 +139,7 @@ async fn prove(
     greeted: Arc<AtomicBool>,
     delay: Duration,
 ) -> Ended {
-    let failed = |_| Why::Closed;
+    let failed = |_| RefusalReason::Closed;
     stream.set_nodelay().map_err(failed)?;
     sleep(delay).await;
     let mut stream = stream.accept(&me.tls);
@@ -147,7 +147,7 @@ async fn prove(
     let proven = proven.map_err(|error| why(&error))?;
     let claim = &proven.claim;
     if stream.node().is_some_and(|node| node != claim.node) {
-        return Err(Why::Certificate);
+        return Err(RefusalReason::Certificate);
     }
     let (verdict, slot) = match me.judge(claim) {
         Verdict::Welcome => {
@@ -160,16 +160,16 @@ async fn prove(
     let caller = Caller { node: claim.node, joins: claim.is_without_cluster(), version: proven.version };
     match slot {
         Some(slot) => Ok(Passed { stream, caller, slot, root: proven.root }),
-        None => Err(Why::Verdict(verdict)),
+        None => Err(RefusalReason::Verdict(verdict)),
     }
 }
 
-fn why(error: &HandshakeError) -> Why {
+fn why(error: &HandshakeError) -> RefusalReason {
     match error {
-        HandshakeError::NotANode(_) | HandshakeError::Malformed => Why::NotANode,
-        HandshakeError::NoCommonVersion { theirs, .. } => Why::Version(*theirs),
-        HandshakeError::Secret => Why::Secret,
-        HandshakeError::Closed { silent: true } | HandshakeError::Connection(_) => Why::Closed,
-        HandshakeError::Closed { silent: false } => Why::GaveUp,
+        HandshakeError::NotANode(_) | HandshakeError::Malformed => RefusalReason::NotANode,
+        HandshakeError::NoCommonVersion { theirs, .. } => RefusalReason::Version(*theirs),
+        HandshakeError::Secret => RefusalReason::Secret,
+        HandshakeError::Closed { silent: true } | HandshakeError::Connection(_) => RefusalReason::Closed,
+        HandshakeError::Closed { silent: false } => RefusalReason::GaveUp,
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::listener::Guesses;
+use crate::listener::AuthThrottle;
 use crate::network::credentials::Verdict;
 use crate::network::version::Versions;
 use crate::report::observer::{self, Observed};
@@ -16,7 +16,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// Why a connection was refused.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Why {
+pub(super) enum RefusalReason {
     /// The peer disconnected without sending anything, as a load balancer's probe does.
     Closed,
     /// The handshake timed out.
@@ -37,7 +37,7 @@ pub(super) enum Why {
     Verdict(Verdict),
 }
 
-impl Why {
+impl RefusalReason {
     /// The label of the metric.
     fn name(self) -> &'static str {
         match self {
@@ -79,7 +79,7 @@ impl Why {
 }
 
 /// When a reason was last logged, and how many messages have been suppressed since.
-struct Remark {
+struct LastLogged {
     at: Instant,
     since: u64,
 }
@@ -87,8 +87,8 @@ struct Remark {
 /// The authentication throttle and the log rate limits of the Raft port.
 #[derive(Default)]
 pub(super) struct Refusals {
-    guesses: Guesses,
-    told: HashMap<&'static str, Remark>,
+    guesses: AuthThrottle,
+    told: HashMap<&'static str, LastLogged>,
 }
 
 impl Refusals {
@@ -98,8 +98,8 @@ impl Refusals {
     }
 
     /// Counts a refused connection and logs it, subject to the rate limit.
-    pub(super) fn refused(&mut self, address: SocketAddr, why: Why) {
-        if matches!(why, Why::Secret | Why::NotANode) {
+    pub(super) fn refused(&mut self, address: SocketAddr, why: RefusalReason) {
+        if matches!(why, RefusalReason::Secret | RefusalReason::NotANode) {
             self.guesses.failed(address.ip());
         }
         metrics::counter!("raft_proxy_network_refused_connections_total", "reason" => why.name())
@@ -120,7 +120,7 @@ impl Refusals {
             }
             known => {
                 let untold = known.map_or(0, |told| told.since);
-                self.told.insert(kind, Remark { at: now, since: 0 });
+                self.told.insert(kind, LastLogged { at: now, since: 0 });
                 Some(untold)
             }
         }

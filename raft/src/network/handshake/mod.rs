@@ -47,7 +47,7 @@ const WELCOME: &str = "welcome";
 
 /// A peer that proved knowledge of the cluster secret, as seen by the caller.
 #[derive(Debug)]
-pub(crate) struct Met {
+pub(crate) struct AuthenticatedPeer {
     pub(crate) verdict: Verdict,
     /// The peer's node ID. A peer without one sends 0, or its consent to bootstrap a cluster; see [`crate::node`].
     pub(crate) node: NodeId,
@@ -73,7 +73,11 @@ impl Keys {
 
 /// Runs the caller's side: verifies the listener's proof, then sends this node's. Returns the authenticated peer even
 /// if its verdict is a rejection.
-pub(crate) async fn call<S>(stream: &mut S, me: &Credentials, target: NodeId) -> Result<Met, HandshakeError>
+pub(crate) async fn call<S>(
+    stream: &mut S,
+    me: &Credentials,
+    target: NodeId,
+) -> Result<AuthenticatedPeer, HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -101,11 +105,11 @@ where
         return Err(HandshakeError::Secret);
     }
     let Welcome { verdict, node, cluster } = welcome;
-    Ok(Met { verdict, node, cluster, version, root: root.clone() })
+    Ok(AuthenticatedPeer { verdict, node, cluster, version, root: root.clone() })
 }
 
 /// The listener's state after it has verified the caller's proof.
-pub(crate) struct Proven {
+pub(crate) struct AuthenticatedCaller {
     /// The root key that authenticated the connection.
     pub(crate) root: Key,
     keys: Keys,
@@ -120,7 +124,7 @@ pub(crate) async fn answer<S>(
     stream: &mut S,
     me: &Credentials,
     greeted: impl FnOnce(),
-) -> Result<Proven, HandshakeError>
+) -> Result<AuthenticatedCaller, HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -144,10 +148,10 @@ where
     if !keys.0.verifies(CALLER, &[&encoded], &proof) {
         return Err(HandshakeError::Secret);
     }
-    Ok(Proven { root, keys, encoded, claim, version })
+    Ok(AuthenticatedCaller { root, keys, encoded, claim, version })
 }
 
-impl Proven {
+impl AuthenticatedCaller {
     /// Sends this node's verdict to the authenticated caller.
     pub(crate) async fn welcome<S>(
         &self,

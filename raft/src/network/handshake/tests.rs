@@ -12,7 +12,7 @@ use crate::network::version::Versions;
 
 const SECRET: &str = "a secret of the tests";
 /// Only guards against a hang: each side waits for nothing but the other.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn of(node: NodeId, cluster: &str) -> Credentials {
     Credentials::new(node, cluster, SECRET).unwrap()
@@ -33,16 +33,20 @@ async fn listen(
     Ok((proven.claim, verdict, proven.version))
 }
 
-async fn dial(mut stream: DuplexStream, me: &Credentials, target: NodeId) -> Result<Met, HandshakeError> {
+async fn dial(
+    mut stream: DuplexStream,
+    me: &Credentials,
+    target: NodeId,
+) -> Result<AuthenticatedPeer, HandshakeError> {
     call(&mut stream, me, target).await
 }
 
-type Outcome = (Result<Met, HandshakeError>, Result<(Claim, Verdict, Version), HandshakeError>);
+type Outcome = (Result<AuthenticatedPeer, HandshakeError>, Result<(Claim, Verdict, Version), HandshakeError>);
 
 /// The handshake of two nodes that reach each other directly.
 async fn meet(caller: &Credentials, target: NodeId, listener: &Credentials) -> Outcome {
     let (near, far) = duplex(4096);
-    timeout(PATIENCE, async { tokio::join!(dial(near, caller, target), listen(far, listener)) })
+    timeout(TEST_TIMEOUT, async { tokio::join!(dial(near, caller, target), listen(far, listener)) })
         .await
         .unwrap()
 }
@@ -85,7 +89,7 @@ async fn meet_through(
             pass(from_listener, to_caller, back),
         )
     };
-    let (met, listened, forth, back) = timeout(PATIENCE, all).await.unwrap();
+    let (met, listened, forth, back) = timeout(TEST_TIMEOUT, all).await.unwrap();
     ((met, listened), [forth, back])
 }
 
@@ -137,7 +141,8 @@ async fn a_caller_that_does_not_check_the_listener_fails_by_its_own_proof() {
         assert_eq!(rest, b"");
     };
     let me = of(1, "c");
-    let ((), listened) = timeout(PATIENCE, async { tokio::join!(stranger, listen(far, &me)) }).await.unwrap();
+    let ((), listened) =
+        timeout(TEST_TIMEOUT, async { tokio::join!(stranger, listen(far, &me)) }).await.unwrap();
     assert!(matches!(listened, Err(HandshakeError::Secret)));
 }
 
@@ -169,7 +174,7 @@ async fn a_reflected_handshake_is_rejected() {
         }
     };
     let me = of(2, "c");
-    let met = timeout(PATIENCE, async {
+    let met = timeout(TEST_TIMEOUT, async {
         tokio::select! { met = dial(near, &me, 1) => met, () = echo => panic!("the echo ends first") }
     });
     assert!(met.await.unwrap().is_err());
@@ -263,12 +268,12 @@ async fn other_protocols_are_identified_by_their_first_bytes() {
         far.write_all(said.as_bytes()).await.unwrap();
         // The remote side keeps the connection open if it has sent anything.
         let _open = (!said.is_empty()).then_some(far);
-        let met = timeout(PATIENCE, dial(near, &of(2, "c"), 1)).await.unwrap();
+        let met = timeout(TEST_TIMEOUT, dial(near, &of(2, "c"), 1)).await.unwrap();
         assert_eq!(met.unwrap_err().to_string(), expected, "{said:?}");
     }
     let (mut near, far) = duplex(4096);
     near.write_all(b"POST /raft/append HTTP/1.1\r\nAuthorization: Bearer x\r\n\r\n").await.unwrap();
-    let listened = timeout(PATIENCE, listen(far, &of(1, "c"))).await.unwrap();
+    let listened = timeout(TEST_TIMEOUT, listen(far, &of(1, "c"))).await.unwrap();
     assert!(matches!(listened, Err(HandshakeError::NotANode(Protocol::Http))));
     let mut answer = Vec::new();
     near.read_to_end(&mut answer).await.unwrap();
@@ -293,9 +298,9 @@ proptest! {
                 far.shutdown().await.unwrap();
                 let me = of(1, "c");
                 let failed = if listens {
-                    timeout(PATIENCE, listen(near, &me)).await.unwrap().is_err()
+                    timeout(TEST_TIMEOUT, listen(near, &me)).await.unwrap().is_err()
                 } else {
-                    timeout(PATIENCE, dial(near, &me, 2)).await.unwrap().is_err()
+                    timeout(TEST_TIMEOUT, dial(near, &me, 2)).await.unwrap().is_err()
                 };
                 assert!(failed);
             }

@@ -20,7 +20,7 @@
 //!
 //! The receiver is part of the [server](crate::server).
 
-pub(crate) mod form;
+pub(crate) mod protocol;
 mod send;
 
 pub(crate) use send::send;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use super::super::body::Outgoing;
 use super::super::pool::{CallError, Pool};
 use super::super::{path, wire};
-use super::form::{BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, STALLED_AFTER, UNKNOWN_LENGTH};
+use super::protocol::{BUSY, CHUNK_BYTES, DONE, Head, MAX_HEAD_BYTES, STALLED_AFTER, UNKNOWN_LENGTH};
 use crate::TypeConfig;
 use crate::host::{blocking_io, spawn_blocking};
 use crate::state_machine::{checkpoints, files};

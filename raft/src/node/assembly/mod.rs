@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use conf::ClusterConfig;
 
 use self::survey::Seen;
-use crate::discovery::roll::Roll;
+use crate::discovery::roll::ResolvedSeeds;
 use crate::types::{Members, NodeId, Peer};
 
 /// What a node without an identity does next.
@@ -36,7 +36,7 @@ pub(super) enum Step {
 }
 
 /// The founders, numbered from 1 in the order of their resolved addresses.
-pub(super) fn founders(roll: &Roll) -> Members {
+pub(super) fn founders(roll: &ResolvedSeeds) -> Members {
     (1..)
         .zip(&roll.addresses)
         .map(|(id, raft)| (id, Peer { raft: raft.clone(), ..Peer::default() }))
@@ -45,7 +45,7 @@ pub(super) fn founders(roll: &Roll) -> Members {
 
 /// The token that an empty node sends in the handshake instead of an id, to agree to be the founder at `index` of this
 /// address list.
-pub(super) fn consent(config: &ClusterConfig, roll: &Roll, index: usize) -> NodeId {
+pub(super) fn consent(config: &ClusterConfig, roll: &ResolvedSeeds, index: usize) -> NodeId {
     let terms = format!("{} {} {index} {}", config.cluster.id, config.cluster.size, roll.addresses.join(","));
     // Above every node id.
     xxhash_rust::xxh3::xxh3_64(terms.as_bytes()) | 1 << 63
@@ -54,7 +54,7 @@ pub(super) fn consent(config: &ClusterConfig, roll: &Roll, index: usize) -> Node
 /// The next step. `seen` is the survey of the other addresses; `is_empty` says that this node holds no cluster's data.
 pub(super) fn decide(
     config: &ClusterConfig,
-    roll: &Roll,
+    roll: &ResolvedSeeds,
     seen: &BTreeMap<String, Seen>,
     is_empty: bool,
 ) -> Step {
@@ -112,7 +112,7 @@ mod tests {
         {
             let mut config = ClusterConfig::default();
             config.cluster.size = size;
-            let roll = Roll { addresses: addresses.clone(), own: Ok(own) };
+            let roll = ResolvedSeeds { addresses: addresses.clone(), own: Ok(own) };
             for states in 0..6_u32.pow(3) {
                 let others = (0..4).filter(|index| *index != own).zip(0..);
                 let state = |(index, digit): (usize, u32)| {

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::survey::{Seen, members};
 use crate::data_dir::identity::Identity;
-use crate::discovery::roll::Roll;
+use crate::discovery::roll::ResolvedSeeds;
 use crate::failure;
 use crate::node::error::StartError;
 use crate::node::replacement::{MEMBER_FILES, failed};
@@ -56,7 +56,7 @@ pub(in crate::node) async fn watch(
         sleep(ASK_EVERY).await;
         let config = live.load_full();
         if config.advertise.raft.is_none() && config.advertise.discovered.get().is_none() {
-            Roll::resolve(&config).await;
+            ResolvedSeeds::resolve(&config).await;
         }
         if config.cluster.size > 0 && !has_leader() && is_to_return(&live, id, &cluster_id).await {
             if let Err(error) = begin_moving(&config.node.data_dir) {
@@ -70,7 +70,7 @@ pub(in crate::node) async fn watch(
 /// Whether this node is listed, and a member has applied its removal.
 async fn is_to_return(live: &Live, id: NodeId, cluster_id: &str) -> bool {
     let config = live.load_full();
-    let roll = Roll::resolve(&config).await;
+    let roll = ResolvedSeeds::resolve(&config).await;
     let says_so = |seen: &Seen| matches!(seen, Seen::Member { cluster, has_removed_asker: true } if cluster == cluster_id);
     config.cluster.rejoin && roll.own.is_ok() && members(live, roll.others(), id).await.iter().any(says_so)
 }

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::discovery::NodeDiscovery;
-use crate::discovery::roll::Roll;
+use crate::discovery::roll::ResolvedSeeds;
 use crate::network::credentials::Credentials;
 use crate::network::message::{Introduction, Stage};
 use crate::network::pool::Pool;
@@ -18,7 +18,7 @@ use crate::network::{path, wire};
 use crate::types::NodeId;
 
 /// The timeout of each of the two requests to an address.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state of the node at an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ async fn ask(address: &str, anonymous: Credentials, wanted: &str, asker: NodeId)
             Arc::new(Traffic::uncounted()),
         )
     };
-    let met = pool(0, anonymous.clone()).greet(Instant::now() + PATIENCE).await;
+    let met = pool(0, anonymous.clone()).greet(Instant::now() + REQUEST_TIMEOUT).await;
     let met = met.map_err(|error| error.to_string())?;
     let cluster = met.cluster;
     if cluster.is_empty() {
@@ -82,7 +82,7 @@ async fn ask(address: &str, anonymous: Credentials, wanted: &str, asker: NodeId)
         return Err(format!("{address} belongs to the cluster {cluster}, and cluster.id is {wanted}"));
     }
     let pool = pool(met.node, Credentials { node: asker, cluster: cluster.as_str().into(), ..anonymous });
-    let answer = pool.call(path::INTRODUCTION, Vec::new(), Instant::now() + PATIENCE).await;
+    let answer = pool.call(path::INTRODUCTION, Vec::new(), Instant::now() + REQUEST_TIMEOUT).await;
     let answer = answer.map_err(|error| error.to_string())?;
     let said: Introduction = wire::decode(&answer).map_err(|error| format!("{address}: {error}"))?;
     match said.stage {
@@ -97,7 +97,7 @@ async fn ask(address: &str, anonymous: Credentials, wanted: &str, asker: NodeId)
 /// Whether one of the other nodes that the configuration names is a member of a cluster that has formed.
 pub async fn finds_cluster(config: &ClusterConfig) -> bool {
     let others = if config.cluster.size > 0 {
-        Roll::resolve(config).await.others()
+        ResolvedSeeds::resolve(config).await.others()
     } else {
         let others = config.cluster.members.iter().filter(|member| member.id != config.own_id());
         others.map(|member| member.address.clone()).collect()

@@ -3,13 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use super::*;
-use crate::network::message::Asker;
+use crate::network::message::RequesterInfo;
 use crate::types::Vote;
 
 const MINE: DataId = DataId(1);
 
-fn beginning() -> Beginning {
-    Beginning { members: BTreeSet::from([1, 2, 3]), ..Beginning::default() }
+fn beginning() -> InitialState {
+    InitialState { members: BTreeSet::from([1, 2, 3]), ..InitialState::default() }
 }
 
 /// Node 1 of three.
@@ -17,7 +17,7 @@ fn me() -> Newcomer {
     Newcomer { id: 1, data: MINE, beginning: beginning(), may_form: true }
 }
 
-fn introduction(id: NodeId, term: u64, stage: Stage, asker: Asker) -> Answer {
+fn introduction(id: NodeId, term: u64, stage: Stage, asker: RequesterInfo) -> Answer {
     Answer::Given(Introduction {
         data: DataId(u128::from(id)),
         vote: Vote::new_committed(term, id),
@@ -32,11 +32,11 @@ fn empty(id: NodeId) -> Answer {
         data: DataId(u128::from(id)),
         vote: Vote::default(),
         stage,
-        asker: Asker::default(),
+        asker: RequesterInfo::default(),
     })
 }
 
-fn member(id: NodeId, term: u64, leads: bool, asker: Asker) -> Answer {
+fn member(id: NodeId, term: u64, leads: bool, asker: RequesterInfo) -> Answer {
     introduction(id, term, Stage::Member { leads, voters: vec![beginning().members] }, asker)
 }
 
@@ -44,15 +44,15 @@ fn member(id: NodeId, term: u64, leads: bool, asker: Asker) -> Answer {
 fn follower(id: NodeId, term: u64) -> Answer {
     let stage = Stage::Member { leads: false, voters: vec![beginning().members] };
     let vote = Vote::new_committed(term, 2);
-    Answer::Given(Introduction { data: DataId(u128::from(id)), vote, stage, asker: Asker::default() })
+    Answer::Given(Introduction { data: DataId(u128::from(id)), vote, stage, asker: RequesterInfo::default() })
 }
 
 fn leader(id: NodeId, term: u64) -> Answer {
-    member(id, term, true, Asker::default())
+    member(id, term, true, RequesterInfo::default())
 }
 
-fn known_as(data: u128) -> Asker {
-    Asker { data: Some(DataId(data)), ..Asker::default() }
+fn known_as(data: u128) -> RequesterInfo {
+    RequesterInfo { data: Some(DataId(data)), ..RequesterInfo::default() }
 }
 
 fn decided(two: Answer, three: Answer) -> Option<Result<Admission, StartError>> {
@@ -73,7 +73,7 @@ fn a_cluster_is_formed_when_every_member_has_said_that_it_is_empty() {
     for missing in [Answer::Nothing, Answer::Starting, Answer::Refusal("401".to_owned()), follower(3, 1)] {
         assert!(decided(empty(2), missing.clone()).is_none(), "{missing:?}");
     }
-    let alone = Newcomer { beginning: Beginning { members: BTreeSet::from([1]), ..beginning() }, ..me() };
+    let alone = Newcomer { beginning: InitialState { members: BTreeSet::from([1]), ..beginning() }, ..me() };
     assert!(matches!(decide(&alone, &Answers::new()), Some(Ok(Admission::Form(_)))));
 }
 
@@ -94,10 +94,10 @@ fn any_member_refuses_a_node_with_a_different_data_directory() {
 
 #[test]
 fn a_node_that_lost_its_data_is_refused() {
-    let known = Asker { matched: Some(7), ..Asker::default() };
+    let known = RequesterInfo { matched: Some(7), ..RequesterInfo::default() };
     let how = wiped(decided(member(2, 4, true, known), follower(3, 4)));
     assert_eq!(how, "the cluster has seen its log up to index 7");
-    let removed = Asker { removed: true, ..Asker::default() };
+    let removed = RequesterInfo { removed: true, ..RequesterInfo::default() };
     let decision = decided(member(2, 4, false, removed), Answer::Nothing).unwrap();
     assert!(matches!(decision, Err(StartError::Removed { node: 1 })), "{decision:?}");
 }
@@ -105,7 +105,7 @@ fn a_node_that_lost_its_data_is_refused() {
 #[test]
 fn the_latest_leader_decides() {
     // Node 2 is a partitioned stale leader; node 3 is the current leader and has replicated entries to this node.
-    let known = Asker { matched: Some(7), ..Asker::default() };
+    let known = RequesterInfo { matched: Some(7), ..RequesterInfo::default() };
     assert_eq!(
         wiped(decided(leader(2, 4), member(3, 5, true, known))),
         "the cluster has seen its log up to index 7"
@@ -123,15 +123,16 @@ fn a_leader_is_believed_only_with_a_majority_that_has_seen_no_later_vote() {
 #[test]
 fn a_node_that_its_leader_does_not_count_as_a_voter_joins_at_once() {
     let voters = vec![BTreeSet::from([2, 3])];
-    let said = introduction(2, 4, Stage::Member { leads: true, voters }, Asker::default());
+    let said = introduction(2, 4, Stage::Member { leads: true, voters }, RequesterInfo::default());
     assert_eq!(decided(said, Answer::Nothing).unwrap().unwrap(), Admission::Join);
 }
 
 #[test]
 fn one_of_two_voters_cannot_be_new_where_the_other_leads() {
     let pair = BTreeSet::from([1, 2]);
-    let me = Newcomer { beginning: Beginning { members: pair.clone(), ..beginning() }, ..me() };
-    let said = introduction(2, 4, Stage::Member { leads: true, voters: vec![pair] }, Asker::default());
+    let me = Newcomer { beginning: InitialState { members: pair.clone(), ..beginning() }, ..me() };
+    let said =
+        introduction(2, 4, Stage::Member { leads: true, voters: vec![pair] }, RequesterInfo::default());
     let how = wiped(decide(&me, &Answers::from([(2, said)])));
     assert_eq!(how, "its cluster cannot commit anything without it");
 }
@@ -140,14 +141,14 @@ fn one_of_two_voters_cannot_be_new_where_the_other_leads() {
 fn members_with_different_initial_states_form_no_cluster() {
     let says = |beginning| {
         let stage = Stage::Empty { beginning, runs: false };
-        match decided(empty(2), introduction(3, 0, stage, Asker::default())).unwrap() {
+        match decided(empty(2), introduction(3, 0, stage, RequesterInfo::default())).unwrap() {
             Err(StartError::OtherBeginning { node: 3, how }) => how,
             other => format!("{other:?}"),
         }
     };
-    let other_members = Beginning { members: BTreeSet::from([3, 4, 5]), ..beginning() };
+    let other_members = InitialState { members: BTreeSet::from([3, 4, 5]), ..beginning() };
     assert_eq!(says(other_members), "its cluster.members are {3, 4, 5}, and this node's are {1, 2, 3}");
-    let restored = Beginning { origin: "f00d".to_owned(), base: 9, ..beginning() };
+    let restored = InitialState { origin: "f00d".to_owned(), base: 9, ..beginning() };
     assert_eq!(says(restored), "it was restored from a backup, and this node was not");
 }
 

@@ -13,12 +13,12 @@ use tokio::sync::watch;
 use crate::election::leadership::Leadership;
 use crate::report::logger::{RaftLogger, place, tell};
 use crate::report::observer::{self, Observed};
-use crate::time::beat::beat;
+use crate::time::aligned_tick::beat;
 use crate::types::{NodeId, Raft, ServerMetrics};
 use transition::{Seen, Transition, transitions};
 
 /// The polling interval for frequently changing metrics. A follower is reported after lagging in two consecutive polls.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl RaftLogger {
     /// Logs changes in openraft's metrics and the storage's health until openraft stops.
@@ -100,7 +100,7 @@ impl RaftLogger {
         let mut was_ok = true;
         // openraft drops the sender when it stops.
         while data.has_changed().is_ok() {
-            beat(LOOK_INTERVAL).await;
+            beat(POLL_INTERVAL).await;
             let term = server.borrow().vote.leader_id().term;
             let data = data.borrow().clone();
             let last_log = data.last_log.map_or(0, |last| last.index);

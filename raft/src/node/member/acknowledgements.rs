@@ -10,7 +10,7 @@ use conf::Durability;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::replica::Replica;
-use crate::election::leadership::Patience;
+use crate::election::leadership::StaleLeaderTimeouts;
 use crate::network::message::Replicated;
 use crate::network::{path, wire};
 use crate::node::reads::Reads;
@@ -99,7 +99,8 @@ impl Acknowledgements {
         };
         let deadline = Instant::now() + patience + TRAVEL;
         let question = (path::REPLICATED, wire::encode(&question));
-        let answer = self.replica.leadership.ask(leader, question, deadline, Patience::NONE).await.ok()?;
+        let answer =
+            self.replica.leadership.ask(leader, question, deadline, StaleLeaderTimeouts::NONE).await.ok()?;
         let count = wire::decode::<Option<u32>>(&answer).ok()??;
         usize::try_from(count).ok()
     }

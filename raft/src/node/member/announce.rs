@@ -112,7 +112,7 @@ impl Announcer {
         };
         let place = self.own_place_beside(&known);
         let ask = match self.replica.leadership.route() {
-            Route::Here => return Ok(self.set_place(self.replica.id, place).await),
+            Route::Here => return Ok(self.set_addresses(self.replica.id, place).await),
             Route::To(leader) => vec![leader],
             // The leader may be unable to reach a node whose address has changed, so ask the others for the leader.
             Route::Nowhere => self.replica.leadership.others(),
@@ -152,11 +152,11 @@ impl Announcer {
                 return Announced::Refused(format!("{address:?} is not a valid address"));
             }
         }
-        self.set_place(node, place).await
+        self.set_addresses(node, place).await
     }
 
-    async fn set_place(&self, node: NodeId, place: Peer) -> Announced {
-        match self.manager.set_place(node, place).await {
+    async fn set_addresses(&self, node: NodeId, place: Peer) -> Announced {
+        match self.manager.set_addresses(node, place).await {
             Ok(()) => Announced::Committed,
             Err(error) => Announced::Refused(error.to_string()),
         }

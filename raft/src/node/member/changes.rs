@@ -13,7 +13,7 @@ use crate::election::state::Elections;
 use crate::membership::change::{Change, ChangeError, Join, Joined};
 use crate::membership::manager::ConfigChangeManager;
 use crate::membership::request;
-use crate::membership::transfer::{Manner, Transfer};
+use crate::membership::transfer::{Transfer, TransferMode};
 use crate::network::path;
 use crate::network::peers::Peers;
 use crate::types::NodeId;
@@ -36,12 +36,12 @@ impl Changes {
     pub(super) async fn ask_for(&self, change: &Change) -> Result<NodeId, ChangeError> {
         let timeout = self.replica.request_timeout();
         let question = (path::CHANGE, change);
-        request::at_leader(&self.replica.leadership, timeout, question, || self.take_on(change)).await
+        request::at_leader(&self.replica.leadership, timeout, question, || self.accept_change(change)).await
     }
 
     /// Accepts a change, on the leader. A node named by address must be reachable and know the secret, so a mistyped
     /// address is reported and changes nothing. The probe reveals only a nonce.
-    pub(super) async fn take_on(&self, change: &Change) -> Result<NodeId, ChangeError> {
+    pub(super) async fn accept_change(&self, change: &Change) -> Result<NodeId, ChangeError> {
         if let Some((id, raft)) = self.manager.newcomer(change).await? {
             let probed = self.peers.probe(id, &raft, Instant::now() + PROBE_TIMEOUT).await;
             probed.map_err(|error| ChangeError::Unreachable(format!("{error}; nothing was changed")))?;
@@ -88,11 +88,11 @@ impl Changes {
     }
 
     pub(super) async fn transfer_here(&self, target: Option<NodeId>) -> Result<NodeId, ChangeError> {
-        Ok(self.transfer.run(target, self.replica.request_timeout(), Manner::Orderly).await?)
+        Ok(self.transfer.run(target, self.replica.request_timeout(), TransferMode::Orderly).await?)
     }
 
     /// Admits a node that has no data and no cluster.
-    pub(super) async fn let_in(&self, join: Join) -> Result<Joined, ChangeError> {
+    pub(super) async fn admit(&self, join: Join) -> Result<Joined, ChangeError> {
         self.check_version(&join)?;
         let id =
             self.ask_for(&Change::Add { id: join.id, raft: join.raft, fresh: true, force: false }).await?;

@@ -18,7 +18,7 @@ use crate::integrity::tally::Tally;
 use crate::integrity::{Request, ask};
 use crate::network::wire;
 use crate::proposer::Proposer;
-use crate::time::beat::beat;
+use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
 
 /// How often a member checks whether a pass is due. Each waits this much longer than the member before it.

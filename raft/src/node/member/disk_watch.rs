@@ -11,20 +11,20 @@ use crate::election::majority::is_quorum;
 use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
-use crate::state_machine::Keeper;
-use crate::time::beat::beat;
+use crate::state_machine::SnapshotStore;
+use crate::time::aligned_tick::beat;
 use crate::types::NodeId;
 
 /// The timeout for the other members' disk status.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// The alarms of the others are looked up once in this many measurements.
-const LOOK_EVERY: u64 = 5;
+const CHECK_PEERS_EVERY: u64 = 5;
 /// A checkpoint that keeps more than this on disk by itself is renewed. It exceeds the size of its manifest.
 const MAX_PINNED_BYTES: u64 = 5 << 20;
 
 pub(super) struct DiskWatch {
     pub(super) replica: Arc<Replica>,
-    pub(super) keeper: Keeper,
+    pub(super) keeper: SnapshotStore,
     pub(super) alarms: Arc<Alarms>,
     pub(super) health: Arc<HealthMonitor>,
 }
@@ -35,7 +35,7 @@ impl DiskWatch {
         for tick in 0_u64.. {
             let may_reclaim = space.measure(&self.replica.config, &*self.replica.adapter).await;
             self.alarms.set(Kind::DiskFull, space.alarm());
-            if tick.is_multiple_of(LOOK_EVERY) {
+            if tick.is_multiple_of(CHECK_PEERS_EVERY) {
                 is_peer_full =
                     self.health.view().members.iter().any(|member| Kind::DiskFull.is_among(&member.alarms));
             }

@@ -19,7 +19,7 @@ use crate::network::traffic::Traffic;
 use crate::node::conflict;
 use crate::proposer::Waiting;
 use crate::server::inbound::{Inbound, OtherHistory, ShorterLog};
-use crate::state_machine::KeepError;
+use crate::state_machine::StoreSnapshotError;
 use crate::task::boxed::Boxed;
 use crate::time::remote_clock::Reading;
 use crate::types::{LogId, NodeId, Peer, Raft, SnapshotFile, Vote};
@@ -58,7 +58,7 @@ impl Inbound for Member {
     }
 
     fn rejoin(&self, join: Join, cluster_id: String) -> Boxed<'_, Result<Joined, ChangeError>> {
-        Box::pin(async move { self.rejoins.let_back_in(join, &cluster_id).await })
+        Box::pin(async move { self.rejoins.admit_replacement(join, &cluster_id).await })
     }
 
     fn propose(&self, follower: NodeId, groups: Vec<Forwarded>) -> Boxed<'_, Proposed> {
@@ -122,7 +122,10 @@ impl Inbound for Member {
         self.keeper.incoming()
     }
 
-    fn keep_snapshot(&self, file: Box<SnapshotFile>) -> Boxed<'_, Result<Box<SnapshotFile>, KeepError>> {
+    fn keep_snapshot(
+        &self,
+        file: Box<SnapshotFile>,
+    ) -> Boxed<'_, Result<Box<SnapshotFile>, StoreSnapshotError>> {
         Box::pin(self.keeper.keep(file))
     }
 
@@ -168,11 +171,11 @@ impl Inbound for Member {
     }
 
     fn join(&self, join: Join) -> Boxed<'_, Result<Joined, ChangeError>> {
-        Box::pin(self.changes.let_in(join))
+        Box::pin(self.changes.admit(join))
     }
 
     fn change(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        Box::pin(async move { self.changes.take_on(&change).await })
+        Box::pin(async move { self.changes.accept_change(&change).await })
     }
 
     fn transfer(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {

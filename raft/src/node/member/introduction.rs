@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::replica::Replica;
 use crate::data_dir::data_id::DataId;
-use crate::network::message::{Asker, Beginning, Introduction, Stage};
+use crate::network::message::{InitialState, Introduction, RequesterInfo, Stage};
 use crate::types::{LogId, NodeId};
 
 /// Whether a log holds only the cluster's initial state. No leader is elected in term 0, so no entry of that term was
@@ -20,7 +20,7 @@ pub(super) struct Introducer {
     pub(super) replica: Arc<Replica>,
     pub(super) data: DataId,
     /// The cluster's initial state, if this member is a founder.
-    pub(super) beginning: Option<Beginning>,
+    pub(super) beginning: Option<InitialState>,
 }
 
 impl Introducer {
@@ -31,7 +31,7 @@ impl Introducer {
         let metrics = metrics.borrow();
         let membership = metrics.membership_config.membership();
         let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&asker)?);
-        let asker = Asker {
+        let asker = RequesterInfo {
             removed,
             data: membership.get_node(&asker).and_then(|peer| peer.data),
             matched: matched.map(|log_id| log_id.index),

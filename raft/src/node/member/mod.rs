@@ -94,7 +94,7 @@ use crate::node::campaign::Campaign;
 use crate::node::reads::Reads;
 use crate::proposer::Proposer;
 use crate::state_machine::history::History;
-use crate::state_machine::{Digests, Keeper};
+use crate::state_machine::{Digests, SnapshotStore};
 use crate::task::boxed::Boxed;
 use crate::time::log_clock::LogClock;
 
@@ -129,7 +129,7 @@ pub(super) struct Member {
 
     // Snapshots and integrity.
     checkpointer: Arc<Checkpointer>,
-    keeper: Keeper,
+    keeper: SnapshotStore,
     backups: Backups,
     digests: Arc<Digests>,
     history: Arc<History>,

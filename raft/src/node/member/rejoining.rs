@@ -27,7 +27,11 @@ pub(super) struct Rejoins {
 impl Rejoins {
     /// Replaces the member at the joining node's address with that node, under a new id. `cluster_id` is the node's
     /// configured cluster id, or empty.
-    pub(super) async fn let_back_in(&self, join: Join, cluster_id: &str) -> Result<Joined, ChangeError> {
+    pub(super) async fn admit_replacement(
+        &self,
+        join: Join,
+        cluster_id: &str,
+    ) -> Result<Joined, ChangeError> {
         let refused = |why: &str| Err(ChangeError::Refused(why.to_owned()));
         if !cluster_id.is_empty() && cluster_id != self.replica.cluster_id {
             return refused("this is a different cluster");

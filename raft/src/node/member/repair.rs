@@ -16,7 +16,7 @@ use crate::integrity::quarantine::Fault;
 use crate::integrity::{Request, ask};
 use crate::membership::change::ChangeError;
 use crate::node::divergence;
-use crate::state_machine::{Keeper, attempts};
+use crate::state_machine::{SnapshotStore, attempts};
 use crate::types::NodeId;
 
 /// A fault this soon after a repair counts as a relapse. Each further one waits longer, to spare the peers.
@@ -28,7 +28,7 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Repair {
     pub(super) replica: Arc<Replica>,
-    pub(super) keeper: Keeper,
+    pub(super) keeper: SnapshotStore,
     pub(super) participant: Arc<Participant>,
 }
 

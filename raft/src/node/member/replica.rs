@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::election::leadership::Leadership;
 use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
-use crate::state_machine::{Mark, Progress};
+use crate::state_machine::{AppliedMetadata, Progress};
 use crate::types::{LogId, NodeId, Raft, Vote};
 
 /// This node's replica: its identity, configuration, Raft instance, log and storage.
@@ -38,12 +38,12 @@ impl Replica {
 
     /// The cluster version at the last applied entry.
     pub(super) fn cluster_version(&self) -> u16 {
-        Mark::of(&self.adapter.applied().position).map_or(0, |mark| mark.version)
+        AppliedMetadata::of(&self.adapter.applied().position).map_or(0, |mark| mark.version)
     }
 
     /// Whether an applied entry has removed `node` from the cluster.
     pub(super) fn has_removed(&self, node: NodeId) -> bool {
-        Mark::of(&self.adapter.applied().position).is_ok_and(|mark| mark.has_lost(node))
+        AppliedMetadata::of(&self.adapter.applied().position).is_ok_and(|mark| mark.has_lost(node))
     }
 
     pub(super) fn request_timeout(&self) -> Duration {

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::replica::Replica;
 use crate::consensus::RaftConsensus;
 use crate::membership::change::TransferError;
-use crate::membership::transfer::{Manner, Transfer};
+use crate::membership::transfer::{Transfer, TransferMode};
 use crate::network::proxies::{Leader, LeaderPlace, Proxies};
 use crate::proposer::Route;
 use crate::types::NodeId;
@@ -75,7 +75,7 @@ impl Resignation {
     pub(super) async fn resign(&self) {
         self.stop_campaigning();
         if self.replica.leadership.route() == Route::Here && !self.has_resigned.swap(true, Ordering::AcqRel) {
-            self.hand_over(self.transfer.heirs().await, Manner::Orderly).await;
+            self.hand_over(self.transfer.successors().await, TransferMode::Orderly).await;
             if self.replica.leadership.route() != Route::Here {
                 // Wait for the successor, which the proxy announces to its clients next.
                 let is_known = |leader: &Leader| matches!(leader.place, LeaderPlace::Member(_));
@@ -84,10 +84,10 @@ impl Resignation {
         }
     }
 
-    /// Transfers leadership to one of `heirs`. This node may stand for election again afterwards.
-    pub(super) async fn yield_to(&self, heirs: Vec<NodeId>, reason: &str) {
-        if !heirs.is_empty() {
-            self.step_down(reason, self.hand_over(heirs, Manner::Forced)).await;
+    /// Transfers leadership to one of `successors`. This node may stand for election again afterwards.
+    pub(super) async fn yield_to(&self, successors: Vec<NodeId>, reason: &str) {
+        if !successors.is_empty() {
+            self.step_down(reason, self.hand_over(successors, TransferMode::Forced)).await;
         }
     }
 
@@ -113,9 +113,9 @@ impl Resignation {
         }
     }
 
-    /// Transfers leadership to the first of `heirs` that can take it.
-    async fn hand_over(&self, heirs: Vec<NodeId>, manner: Manner) {
-        for heir in heirs {
+    /// Transfers leadership to the first of `successors` that can take it.
+    async fn hand_over(&self, successors: Vec<NodeId>, manner: TransferMode) {
+        for heir in successors {
             match self.transfer.run(Some(heir), HAND_OVER_TIMEOUT, manner).await {
                 Ok(_) | Err(TransferError::Different | TransferError::NotLeader) => return,
                 Err(error) => {

@@ -16,7 +16,7 @@ use crate::integrity::guarded::{Forwarded, Guarded};
 use crate::network::body::Outgoing;
 use crate::network::wire;
 use crate::node::reads::Reads;
-use crate::state_machine::Keeper;
+use crate::state_machine::SnapshotStore;
 
 pub(super) struct Responder {
     pub(super) replica: Arc<Replica>,
@@ -24,7 +24,7 @@ pub(super) struct Responder {
     pub(super) reads: Arc<Reads>,
     pub(super) effects: Arc<EffectLog>,
     pub(super) participant: Arc<Participant>,
-    pub(super) keeper: Keeper,
+    pub(super) keeper: SnapshotStore,
     pub(super) alarms: Arc<Alarms>,
     /// Has the scrub check the newest snapshot.
     pub(super) suspect_snapshot: Arc<Notify>,

@@ -5,22 +5,22 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::state_machine::{Keeper, Progress};
+use crate::state_machine::{Progress, SnapshotStore};
 use crate::types::Raft;
 
 /// How long to wait for the snapshot.
-const PATIENCE: Duration = Duration::from_secs(600);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The interval between triggers. openraft ignores a trigger while it builds another snapshot.
-const AGAIN: Duration = Duration::from_secs(1);
+const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits for a snapshot of everything applied so far and returns whether it exists. The first failed attempt ends the
 /// wait, although the node keeps retrying.
 pub(super) async fn snapshot_all(
     raft: Raft,
-    keeper: Keeper,
+    keeper: SnapshotStore,
     mut progress: watch::Receiver<Progress>,
 ) -> bool {
-    let (wanted, deadline) = (progress.borrow().applied, Instant::now() + PATIENCE);
+    let (wanted, deadline) = (progress.borrow().applied, Instant::now() + SNAPSHOT_TIMEOUT);
     let is_there = |progress: &Progress| progress.snapshot >= wanted;
     let mut failures = keeper.retry_now();
     while !is_there(&progress.borrow()) {
@@ -29,7 +29,7 @@ pub(super) async fn snapshot_all(
         }
         // The sender lives as long as the member.
         tokio::select! {
-            _ = timeout(AGAIN, progress.wait_for(is_there)) => {}
+            _ = timeout(TRIGGER_INTERVAL, progress.wait_for(is_there)) => {}
             _ = failures.changed() => return false,
         }
     }

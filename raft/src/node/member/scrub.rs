@@ -22,7 +22,7 @@ use crate::log_store::LogReader;
 use crate::membership::transfer::is_fit;
 use crate::network::message::StatusReport;
 use crate::node::corruption;
-use crate::state_machine::Keeper;
+use crate::state_machine::SnapshotStore;
 use crate::types::NodeId;
 
 /// The scrub reads at most this much per second.
@@ -44,7 +44,7 @@ enum Damage {
 }
 
 /// Reads the snapshot, and the rest too if `all` or if the snapshot is corrupt. Blocking.
-fn scrub(keeper: &Keeper, log: &LogReader, all: bool) -> Option<Damage> {
+fn scrub(keeper: &SnapshotStore, log: &LogReader, all: bool) -> Option<Damage> {
     let mut unpaid = 0;
     let mut pace = |bytes| {
         unpaid += bytes;
@@ -69,7 +69,7 @@ fn scrub(keeper: &Keeper, log: &LogReader, all: bool) -> Option<Damage> {
 /// Runs scrubs and repairs what they find.
 pub(super) struct Scrubber {
     pub(super) replica: Arc<Replica>,
-    pub(super) keeper: Keeper,
+    pub(super) keeper: SnapshotStore,
     pub(super) alarms: Arc<Alarms>,
     pub(super) resignation: Arc<Resignation>,
 }

@@ -12,7 +12,7 @@ use super::Member;
 use super::saving::snapshot_all;
 use crate::apply::checkpoint::DigestError;
 use crate::apply::committed::{Committed, LateReplies};
-use crate::backup::{Backups, Begun, TakeError};
+use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
@@ -23,7 +23,7 @@ use crate::network::pool::CallError;
 use crate::network::proxies::{Proxies, Unanswered};
 use crate::node::reads::applied_index;
 use crate::report::status::{MemberStatus, NodeStatus};
-use crate::state_machine::Mark;
+use crate::state_machine::AppliedMetadata;
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
@@ -157,7 +157,7 @@ impl Service for Member {
         Box::pin(self.checkpointer.digest_at(index, self.replica.request_timeout()))
     }
 
-    fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>> {
+    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
         Box::pin(async {
             self.reads.barrier(Consistency::Linearizable, 0).await?;
             if self.responder.storage.watermark.is_storage_behind() {
@@ -168,8 +168,8 @@ impl Service for Member {
             if snapshot.applied().position.index < applied {
                 return Err(TakeError::Behind);
             }
-            let mark =
-                Mark::of(&snapshot.applied().position).map_err(StorageError::engine("take a snapshot"))?;
+            let mark = AppliedMetadata::of(&snapshot.applied().position)
+                .map_err(StorageError::engine("take a snapshot"))?;
             self.backups
                 .begin(snapshot, mark.origin(Bytes::copy_from_slice(self.replica.cluster_id.as_bytes())))
         })

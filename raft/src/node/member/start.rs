@@ -20,7 +20,7 @@ use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
 use crate::node::assembly::removal;
 use crate::node::bootstrap::Admission;
-use crate::node::enrollment::{self, Enrollment, How};
+use crate::node::enrollment::{self, Enrollment, EnrollmentKind};
 use crate::node::error::StartError;
 use crate::node::opening::Opened;
 use crate::node::{corruption, founding};
@@ -59,7 +59,7 @@ impl Member {
         if let (Some(_), Some(beginning)) = (&candidacy, &beginning) {
             server.introduce(opened.introduction(beginning.clone()));
         }
-        let admission = opened.come_in(candidacy.as_ref(), id, &how, &peers).await;
+        let admission = opened.await_admission(candidacy.as_ref(), id, &how, &peers).await;
         let admission = admission.inspect_err(|_| corruption::note_if_log_corrupt(config, &opened.log))?;
         if matches!(admission, Some(Admission::Form(_))) {
             founding::note(&config.node.data_dir)?;
@@ -159,7 +159,7 @@ impl Member {
             }
             formed?;
         }
-        if matches!(how, How::Founder(_)) {
+        if matches!(how, EnrollmentKind::Founder(_)) {
             enrollment::forget(&config.node.data_dir)?;
         }
         Ok(member)

@@ -10,7 +10,7 @@ use crate::consensus::RaftConsensus;
 use crate::health::HealthMonitor;
 use crate::health::alarms::{Alarms, Kind};
 use crate::proposer::Proposer;
-use crate::time::beat::beat;
+use crate::time::aligned_tick::beat;
 use crate::time::log_clock::{LogClock, Millis};
 use crate::types::NodeId;
 

@@ -24,7 +24,7 @@ use crate::types::NodeId;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for the other members' status reports.
-const PATIENCE: Duration = Duration::from_millis(400);
+const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 /// A log write that takes this long raises an alarm. A leader has stopped its heartbeats long before.
 const HUNG_WRITE: Duration = Duration::from_secs(5);
 /// A leader hands over when its storage has been unusable at this many checks in a row.
@@ -76,11 +76,11 @@ impl Watchdog {
     }
 
     async fn yield_to_fit(&self, reason: &str) {
-        let reports = self.replica.leadership.reports(PATIENCE).await;
-        let (mut heirs, fit) =
+        let reports = self.replica.leadership.reports(REPORT_TIMEOUT).await;
+        let (mut successors, fit) =
             (self.transfer.rank(&reports), select(&reports, |report| is_fit(&report.status)));
-        heirs.retain(|heir| fit.contains(heir));
-        self.resignation.yield_to(heirs, reason).await;
+        successors.retain(|heir| fit.contains(heir));
+        self.resignation.yield_to(successors, reason).await;
     }
 
     /// Withdraws if a majority answers appends, but late, and other members are much better connected.
@@ -121,7 +121,7 @@ impl Watchdog {
         let write = log.recent_writes().map(|writes| writes.fastest).filter(|write| *write >= SLOW_WRITE);
         let is_suspect = wait.is_some() || write.is_some() || is_unusable;
         let reports =
-            if is_suspect { self.replica.leadership.reports(PATIENCE).await } else { Reports::new() };
+            if is_suspect { self.replica.leadership.reports(REPORT_TIMEOUT).await } else { Reports::new() };
 
         let wait = wait.filter(|_| applied_index(&self.replica.progress.borrow()) == applied);
         let ahead = select(&reports, |report| {
@@ -154,11 +154,11 @@ impl Watchdog {
             }
             (None, None) => return,
         };
-        let mut heirs = self.transfer.rank(&reports);
-        heirs.retain(|heir| {
+        let mut successors = self.transfer.rank(&reports);
+        successors.retain(|heir| {
             better.contains(heir) && reports.get(heir).is_some_and(|report| report.status.storage.ok)
         });
-        self.resignation.yield_to(heirs, &reason).await;
+        self.resignation.yield_to(successors, &reason).await;
     }
 }
 

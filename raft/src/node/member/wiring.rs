@@ -34,7 +34,7 @@ use crate::apply::applying::Applying;
 use crate::apply::awaited::Awaited;
 use crate::apply::checkpoint::Checkpointer;
 use crate::backup::Backups;
-use crate::consensus::{Means, RaftConsensus};
+use crate::consensus::{ConsensusDeps, RaftConsensus};
 use crate::data_dir::data_id::DataId;
 use crate::election::leadership::Leadership;
 use crate::election::state::Elections;
@@ -45,12 +45,12 @@ use crate::integrity::effects::EffectLog;
 use crate::integrity::guarded::Guarded;
 use crate::integrity::quarantine::Quarantine;
 use crate::log_store::LogStore;
-use crate::membership::dead::Dead;
+use crate::membership::dead::DeadVoterDetector;
 use crate::membership::manager::ConfigChangeManager;
 use crate::membership::transfer::Transfer;
 use crate::network::commits::Commits;
 use crate::network::matched::Matched;
-use crate::network::message::Beginning;
+use crate::network::message::InitialState;
 use crate::network::peers::Peers;
 use crate::network::proxies::Proxies;
 use crate::node::backlog::Backlog;
@@ -64,7 +64,7 @@ use crate::read::lease::Lease;
 use crate::read::watermark::Watermark;
 use crate::report::logger::RaftLogger;
 use crate::state_machine::history::History;
-use crate::state_machine::{Digests, Keeper, Mark, Progress};
+use crate::state_machine::{AppliedMetadata, Digests, Progress, SnapshotStore};
 use crate::time::log_clock::LogClock;
 use crate::types::{NodeId, Raft};
 
@@ -72,7 +72,7 @@ use crate::types::{NodeId, Raft};
 pub(super) struct Components {
     pub(super) id: NodeId,
     pub(super) data: DataId,
-    pub(super) beginning: Option<Beginning>,
+    pub(super) beginning: Option<InitialState>,
     pub(super) live: Live,
     pub(super) adapter: Arc<dyn Adapter>,
     pub(super) clock: Arc<LogClock>,
@@ -89,7 +89,7 @@ pub(super) struct Components {
     pub(super) watermark: Arc<Watermark>,
     pub(super) commits: Arc<Commits>,
     pub(super) checkpointer: Arc<Checkpointer>,
-    pub(super) keeper: Keeper,
+    pub(super) keeper: SnapshotStore,
     pub(super) digests: Arc<Digests>,
     pub(super) history: Arc<History>,
     pub(super) effects: Arc<EffectLog>,
@@ -252,7 +252,7 @@ impl Components {
     }
 
     fn proposer(&self, leadership: &Leadership) -> Arc<Proposer<RaftConsensus>> {
-        let means = Means {
+        let means = ConsensusDeps {
             raft: self.raft.clone(),
             adapter: Arc::clone(&self.adapter),
             busy: Arc::clone(&self.busy),
@@ -298,7 +298,7 @@ impl Components {
             progress: self.progress.clone(),
             transfer: Arc::clone(transfer),
             config: self.live.clone(),
-            dead: Dead::new(self.live.clone()),
+            dead: DeadVoterDetector::new(self.live.clone()),
             turn: tokio::sync::Mutex::default(),
             nudged: Notify::new(),
             is_new: AtomicBool::new(self.is_founder),
@@ -317,7 +317,7 @@ impl Components {
             lease: Arc::clone(&self.lease),
             alarms: Arc::clone(&self.alarms),
             has_lost: Box::new(move |id| {
-                Mark::of(&storage.applied().position).is_ok_and(|mark| mark.has_lost(id))
+                AppliedMetadata::of(&storage.applied().position).is_ok_and(|mark| mark.has_lost(id))
             }),
         })
     }
@@ -385,7 +385,7 @@ impl Member {
             spawn(follow),
             spawn(Arc::clone(&self.campaign).run()),
             spawn(Arc::clone(&self.manager).run()),
-            spawn(upkeep::watch_over(
+            spawn(upkeep::exit_on_core_failure(
                 self.replica.raft.clone(),
                 self.resignation.stopping_flag(),
                 before_exit,

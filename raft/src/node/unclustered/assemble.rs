@@ -5,22 +5,22 @@ use std::sync::{Arc, PoisonError};
 use conf::ClusterConfig;
 use tokio::time::sleep;
 
-use super::{RETRY, Unclustered};
+use super::{NodeLifecycle, RETRY};
 use crate::data_dir::identity;
-use crate::discovery::roll::Roll;
+use crate::discovery::roll::ResolvedSeeds;
 use crate::failure;
 use crate::host;
 use crate::membership::change::{ChangeError, Joined};
 use crate::node::assembly::survey::survey;
 use crate::node::assembly::{self, Step, removal};
-use crate::node::enrollment::{self, Enrollment, How};
+use crate::node::enrollment::{self, Enrollment, EnrollmentKind};
 use crate::node::error::StartError;
 use crate::node::replacement;
 
 /// An unchanged reason to wait is logged once in this many rounds.
 const NOTICE_EVERY: u32 = 60;
 
-impl Unclustered {
+impl NodeLifecycle {
     /// Forms or joins the cluster. A permanent error exits the process.
     pub(super) async fn assemble(self: Arc<Self>) {
         let (_joining, _turn) = (self.joining(), self.turn.lock().await);
@@ -51,7 +51,7 @@ impl Unclustered {
         let (mut offered, mut logged, mut round) = (0, String::new(), 0_u32);
         loop {
             let config = self.config.load_full();
-            let roll = Roll::resolve(&config).await;
+            let roll = ResolvedSeeds::resolve(&config).await;
             let own = roll.own.as_ref().ok().filter(|_| !is_retired);
             let consent = own.map_or(0, |own| assembly::consent(&config, &roll, *own));
             if consent != offered {
@@ -64,7 +64,7 @@ impl Unclustered {
                     let configured = Some(config.cluster.id.clone()).filter(|id| !id.is_empty());
                     let cluster_id =
                         cluster.or(configured).unwrap_or_else(|| format!("{:032x}", host::random::<u128>()));
-                    let how = How::Discovered(assembly::founders(&roll));
+                    let how = EnrollmentKind::Discovered(assembly::founders(&roll));
                     enrollment::write(&data_dir, &how)?;
                     identity::create(&data_dir, id, &cluster_id)?;
                     adapter::failpoint::reached("founder-enrolled");

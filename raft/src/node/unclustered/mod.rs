@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::enrollment::{self, Enrollment, How};
+use super::enrollment::{self, Enrollment, EnrollmentKind};
 use super::error::StartError;
 use super::member::Member;
 use super::replacement;
@@ -88,7 +88,7 @@ impl Listening {
 }
 
 /// Serves requests until the node is a member, and delegates to the member afterwards.
-pub(super) struct Unclustered {
+pub(super) struct NodeLifecycle {
     config: Live,
     adapter: Arc<dyn Adapter>,
     listener: Listening,
@@ -110,7 +110,7 @@ pub(super) struct Unclustered {
     answering: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
-impl Unclustered {
+impl NodeLifecycle {
     pub(super) fn start(
         config: Live,
         adapter: Arc<dyn Adapter>,
@@ -141,7 +141,10 @@ impl Unclustered {
     ) -> (Arc<Self>, AbortOnDropHandle<Result<(), StartError>>) {
         let (end, ended) = watch::channel(());
         let members = enrollment.how.places();
-        let voter = matches!(enrollment.how, How::Configured(_) | How::Discovered(_) | How::Founder(_));
+        let voter = matches!(
+            enrollment.how,
+            EnrollmentKind::Configured(_) | EnrollmentKind::Discovered(_) | EnrollmentKind::Founder(_)
+        );
         let known = members.into_iter().filter(|(id, _)| *id != enrollment.id).map(|(id, raft)| {
             MemberStatus { id, voter, raft, resp: String::new(), connected_ms: 0, node: None }
         });
@@ -299,7 +302,7 @@ impl Unclustered {
         let cluster_id = wanted.unwrap_or_else(|| format!("{:032x}", host::random::<u128>()));
         let id = config.node.id.max(1);
         let me = Peer { raft: config.advertised_raft(), ..Peer::default() };
-        let how = How::Founder(Members::from([(id, me)]));
+        let how = EnrollmentKind::Founder(Members::from([(id, me)]));
         self.enter(Enrollment { id, cluster_id: cluster_id.clone(), how }).await?;
         Ok(cluster_id)
     }
@@ -396,8 +399,9 @@ impl Unclustered {
             )));
         }
         let others = joined.members.into_iter().filter(|(id, _)| *id != joined.id).collect();
-        enrollment::write(&config.node.data_dir, &How::Joined(others)).map_err(not_started)?;
-        self.enter(Enrollment { id: joined.id, cluster_id: joined.cluster_id, how: How::Joining }).await
+        enrollment::write(&config.node.data_dir, &EnrollmentKind::Joined(others)).map_err(not_started)?;
+        self.enter(Enrollment { id: joined.id, cluster_id: joined.cluster_id, how: EnrollmentKind::Joining })
+            .await
     }
 
     async fn enter(&self, enrollment: Enrollment) -> Result<(), ChangeError> {
@@ -472,7 +476,7 @@ impl Unclustered {
     }
 }
 
-/// The guard returned by [`Unclustered::joining`].
+/// The guard returned by [`NodeLifecycle::joining`].
 struct Joining<'a>(&'a AtomicUsize);
 
 impl Drop for Joining<'_> {

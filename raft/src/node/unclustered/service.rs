@@ -9,10 +9,10 @@ use adapter::{Adapter, CommandBuffer};
 use bytes::Bytes;
 use conf::Consistency;
 
-use super::Unclustered;
+use super::NodeLifecycle;
 use crate::apply::checkpoint::DigestError;
 use crate::apply::committed::{Committed, LateReplies};
-use crate::backup::{Backups, Begun, TakeError};
+use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
 use crate::handle::{Lead, Service};
@@ -24,7 +24,7 @@ use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 use crate::version;
 
-impl Service for Unclustered {
+impl Service for NodeLifecycle {
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
         match self.member.get() {
             Some(member) => Service::propose(&**member, commands),
@@ -215,7 +215,7 @@ impl Service for Unclustered {
         }
     }
 
-    fn begin_backup(&self) -> Boxed<'_, Result<Begun, TakeError>> {
+    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
         match self.member.get() {
             Some(member) => member.begin_backup(),
             None => Box::pin(async {

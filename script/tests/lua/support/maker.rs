@@ -1,9 +1,9 @@
 //! A generator of random scripts.
 
 /// Generates scripts from a seed, so that failures are reproducible.
-pub struct Maker(pub u64);
+pub struct ScriptGenerator(pub u64);
 
-impl Maker {
+impl ScriptGenerator {
     pub fn below(&mut self, n: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % n

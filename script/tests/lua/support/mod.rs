@@ -17,11 +17,11 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Reply, Room, Script};
+use script::{Aborted, Failed, Host, Interpreter, Limits, LogLevel, Reply, Script, StateKind};
 
 mod maker;
 #[allow(unused_imports, reason = "not every test needs it")]
-pub use maker::Maker;
+pub use maker::ScriptGenerator;
 
 /// A `redis-server` process, killed on drop.
 pub struct Server {
@@ -162,12 +162,12 @@ fn pair(reply: Reply) -> (Reply, Reply) {
 
 /// A host without data.
 #[derive(Default)]
-pub struct Nowhere {
+pub struct StubHost {
     pub calls: usize,
     pub seed: u64,
 }
 
-impl Host for Nowhere {
+impl Host for StubHost {
     fn call(&mut self, _: &[&[u8]]) -> Result<Reply, Aborted> {
         self.calls += 1;
         Ok(Reply::OK)
@@ -215,7 +215,7 @@ impl Pair {
     }
 
     pub fn eval_ours(&mut self, script: &str) -> Reply {
-        eval(&mut self.ours, script, Room::Warm, &mut self.forward)
+        eval(&mut self.ours, script, StateKind::Warm, &mut self.forward)
     }
 
     pub fn compare(&mut self, script: &str) -> Option<String> {
@@ -247,20 +247,20 @@ fn same(theirs: &Reply, ours: &Reply) -> bool {
     format!("{theirs:?}").replace("NullArray", "Null") == format!("{ours:?}").replace("NullArray", "Null")
 }
 
-pub fn eval(ours: &mut Interpreter, script: &str, room: Room, host: &mut dyn Host) -> Reply {
+pub fn eval(ours: &mut Interpreter, script: &str, room: StateKind, host: &mut dyn Host) -> Reply {
     let script = match Script::parse(Bytes::copy_from_slice(script.as_bytes())) {
         Ok(script) => script,
         Err(reply) => return reply,
     };
     match ours.eval(&script, &[b"k1"], &[b"a1", b"7"], room, host) {
         Ok(reply) | Err(Failed::Reply(reply)) => reply,
-        Err(Failed::NeedsRoom) if room == Room::Warm => eval_again(ours, &script, host),
+        Err(Failed::NeedsRoom) if room == StateKind::Warm => eval_again(ours, &script, host),
         Err(other) => Reply::Error(format!("FAILED {other:?}").into()),
     }
 }
 
 fn eval_again(ours: &mut Interpreter, script: &Script, host: &mut dyn Host) -> Reply {
-    match ours.eval(script, &[b"k1"], &[b"a1", b"7"], Room::Fresh, host) {
+    match ours.eval(script, &[b"k1"], &[b"a1", b"7"], StateKind::Fresh, host) {
         Ok(reply) | Err(Failed::Reply(reply)) => reply,
         Err(other) => Reply::Error(format!("FAILED {other:?}").into()),
     }

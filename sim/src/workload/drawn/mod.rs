@@ -20,7 +20,7 @@ use rand::Rng;
 
 use super::client::{Client, RETRY};
 use super::{LAST_READER, goes_on, join};
-use crate::world::{MACHINES, PATIENCE, World};
+use crate::world::{MACHINES, WAIT_TIMEOUT, World};
 
 /// The numbers of the clients.
 const CLIENTS: [u32; 2] = [400, 401];
@@ -93,7 +93,7 @@ async fn wait_for_revisions(client: &Client) {
         node.cluster_version() >= version::WITH_REVISIONS
     };
     for slot in (0..MACHINES).cycle() {
-        if client.cluster.ask(slot, PATIENCE / 10, has_them).await == Outcome::Ok(true) {
+        if client.cluster.ask(slot, WAIT_TIMEOUT / 10, has_them).await == Outcome::Ok(true) {
             return;
         }
         tokio::time::sleep(RETRY).await;

@@ -16,7 +16,7 @@ use crate::harness::failure::{Failure, Result};
 use crate::harness::process::run;
 
 /// The timeout for probing a node.
-const LOOKS: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Kills a node and its Kiwi.
 pub(super) fn kill(deployment: &mut Deployment, slot: usize) -> Result<()> {
@@ -40,7 +40,10 @@ fn refusal(deployment: &mut Deployment, slot: usize) -> Result<Option<String>> {
         return Ok(Some(format!("{status}: {said}")));
     }
     // A wiped node that originally used JOIN has no configured peers to reject it, so make it try to join.
-    if !deployment.ask_within(slot, "GET any", LOOKS).is_err_and(|said| said.starts_with("NOCLUSTER")) {
+    if !deployment
+        .ask_within(slot, "GET any", STATUS_TIMEOUT)
+        .is_err_and(|said| said.starts_with("NOCLUSTER"))
+    {
         return Ok(None);
     }
     let seeds = deployment.members().into_iter().filter(|other| *other != slot);

@@ -7,11 +7,11 @@ use raft::status::Role;
 
 use super::Fault;
 use crate::differential::resp::Frame;
-use crate::harness::deployment::{Deployment, PATIENCE, ask};
+use crate::harness::deployment::{Deployment, WAIT_TIMEOUT, ask};
 use crate::harness::failure::{Failure, Result};
 
 /// How long a node may take to exit after SIGTERM.
-const ENDS: Duration = Duration::from_secs(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Transfers leadership to a node, or away from it if it is the leader.
 pub(super) struct Transfer {
@@ -118,7 +118,7 @@ impl Fault for Replace {
         if process.ended().is_none() {
             process.signal(Signal::SIGTERM)?;
         }
-        let ended = process.wait(ENDS);
+        let ended = process.wait(EXIT_TIMEOUT);
         if ended.is_none_or(|status| !status.success()) {
             return Err(Failure::Broken(format!(
                 "removed node {goes} was stopped, and ended with {ended:?}"
@@ -226,7 +226,7 @@ pub(super) fn replace(deployment: &mut Deployment, dead: usize) -> Result<u64> {
             let (address, words) = (deployment.slots[leader].address(), words.clone());
             // REPLACE returns only when the new node is a voter and the old one is removed, so the join must run
             // concurrently.
-            asking = Some(std::thread::spawn(move || ask(address, &words, PATIENCE)));
+            asking = Some(std::thread::spawn(move || ask(address, &words, WAIT_TIMEOUT)));
         }
         false
     });

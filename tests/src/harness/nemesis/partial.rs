@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 
 use super::Fault;
 use crate::disk_fault::{Disk, DiskFault};
-use crate::harness::deployment::{Deployment, PATIENCE};
+use crate::harness::deployment::{Deployment, WAIT_TIMEOUT};
 use crate::harness::failure::{Failure, Result};
 
 /// A fault of some files on some nodes.
@@ -84,7 +84,7 @@ impl StalledApply {
         deployment.ask(slot, &format!("SET cold {}", "x".repeat(16 << 10))).map_err(Failure::Broken)?;
         deployment.ask(slot, "STRLEN cold").map_err(Failure::Broken)?;
         deployment.signal(slot, Signal::SIGTERM)?;
-        deployment.sidecar(slot)?.wait(PATIENCE);
+        deployment.sidecar(slot)?.wait(WAIT_TIMEOUT);
         deployment.launch(slot)?;
         deployment
             .until("a restarted node to serve", |deployment| deployment.ask(slot, "GET warm").is_ok())?;

@@ -6,7 +6,7 @@ use std::thread::sleep;
 
 use rand::Rng;
 
-use super::{PAUSE, Remembered, lots};
+use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::collections::{Call, CollectionOperation, Held};
 use crate::harness::client::{Client, Shared, remember};
@@ -15,7 +15,7 @@ use crate::harness::client::{Client, Shared, remember};
 const EACH: u32 = 2;
 
 /// A client of collections.
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<CollectionOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<CollectionOperation> {
     let mut client = Client::new(shared, number, None);
     let mut lots = lots(shared.seed, number);
     let (mut history, mut added) = (Vec::new(), Vec::new());

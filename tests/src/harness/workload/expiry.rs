@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use super::{PAUSE, Remembered, lots};
+use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::expiry::{Call, ExpiryOperation};
 use crate::harness::client::{Client, Shared, remember};
@@ -16,7 +16,7 @@ use crate::harness::client::{Client, Shared, remember};
 const WATCHED: usize = 12;
 
 /// A client of keys that expire.
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<ExpiryOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<ExpiryOperation> {
     let mut client = Client::new(shared, number, None);
     let mut lots = lots(shared.seed, number);
     let (mut history, mut watched) = (Vec::new(), VecDeque::new());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::{PAUSE, Remembered};
+use super::{ClientHistory, PAUSE};
 use crate::differential::resp::Frame;
 use crate::harness::checker::levels::{Call, Level, LevelOperation};
 use crate::harness::client::{Answer, Client, Shared, remember};
@@ -19,7 +19,7 @@ pub const LEVELS: [(Level, &str); 5] = [
 ];
 
 /// Reads on one node before a reader goes to the next.
-const STAYS: u32 = 40;
+const READS_PER_NODE: u32 = 40;
 
 fn key(shared: &Shared) -> String {
     format!("clock{}", shared.round)
@@ -34,7 +34,7 @@ fn value(frame: &Frame) -> Option<i64> {
     }
 }
 
-pub(super) fn write(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperation> {
+pub(super) fn write(shared: &Arc<Shared>, number: u32) -> ClientHistory<LevelOperation> {
     let mut client = Client::new(shared, number, None);
     let (key, mut history) = (key(shared), Vec::new());
     while shared.goes_on() {
@@ -47,7 +47,7 @@ pub(super) fn write(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperat
 }
 
 /// Runs a reader. The client number selects the consistency level.
-pub(super) fn read(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperation> {
+pub(super) fn read(shared: &Arc<Shared>, number: u32) -> ClientHistory<LevelOperation> {
     let (level, name) = LEVELS[number as usize % LEVELS.len()];
     let mut client = Client::new(shared, number, Some(&format!("RAFT.CONSISTENCY {name}")));
     let (key, mut history) = (key(shared), Vec::new());
@@ -56,7 +56,7 @@ pub(super) fn read(shared: &Arc<Shared>, number: u32) -> Remembered<LevelOperati
         if level == Level::Session && !session.arrive(&mut client) {
             continue;
         }
-        for _ in 0..STAYS {
+        for _ in 0..READS_PER_NODE {
             let Some(told) = client.call(&["GET", &key]) else { break };
             let was_lost = !matches!(told.answer, Answer::Reply(_));
             history.push(remember(number, key.clone(), Call::Read(level), told, value)?);

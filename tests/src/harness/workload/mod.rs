@@ -42,7 +42,7 @@ use super::checker::revisions::RevisionOperation;
 use super::checker::transactions::TransactionOperation;
 use super::checker::transfers::TransferOperation;
 use super::client::{Client, Shared};
-use super::deployment::PATIENCE;
+use super::deployment::WAIT_TIMEOUT;
 use super::failure::{Failure, Result};
 use super::history::{History, Operation};
 
@@ -141,23 +141,23 @@ impl Histories {
 }
 
 /// One client's history, or a description of an invalid reply.
-type Remembered<T> = std::result::Result<Vec<T>, String>;
+type ClientHistory<T> = std::result::Result<Vec<T>, String>;
 
 /// The result of one call, or `None` if it was not sent.
-type Asked<C, R> = std::result::Result<Option<Operation<C, R>>, String>;
+type Attempt<C, R> = std::result::Result<Option<Operation<C, R>>, String>;
 
 /// The running client threads.
 pub struct Load {
     shared: Arc<Shared>,
-    register: Vec<JoinHandle<Remembered<RegisterOperation>>>,
-    collections: Vec<JoinHandle<Remembered<CollectionOperation>>>,
-    levels: Vec<JoinHandle<Remembered<LevelOperation>>>,
-    expiry: Vec<JoinHandle<Remembered<ExpiryOperation>>>,
-    transactions: Vec<JoinHandle<Remembered<TransactionOperation>>>,
-    transfers: Vec<JoinHandle<Remembered<TransferOperation>>>,
-    revisions: Vec<JoinHandle<Remembered<RevisionOperation>>>,
-    queues: Vec<JoinHandle<Remembered<QueueOperation>>>,
-    once: Vec<JoinHandle<Remembered<OnceOperation>>>,
+    register: Vec<JoinHandle<ClientHistory<RegisterOperation>>>,
+    collections: Vec<JoinHandle<ClientHistory<CollectionOperation>>>,
+    levels: Vec<JoinHandle<ClientHistory<LevelOperation>>>,
+    expiry: Vec<JoinHandle<ClientHistory<ExpiryOperation>>>,
+    transactions: Vec<JoinHandle<ClientHistory<TransactionOperation>>>,
+    transfers: Vec<JoinHandle<ClientHistory<TransferOperation>>>,
+    revisions: Vec<JoinHandle<ClientHistory<RevisionOperation>>>,
+    queues: Vec<JoinHandle<ClientHistory<QueueOperation>>>,
+    once: Vec<JoinHandle<ClientHistory<OnceOperation>>>,
 }
 
 impl Load {
@@ -202,8 +202,8 @@ fn spawn<T: Send + 'static>(
     shared: &Arc<Shared>,
     first: u32,
     count: u32,
-    run: fn(&Arc<Shared>, u32) -> Remembered<T>,
-) -> Vec<JoinHandle<Remembered<T>>> {
+    run: fn(&Arc<Shared>, u32) -> ClientHistory<T>,
+) -> Vec<JoinHandle<ClientHistory<T>>> {
     let start = |number| {
         let shared = Arc::clone(shared);
         std::thread::spawn(move || run(&shared, number))
@@ -211,7 +211,7 @@ fn spawn<T: Send + 'static>(
     (first..first + count).map(start).collect()
 }
 
-fn join<T>(clients: Vec<JoinHandle<Remembered<T>>>) -> Result<Vec<T>> {
+fn join<T>(clients: Vec<JoinHandle<ClientHistory<T>>>) -> Result<Vec<T>> {
     let mut history = Vec::new();
     for client in clients {
         let remembered = client.join().map_err(|_| Failure::Machine("a client panicked".to_owned()))?;
@@ -225,8 +225,8 @@ fn join<T>(clients: Vec<JoinHandle<Remembered<T>>>) -> Result<Vec<T>> {
 fn ask_in_turn<C, R>(
     client: &mut Client,
     calls: impl Iterator<Item = (String, C)>,
-    ask: fn(&mut Client, &str, &C) -> Asked<C, R>,
-) -> Remembered<Operation<C, R>> {
+    ask: fn(&mut Client, &str, &C) -> Attempt<C, R>,
+) -> ClientHistory<Operation<C, R>> {
     let mut history = Vec::new();
     for (key, call) in calls {
         while client.shared.goes_on() {
@@ -247,7 +247,7 @@ fn ask_in_turn<C, R>(
 fn look_at_each<C, R>(
     history: &mut Vec<Operation<C, R>>,
     client: &mut Client,
-    look: fn(&mut Client, &str) -> Asked<C, R>,
+    look: fn(&mut Client, &str) -> Attempt<C, R>,
 ) -> Result<()> {
     let keys: BTreeSet<String> = history.iter().map(|operation| operation.key.clone()).collect();
     for key in keys {
@@ -255,7 +255,7 @@ fn look_at_each<C, R>(
         let seen = loop {
             match look(client, &key).map_err(Failure::Broken)? {
                 Some(operation) if operation.reply().is_some() => break operation,
-                _ if began.elapsed() > PATIENCE => {
+                _ if began.elapsed() > WAIT_TIMEOUT => {
                     return Err(Failure::Broken(format!("{key} cannot be read")));
                 }
                 _ => {}

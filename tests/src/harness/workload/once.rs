@@ -9,13 +9,13 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::requests::{DATABASES, numbers, request};
-use super::{PAUSE, Remembered, lots};
+use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::once::{Call, Form, OnceOperation, Step};
-use crate::harness::client::{Answer, Client, Request, Shared, Told, remember};
+use crate::harness::client::{Answer, CallResult, Client, Request, Shared, remember};
 
 /// How long a command is retried.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The session TTL in seconds: longer than any round, and much shorter than the largest clock jumps.
 const TTL: u32 = 300;
 /// The number of commands after which a client moves to a new key group.
@@ -30,7 +30,7 @@ end
 return replies";
 
 /// A client with a session.
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<OnceOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<OnceOperation> {
     let mut client = Client::new(shared, number, None);
     let opened = until_answered(&mut client, &[request(&format!("RAFT.SESSION OPEN {TTL}"))]);
     let Answer::Reply(frame) = &opened.answer else { return Ok(Vec::new()) };
@@ -103,7 +103,7 @@ impl Worker {
         operation(self.client.number, key, call, told)
     }
 
-    fn ask_twice_at_once(&mut self, requests: &[Request]) -> Result<Told, String> {
+    fn ask_twice_at_once(&mut self, requests: &[Request]) -> Result<CallResult, String> {
         let (client, other) = (&mut self.client, &mut self.other);
         let (one, two) = scope(|scope| {
             let two = scope.spawn(|| until_answered(other, requests));
@@ -128,14 +128,14 @@ impl Worker {
 
 /// Merges the outcomes of a command that was sent twice. The replies must match, and it was applied before the earlier
 /// one.
-fn agree(one: Told, two: Told) -> Result<Told, String> {
+fn agree(one: CallResult, two: CallResult) -> Result<CallResult, String> {
     match (&one.answer, &two.answer) {
         (Answer::Reply(first), Answer::Reply(second)) if first != second => {
             Err(format!("one command has two answers:\n  {one:?}\n  {two:?}"))
         }
         (Answer::Reply(_), Answer::Reply(_)) => {
             let (invoked, completed) = (one.invoked.min(two.invoked), one.completed.min(two.completed));
-            Ok(Told { invoked, completed, ..one })
+            Ok(CallResult { invoked, completed, ..one })
         }
         (Answer::Reply(_), _) => Ok(two),
         _ => Ok(one),
@@ -143,20 +143,20 @@ fn agree(one: Told, two: Told) -> Result<Told, String> {
 }
 
 /// Retries requests until they get a reply. The invocation time is that of the first attempt.
-fn until_answered(client: &mut Client, requests: &[Request]) -> Told {
+fn until_answered(client: &mut Client, requests: &[Request]) -> CallResult {
     let (began, invoked) = (Instant::now(), client.shared.now());
     let mut last = None;
-    while began.elapsed() < PATIENCE {
+    while began.elapsed() < RETRY_TIMEOUT {
         match client.call_all(requests) {
-            Some(told) if matches!(told.answer, Answer::Reply(_)) => return Told { invoked, ..told },
+            Some(told) if matches!(told.answer, Answer::Reply(_)) => return CallResult { invoked, ..told },
             told => last = told.or(last),
         }
     }
     let (node, completed) = (last.as_ref().map_or(0, |told| told.node), client.shared.now());
-    Told { node, invoked, completed, answer: Answer::Lost(format!("{last:?} after {PATIENCE:?}")) }
+    CallResult { node, invoked, completed, answer: Answer::Lost(format!("{last:?} after {RETRY_TIMEOUT:?}")) }
 }
 
-fn operation(number: u32, key: String, call: Call, told: Told) -> Result<OnceOperation, String> {
+fn operation(number: u32, key: String, call: Call, told: CallResult) -> Result<OnceOperation, String> {
     let is_alone = call.form == Form::Alone;
     remember(number, key, call, told, |frame| {
         let last = frame.items().pop()?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rand::Rng;
 
 use super::requests::{Command, executed, numbers, request, transaction};
-use super::{Remembered, ask_in_turn, lots};
+use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::queues::{Call, QueueOperation, Reply};
 use crate::harness::client::{Client, Shared, remember};
@@ -15,7 +15,7 @@ const QUEUES: usize = 2;
 const EACH: i64 = 1_000_000;
 
 /// Runs a queue client. Even-numbered clients push, and the others consume.
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<QueueOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<QueueOperation> {
     let mut client = Client::new(shared, number, None);
     let mut lots = lots(shared.seed, number);
     let (mut next, round) = (i64::from(number) * EACH, shared.round);

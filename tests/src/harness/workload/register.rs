@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::{Remembered, ask_in_turn, lots};
+use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::register::{Call, RegisterOperation, Reply};
 use crate::harness::client::{Client, Shared, remember};
@@ -16,21 +16,21 @@ const HOT: u64 = 3;
 const CALLS: u64 = 60;
 
 /// An endless sequence of one client's register calls.
-pub struct Asks {
+pub struct RegisterCalls {
     lots: StdRng,
     client: u32,
     round: usize,
     number: u64,
 }
 
-impl Asks {
+impl RegisterCalls {
     /// Creates the sequence from the round's seed.
     pub fn new(seed: u64, round: usize, client: u32) -> Self {
         Self { lots: lots(seed, client), client, round, number: 0 }
     }
 }
 
-impl Iterator for Asks {
+impl Iterator for RegisterCalls {
     type Item = (String, Call);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -52,9 +52,9 @@ impl Iterator for Asks {
 }
 
 /// A client of registers.
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<RegisterOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<RegisterOperation> {
     let mut client = Client::new(shared, number, shared.greeting);
-    ask_in_turn(&mut client, Asks::new(shared.seed, shared.round, number), ask)
+    ask_in_turn(&mut client, RegisterCalls::new(shared.seed, shared.round, number), ask)
 }
 
 /// Makes one call. Returns `None` if connecting fails.
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn calls_are_determined_by_seed_and_client() {
-        let calls = |seed, client| Asks::new(seed, 3, client).take(500).collect::<Vec<_>>();
+        let calls = |seed, client| RegisterCalls::new(seed, 3, client).take(500).collect::<Vec<_>>();
         assert_eq!(calls(7, 1), calls(7, 1));
         assert_ne!(calls(7, 1), calls(8, 1));
         assert_ne!(calls(7, 1), calls(7, 2));

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use rand::Rng;
 
 use super::requests::{Command, each, executed, numbers, replies, transaction};
-use super::{PAUSE, Remembered, lots};
+use super::{ClientHistory, PAUSE, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::revisions::{Call, Reply, RevisionOperation};
 use crate::harness::client::{Client, Shared, remember};
@@ -14,7 +14,7 @@ use crate::harness::client::{Client, Shared, remember};
 /// Counters, each in a database of its own.
 const COUNTERS: usize = 2;
 
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<RevisionOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<RevisionOperation> {
     let mut client = Client::new(shared, number, None);
     let (mut lots, mut history) = (lots(shared.seed, number), Vec::new());
     while shared.goes_on() {

@@ -7,7 +7,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::requests::{Command, each, executed, numbers, read_under_watch, transaction};
-use super::{Remembered, ask_in_turn, lots};
+use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::transactions::{Call, Reply, Step, TransactionOperation};
 use crate::harness::client::{Answer, Client, Shared, remember};
@@ -19,7 +19,7 @@ const LISTS: usize = 4;
 const CALLS: i64 = 40;
 
 /// A client of transactions.
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<TransactionOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<TransactionOperation> {
     let mut client = Client::new(shared, number, shared.greeting);
     let (mut lots, round) = (lots(shared.seed, number), shared.round);
     let calls = (0..).map(|turn| {

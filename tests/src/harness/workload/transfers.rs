@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rand::Rng;
 
 use super::requests::{Command, each, executed, numbers, read_under_watch, transaction};
-use super::{Remembered, ask_in_turn, lots};
+use super::{ClientHistory, ask_in_turn, lots};
 use crate::differential::resp::Frame;
 use crate::harness::checker::transfers::{Call, TransferOperation};
 use crate::harness::client::{Answer, Client, Shared, remember};
@@ -13,7 +13,7 @@ use crate::harness::client::{Answer, Client, Shared, remember};
 const ACCOUNTS: usize = 5;
 
 /// A client of accounts.
-pub(super) fn run(shared: &Arc<Shared>, number: u32) -> Remembered<TransferOperation> {
+pub(super) fn run(shared: &Arc<Shared>, number: u32) -> ClientHistory<TransferOperation> {
     let mut client = Client::new(shared, number, None);
     let (mut lots, key) = (lots(shared.seed, number), format!("account{}", shared.round));
     let calls = std::iter::repeat_with(|| {

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use tests::cluster::PATIENCE;
+use tests::cluster::WAIT_TIMEOUT;
 use tests::differential::server::RedisServer;
 use tests::raw::{Client, encode};
 use tests::solo::Solo;
@@ -68,7 +68,7 @@ fn a_monitor_ends_with_reset_and_one_that_does_not_read_is_closed() {
     assert_eq!(monitor.ask("ECHO x"), "\"x\"");
     monitor.ask("MONITOR");
     let long = "x".repeat(100_000);
-    let deadline = std::time::Instant::now() + PATIENCE;
+    let deadline = std::time::Instant::now() + WAIT_TIMEOUT;
     while speaker.ask("CLIENT LIST").contains("flags=O ") {
         assert!(std::time::Instant::now() < deadline, "it is never closed");
         speaker.call(&[b"ECHO", long.as_bytes()]);

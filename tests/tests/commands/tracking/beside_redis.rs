@@ -5,7 +5,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use tests::differential::server::RedisServer;
 use tests::solo::Solo;
-use tests::talk::Talk;
+use tests::talk::StepRunner;
 
 /// Scenarios, each starting with new connections and no data.
 const CONVERSATIONS: &[&[&str]] = &[
@@ -305,7 +305,7 @@ impl Both {
 
     /// Runs the steps on both sides with new connections. Returns the first difference.
     fn play(&self, steps: &[impl AsRef<str>]) -> Option<String> {
-        let (mut theirs, mut ours) = (Talk::with(self.redis.port()), Talk::with(self.ours.port));
+        let (mut theirs, mut ours) = (StepRunner::with(self.redis.port()), StepRunner::with(self.ours.port));
         for talk in [&mut theirs, &mut ours] {
             talk.play("x: FLUSHALL");
         }
@@ -416,7 +416,7 @@ fn random_command_sequences_invalidate_as_in_redis() {
 fn expired_key_is_invalidated_without_being_accessed() {
     let both = Both::start();
     for port in [both.redis.port(), both.ours.port] {
-        let mut talk = Talk::with(port);
+        let mut talk = StepRunner::with(port);
         talk.play("a: CLIENT TRACKING ON");
         talk.play("b: CLIENT TRACKING ON BCAST");
         for round in 0..3 {
@@ -437,7 +437,7 @@ fn tracking_statistics_and_client_flags_match_redis() {
     let more = ["c: CLIENT TRACKING ON BCAST PREFIX x PREFIX y", "r: QUIT", "d: SET x 1", "d: GET y"];
     assert_eq!(both.play(&[&steps[..], &more].concat()), None);
     let said = |port: u16| {
-        let mut talk = Talk::with(port);
+        let mut talk = StepRunner::with(port);
         // Redis keeps the table entries of closed connections until a flush.
         talk.play("d: FLUSHALL");
         steps.iter().chain(&more).for_each(|step| drop(talk.play(step)));

@@ -9,11 +9,11 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, rng};
 use redis::Connection;
 use tests::ask::{ask, wait_for};
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::differential::resp::Frame;
 use tests::engine::{self, Engine};
 use tests::raw::{Client, encode};
-use tests::talk::Talk;
+use tests::talk::StepRunner;
 
 fn start(engine: Engine) -> Cluster {
     let cluster = Cluster::start(&[engine; 3]);
@@ -31,7 +31,7 @@ fn write_on_one_node_invalidates_every_kind_of_read_on_another() {
             ask(&mut cluster.connect(leader), "ACL SETUSER reader on >pw ~* +@read +@scripting").unwrap();
         for (reader, writer) in [(follower, leader), (follower, other), (leader, follower)] {
             let mut writer = cluster.connect(writer);
-            let mut talk = Talk::with(cluster.nodes[reader].port);
+            let mut talk = StepRunner::with(cluster.nodes[reader].port);
             talk.play("a: CLIENT TRACKING ON");
             for read in [
                 "GET k",
@@ -176,7 +176,7 @@ fn no_cache_stays_stale_while_all_nodes_write() {
             });
             let (truth, token) = truth(&mut cluster.connect(0));
             for (node, cache) in caches.iter_mut().enumerate() {
-                let wait = format!("RAFT.WAIT {token} {}", PATIENCE.as_millis());
+                let wait = format!("RAFT.WAIT {token} {}", WAIT_TIMEOUT.as_millis());
                 let () = ask(&mut cluster.connect(node), &wait).unwrap();
                 cache.hear_all();
                 let expected = truth.iter().filter(|(key, _)| cache.kept.contains_key(*key));
@@ -207,7 +207,7 @@ fn installing_a_snapshot_invalidates_all_keys() {
         let away = (leader + 1) % 3;
         let mut writer = cluster.connect(leader);
         let () = ask(&mut writer, "SET k before").unwrap();
-        let mut talk = Talk::with(cluster.nodes[away].port);
+        let mut talk = StepRunner::with(cluster.nodes[away].port);
         talk.play("a: CLIENT TRACKING ON");
         assert_eq!(talk.play("a: GET k"), ["[\"before\"]"]);
         cluster.isolate(away);

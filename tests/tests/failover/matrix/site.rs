@@ -22,7 +22,7 @@ const SURVIVOR: usize = 0;
 pub(super) const LONGEST_FAULT: Duration = Duration::from_secs(20);
 /// How long the majority is down: longer than `raft.request_timeout`.
 const OUTAGE: Duration = Duration::from_secs(6);
-const PATIENCE: Duration = Duration::from_secs(90);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(super) struct Site {
     pub(super) applications: Vec<Application>,
@@ -129,7 +129,7 @@ impl Site {
     }
 
     fn expect_work(&mut self) {
-        let start = self.await_work(PATIENCE);
+        let start = self.await_work(RECOVERY_TIMEOUT);
         for each in self.applications.iter().filter(|application| !application.works_since(start)) {
             let mut seen = each.seen(&(start..unix_ms()));
             seen.errors.dedup();

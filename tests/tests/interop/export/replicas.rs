@@ -12,7 +12,7 @@ use tests::contents;
 use tests::engine::{self, Engine};
 use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 
 use super::{assert_holds, assert_replicated, call, catch_up, info, node, replica_of, run, sample};
 
@@ -134,7 +134,7 @@ fn a_replica_of_a_follower_survives_a_failover_and_takes_over() {
     let port = cluster.nodes[(leader + 1) % 3].port;
     let stop = AtomicBool::new(false);
     let replicas = std::thread::scope(|scope| {
-        let _stops = StopsAll(&stop);
+        let _stops = StopGuard(&stop);
         // A write that is lost or repeated at the snapshot's position changes the list. Failed writes do not matter.
         scope.spawn(|| {
             let mut client = Client::connect(port);

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use tests::cluster::{Cluster, PATIENCE, binary};
+use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
 use tests::contents;
 use tests::differential::resp::Frame;
 use tests::engine::{self, Engine};
@@ -57,7 +57,7 @@ fn write(source: u16, ports: &[u16], rounds: &AtomicU64, interval: Duration) -> 
 fn drill(engine: Engine) {
     let (megabytes, max_pause_ms) = (variable("DRILL_MB").unwrap_or(0), variable("DRILL_MAX_PAUSE_MS"));
     let bytes = (megabytes << 20).max(SMALLEST);
-    let patience = 4 * PATIENCE + Duration::from_secs(2 * megabytes);
+    let patience = 4 * WAIT_TIMEOUT + Duration::from_secs(2 * megabytes);
     let began = Instant::now();
     let until = |what: &str, is: &mut dyn FnMut() -> bool| {
         let deadline = Instant::now() + patience;

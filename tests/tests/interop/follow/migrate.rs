@@ -2,7 +2,7 @@
 
 use tests::ask::wait_for;
 use tests::certificates::Certificates;
-use tests::cluster::PATIENCE;
+use tests::cluster::WAIT_TIMEOUT;
 use tests::solo::Solo;
 use tests::stock::{Flavor, Stock};
 use tests::{contents, ports};
@@ -11,7 +11,8 @@ use super::{Migrate, READONLY, assert_has, data, info};
 
 /// Runs `migrate` with a `--max-pause` that suits a slow machine, and returns its output.
 fn migrate(from: &Stock, to: &Solo, flags: &[&str], code: i32) -> String {
-    Migrate::start(from.port, &[to.port], &[flags, &["--max-pause", "20s"]].concat()).finish(code, PATIENCE)
+    Migrate::start(from.port, &[to.port], &[flags, &["--max-pause", "20s"]].concat())
+        .finish(code, WAIT_TIMEOUT)
 }
 
 #[test]
@@ -149,7 +150,8 @@ fn a_source_is_migrated_over_tls_with_a_password() {
             "--yes --replace --max-pause 20s --source-user mover --source-password {password} \
              --source-cacert {ca} --source-cert {cert} --source-key {key}"
         );
-        Migrate::start(tls_port, &[solo.port], &flags.split(' ').collect::<Vec<_>>()).finish(code, PATIENCE)
+        Migrate::start(tls_port, &[solo.port], &flags.split(' ').collect::<Vec<_>>())
+            .finish(code, WAIT_TIMEOUT)
     };
     assert_has(&run("wrong", 1), &["WRONGPASS"]);
     assert_has(&run("secret", 0), &["none differs", "writes paused for"]);

@@ -11,7 +11,7 @@ use std::thread;
 
 use tests::ask::{ask, wait_for};
 use tests::certificates::Certificates;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::differential::resp::Frame;
 use tests::engine::Engine::Embedded;
 use tests::raw::{Client, encode};
@@ -82,7 +82,7 @@ fn killing_the_leader_loses_and_repeats_nothing() {
     let import = import.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
 
     // A transaction is committed, and its reply is lost along with the only node on the importer's command line.
-    let socket = withheld.recv_timeout(PATIENCE).unwrap();
+    let socket = withheld.recv_timeout(WAIT_TIMEOUT).unwrap();
     cluster.kill(leader);
     socket.shutdown(Shutdown::Both).unwrap();
     succeeded(import.wait_with_output().unwrap());

@@ -14,7 +14,7 @@ use tests::differential::server::{Connection, RedisServer};
 use tests::differential::{Call, show};
 use tests::raw::Client;
 use tests::solo::Solo;
-use tests::talk::Talk;
+use tests::talk::StepRunner;
 
 /// The ACL rules from which random users are built.
 const WORDS: &[&str] = &[
@@ -187,7 +187,7 @@ fn random_acl_rules_give_the_same_permissions_as_on_redis() {
 #[test]
 fn authentication_and_permission_replies_match_redis() {
     let (redis, node) = (RedisServer::start_with_port(), Solo::start(&[]));
-    let (mut ours, mut theirs) = (Talk::with(node.port), Talk::with(redis.port()));
+    let (mut ours, mut theirs) = (StepRunner::with(node.port), StepRunner::with(redis.port()));
     for step in [
         "admin: ACL SETUSER ann on >pw ~a* &c* +@all -@dangerous -del",
         "admin: ACL SETUSER bob off >pw ~* +@all",
@@ -240,7 +240,7 @@ fn denials(port: u16) -> Vec<String> {
 #[test]
 fn denials_in_transactions_and_scripts_are_logged_with_their_context() {
     let (redis, node) = (RedisServer::start_with_port(), Solo::start(&[]));
-    let (mut ours, mut theirs) = (Talk::with(node.port), Talk::with(redis.port()));
+    let (mut ours, mut theirs) = (StepRunner::with(node.port), StepRunner::with(redis.port()));
     for step in [
         "admin: ACL SETUSER ann on nopass ~a* &* +@all -del",
         "ann: AUTH ann x",

@@ -12,7 +12,7 @@ use adapter::command::{self, Flags, Named};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tests::certificates::Certificates;
-use tests::cluster::{Cluster, PATIENCE, binary};
+use tests::cluster::{Cluster, WAIT_TIMEOUT, binary};
 use tests::engine::Engine::Embedded;
 use tests::http;
 use tests::raw::{Client, Wire};
@@ -51,26 +51,27 @@ const LEAVE: &str = "leave";
 
 /// The kind of user that connects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Who {
+enum UserKind {
     Nobody,
     Reader,
     Application,
     Administrator,
 }
 
-const EVERYBODY: [Who; 4] = [Who::Nobody, Who::Reader, Who::Application, Who::Administrator];
+const USER_KINDS: [UserKind; 4] =
+    [UserKind::Nobody, UserKind::Reader, UserKind::Application, UserKind::Administrator];
 
 /// The transport and the authentication method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Transport {
     Plain,
     Tls,
     Certificate,
 }
 
-const WAYS: [Way; 3] = [Way::Plain, Way::Tls, Way::Certificate];
+const TRANSPORTS: [Transport; 3] = [Transport::Plain, Transport::Tls, Transport::Certificate];
 
-impl Who {
+impl UserKind {
     /// The user name, which is also the name in the user's certificate.
     fn name(self) -> &'static str {
         match self {
@@ -136,17 +137,17 @@ impl Who {
 }
 
 /// A two-node cluster with the test users.
-struct House {
+struct Fixture {
     cluster: Cluster,
     leader: usize,
     certificates: Certificates,
     password: String,
 }
 
-impl House {
+impl Fixture {
     fn start() -> Self {
         let certificates = Certificates::new();
-        EVERYBODY.iter().for_each(|who| certificates.issue(who.name(), None));
+        USER_KINDS.iter().for_each(|who| certificates.issue(who.name(), None));
         let mut cluster = Cluster::prepare(&[Embedded; 2], &[]).with_http();
         let settings = [
             ("tls.mode", "allow"),
@@ -178,23 +179,23 @@ impl House {
         Self { cluster, leader, certificates, password }
     }
 
-    fn connect(&self, port: u16, who: Who, way: Way) -> Client<Box<dyn Wire>> {
+    fn connect(&self, port: u16, who: UserKind, way: Transport) -> Client<Box<dyn Wire>> {
         let stream: Box<dyn Wire> = match way {
-            Way::Plain => {
+            Transport::Plain => {
                 let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-                stream.set_read_timeout(Some(PATIENCE)).unwrap();
+                stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
                 Box::new(stream)
             }
-            Way::Tls => Box::new(self.certificates.connect(port, None)),
-            Way::Certificate => Box::new(self.certificates.connect(port, Some(who.name()))),
+            Transport::Tls => Box::new(self.certificates.connect(port, None)),
+            Transport::Certificate => Box::new(self.certificates.connect(port, Some(who.name()))),
         };
         Client::over(stream)
     }
 
     /// Connects and authenticates.
-    fn log_in(&self, port: u16, who: Who, way: Way) -> Client<Box<dyn Wire>> {
+    fn log_in(&self, port: u16, who: UserKind, way: Transport) -> Client<Box<dyn Wire>> {
         let mut client = self.connect(port, who, way);
-        if way != Way::Certificate && who != Who::Nobody {
+        if way != Transport::Certificate && who != UserKind::Nobody {
             assert_eq!(client.ask(&format!("AUTH {} {}", who.name(), self.password)), "+OK");
         }
         client
@@ -237,7 +238,7 @@ fn is_refused(answer: &str) -> bool {
 }
 
 /// Checks every command on one connection.
-fn check_commands(house: &House, port: u16, who: Who, way: Way) {
+fn check_commands(house: &Fixture, port: u16, who: UserKind, way: Transport) {
     let (all, mut client) = (calls(), house.log_in(port, who, way));
     let (allowed, refused): (Vec<&Call>, Vec<&Call>) = all.iter().partition(|(named, _)| who.may(*named));
     for ((named, call), answer) in refused.iter().zip(ask_all(&mut client, &refused)) {
@@ -268,14 +269,14 @@ fn check_commands(house: &House, port: u16, who: Who, way: Way) {
 }
 
 /// Checks that neither a script nor `RAFT.ONCE` bypasses an application user's permissions.
-fn check_inside(house: &House, port: u16) {
-    let (all, mut client) = (calls(), house.log_in(port, Who::Application, Way::Plain));
+fn check_inside(house: &Fixture, port: u16) {
+    let (all, mut client) = (calls(), house.log_in(port, UserKind::Application, Transport::Plain));
     let session = client.ask("RAFT.SESSION OPEN").replace(['"', ':'], "");
     client.check(&[
         ("EVAL return{redis.call(unpack(ARGV))} 0 SET key 1", "[+OK]"),
         (&format!("RAFT.ONCE {session} 1 SET key 2"), "+OK"),
     ]);
-    let refused = all.iter().filter(|(named, _)| !Who::Application.may(*named));
+    let refused = all.iter().filter(|(named, _)| !UserKind::Application.may(*named));
     for (sequence, (_, call)) in (2..).zip(refused) {
         let call = call.join(" ");
         for outer in ["EVAL return{redis.call(unpack(ARGV))} 0", &format!("RAFT.ONCE {session} {sequence}")] {
@@ -287,11 +288,11 @@ fn check_inside(house: &House, port: u16) {
 }
 
 /// Checks every HTTP endpoint. Mutating requests omit required fields, so that they have no effect.
-fn check_http(house: &House, address: &str, who: Who, way: Way) {
+fn check_http(house: &Fixture, address: &str, who: UserKind, way: Transport) {
     let index = http::get(address, "/").json();
     let login = format!("Basic {}", STANDARD.encode(format!("{}:{}", who.name(), house.password)));
     let headers = [("Authorization", &*login)];
-    let headers = if way == Way::Certificate || who == Who::Nobody { &[][..] } else { &headers };
+    let headers = if way == Transport::Certificate || who == UserKind::Nobody { &[][..] } else { &headers };
     let port = address.rsplit(':').next().unwrap().parse().unwrap();
     for endpoint in index["endpoints"].as_array().unwrap() {
         let text = |name: &str| endpoint[name].as_str().unwrap();
@@ -302,7 +303,7 @@ fn check_http(house: &House, address: &str, who: Who, way: Way) {
         let expected = match who {
             _ if method == "GET" => 200,
             who if who.may_call(command) => 400,
-            Who::Nobody => 401,
+            UserKind::Nobody => 401,
             _ => 403,
         };
         assert_eq!(answer.status, expected, "{who:?} {way:?} {method} {path}: {answer:?}");
@@ -310,7 +311,7 @@ fn check_http(house: &House, address: &str, who: Who, way: Way) {
 }
 
 /// Checks every `ctl` subcommand.
-fn check_verbs(house: &House, port: u16, who: Who, way: Way) {
+fn check_verbs(house: &Fixture, port: u16, who: UserKind, way: Transport) {
     for (verb, command) in VERBS {
         let is_allowed = who.may_call(command);
         if is_allowed && *verb == LEAVE {
@@ -319,12 +320,12 @@ fn check_verbs(house: &House, port: u16, who: Who, way: Way) {
         let mut ctl = Command::new(binary());
         ctl.args(["ctl", "--timeout", "10", "--addr", &format!("127.0.0.1:{port}")]);
         let file = |name: &str| house.certificates.file(name);
-        if way != Way::Plain {
+        if way != Transport::Plain {
             ctl.arg("--cacert").arg(file("ca"));
         }
-        if way == Way::Certificate {
+        if way == Transport::Certificate {
             ctl.arg("--cert").arg(file(who.name())).arg("--key").arg(file(&format!("{}-key", who.name())));
-        } else if who != Who::Nobody {
+        } else if who != UserKind::Nobody {
             ctl.args(["--user", who.name()]).env("RAFT_PROXY_LISTEN_PASSWORD", &house.password);
         }
         let output = ctl.args(verb.split(' ')).output().unwrap();
@@ -335,15 +336,15 @@ fn check_verbs(house: &House, port: u16, who: Who, way: Way) {
 
 #[test]
 fn permissions_match_the_command_table_for_every_user_transport_and_node() {
-    let house = House::start();
+    let house = Fixture::start();
     for index in [house.leader, 1 - house.leader] {
         let (port, address) = (house.cluster.nodes[index].port, house.cluster.http(index));
         check_inside(&house, port);
         std::thread::scope(|scope| {
-            for way in WAYS {
+            for way in TRANSPORTS {
                 let house = &house;
                 scope.spawn(move || {
-                    for who in EVERYBODY {
+                    for who in USER_KINDS {
                         check_commands(house, port, who, way);
                         check_http(house, address, who, way);
                         check_verbs(house, port, who, way);
@@ -352,7 +353,7 @@ fn permissions_match_the_command_table_for_every_user_transport_and_node() {
             }
         });
     }
-    let mut admin = house.log_in(house.cluster.nodes[0].port, Who::Administrator, Way::Plain);
+    let mut admin = house.log_in(house.cluster.nodes[0].port, UserKind::Administrator, Transport::Plain);
     assert_eq!(admin.ask("ACL SETUSER default nopass"), "+OK");
     assert_eq!(house.cluster.leader(), house.leader, "nothing has happened");
 }

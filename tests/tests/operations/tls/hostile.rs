@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tests::ask::wait_for;
 use tests::certificates::Certificates;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine::Embedded;
 use tests::http;
 use tests::solo::Solo;
@@ -20,7 +20,7 @@ const HELLO: &[u8] = b"KIWI-RAFT PEER\r\n\x01\0\x02\0...........................
 /// The content type of a TLS alert record.
 const ALERT: u8 = 0x15;
 /// The memory growth allowed for abusive connections.
-const MOST_MEMORY: u64 = 512 << 20;
+const MAX_MEMORY_GROWTH: u64 = 512 << 20;
 
 /// An expired certificate, and one from an untrusted CA.
 fn bad_certificates() -> Certificates {
@@ -135,7 +135,7 @@ fn tls_versions_below_the_minimum_are_rejected() {
         assert!(shakes_hands("1.3") && !shakes_hands("1.2"), "{port}");
         for minor in 0..=2 {
             let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
             stream.write_all(&old_hello(minor)).unwrap();
             let mut answer = [0; 1];
             stream.read_exact(&mut answer).unwrap();
@@ -202,7 +202,7 @@ fn truncated_replayed_and_reflected_traffic_has_no_effect() {
         assert!(said.len() > 500);
         for _ in 0..3 {
             let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-            stream.set_read_timeout(Some(PATIENCE)).unwrap();
+            stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
             let _ = stream.write_all(&said);
             let mut answer = Vec::new();
             // The node closes or resets the connection.
@@ -234,7 +234,7 @@ fn a_key_update_flood_does_not_affect_other_clients() {
         assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
     }
     let more = node.memory("VmRSS").saturating_sub(before);
-    assert!(more < MOST_MEMORY, "{more} bytes more");
+    assert!(more < MAX_MEMORY_GROWTH, "{more} bytes more");
 }
 
 /// Ten thousand, or as many connections as this process may have.
@@ -265,11 +265,11 @@ fn ten_thousand_unfinished_handshakes_do_not_block_other_clients() {
     }
     let more = node.memory("VmRSS").saturating_sub(before);
     println!("{} MiB more, the longest wait {longest:?}", more >> 20);
-    assert!(more < MOST_MEMORY, "{more} bytes more");
+    assert!(more < MAX_MEMORY_GROWTH, "{more} bytes more");
     assert!(longest < Duration::from_secs(10), "{longest:?}");
     // A handshake times out even if no other client needs its slot.
     let mut last = held.pop().unwrap();
-    last.set_read_timeout(Some(PATIENCE)).unwrap();
+    last.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut answer = Vec::new();
     let ended = last.read_to_end(&mut answer);
     assert!(!ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock), "it is still open");

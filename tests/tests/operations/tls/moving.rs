@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use tests::ask::wait_for;
 use tests::broken::promise;
 use tests::certificates::Certificates;
-use tests::cluster::{Cluster, PATIENCE, SECRET, binary};
+use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
 use tests::engine::Engine::Embedded;
 use tests::raw::{Client, Wire};
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 use tls::issue::Authority;
 
 const NEXT: &str = "the-next-secret-of-the-tests";
@@ -38,7 +38,7 @@ impl Clients {
         let port = self.ports[turn % self.ports.len()];
         let stream = TcpStream::connect(("127.0.0.1", port))?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
         self.connections.fetch_add(1, Ordering::Relaxed);
         if !self.speak_tls.load(Ordering::Relaxed) {
             return Ok(Client::over(Box::new(stream)));
@@ -61,11 +61,11 @@ impl Clients {
             let reply = loop {
                 match connection.try_ask(&command) {
                     Ok(reply) => break reply,
-                    Err(error) => assert!(began.elapsed() < PATIENCE, "client {number}: {error}"),
+                    Err(error) => assert!(began.elapsed() < WAIT_TIMEOUT, "client {number}: {error}"),
                 }
                 turn += 1;
                 while let Err(error) = self.connect(certificates, turn).map(|next| connection = next) {
-                    assert!(began.elapsed() < PATIENCE, "client {number}: {error}");
+                    assert!(began.elapsed() < WAIT_TIMEOUT, "client {number}: {error}");
                     turn += 1;
                 }
             };
@@ -185,7 +185,7 @@ fn a_loaded_cluster_enables_tls_and_rotates_its_ca_and_secret_without_client_err
                 scope.spawn(move || clients.count(certificates, number))
             })
             .collect();
-        let _stops = StopsAll(&clients.stop);
+        let _stops = StopGuard(&clients.stop);
         clients.wait_for_more();
         restart_each(
             &mut cluster,

@@ -19,11 +19,11 @@ fn a_corrupt_backup_is_rejected_wherever_the_corruption_is() {
         fs::write(&damaged, &bytes).unwrap();
         let output = inspect(&damaged);
         assert_eq!(output.status.code(), Some(1), "byte {at} of {} flipped", whole.len());
-        let said = complaint(&output);
+        let said = stderr_of(&output);
         assert!(said.contains("damaged: malformed snapshot: ") && said.contains(", at byte "), "{said}");
     }
     fs::write(&damaged, &whole[..whole.len() / 2]).unwrap();
-    assert!(complaint(&inspect(&damaged)).contains("truncated"));
+    assert!(stderr_of(&inspect(&damaged)).contains("truncated"));
     let empty = source.dir().join("new");
     let refused = Command::new(binary())
         .args(["restore", "--node-id", "1", "--cluster-members", "1=127.0.0.1:1", "--dir"])
@@ -31,9 +31,9 @@ fn a_corrupt_backup_is_rejected_wherever_the_corruption_is() {
         .output()
         .unwrap();
     assert!(
-        !refused.status.success() && complaint(&refused).contains("truncated"),
+        !refused.status.success() && stderr_of(&refused).contains("truncated"),
         "{}",
-        complaint(&refused)
+        stderr_of(&refused)
     );
     assert!(!empty.exists(), "something was made from a damaged backup");
 }
@@ -58,7 +58,7 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
     assert!(!whole.windows(6).any(|bytes| bytes == b"string"), "it can be read");
     // Encryption also works when writing to a pipe.
     let piped = with_passphrase(backup_command(&source, 0, Path::new("-")), &at("right"));
-    assert!(piped.status.success(), "{}", complaint(&piped));
+    assert!(piped.status.success(), "{}", stderr_of(&piped));
     fs::write(at("piped"), &piped.stdout).unwrap();
     source.stop(0);
 
@@ -70,7 +70,7 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
     for file in [&file, &at("piped")] {
         assert_eq!(said(&with_passphrase(inspecting(file), &at("right")))["digest"], report["digest"]);
     }
-    assert!(complaint(&inspect(&file)).contains("it is encrypted: give --passphrase-file"));
+    assert!(stderr_of(&inspect(&file)).contains("it is encrypted: give --passphrase-file"));
     let restoring = |file: &Path| {
         let mut command = Command::new(binary());
         command.args(["restore", "--cluster-members", "1=127.0.0.1:1", "--dir"]).arg(at("data")).arg(file);
@@ -80,7 +80,7 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
         fs::write(at("broken"), bytes).unwrap();
         let restored = with_passphrase(restoring(&at("broken")), &at(passphrase));
         assert!(!restored.status.success());
-        assert!(complaint(&restored).contains(reason), "{reason}: {}", complaint(&restored));
+        assert!(stderr_of(&restored).contains(reason), "{reason}: {}", stderr_of(&restored));
         assert!(!at("data").exists(), "something was made from a broken backup");
     };
     broken(&whole, "wrong", "the passphrase is wrong");
@@ -90,7 +90,7 @@ fn an_encrypted_backup_needs_its_passphrase_and_a_corrupt_one_restores_nothing()
     broken(&changed, "right", "the encrypted file is corrupt or truncated at chunk");
     broken(b"KRSNAP", "right", "it is not encrypted, though a passphrase is given");
     let restored = with_passphrase(restoring(&file), &at("right"));
-    assert!(restored.status.success(), "{}", complaint(&restored));
+    assert!(restored.status.success(), "{}", stderr_of(&restored));
     assert!(at("data").exists());
 }
 
@@ -108,9 +108,9 @@ fn fill_with_noise(connection: &mut redis::Connection, megabytes: usize) {
 }
 
 /// A small tmpfs, unmounted on drop.
-struct Small(PathBuf);
+struct Tmpfs(PathBuf);
 
-impl Small {
+impl Tmpfs {
     fn mount(at: &Path, size: &str) -> Option<Self> {
         fs::create_dir_all(at).unwrap();
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", size, "tmpfs"]).arg(at).status();
@@ -118,7 +118,7 @@ impl Small {
     }
 }
 
-impl Drop for Small {
+impl Drop for Tmpfs {
     fn drop(&mut self) {
         let unmounted = Command::new("umount").arg(&self.0).status();
         assert!(unmounted.unwrap().success());
@@ -136,7 +136,7 @@ fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
     for (round, signal) in [Signal::SIGINT, Signal::SIGTERM].into_iter().cycle().take(6).enumerate() {
         let file = dir.join(format!("interrupted{round}"));
         let mut child = backup_command(&cluster, 0, &file).stdout(Stdio::null()).spawn().unwrap();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while names(&dir).is_empty() && Instant::now() < deadline {
             sleep(Duration::from_millis(1));
         }
@@ -155,20 +155,20 @@ fn a_backup_that_finds_the_disk_full_or_is_interrupted_leaves_nothing() {
     let file = dir.join("kept");
     fs::write(&file, "precious").unwrap();
     let refused = backup_command(&cluster, 0, &file).output().unwrap();
-    assert!(complaint(&refused).contains("already exists; --force replaces it"), "{}", complaint(&refused));
+    assert!(stderr_of(&refused).contains("already exists; --force replaces it"), "{}", stderr_of(&refused));
     assert_eq!(fs::read(&file).unwrap(), b"precious");
     // A full disk, with --force: the old file stays.
     let at = cluster.dir().join("small");
-    match Small::mount(&at, "size=4m") {
+    match Tmpfs::mount(&at, "size=4m") {
         None => println!("no mount here: a full disk is not tried"),
         Some(_mounted) => {
             let file = at.join("backup");
             fs::write(&file, "precious").unwrap();
             let full = backup_command(&cluster, 0, &file).arg("--force").output().unwrap();
             assert!(
-                !full.status.success() && complaint(&full).contains("No space left"),
+                !full.status.success() && stderr_of(&full).contains("No space left"),
                 "{}",
-                complaint(&full)
+                stderr_of(&full)
             );
             assert_eq!(names(&at), ["backup"]);
             assert_eq!(fs::read(&file).unwrap(), b"precious");

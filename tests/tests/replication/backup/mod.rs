@@ -13,7 +13,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use tests::ask;
-use tests::cluster::{Cluster, PATIENCE, SECRET, binary};
+use tests::cluster::{Cluster, SECRET, WAIT_TIMEOUT, binary};
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
@@ -35,11 +35,11 @@ fn inspect(file: &Path) -> Output {
 }
 
 fn said(output: &Output) -> Value {
-    assert!(output.status.success(), "{}", complaint(output));
+    assert!(output.status.success(), "{}", stderr_of(output));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn complaint(output: &Output) -> String {
+fn stderr_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
@@ -56,7 +56,7 @@ fn restore(cluster: &Cluster, index: usize, file: &Path) -> Output {
 fn restore_all(cluster: &mut Cluster, file: &Path) {
     for index in 0..cluster.nodes.len() {
         let restored = restore(cluster, index, file);
-        assert!(restored.status.success(), "{}", complaint(&restored));
+        assert!(restored.status.success(), "{}", stderr_of(&restored));
     }
     cluster.launch_all();
 }
@@ -141,17 +141,17 @@ fn back_up_under_load(engine: Engine) {
 }
 
 /// A standalone node with its own directory.
-struct Alone {
+struct StandaloneNode {
     port: u16,
     dir: PathBuf,
     child: Option<Child>,
 }
 
-fn alone(name: &str, beside: &Path) -> Alone {
-    Alone { port: tests::ports::free(), dir: beside.join(name), child: None }
+fn alone(name: &str, beside: &Path) -> StandaloneNode {
+    StandaloneNode { port: tests::ports::free(), dir: beside.join(name), child: None }
 }
 
-impl Alone {
+impl StandaloneNode {
     fn command(&self, what: &str) -> Command {
         let mut command = Command::new(binary());
         command.args([what, "--cluster-enabled", "false", "--listen-resp"]);
@@ -162,7 +162,7 @@ impl Alone {
 
     fn restore(&self, file: &Path) {
         let output = self.command("restore").arg(file).stderr(Stdio::piped()).output().unwrap();
-        assert!(output.status.success(), "{}", complaint(&output));
+        assert!(output.status.success(), "{}", stderr_of(&output));
     }
 
     fn launch(&mut self) {
@@ -175,7 +175,7 @@ impl Alone {
     }
 }
 
-impl Drop for Alone {
+impl Drop for StandaloneNode {
     fn drop(&mut self) {
         let killed = self.child.take().map_or(Ok(()), tests::process::kill_running);
         assert!(std::thread::panicking() || killed.is_ok(), "the node exited unexpectedly: {killed:?}");
@@ -211,7 +211,7 @@ fn restore_on_and_back(engine: Engine) {
     let () = redis::cmd("SET").arg("after").arg("1").query(&mut cluster.connect(2)).unwrap();
     cluster.assert_equal_digests();
     for kiwi in cluster.nodes.iter().filter_map(|node| node.kiwi.as_ref()) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while redis::cmd("STRLEN").arg("big").query::<u64>(&mut kiwi.connect()).unwrap() != 256 * 12_000 {
             assert!(Instant::now() < deadline, "the values are not on Kiwi");
             sleep(Duration::from_millis(50));
@@ -243,9 +243,9 @@ fn restore_on_and_back(engine: Engine) {
     assert!(restore(&back, victim, &second).status.success());
     let served = back.command(victim).output().unwrap();
     assert!(
-        !served.status.success() && complaint(&served).contains("its data is lost"),
+        !served.status.success() && stderr_of(&served).contains("its data is lost"),
         "{}",
-        complaint(&served)
+        stderr_of(&served)
     );
 }
 
@@ -263,14 +263,14 @@ fn a_restore_rejects_existing_data_and_restarts_after_an_interruption() {
         let node = &mut cluster.nodes[0];
         node.settings.push(("cluster.id".to_owned(), old_id.clone()));
         let same = restore(&cluster, 0, file);
-        assert_eq!(same.status.code(), Some(64), "{}", complaint(&same));
-        assert!(complaint(&same).contains("the id of the cluster that the backup comes from"));
+        assert_eq!(same.status.code(), Some(64), "{}", stderr_of(&same));
+        assert!(stderr_of(&same).contains("the id of the cluster that the backup comes from"));
         cluster.nodes[0].settings.clear();
         // A directory with an unrelated file is rejected.
         fs::create_dir_all(&data).unwrap();
         fs::write(data.join("photo"), "x").unwrap();
         let used = restore(&cluster, 0, file);
-        assert!(!used.status.success() && complaint(&used).contains("is not empty"), "{}", complaint(&used));
+        assert!(!used.status.success() && stderr_of(&used).contains("is not empty"), "{}", stderr_of(&used));
         fs::remove_file(data.join("photo")).unwrap();
         // Simulate a crash in the middle of a restore.
         assert!(restore(&cluster, 0, file).status.success());
@@ -278,12 +278,12 @@ fn a_restore_rejects_existing_data_and_restarts_after_an_interruption() {
         fs::write(data.join("restoring"), "").unwrap();
         let served = cluster.command(0).stdin(Stdio::null()).output().unwrap();
         assert!(!served.status.success());
-        assert!(complaint(&served).contains("is half restored from a backup"), "{}", complaint(&served));
+        assert!(stderr_of(&served).contains("is half restored from a backup"), "{}", stderr_of(&served));
         restore_all(&mut cluster, file);
         check_filled(&mut cluster.connect(0));
         // The directory now holds a live cluster's data.
         let again = restore(&cluster, 0, file);
-        assert!(!again.status.success() && complaint(&again).contains("is not empty"));
+        assert!(!again.status.success() && stderr_of(&again).contains("is not empty"));
     });
 }
 

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use redis::{Connection, RedisResult};
 use tests::ask::{ask, text_of, wait_for};
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 use tests::netns::Network;
 
 use super::{connect, in_namespaces};
 
 /// The p99 target of the long-running test.
-const AIM: Duration = Duration::from_millis(1500);
+const P99_TARGET: Duration = Duration::from_millis(1500);
 /// The limit for every client on any machine. It is shorter than any request timeout.
 const BOUND: Duration = Duration::from_secs(3);
 /// The backoff after an error.
@@ -97,7 +97,7 @@ impl Client<'_> {
                 if is_done && began >= *upto {
                     return from.elapsed();
                 }
-                assert!(upto.elapsed() < PATIENCE, "never served\n{}", self.cluster.log(self.node));
+                assert!(upto.elapsed() < WAIT_TIMEOUT, "never served\n{}", self.cluster.log(self.node));
             }
             if !is_done {
                 thread::sleep(PAUSE);
@@ -199,7 +199,7 @@ fn ninety_nine_of_a_hundred_clients_are_served_within_one_and_a_half_seconds_of_
         for (clients, what) in CLIENTS {
             let waits = (0..hangs).flat_map(|_| hang(cluster, fault, clients)).collect();
             let p99 = report(&format!("{name}, {hangs} hangs, {what}"), waits);
-            assert!(p99 <= AIM, "{name}, {what}: p99 is {p99:?}");
+            assert!(p99 <= P99_TARGET, "{name}, {what}: p99 is {p99:?}");
         }
     };
     prove(&Cluster::start(&[Engine::Embedded; 3]), Fault::Stopped, "SIGSTOP");

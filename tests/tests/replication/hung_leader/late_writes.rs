@@ -12,18 +12,18 @@ use tests::cluster::Cluster;
 use tests::engine::Engine;
 use tests::netns::Network;
 
-use super::{Told, connect, in_namespaces, told};
+use super::{WriteOutcome, connect, in_namespaces, told};
 
 /// More than a node's limit of in-flight requests to the leader, so some writes are never forwarded.
 const WRITERS: usize = 16;
 /// The interval between the writers' starts.
 const BETWEEN: Duration = Duration::from_millis(10);
 /// A short request timeout.
-const PATIENCE: [(&str, &str); 1] = [("raft.request_timeout", "1s")];
+const SHORT_REQUEST_TIMEOUT: [(&str, &str); 1] = [("raft.request_timeout", "1s")];
 
 /// Sends one write per writer, each to its own key. The writes are staggered, so that the first ones occupy all
 /// in-flight requests to the leader before any completes.
-fn write_all(cluster: &Cluster, node: usize, name: &str) -> Vec<(String, Told)> {
+fn write_all(cluster: &Cluster, node: usize, name: &str) -> Vec<(String, WriteOutcome)> {
     // Connect first, so that the writes are close together.
     let clients: Vec<Connection> = (0..WRITERS).map(|_| connect(cluster, node)).collect();
     thread::scope(|scope| {
@@ -40,11 +40,11 @@ fn write_all(cluster: &Cluster, node: usize, name: &str) -> Vec<(String, Told)> 
     })
 }
 
-fn count(writes: &[(String, Told)], what: Told) -> usize {
+fn count(writes: &[(String, WriteOutcome)], what: WriteOutcome) -> usize {
     writes.iter().filter(|(_, told)| *told == what).count()
 }
 
-fn assert_absent(cluster: &Cluster, node: usize, writes: &[(String, Told)]) {
+fn assert_absent(cluster: &Cluster, node: usize, writes: &[(String, WriteOutcome)]) {
     let mut connection = connect(cluster, node);
     for (key, told) in writes {
         let is_there: bool = ask(&mut connection, &format!("EXISTS {key}")).unwrap();
@@ -60,7 +60,7 @@ fn write_through(cluster: &Cluster, node: usize) {
 
 #[test]
 fn writes_that_a_leader_reads_after_their_deadline_are_not_applied() {
-    let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &PATIENCE);
+    let mut cluster = Cluster::start_with(&[Engine::Embedded; 3], &SHORT_REQUEST_TIMEOUT);
     let leader = cluster.leader();
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
     write_through(&cluster, follower);
@@ -68,7 +68,7 @@ fn writes_that_a_leader_reads_after_their_deadline_are_not_applied() {
     cluster.kill(other);
     cluster.signal(leader, Signal::SIGSTOP);
     let writes = write_all(&cluster, follower, "late");
-    let (unknown, not_done) = (count(&writes, Told::Unknown), count(&writes, Told::NotDone));
+    let (unknown, not_done) = (count(&writes, WriteOutcome::Unknown), count(&writes, WriteOutcome::NotDone));
     println!("{unknown} unknown, {not_done} not done");
     assert!(unknown > 0 && not_done > 0 && unknown + not_done == WRITERS, "{writes:?}");
     cluster.signal(leader, Signal::SIGCONT);
@@ -83,7 +83,7 @@ fn writes_that_a_leader_reads_after_their_deadline_are_not_applied() {
 
 #[test]
 fn writes_to_a_leader_without_a_quorum_are_rejected_and_never_applied() {
-    let cluster = Cluster::start_with(&[Engine::Embedded; 3], &PATIENCE);
+    let cluster = Cluster::start_with(&[Engine::Embedded; 3], &SHORT_REQUEST_TIMEOUT);
     let leader = cluster.leader();
     let mut connection = connect(&cluster, leader);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
@@ -93,11 +93,11 @@ fn writes_to_a_leader_without_a_quorum_are_rejected_and_never_applied() {
     let mut replies = Vec::new();
     wait_for("the leader to notice that it is alone", || {
         replies.push(told(&ask::<()>(&mut connection, &format!("SET early:{} v", replies.len()))));
-        replies.last() == Some(&Told::NotDone)
+        replies.last() == Some(&WriteOutcome::NotDone)
     });
     println!("{replies:?}");
     let writes = write_all(&cluster, leader, "alone");
-    assert_eq!(count(&writes, Told::NotDone), WRITERS, "{writes:?}");
+    assert_eq!(count(&writes, WriteOutcome::NotDone), WRITERS, "{writes:?}");
     others.iter().for_each(|other| cluster.signal(*other, Signal::SIGCONT));
     cluster.leader();
     write_through(&cluster, leader);
@@ -136,13 +136,13 @@ fn undelivered(network: &Network, node: usize) -> u64 {
 
 #[test]
 fn writes_that_a_link_delivers_after_it_has_healed_are_not_applied() {
-    let (cluster, network) = in_namespaces(&PATIENCE);
+    let (cluster, network) = in_namespaces(&SHORT_REQUEST_TIMEOUT);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     write_through(&cluster, follower);
     cut_off(&network, follower);
     let writes = write_all(&cluster, follower, "cut");
-    let (unknown, not_done) = (count(&writes, Told::Unknown), count(&writes, Told::NotDone));
+    let (unknown, not_done) = (count(&writes, WriteOutcome::Unknown), count(&writes, WriteOutcome::NotDone));
     println!("{unknown} unknown, {not_done} not done; {} bytes undelivered", undelivered(&network, follower));
     assert!(unknown > 0 && not_done > 0 && unknown + not_done == WRITERS, "{writes:?}");
     assert!(undelivered(&network, follower) > 0, "nothing that could arrive late");

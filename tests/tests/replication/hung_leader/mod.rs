@@ -26,18 +26,18 @@ fn in_namespaces(settings: &[(&str, &str)]) -> (Cluster, Network) {
 
 /// The outcome of a write: applied, rejected or unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Told {
+enum WriteOutcome {
     Done,
     NotDone,
     Unknown,
 }
 
-fn told<T>(reply: &RedisResult<T>) -> Told {
+fn told<T>(reply: &RedisResult<T>) -> WriteOutcome {
     match reply {
-        Ok(_) => Told::Done,
+        Ok(_) => WriteOutcome::Done,
         Err(error) => match text_of(error) {
-            text if text.starts_with("CLUSTERDOWN ") => Told::NotDone,
-            text if text.starts_with("TIMEOUT ") => Told::Unknown,
+            text if text.starts_with("CLUSTERDOWN ") => WriteOutcome::NotDone,
+            text if text.starts_with("TIMEOUT ") => WriteOutcome::Unknown,
             text => panic!("{text}"),
         },
     }

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use redis::Value;
 use tests::ask::text_of;
-use tests::cluster::{Cluster, PATIENCE};
+use tests::cluster::{Cluster, WAIT_TIMEOUT};
 use tests::engine::Engine;
 
 const EMBEDDED: Engine = Engine::Embedded;
@@ -54,7 +54,7 @@ fn wait_for_voters(cluster: &Cluster, index: usize, wanted: &[u64]) {
 }
 
 fn until(cluster: &Cluster, what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !done() {
         let members = (0..cluster.nodes.len()).filter(|i| cluster.runs(*i)).map(|i| cluster.members(i));
         assert!(Instant::now() < deadline, "in vain waited for {what}: {:#?}", members.collect::<Vec<_>>());

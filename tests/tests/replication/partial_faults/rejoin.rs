@@ -91,7 +91,7 @@ fn a_second_process_with_the_configuration_of_a_running_member_does_not_evict_it
     let mut child =
         copy.stdin(std::process::Stdio::piped()).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
     let said = || fs::read_to_string(&log).unwrap();
-    assert_eq!(process::wait_for_end(&mut child, tests::cluster::PATIENCE, said).code(), Some(1));
+    assert_eq!(process::wait_for_end(&mut child, tests::cluster::WAIT_TIMEOUT, said).code(), Some(1));
     assert!(said().contains("the node is not at its address"), "{}", said());
     let ids: Vec<u64> = cluster.members(1).unwrap().iter().map(|member| member.id).collect();
     assert_eq!(ids, [1, 2, 3]);

@@ -1,10 +1,10 @@
 //! List, set and sorted set behavior that differs from Redis.
 
-use super::{AT_ONCE, on_each, on_each_with};
+use super::{NO_BATCHING, on_each, on_each_with};
 
 #[test]
 fn lists_differ_from_redis() {
-    on_each_with(&[("db-instance-num", "1")], &AT_ONCE, |server| {
+    on_each_with(&[("db-instance-num", "1")], &NO_BATCHING, |server| {
         server.raw().check(&[
             ("RPUSH l a x b x", ":4"),
             ("LINSERT l BEFORE x y", ":5"),
@@ -106,7 +106,7 @@ fn a_field_that_hdel_names_twice_is_counted_once() {
 
 #[test]
 fn sorted_sets_differ_from_redis() {
-    on_each_with(&[("db-instance-num", "1")], &AT_ONCE, |server| {
+    on_each_with(&[("db-instance-num", "1")], &NO_BATCHING, |server| {
         server.raw().check(&[
             ("ZADD z 1 m 2 m", ":1"),
             ("ZSCORE z m", "\"1\""),

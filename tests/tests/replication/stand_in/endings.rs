@@ -8,7 +8,7 @@ use tests::differential::resp::Frame;
 use tests::engine::Engine;
 use tests::kiwi::Kiwi;
 
-use super::{AT_ONCE, on_each_with, stand_in, wait_for};
+use super::{NO_BATCHING, on_each_with, stand_in, wait_for};
 
 #[test]
 fn kill_9_loses_nothing_and_a_power_cut_loses_unsynced_writes() {
@@ -99,7 +99,7 @@ fn a_command_that_timed_out_takes_effect_later_and_up_to_three_times() {
 fn a_rejected_write_overwrites_a_later_acknowledged_one_unless_it_expires() {
     for (queued_for, lands) in [("29.9", true), ("0.1", false)] {
         let options = ["--unavailable-for", "0.5", "--queued-for", queued_for];
-        let server = stand_in(&[&AT_ONCE[..], &options].concat());
+        let server = stand_in(&[&NO_BATCHING[..], &options].concat());
         let mut client = server.raw();
         assert_eq!(client.ask("SET k before"), "+OK");
         server.signal(Signal::SIGUSR2);

@@ -5,11 +5,11 @@ use std::io::{Read, Write};
 use tests::differential::resp::Frame;
 use tests::raw::encode;
 
-use super::{AT_ONCE, on_each, stand_in};
+use super::{NO_BATCHING, on_each, stand_in};
 
 #[test]
 fn a_large_reply_is_truncated_and_its_connection_hangs() {
-    let server = stand_in(&AT_ONCE);
+    let server = stand_in(&NO_BATCHING);
     let mut client = server.raw();
     for (key, size) in [("fine", 2 << 20), ("large", 4 << 20)] {
         assert_eq!(client.call(&[b"SET", key.as_bytes(), &vec![b'x'; size]]), Frame::Status("OK".into()));
@@ -25,7 +25,7 @@ fn a_large_reply_is_truncated_and_its_connection_hangs() {
 
 #[test]
 fn replies_can_be_truncated_as_on_a_non_loopback_link() {
-    let server = stand_in(&[&AT_ONCE[..], &["--cut-replies-at", "78192"]].concat());
+    let server = stand_in(&[&NO_BATCHING[..], &["--cut-replies-at", "78192"]].concat());
     let mut client = server.raw();
     for (key, size) in [("fine", 64 << 10), ("large", 96 << 10)] {
         client.call(&[b"SET", key.as_bytes(), &vec![b'x'; size]]);

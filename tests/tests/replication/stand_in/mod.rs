@@ -22,12 +22,12 @@ mod replies;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use tests::cluster::PATIENCE;
+use tests::cluster::WAIT_TIMEOUT;
 use tests::engine::{self, Engine};
 use tests::kiwi::Kiwi;
 
 /// Disables the batching delay in tests that are not about it.
-const AT_ONCE: [&str; 2] = ["--without", "batcher"];
+const NO_BATCHING: [&str; 2] = ["--without", "batcher"];
 
 /// Starts a stand-in in a temporary directory.
 fn stand_in(options: &[&str]) -> Kiwi {
@@ -48,11 +48,11 @@ fn on_each_with(lines: &[(&'static str, &str)], options: &[&str], show: impl Fn(
 
 /// Like [`on_each_with`], with the default configuration and no batching delay.
 fn on_each(show: impl Fn(Kiwi)) {
-    on_each_with(&[], &AT_ONCE, show);
+    on_each_with(&[], &NO_BATCHING, show);
 }
 
 fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = found() {
             return found;

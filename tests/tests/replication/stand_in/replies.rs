@@ -4,7 +4,7 @@ use std::io::Read;
 
 use tests::differential::resp::Frame;
 
-use super::{AT_ONCE, on_each, on_each_with, stand_in, wait_for};
+use super::{NO_BATCHING, on_each, on_each_with, stand_in, wait_for};
 
 #[test]
 fn bytes_that_are_not_utf_8_are_safe_in_get_and_not_in_hget() {
@@ -93,7 +93,7 @@ fn handshakes_and_settings_differ_from_redis() {
 
 #[test]
 fn ping_and_unknown_command_errors_need_no_authentication() {
-    on_each_with(&[("requirepass", "secret")], &AT_ONCE, |server| {
+    on_each_with(&[("requirepass", "secret")], &NO_BATCHING, |server| {
         let mut client = server.raw();
         client.check(&[
             ("PING", "+PONG"),

@@ -9,7 +9,7 @@ use tests::differential::mirror::{Mirror, pipeline};
 use tests::differential::resp::Frame;
 use tests::differential::{Call, template};
 use tests::raw::Client;
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 
 use super::calls::{self, Large, PREDICTABLE, draw};
 
@@ -57,7 +57,7 @@ impl Worker<'_> {
         let (mut client, stop) = (Client::connect(self.port), AtomicBool::new(false));
         let writer = Worker { stop: &stop, ..self };
         std::thread::scope(|scope| {
-            let _stops = StopsAll(&stop);
+            let _stops = StopGuard(&stop);
             scope.spawn(|| writer.repeat(|rng| mirror.check(&draw(large.write, rng))));
             assert_succeeded(&pipeline(&mut client, &template::expand(&derive)));
         });

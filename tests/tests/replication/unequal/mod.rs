@@ -19,7 +19,7 @@ use tests::differential::mirror::{Mirror, pipeline};
 use tests::differential::template::expand;
 use tests::raw::Client;
 use tests::stock::{Flavor, Stock};
-use tests::stops_all::StopsAll;
+use tests::stop_guard::StopGuard;
 
 use calls::LARGE;
 use clients::{Worker, assert_succeeded};
@@ -59,7 +59,7 @@ impl Round {
         let comparing = [0, 1, 2].map(|at| (worker(ports[at]), 2 + at as u8));
         let (contending, deriving) = ([0, 2].map(|at| worker(ports[at])), worker(ports[0]));
         let (compared, contended): (usize, usize) = thread::scope(|scope| {
-            let stops = StopsAll(&stop);
+            let stops = StopGuard(&stop);
             let comparing = comparing.map(|(worker, database)| scope.spawn(move || worker.compare(database)));
             let contending = contending.map(|worker| scope.spawn(|| worker.contend()));
             let deriving = self.large.map(|large| scope.spawn(move || deriving.derive(&LARGE[large])));

@@ -38,9 +38,9 @@ pub(super) const FIXED: i64 = 3;
 pub(super) const NODE: (u64, usize) = (100, 4096);
 /// Field and producer names are stored once for many entries. A payload in which they expand to more than this multiple
 /// of its size is rejected as a decompression bomb.
-const MOST_REPEATED: usize = 16;
-/// Names may always expand to this many bytes, regardless of `MOST_REPEATED`.
-const ANY_REPEATED: usize = 64 << 20;
+const MAX_EXPANSION_RATIO: usize = 16;
+/// Names may always expand to this many bytes, regardless of `MAX_EXPANSION_RATIO`.
+const EXPANSION_ALLOWANCE: usize = 64 << 20;
 
 /// Whether a value is a stream.
 pub(in super::super) fn is_stream(body: &[u8], dialect: Dialect) -> bool {
@@ -78,7 +78,7 @@ impl<'a> Payload<'a> {
                 Part::Counters { added, duplicates } => producers.counters = Some((added, duplicates)),
                 part => groups.add(part).ok_or(BAD_FORMAT)?,
             }
-            let is_too_much = repeated > ANY_REPEATED && repeated / MOST_REPEATED > body.len();
+            let is_too_much = repeated > EXPANSION_ALLOWANCE && repeated / MAX_EXPANSION_RATIO > body.len();
             if is_too_much { Err(BAD_FORMAT) } else { Ok(()) }
         };
         while decoder.step(reader, &mut collect)? {}

@@ -46,7 +46,7 @@ pub(in super::super) fn check(body: &[u8], dialect: Dialect) -> Outcome<()> {
             Item::String(_) | Item::Element(_) => true,
             Item::Scored(name, score) => !score.is_nan() && seen.insert(xxh3_128(name)),
             Item::TimedField(name, _, deadline) => {
-                deadline <= hash::LAST_DEADLINE && seen.insert(xxh3_128(name))
+                deadline <= hash::MAX_FIELD_DEADLINE && seen.insert(xxh3_128(name))
             }
             Item::Member(name) | Item::Field(name, _) => seen.insert(xxh3_128(name)),
         };
@@ -139,7 +139,9 @@ fn valkey_field<'a>(source: &mut impl Source<'a>, each: &mut ItemVisitor<'_>) ->
     match source.time()?.cast_signed() {
         -1 => each(Item::Field(&field, &value)),
         ..-1 => Err(BAD_FORMAT),
-        deadline => each(Item::TimedField(&field, &value, deadline.unsigned_abs().min(hash::LAST_DEADLINE))),
+        deadline => {
+            each(Item::TimedField(&field, &value, deadline.unsigned_abs().min(hash::MAX_FIELD_DEADLINE)))
+        }
     }
 }
 

@@ -110,7 +110,7 @@ impl Pair {
     }
 
     /// Round-trips a key from Redis through the local keyspace with DUMP and RESTORE.
-    fn travels(&mut self, key: &[u8]) {
+    fn round_trip(&mut self, key: &[u8]) {
         self.ours.set_now(now_ms());
         let payload = server::bulk(&self.server.call(&[b"DUMP", key])).expect("the key is there");
         assert_eq!(run(&mut self.ours, &[b"RESTORE", key, b"0", &payload, b"REPLACE"]), b"+OK\r\n");

@@ -4,7 +4,7 @@ use super::super::rdb::{self, Dialect, types, value};
 use super::{Pair, now_ms, run};
 use crate::Reply;
 use crate::command;
-use crate::command::random::Chance;
+use crate::command::random::SeededRng;
 use crate::keyspace::{Keyspace, KeyspaceMut};
 use crate::memory::MemoryKeyspace;
 
@@ -20,13 +20,13 @@ fn redis_payloads_round_trip() {
         (b"binary", b"\0\r\n\xff"),
     ] {
         pair.server.call(&[b"SET", key, value]);
-        pair.travels(key);
+        pair.round_trip(key);
     }
     for (key, text) in
         [(&b"lzf"[..], "abc".repeat(9000)), (b"raw", (0..20_000).map(|n| format!("{:x}", n * n)).collect())]
     {
         pair.server.call(&[b"SET", key, text.as_bytes()]);
-        pair.travels(key);
+        pair.round_trip(key);
         assert_eq!(pair.ours.string(key).unwrap().unwrap(), text);
     }
     for (name, long) in [("short", 3), ("long", 200), ("huge", 70_000)] {
@@ -63,7 +63,7 @@ fn collections_travel(pair: &mut Pair, name: &str, long: usize, count: usize) {
         ]);
     }
     for kind in ["list", "intset", "set", "zset", "hash"] {
-        pair.travels(format!("{kind}:{name}:{count}").as_bytes());
+        pair.round_trip(format!("{kind}:{name}:{count}").as_bytes());
     }
 }
 
@@ -320,7 +320,7 @@ fn a_newer_version_is_refused() {
 
 #[test]
 fn corrupt_values_never_panic_and_a_rejected_one_changes_nothing() {
-    let mut chance = Chance::new(1);
+    let mut chance = SeededRng::new(1);
     let mut samples: Vec<_> = other_encodings().into_iter().map(|(_, body)| body).collect();
     samples.push([&[types::SET_LISTPACK][..], &string(&listpack())].concat());
     samples.extend(DUMPS_OF_7_4.map(|payload| payload[..payload.len() - 10].to_vec()));

@@ -44,14 +44,14 @@ const FLUSH_AFTER: usize = 8;
 /// The size of a page, bytes. A longer entry has one of its own.
 const PAGE: usize = 256 * 1024;
 /// The longest entry that is cached on a read, in bytes. The largest packed hash is shorter.
-const LONGEST_KEPT: usize = 80 * 1024;
+const MAX_CACHED_ENTRY_BYTES: usize = 80 * 1024;
 /// The approximate index overhead per entry, in bytes.
 const SLOT: usize = 24;
 /// The typical size of a record with its key in bytes, used to preallocate the index. Growing the index blocks all
 /// readers and writers for milliseconds.
-const USUAL: usize = 128;
+const TYPICAL_ENTRY_BYTES: usize = 128;
 /// The maximum number of preallocated index slots.
-const MOST_AT_FIRST: usize = 4 * 1024 * 1024;
+const MAX_INITIAL_SLOTS: usize = 4 * 1024 * 1024;
 
 /// Buffered and cached records, with their index.
 pub(crate) struct RecordCache {
@@ -88,7 +88,7 @@ struct Slot {
 /// The pages, by number.
 #[derive(Default)]
 struct Pages {
-    all: Vec<(Standing, Arc<Page>)>,
+    all: Vec<(PageState, Arc<Page>)>,
     /// Unused page numbers.
     vacant: Vec<u32>,
     /// Unsealed pages. Buffered entries are appended to the last one.
@@ -105,7 +105,7 @@ struct Pages {
 
 /// The lifecycle state of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum PageState {
     Vacant,
     Buffered,
     Sealed,
@@ -125,7 +125,7 @@ impl RecordCache {
     /// Creates an empty cache with a budget of `most` bytes.
     pub(crate) fn new(most: usize) -> Self {
         Self {
-            index: HashTable::with_capacity((most / (SLOT + USUAL)).min(MOST_AT_FIRST)),
+            index: HashTable::with_capacity((most / (SLOT + TYPICAL_ENTRY_BYTES)).min(MAX_INITIAL_SLOTS)),
             hash: BytesHash::default(),
             pages: Pages::default(),
             sealed: None,
@@ -173,7 +173,7 @@ impl RecordCache {
         self.unflushed += Page::room(place, record);
         let Self { index, pages, .. } = self;
         let Ok(mut found) = index.find_entry(spread(hash), |slot| pages.is_at(slot, hash, place)) else {
-            let slot = Slot { is_new, ..pages.add(Standing::Buffered, hash, place, record) };
+            let slot = Slot { is_new, ..pages.add(PageState::Buffered, hash, place, record) };
             index.insert_unique(spread(hash), slot, |slot| spread(slot.hash));
             return;
         };
@@ -181,14 +181,14 @@ impl RecordCache {
             return;
         }
         let is_new = match pages.standing(found.get().page) {
-            Standing::Buffered => found.get().is_new,
-            Standing::Written => is_new,
-            Standing::Sealed | Standing::Vacant => false,
+            PageState::Buffered => found.get().is_new,
+            PageState::Written => is_new,
+            PageState::Sealed | PageState::Vacant => false,
         };
         if is_new && record.is_none() {
             found.remove();
         } else {
-            *found.get_mut() = Slot { is_new, ..pages.add(Standing::Buffered, hash, place, record) };
+            *found.get_mut() = Slot { is_new, ..pages.add(PageState::Buffered, hash, place, record) };
         }
     }
 
@@ -226,7 +226,7 @@ impl RecordCache {
     /// Whether a key's record has yet to be written to RocksDB.
     pub(crate) fn is_buffered(&self, place: &[u8]) -> bool {
         let slot = self.find(self.hash(place), place);
-        slot.is_some_and(|slot| self.pages.standing(slot.page) != Standing::Written)
+        slot.is_some_and(|slot| self.pages.standing(slot.page) != PageState::Written)
     }
 
     /// Whether any record has yet to be written to RocksDB.
@@ -268,7 +268,7 @@ impl RecordCache {
         let Some(numbers) = self.sealed.take().map(|sealed| sealed.numbers.clone()) else { return };
         for number in numbers {
             if !self.pages.set_written(number) {
-                self.give_up(number, |_| true);
+                self.discard(number, |_| true);
             }
         }
     }
@@ -280,12 +280,12 @@ impl RecordCache {
 
     /// Caches a record that is in RocksDB, unless the key already has an entry.
     pub(crate) fn keep(&mut self, place: &[u8], record: Option<&[u8]>) {
-        if Page::room(place, record) > LONGEST_KEPT {
+        if Page::room(place, record) > MAX_CACHED_ENTRY_BYTES {
             return;
         }
         let hash = self.hash(place);
         if self.find(hash, place).is_none() {
-            let slot = self.pages.add(Standing::Written, hash, place, record);
+            let slot = self.pages.add(PageState::Written, hash, place, record);
             self.index.insert_unique(spread(hash), slot, |slot| spread(slot.hash));
         }
         self.shrink();
@@ -301,7 +301,7 @@ impl RecordCache {
             let hash = self.hash(place);
             let Self { index, pages, .. } = self;
             if let Ok(found) = index.find_entry(spread(hash), |slot| pages.is_at(slot, hash, place)) {
-                debug_assert_eq!(pages.standing(found.get().page), Standing::Written);
+                debug_assert_eq!(pages.standing(found.get().page), PageState::Written);
                 found.remove();
             }
         }
@@ -328,7 +328,7 @@ impl RecordCache {
         }
         let Some(oldest) = self.pages.written.pop_front() else { return false };
         let mut spared = 0;
-        self.give_up(oldest, |entry| {
+        self.discard(oldest, |entry| {
             let stays = entry.seen && spared + entry.room <= PAGE / 2;
             spared += if stays { entry.room } else { 0 };
             stays
@@ -337,15 +337,15 @@ impl RecordCache {
     }
 
     /// Frees a page. Entries that `stays` accepts move to the newest written page.
-    fn give_up(&mut self, number: u32, mut stays: impl FnMut(&Leaving) -> bool) {
+    fn discard(&mut self, number: u32, mut stays: impl FnMut(&EvictionCandidate) -> bool) {
         let page = self.pages.take(number);
         for (at, entry) in page.entries() {
             let is_it = |slot: &Slot| slot.page == number && slot.at == at;
             // Skip superseded entries.
             let Ok(mut found) = self.index.find_entry(spread(entry.hash), is_it) else { continue };
             let seen = found.get().seen.load(Ordering::Relaxed);
-            if stays(&Leaving { seen, room: Page::room(entry.place, entry.record) }) {
-                *found.get_mut() = self.pages.add(Standing::Written, entry.hash, entry.place, entry.record);
+            if stays(&EvictionCandidate { seen, room: Page::room(entry.place, entry.record) }) {
+                *found.get_mut() = self.pages.add(PageState::Written, entry.hash, entry.place, entry.record);
             } else {
                 found.remove();
             }
@@ -355,7 +355,7 @@ impl RecordCache {
 }
 
 /// An entry of a page that is being evicted.
-struct Leaving {
+struct EvictionCandidate {
     /// Whether the entry was read since it was added to the page.
     seen: bool,
     /// The size of the entry in bytes.
@@ -372,7 +372,7 @@ impl Pages {
         &self.all[number as usize].1
     }
 
-    fn standing(&self, number: u32) -> Standing {
+    fn standing(&self, number: u32) -> PageState {
         self.all[number as usize].0
     }
 
@@ -384,26 +384,26 @@ impl Pages {
     /// whether it was overwritten.
     fn write_over(&mut self, slot: &Slot, record: Option<&[u8]>) -> bool {
         let (standing, page) = &mut self.all[slot.page as usize];
-        if *standing != Standing::Buffered {
+        if *standing != PageState::Buffered {
             return false;
         }
         let page = Arc::make_mut(page);
         let is_written = page.write_over(slot.at, record);
         if !is_written {
-            page.give_up(slot.at);
+            page.discard(slot.at);
         }
         is_written
     }
 
     /// Appends an entry to the newest buffered or written page, according to `standing`.
-    fn add(&mut self, standing: Standing, hash: u32, place: &[u8], record: Option<&[u8]>) -> Slot {
+    fn add(&mut self, standing: PageState, hash: u32, place: &[u8], record: Option<&[u8]>) -> Slot {
         let room = Page::room(place, record);
-        let last = if standing == Standing::Buffered { self.buffered.last() } else { self.written.back() };
+        let last = if standing == PageState::Buffered { self.buffered.last() } else { self.written.back() };
         let number = match last.copied().filter(|last| self.page(*last).has_room(room)) {
             Some(last) => last,
             None => self.open(standing, room),
         };
-        if standing == Standing::Buffered {
+        if standing == PageState::Buffered {
             self.fill += room;
             self.entries += 1;
         }
@@ -412,9 +412,9 @@ impl Pages {
     }
 
     /// Allocates a page of at least `room` bytes.
-    fn open(&mut self, standing: Standing, room: usize) -> u32 {
+    fn open(&mut self, standing: PageState, room: usize) -> u32 {
         let number = self.vacant.pop().unwrap_or_else(|| {
-            self.all.push((Standing::Vacant, Arc::default()));
+            self.all.push((PageState::Vacant, Arc::default()));
             self.all.len() as u32 - 1
         });
         let (was, page) = &mut self.all[number as usize];
@@ -424,7 +424,7 @@ impl Pages {
         }
         self.size += page.size();
         match standing {
-            Standing::Buffered => self.buffered.push(number),
+            PageState::Buffered => self.buffered.push(number),
             _ => self.written.push_back(number),
         }
         number
@@ -435,7 +435,7 @@ impl Pages {
         let numbers = std::mem::take(&mut self.buffered);
         let seal = |number: &u32| {
             let (standing, page) = &mut self.all[*number as usize];
-            *standing = Standing::Sealed;
+            *standing = PageState::Sealed;
             Arc::clone(page)
         };
         let pages = numbers.iter().map(seal).collect();
@@ -446,7 +446,7 @@ impl Pages {
     /// entries and free it.
     fn set_written(&mut self, number: u32) -> bool {
         let (standing, page) = &mut self.all[number as usize];
-        *standing = Standing::Written;
+        *standing = PageState::Written;
         let stays = page.len() > page.size() / 2;
         if stays {
             // The previous last page stays last, so that reads continue to fill it.
@@ -465,7 +465,7 @@ impl Pages {
     fn vacate(&mut self, number: u32, page: Arc<Page>) {
         self.size -= page.size();
         let slot = &mut self.all[number as usize];
-        slot.0 = Standing::Vacant;
+        slot.0 = PageState::Vacant;
         // Reuse the allocation unless it is oversized.
         if let Ok(mut page) = Arc::try_unwrap(page)
             && page.size() <= PAGE

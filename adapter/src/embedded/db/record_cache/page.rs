@@ -10,7 +10,7 @@ const HEAD: usize = 12;
 /// The record length that marks a deleted key.
 const REMOVED: u32 = u32::MAX;
 /// The record length that marks a superseded entry.
-const GIVEN_UP: u32 = u32::MAX - 1;
+const SUPERSEDED: u32 = u32::MAX - 1;
 
 /// A fixed-capacity buffer of consecutive entries.
 #[derive(Clone, Default)]
@@ -93,7 +93,7 @@ impl Page {
     /// The record of the entry at `at`.
     pub(super) fn record(&self, at: u32) -> Option<&[u8]> {
         let length = self.number(at, 2);
-        if length >= GIVEN_UP {
+        if length >= SUPERSEDED {
             return None;
         }
         let from = at as usize + HEAD + self.number(at, 1) as usize;
@@ -111,12 +111,12 @@ impl Page {
     }
 
     /// Marks the entry at `at` as superseded.
-    pub(super) fn give_up(&mut self, at: u32) {
+    pub(super) fn discard(&mut self, at: u32) {
         // Add the record's length to the key's, so that iteration still skips the whole entry.
         let place = (Self::room(self.place(at), self.record(at)) - HEAD) as u32;
         let from = at as usize + 4;
         self.bytes[from..from + 4].copy_from_slice(&place.to_le_bytes());
-        self.bytes[from + 4..from + 8].copy_from_slice(&GIVEN_UP.to_le_bytes());
+        self.bytes[from + 4..from + 8].copy_from_slice(&SUPERSEDED.to_le_bytes());
     }
 
     /// The entries that are not superseded, with their offsets.
@@ -127,7 +127,7 @@ impl Page {
                 let at = next;
                 let (place, record) = (self.place(at), self.record(at));
                 next += Self::room(place, record) as u32;
-                if self.number(at, 2) != GIVEN_UP {
+                if self.number(at, 2) != SUPERSEDED {
                     return Some((at, Entry { hash: self.number(at, 0), place, record }));
                 }
             }
@@ -160,9 +160,9 @@ mod tests {
             [(first, 1, b"first".to_vec()), (second, 2, b"second".to_vec()), (third, 3, b"third".to_vec())];
         assert_eq!(all(&page), whole);
         assert_eq!(page.record(first), Some(&b"ONE"[..]));
-        page.give_up(first);
+        page.discard(first);
         assert_eq!(all(&page), whole[1..]);
-        page.give_up(second);
+        page.discard(second);
         assert_eq!(all(&page), whole[2..]);
         assert!(page.has_room(1000 - page.len()) && !page.has_room(1001 - page.len()));
     }

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::command::random::Chance;
+use crate::command::random::SeededRng;
 
 /// A model of RocksDB's content.
 type Database = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -26,8 +26,8 @@ fn write_sealed(records: &mut RecordCache, database: &mut Database) {
 
 #[test]
 fn the_cache_is_never_stale_under_random_operations() {
-    const MOST: usize = 4 * PAGE;
-    let (mut records, mut chance) = (RecordCache::new(MOST), Chance::new(7));
+    const CAPACITY: usize = 4 * PAGE;
+    let (mut records, mut chance) = (RecordCache::new(CAPACITY), SeededRng::new(7));
     let (mut database, mut newest) = (Database::new(), Database::new());
     for n in 0..200_000_u64 {
         let place = format!("place {}", chance.below(3000)).into_bytes();
@@ -72,7 +72,7 @@ fn the_cache_is_never_stale_under_random_operations() {
             }
         }
         let written = records.pages.size - records.buffered_bytes().next_multiple_of(PAGE);
-        assert!(written <= MOST + 2 * PAGE, "{written} bytes after step {n}");
+        assert!(written <= CAPACITY + 2 * PAGE, "{written} bytes after step {n}");
     }
 }
 

@@ -26,7 +26,7 @@ const ROOT: u64 = 0;
 /// Bytes of a page before its entries.
 const HEADER: usize = 1;
 /// No tree is this deep, unless it is corrupt.
-const MOST_LEVELS: usize = 64;
+const MAX_LEVELS: usize = 64;
 
 /// The callback of a scan, given a key.
 pub(super) type KeyVisitor<'v> = dyn FnMut(&[u8]) -> Outcome<Flow> + 'v;
@@ -92,7 +92,7 @@ impl<R: Reader> Tree<'_, R> {
 
     fn descend<T>(&self, mut step: impl FnMut(&[u8]) -> Outcome<Step<T>>) -> Outcome<T> {
         let mut id = ROOT;
-        for _ in 0..MOST_LEVELS {
+        for _ in 0..MAX_LEVELS {
             match self.page(id, &mut step)? {
                 Step::Down(child) => id = child,
                 Step::Found(found) => return Ok(found),
@@ -153,7 +153,7 @@ impl<R: Reader> Tree<'_, R> {
         direction: Direction,
         visit: &mut KeyVisitor<'_>,
     ) -> Outcome<Flow> {
-        if depth == MOST_LEVELS {
+        if depth == MAX_LEVELS {
             return Err(Malformed.into());
         }
         self.page(id, |page| {

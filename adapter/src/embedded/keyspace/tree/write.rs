@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use super::{Child, HEADER, MOST_LEVELS, ROOT, Tree, child_for, entries, is_leaf};
+use super::{Child, HEADER, MAX_LEVELS, ROOT, Tree, child_for, entries, is_leaf};
 use crate::embedded::db::entries::{self as codec, Entries, Entry, Malformed};
 use crate::embedded::db::row::compare;
 use crate::embedded::db::schema::{Family, Record, place_key};
@@ -106,7 +106,7 @@ impl TreeMut<'_, '_> {
     ) -> Outcome<()> {
         self.record.ranked = self.record.ranked.saturating_add_signed(delta);
         let (mut path, mut id) = (SmallVec::<[Followed; 8]>::new(), ROOT);
-        while path.len() < MOST_LEVELS {
+        while path.len() < MAX_LEVELS {
             let step = self.edit(id, |page| {
                 if is_leaf(page) {
                     change(page)?;

@@ -8,15 +8,15 @@ use crate::embedded::db::databases::Databases;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::{AllEffects, Effect, RangeDeletion};
 use crate::embedded::db::schema::{Family, version_start};
-use crate::embedded::staging::Offered;
+use crate::embedded::staging::StagedArguments;
 
 /// A savepoint: the run's state when it was set, and the undo log since then.
-pub(super) struct Mark {
+pub(super) struct Savepoint {
     number: u32,
     next_version: u64,
     databases: Databases,
     live_bytes: u64,
-    offered: Offered,
+    offered: StagedArguments,
     cleared: bool,
     loading: bool,
     bytes: usize,
@@ -38,7 +38,7 @@ pub(super) struct Removed {
     pub(super) moved: Vec<Vec<u8>>,
 }
 
-impl Mark {
+impl Savepoint {
     /// The first version allocated after the savepoint.
     pub(super) fn next_version(&self) -> u64 {
         self.next_version
@@ -64,7 +64,7 @@ impl Overlay<'_> {
     pub(crate) fn mark(&mut self) {
         self.gathered.mark();
         self.marks += 1;
-        self.mark = Some(Box::new(Mark {
+        self.mark = Some(Box::new(Savepoint {
             number: self.marks,
             next_version: self.state.next_version,
             databases: self.state.databases.clone(),

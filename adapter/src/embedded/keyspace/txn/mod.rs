@@ -31,13 +31,13 @@ use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::keyspace::typed::TypedKeyspace;
 use crate::embedded::offload::remote::RemoteValues;
 use crate::embedded::offload::value_ref::Value;
-use crate::embedded::staging::Offered;
+use crate::embedded::staging::StagedArguments;
 use crate::error::{Outcome, StorageError};
-use crate::events::Gathered;
+use crate::events::EventBuffer;
 use crate::keyspace::{Following, Order};
 use crate::position::Position;
 use crate::reserved::ADOPTION;
-use mark::Mark;
+use mark::Savepoint;
 use readahead::Readahead;
 use speculative::{Speculated, Speculation};
 
@@ -81,9 +81,9 @@ pub(crate) struct Overlay<'s> {
     /// Whether the cluster is replicating from an external server.
     pub(crate) following: Following,
     /// The events to deliver to listeners after the commit.
-    pub(crate) gathered: Gathered,
+    pub(crate) gathered: EventBuffer,
     /// Long arguments that are already staged in the store.
-    pub(crate) offered: Offered,
+    pub(crate) offered: StagedArguments,
     /// Results that commands may adopt, by the address of the command's name.
     pub(crate) speculated: Vec<(usize, Speculated)>,
     /// Set if this run is speculative.
@@ -106,7 +106,7 @@ pub(crate) struct Overlay<'s> {
     /// Effects are spilled when they take this many bytes.
     pub(crate) spill_bytes: usize,
     /// The current savepoint, if any.
-    mark: Option<Box<Mark>>,
+    mark: Option<Box<Savepoint>>,
     /// The sequence number of the latest savepoint.
     marks: u32,
 }
@@ -134,8 +134,8 @@ impl<'s> Overlay<'s> {
             cleared: false,
             loading: store.is_loading(),
             following: store.following(),
-            gathered: Gathered::default(),
-            offered: Offered::default(),
+            gathered: EventBuffer::default(),
+            offered: StagedArguments::default(),
             speculated: Vec::new(),
             speculation: None,
             readahead: Readahead::default(),

@@ -4,7 +4,7 @@ use super::Overlay;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::RangeDeletion;
-use crate::embedded::db::scan::{Below, Scan, Visitor};
+use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
 use crate::embedded::db::schema::Family;
 use crate::embedded::db::state::State;
 use crate::embedded::db::store::Store;
@@ -40,13 +40,13 @@ impl Overlay<'_> {
     fn scan_part(&self, scan: &Scan<'_>, is_hole: bool, visit: &mut Visitor<'_>) -> Outcome<Flow> {
         let pending = std::iter::once(&self.pending[scan.family as usize]);
         if is_hole || self.nothing_below(scan.family, &scan.range.lower) {
-            return self.store.scan(scan, pending, Below::Nothing, visit);
+            return self.store.scan(scan, pending, ScanBase::Nothing, visit);
         }
         let snapshot = match &self.speculation {
             Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower)?,
             None => None,
         };
-        self.store.scan(scan, pending.chain(self.layers.of(scan.family)), Below::Stored(snapshot), visit)
+        self.store.scan(scan, pending.chain(self.layers.of(scan.family)), ScanBase::Stored(snapshot), visit)
     }
 }
 

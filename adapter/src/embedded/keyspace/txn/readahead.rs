@@ -3,7 +3,7 @@
 use super::Overlay;
 use crate::embedded::db::key_range::KeyRange;
 use crate::embedded::db::row::RowKey;
-use crate::embedded::db::scan::{Below, Scan};
+use crate::embedded::db::scan::{Scan, ScanBase};
 use crate::embedded::db::schema::{Family, Record, place_key};
 use crate::error::Outcome;
 use crate::keyspace::{Direction, End, Flow};
@@ -11,9 +11,9 @@ use crate::keyspace::{Direction, End, Flow};
 /// Reading ahead starts with this many pops in a row from one list.
 const STREAK: u64 = 4;
 /// The maximum number of elements per scan.
-const MOST_ELEMENTS: u64 = 256;
+const MAX_ELEMENTS: u64 = 256;
 /// The maximum bytes per scan, estimated from the list's average element size.
-const MOST_BYTES: u64 = 64 * 1024;
+const MAX_BYTES: u64 = 64 * 1024;
 
 /// Prefetched committed elements. They stay valid for the whole run, because its own effects are checked first.
 #[derive(Default)]
@@ -46,8 +46,8 @@ impl Overlay<'_> {
         if ahead.pops < STREAK || ahead.places.contains(&next) || !is_committed {
             return Ok(());
         }
-        let fitting = MOST_BYTES / list.average_bytes(1).max(1);
-        let count = (ahead.pops * STREAK).min(MOST_ELEMENTS).min(fitting).min(list.len);
+        let fitting = MAX_BYTES / list.average_bytes(1).max(1);
+        let count = (ahead.pops * STREAK).min(MAX_ELEMENTS).min(fitting).min(list.len);
         if count < STREAK {
             return Ok(());
         }
@@ -57,13 +57,17 @@ impl Overlay<'_> {
             KeyRange::new(place_key(version, ahead.places.start), place_key(version, ahead.places.end));
         let scan = Scan { family: Family::Elements, range: &range, direction: Direction::Forward };
         let mut bytes = 0;
-        let _ =
-            self.store.scan(&scan, self.layers.of(scan.family), Below::Stored(None), &mut |key, value| {
+        let _ = self.store.scan(
+            &scan,
+            self.layers.of(scan.family),
+            ScanBase::Stored(None),
+            &mut |key, value| {
                 bytes += value.len() as u64;
                 ahead.rows.push((RowKey::of(key), value.to_vec()));
                 // The average may be far off.
-                Ok(if bytes > 2 * MOST_BYTES { Flow::Break(()) } else { Flow::Continue(()) })
-            })?;
+                Ok(if bytes > 2 * MAX_BYTES { Flow::Break(()) } else { Flow::Continue(()) })
+            },
+        )?;
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ use crate::keyspace::{Direction, Flow, Kind};
 
 /// Up to this many rows are deleted individually. Range tombstones slow down reads, so about every hundredth forces a
 /// memtable flush ([`tombstones`](crate::embedded::db::tombstones)). They pay off only for many rows.
-const FEW: u64 = 512;
+const MAX_POINT_DELETES: u64 = 512;
 
 impl Overlay<'_> {
     /// Deletes the content of a record: row by row if it is small, otherwise with a range tombstone.
@@ -46,7 +46,7 @@ impl Overlay<'_> {
 
     /// Deletes the positions `from..to` of a version.
     pub(crate) fn drop_places(&mut self, family: Family, version: u64, from: u64, to: u64) -> Outcome<()> {
-        if to.saturating_sub(from) > FEW {
+        if to.saturating_sub(from) > MAX_POINT_DELETES {
             self.delete_range(family, place_key(version, from), place_key(version, to));
             return Ok(());
         }
@@ -55,7 +55,7 @@ impl Overlay<'_> {
 
     /// Deletes the roughly `count` rows in `lower..upper` from a key that stays live. Returns their size if they were
     /// few enough to be read.
-    pub(crate) fn dig_hole(
+    pub(crate) fn delete_live_range(
         &mut self,
         family: Family,
         lower: KeyBuf,
@@ -79,14 +79,14 @@ impl Overlay<'_> {
         upper: KeyBuf,
         count: u64,
     ) -> Outcome<Option<u64>> {
-        if count <= FEW {
+        if count <= MAX_POINT_DELETES {
             let (mut found, mut bytes) = (Vec::new(), 0);
             let range = KeyRange::new(lower.clone(), upper.clone());
             let flow = self.scan(family, &range, Direction::Forward, &mut |key, value| {
                 found.push(KeyBuf::from_slice(key));
                 bytes += (key.len() - size_of::<u64>() + value.len()) as u64 + ELEMENT_OVERHEAD;
                 // `count` may be an underestimate.
-                Ok(if found.len() as u64 > FEW { Flow::Break(()) } else { Flow::Continue(()) })
+                Ok(if found.len() as u64 > MAX_POINT_DELETES { Flow::Break(()) } else { Flow::Continue(()) })
             })?;
             if flow.is_continue() {
                 found.into_iter().try_for_each(|key| self.delete(family, key))?;

@@ -23,7 +23,7 @@ use crate::embedded::db::write_set::{WriteSet, writes_to};
 use crate::embedded::keyspace::reader::Reader;
 use crate::embedded::offload::value_ref::NO_VALUE;
 use crate::error::{Outcome, Stop};
-use crate::events::Gathered;
+use crate::events::EventBuffer;
 use crate::keyspace::Keyspace;
 
 #[cfg(test)]
@@ -104,7 +104,7 @@ pub(crate) struct Speculated {
     effects: AllEffects,
     ranges: Vec<RangeDeletion>,
     holes: Vec<RangeDeletion>,
-    gathered: Gathered,
+    gathered: EventBuffer,
 }
 
 impl<'s> Txn<'s> {
@@ -112,7 +112,7 @@ impl<'s> Txn<'s> {
     pub(crate) fn speculate(store: &'s Store, state: &State, speculation: Speculation<'s>) -> Self {
         let own = State { next_version: speculation.versions.start, ..state.clone() };
         let mut overlay = Overlay::new(store, None, Spill::NewVersions, own, Layers::default());
-        overlay.gathered = Gathered::all();
+        overlay.gathered = EventBuffer::all();
         // Replaced by the run that adopts the result.
         overlay.revision = 1;
         overlay.speculation = Some(speculation);

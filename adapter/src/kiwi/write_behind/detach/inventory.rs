@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
 use crate::error::StorageError;
-use crate::keyspace::MOST_DATABASES;
+use crate::keyspace::MAX_DATABASES;
 use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent};
 use crate::snapshot::{ContentSink, KeyHead};
 
@@ -127,7 +127,7 @@ impl ContentSink for Inventory {
             self.deadlines.extend(head.deadline.map(|deadline| (key.clone(), deadline)));
         }
         let is_whole = is_on_kiwi && field_deadline.is_none() && !has_infinite_score;
-        if !is_whole && self.database < MOST_DATABASES {
+        if !is_whole && self.database < MAX_DATABASES {
             self.exports.push(Export { database: self.database, key, deadline: head.deadline });
         }
         Ok(())

@@ -6,12 +6,12 @@ use tests::engine::{self, ALL_ON_KIWI, Engine};
 use tests::history::Writers;
 
 use super::super::{check_filled, fill, restore_all};
-use super::{Archive, alone, assert_restores, complaint, files, info, wait_for_backup, wait_until_archived};
+use super::{Archive, alone, assert_restores, files, info, stderr_of, wait_for_backup, wait_until_archived};
 
 /// The position and the time of the first archived command that contains a text.
 fn find(archive: &Archive, text: &str) -> (String, String) {
     let output = archive.run(&format!("archive log --grep {text}"));
-    assert!(output.status.success() && output.stderr.is_empty(), "{}", complaint(&output));
+    assert!(output.status.success() && output.stderr.is_empty(), "{}", stderr_of(&output));
     let lines = String::from_utf8(output.stdout).unwrap();
     // A retry after a change of leader is listed again.
     let words: Vec<&str> = lines.lines().next().expect(text).split(' ').collect();
@@ -127,7 +127,7 @@ fn an_export_stops_at_a_time_and_never_passes_a_missing_or_corrupt_file() {
         error.contains("has a gap") && error.contains(&format!("to {} are missing", last_of(&second))),
         "{error}"
     );
-    assert!(complaint(&archive.run("archive log")).contains("has a gap"));
+    assert!(stderr_of(&archive.run("archive log")).contains("has a gap"));
     assert_restores(&archive, "", &states[0]);
 }
 

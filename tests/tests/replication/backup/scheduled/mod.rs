@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tests::ask::{ask, wait_for};
 use tests::cluster::{Cluster, binary};
 
-use super::{alone, complaint, said};
+use super::{alone, said, stderr_of};
 
 /// The `[backup]` section of a test, and a directory for its files.
 struct Archive {
@@ -78,7 +78,7 @@ impl Archive {
         let output = self.run(&format!("archive export refused {options}"));
         assert!(!output.status.success(), "{options}");
         assert_eq!(files(self.dir.path()), before);
-        complaint(&output)
+        stderr_of(&output)
     }
 }
 
@@ -146,7 +146,7 @@ fn a_node_without_a_quorum_gives_a_backup_only_on_request_and_marks_it() {
     let mut restored = Cluster::prepare_beside_others(&[tests::engine::Engine::Embedded], &[]);
     let output = super::restore(&restored, 0, &file);
     assert!(
-        output.status.success() && complaint(&output).contains("was taken without a quorum"),
+        output.status.success() && stderr_of(&output).contains("was taken without a quorum"),
         "{output:?}"
     );
     restored.launch_all();
@@ -172,7 +172,7 @@ fn wrong_settings_are_refused_by_name_and_without_their_secrets() {
         (Archive::new().with("passphrase_file", "absent"), "backup.passphrase_file"),
     ] {
         let output = archive.run("check");
-        let error = complaint(&output);
+        let error = stderr_of(&output);
         assert_eq!(output.status.code(), Some(64), "{error}");
         assert!(error.contains(wanted) && !error.contains("hunter2"), "{wanted}: {error}");
     }

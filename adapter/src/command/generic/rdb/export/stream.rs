@@ -13,7 +13,7 @@ use super::super::{seal, types};
 use super::{Summary, Target};
 use crate::command::stream::entries::Entry;
 use crate::command::stream::names::Record;
-use crate::command::stream::records::{Consumer, GROUPS, Group, Pending, damaged, unpack_fields};
+use crate::command::stream::records::{Consumer, GROUPS, Group, Pending, corrupt, unpack_fields};
 use crate::command::stream::{Head, Id};
 use crate::effects::unix_ms;
 use crate::error::Outcome;
@@ -130,7 +130,7 @@ impl StreamEncoder {
         self.end_entries(out)?;
         if self.open.as_ref().is_none_or(|open| open.number != number) {
             self.open.take().map_or(Ok(()), |open| open.finish(out))?;
-            let (name, group) = self.groups.remove(&number).ok_or_else(damaged)?;
+            let (name, group) = self.groups.remove(&number).ok_or_else(corrupt)?;
             put_string(out, &name);
             put_id(out, group.last);
             put_length(out, group.read.unwrap_or(u64::MAX));
@@ -145,7 +145,7 @@ impl StreamEncoder {
                 written: 0,
             });
         }
-        self.open.as_mut().ok_or_else(damaged)
+        self.open.as_mut().ok_or_else(corrupt)
     }
 }
 
@@ -166,7 +166,7 @@ impl GroupEncoder {
 
     fn finish(mut self, out: &mut Vec<u8>) -> Outcome<()> {
         self.begin_consumers_up_to(out, u64::MAX);
-        if self.announced == self.written { Ok(()) } else { Err(damaged()) }
+        if self.announced == self.written { Ok(()) } else { Err(corrupt()) }
     }
 
     fn begin_consumers_up_to(&mut self, out: &mut Vec<u8>, last: u64) {

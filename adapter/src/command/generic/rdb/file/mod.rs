@@ -28,7 +28,7 @@ use super::{BAD_FORMAT, Dialect, dialect, json, stream, types};
 use crate::command::arg::MAX_STRING;
 use crate::command::number::format_u64;
 use crate::error::{Outcome, Stop};
-use crate::keyspace::MOST_DATABASES;
+use crate::keyspace::MAX_DATABASES;
 
 /// Valkey's opcode for a slot migration in progress. Redis uses the number for [`module::KEY_METADATA`].
 const SLOT_IMPORT: u8 = 243;
@@ -47,7 +47,7 @@ const END: u8 = 255;
 /// The first RDB version with a checksum.
 const WITH_CHECKSUM: u16 = 5;
 /// The maximum number of aux fields and of warnings that are kept, and the maximum size of a kept aux field.
-const MOST_KEPT: usize = 256;
+const MAX_KEPT: usize = 256;
 /// The maximum bytes of a key that an error message quotes.
 const SHOWN_KEY: usize = 100;
 
@@ -229,10 +229,10 @@ impl<R: Read> Commands<R> {
             }
             SELECT => {
                 let number = input.count()?;
-                let database = u8::try_from(number).ok().filter(|number| *number < MOST_DATABASES);
+                let database = u8::try_from(number).ok().filter(|number| *number < MAX_DATABASES);
                 self.output.database = database.ok_or_else(|| {
                     unsupported(format!(
-                        "database {number} is out of range: a cluster has at most {MOST_DATABASES}"
+                        "database {number} is out of range: a cluster has at most {MAX_DATABASES}"
                     ))
                 })?;
             }
@@ -250,7 +250,7 @@ impl<R: Read> Commands<R> {
     }
 
     fn ignore(&mut self, what: String) {
-        if self.ignored.len() < MOST_KEPT {
+        if self.ignored.len() < MAX_KEPT {
             self.ignored.insert(what);
         }
     }
@@ -260,7 +260,7 @@ impl<R: Read> Commands<R> {
         // Before Redis 7, the replication stream that follows may call cached scripts by their hash.
         if name == b"lua" {
             self.output.push(vec![word("SCRIPT"), word("LOAD"), value.into()]);
-        } else if self.aux.len() < MOST_KEPT && name.len() + value.len() <= MOST_KEPT {
+        } else if self.aux.len() < MAX_KEPT && name.len() + value.len() <= MAX_KEPT {
             self.aux.insert(name, value);
         }
         Ok(())

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::super::BAD_FORMAT;
 use super::super::stream_decoder::Part;
 use super::super::value::Item;
-use crate::command::hash::LAST_DEADLINE;
+use crate::command::hash::MAX_FIELD_DEADLINE;
 use crate::command::number::{format_f64, format_u64};
 use crate::command::stream::idempotence::Tracker;
 use crate::error::Outcome;
@@ -93,7 +93,7 @@ impl Output {
             Item::Scored(_, score) if score.is_nan() => return Err(BAD_FORMAT),
             Item::Scored(member, score) => self.extend("ZADD", &[], [format_f64(score).into(), copy(member)]),
             Item::Field(field, value) => self.extend("HSET", &[], [copy(field), copy(value)]),
-            Item::TimedField(_, _, deadline) if deadline > LAST_DEADLINE => return Err(BAD_FORMAT),
+            Item::TimedField(_, _, deadline) if deadline > MAX_FIELD_DEADLINE => return Err(BAD_FORMAT),
             Item::TimedField(field, value, deadline) => {
                 let field = copy(field);
                 self.extend("HSET", &[], [field.clone(), copy(value)]);

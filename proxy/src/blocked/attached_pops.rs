@@ -1,0 +1,126 @@
+//! Appends the pops of blocked clients to the write that pushes their elements. As in Redis, no other client sees the
+//! elements in between, and the pops need no log entry of their own. A `BLMOVE` in turn serves the clients blocked on
+//! its destination.
+//!
+//! This applies when the writer and the blocked clients are connected to the leader, and to commands that only add
+//! elements or move one. Otherwise clients are served after the key has changed ([`handover`](super::handover)).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use adapter::command::{attribution, resolve};
+use adapter::keyspace::Kind;
+use adapter::{CommandBuffer, DatabaseKey};
+use bytes::Bytes;
+use raft::{Committed, ProposeError};
+
+use super::Blocked;
+use super::message::Turn;
+use super::put_back::Pop;
+use super::queue::Offer;
+use super::turns::{pops_of, push_call};
+use super::waiters::Waiter;
+
+/// The maximum number of pops appended to one write. Further clients are served after it.
+const MAX_ATTACHED_POPS: usize = 32;
+/// Larger writes are not scanned for pushes.
+const MAX_SCANNED_BYTES: usize = 64 * 1024;
+
+/// Elements that a command adds to a key.
+struct PushedElements {
+    key: DatabaseKey,
+    kind: Kind,
+    /// An upper bound on the number of elements.
+    count: usize,
+}
+
+impl PushedElements {
+    /// The elements that a command adds, judging by its arguments alone.
+    fn of(database: u8, args: &[&[u8]]) -> Option<Self> {
+        let args = attribution::called(args);
+        let (place, kind, count) = match resolve(args).ok()?.name {
+            "lpush" | "rpush" => (1, Kind::List, args.len().saturating_sub(2)),
+            "lmove" | "rpoplpush" | "blmove" | "brpoplpush" => (2, Kind::List, 1),
+            "zadd" => (1, Kind::SortedSet, (args.len() / 2).saturating_sub(1)),
+            "zincrby" => (1, Kind::SortedSet, 1),
+            // Every consumer group receives the entry.
+            "xadd" => (1, Kind::Stream, MAX_ATTACHED_POPS),
+            _ => return None,
+        };
+        let key = Bytes::copy_from_slice(args.get(place)?);
+        Some(Self { key: DatabaseKey { database, key }, kind, count })
+    }
+
+    /// The elements that each command adds, in command order.
+    fn all_of(commands: &CommandBuffer) -> VecDeque<Self> {
+        let (mut commands, mut args, mut gifts) = (commands.commands(), Vec::new(), VecDeque::new());
+        while let Ok(true) = commands.next_into(&mut args) {
+            gifts.extend(Self::of(commands.database().unwrap_or(0), &args));
+        }
+        gifts
+    }
+}
+
+impl Blocked {
+    /// Has commands done, and right behind them the calls of those who wait for what they bring. `pop` is the
+    /// blocking pop among the commands, if there is one.
+    pub(crate) async fn propose(
+        self: &Arc<Self>,
+        mut commands: CommandBuffer,
+        pop: Option<Box<Pop>>,
+    ) -> Result<Committed, ProposeError> {
+        let own = commands.count() as usize;
+        let is_looked_through = !self.queue.is_empty() && commands.bytes().len() <= MAX_SCANNED_BYTES;
+        let joined = if is_looked_through { self.join(&mut commands) } else { Vec::new() };
+        if joined.is_empty() && pop.is_none() {
+            return self.handle.propose(commands).await;
+        }
+        let this = Arc::clone(self);
+        // Spawned so that the blocked clients are served even if the writer disconnects.
+        let done = self.in_flight.spawn(async move {
+            let of_joined = || pops_of(own, joined.iter().map(|(_, waiter)| waiter));
+            let pops = || pop.map(|pop| *pop).into_iter().chain(of_joined()).collect();
+            let mut outcome = this.propose_pops(commands, pops).await;
+            let replies = match &mut outcome {
+                Ok(committed) => committed.replies.split_off(own.min(committed.replies.len())),
+                Err(_) => Vec::new(),
+            };
+            let index = outcome.as_ref().map(|committed| committed.index);
+            let turns = this.end_turns(joined.iter().map(|(_, waiter)| waiter), index, replies);
+            for ((key, waiter), turn) in joined.iter().zip(turns) {
+                this.settle(key, waiter.id, turn);
+            }
+            outcome
+        });
+        done.await.unwrap_or(Err(ProposeError::Unknown))
+    }
+
+    /// Appends the pops of clients blocked on the pushed keys, following chains of `BLMOVE`.
+    fn join(&self, commands: &mut CommandBuffer) -> Vec<(DatabaseKey, Arc<Waiter>)> {
+        let mut gifts = PushedElements::all_of(commands);
+        let mut joined = Vec::new();
+        while let Some(PushedElements { key, kind, count }) = gifts.pop_front() {
+            for id in self.queue.claim(&key, kind, count.min(MAX_ATTACHED_POPS - joined.len())) {
+                match self.eligible(id) {
+                    Some(waiter) if waiter.begin_turn() => {
+                        push_call(commands, &waiter, &key);
+                        let call = waiter.wait.call();
+                        let call: Vec<&[u8]> = call.iter().map(|arg| &arg[..]).collect();
+                        gifts.extend(PushedElements::of(key.database, &call));
+                        joined.push((key.clone(), waiter));
+                    }
+                    Some(_) => self.settle(&key, id, Turn::Busy),
+                    None => self.settle(&key, id, Turn::Gone),
+                }
+            }
+        }
+        joined
+    }
+
+    /// Records the outcome of a pop and rechecks the key, because the client was skipped while the pop was in flight.
+    fn settle(&self, key: &DatabaseKey, id: u64, turn: Turn) {
+        let offer = Offer { node: None, process: self.process, ids: vec![id] };
+        self.queue.settle(key, &offer, Some(&[turn]));
+        self.queue.changed(key);
+    }
+}

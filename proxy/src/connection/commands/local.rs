@@ -1,0 +1,79 @@
+//! The replies that the proxy gives itself: to its own commands, and to rejected ones.
+
+use std::time::Instant;
+
+use adapter::command::Group;
+use adapter::{Reply, Stop};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::connection::Connection;
+use crate::connection::closed::Closed;
+use crate::local_commands;
+use crate::resp::lookup::{Found, named};
+use crate::session::Watched;
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
+    /// Runs one of the proxy's own commands, and adds its reply.
+    pub(crate) async fn run_front(&mut self, found: Found, args: &[&[u8]]) -> Result<(), Closed> {
+        if found.parent.is_none() && found.spec.name == "reset" {
+            self.caller.session.subscribed = None;
+        }
+        // The command may change the protocol, and earlier pushes use the earlier one.
+        self.socket.deliver_all(&self.caller);
+        match self.ask_front(found, args).await {
+            // Operators and their tools need the cause.
+            Some(reply) if local_commands::changes(found) || found.spec.group == Group::Cluster => {
+                self.socket.put_verbatim(&self.caller, &reply).await
+            }
+            Some(reply) => self.put(&reply).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Runs one of the proxy's own commands, and returns its reply, if it has one.
+    pub(super) async fn ask_front(&mut self, found: Found, args: &[&[u8]]) -> Option<Reply> {
+        let Self { caller, socket, counts, .. } = self;
+        counts.add(found);
+        counts.show_last(caller);
+        // The command may report this connection's memory.
+        socket.count_memory(caller, false);
+        let began = Instant::now();
+        let answer = local_commands::run(&mut caller.context(), found, args).await;
+        let answer = answer.unwrap_or_else(|stop| Some(Reply::from(stop)));
+        let took = began.elapsed();
+        counts.add_failures(caller, answer.as_slice());
+        counts.end_group(caller, took);
+        caller.note_if_slow(took, || args.to_vec(), 0);
+        answer
+    }
+
+    /// Answers a rejected call. A rejected `EXEC` ends the transaction, and says so even if there is none.
+    pub(crate) async fn refuse_call(&mut self, args: &[&[u8]], stop: Stop) -> Result<(), Closed> {
+        if local_commands::audited::is_denied(&stop) {
+            Box::pin(local_commands::audited::denied(&self.caller.context(), args, &stop)).await;
+        }
+        let named = named(args);
+        self.counts.set_last(named);
+        if let Some(found) = named {
+            self.caller.shared.stats.by_command.rejected(found.spec);
+        }
+        match (named, Reply::from(stop)) {
+            (Some(Found { parent: None, spec }), Reply::Error(text)) if spec.name == "exec" => {
+                self.caller.session.transaction = None;
+                self.caller.session.watched = Watched::default();
+                let why = text.strip_prefix("ERR ").unwrap_or(&text);
+                let text = format!("EXECABORT Transaction discarded because of: {why}");
+                self.put(&Reply::Error(text.into())).await
+            }
+            (_, reply) => self.refuse(&reply).await,
+        }
+    }
+
+    /// Answers with an error that also aborts the current transaction at its `EXEC`.
+    pub(crate) async fn refuse(&mut self, why: &Reply) -> Result<(), Closed> {
+        if let Some(transaction) = &mut self.caller.session.transaction {
+            transaction.is_refused = true;
+        }
+        self.put(why).await
+    }
+}

@@ -1,0 +1,122 @@
+//! `REPLICAOF` and `RAFT.FOLLOW`: they change the replicated state, and [`crate::follow`] acts on it.
+
+use adapter::command::follow::{self, Op, Setup, Steps, VERSION};
+use adapter::command::{arg, text};
+use adapter::error::Outcome;
+use adapter::{Reply, Stop};
+use conf::Consistency;
+use raft::ReadError;
+
+use crate::follow::password;
+use crate::local_commands::databases::learn_version;
+use crate::resp::errors::RespError;
+use crate::shared::Shared;
+
+const NOT_YET: Stop = Stop::text(
+    "ERR REPLICAOF needs cluster version 5 or later: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE",
+);
+/// The leader keeps two threads and a connection for each source.
+const MAX_SOURCES: usize = 256;
+const MAX_HOST_BYTES: usize = 255;
+
+/// `REPLICAOF (host port | NO ONE)`
+pub(super) async fn replicaof(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply> {
+    if matches!(args, [_, no, one] if arg::is(no, "no") && arg::is(one, "one")) {
+        return take_over(shared).await;
+    }
+    let source = shared.config.load().source.clone();
+    start(shared, &args[1..], (&source.user, &source.password), source.tls).await
+}
+
+/// `RAFT.FOLLOW [AUTH username password] [TLS] SOURCES host port [host port ...]`
+pub(super) async fn follow(shared: &Shared, args: &[&[u8]]) -> Outcome<Reply> {
+    let source = shared.config.load().source.clone();
+    let (mut login, mut tls, mut rest) = ((&*source.user, &*source.password), source.tls, &args[1..]);
+    loop {
+        rest = match rest {
+            [word, user, password, rest @ ..] if arg::is(word, "auth") => {
+                let utf8 = |bytes| std::str::from_utf8(bytes).map_err(|_| text::SYNTAX);
+                login = (utf8(user)?, utf8(password)?);
+                rest
+            }
+            [word, rest @ ..] if arg::is(word, "tls") => {
+                tls = true;
+                rest
+            }
+            [word, addresses @ ..] if arg::is(word, "sources") => {
+                return start(shared, addresses, login, tls).await;
+            }
+            _ => return Err(text::SYNTAX),
+        };
+    }
+}
+
+async fn start(shared: &Shared, args: &[&[u8]], (user, secret): (&str, &str), tls: bool) -> Outcome<Reply> {
+    let addresses = addresses(args)?;
+    learn_version(shared, VERSION).await.map_err(|error| error.stop())?;
+    if !shared.has_version(VERSION) {
+        return Err(NOT_YET);
+    }
+    let sealed_password = password::seal(&shared.config.load().cluster, secret)
+        .ok_or(Stop::text("ERR the password cannot be encrypted"))?;
+    let cluster_id = shared.handle.status().cluster_id;
+    let setup = Setup { cluster_id, user: user.to_owned(), sealed_password, tls };
+    commit(shared, Op::Start(setup, addresses.clone())).await?;
+    tracing::info!(sources = ?addresses, "the cluster follows another server and refuses writes");
+    Ok(Reply::OK)
+}
+
+fn addresses(args: &[&[u8]]) -> Outcome<Vec<(String, u16)>> {
+    if args.is_empty() || !args.len().is_multiple_of(2) {
+        return Err(text::SYNTAX);
+    }
+    if args.len() > 2 * MAX_SOURCES {
+        return Err(Stop::say(format!("ERR at most {MAX_SOURCES} sources can be followed")));
+    }
+    let mut addresses = Vec::new();
+    for pair in args.chunks(2) {
+        let port = arg::parse_i64(pair[1]).and_then(|port| u16::try_from(port).ok());
+        let port = port.ok_or(Stop::text("ERR Invalid master port"))?;
+        let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(byte);
+        if !(1..=MAX_HOST_BYTES).contains(&pair[0].len()) || !pair[0].iter().all(is_allowed) {
+            return Err(Stop::text("ERR Invalid master host"));
+        }
+        let address = (String::from_utf8_lossy(pair[0]).into_owned(), port);
+        if addresses.contains(&address) {
+            return Err(Stop::text("ERR a source is named twice"));
+        }
+        addresses.push(address);
+    }
+    Ok(addresses)
+}
+
+/// `REPLICAOF NO ONE`
+async fn take_over(shared: &Shared) -> Outcome<Reply> {
+    match shared.handle.read_barrier(Consistency::Linearizable, 0).await {
+        Ok(()) => {}
+        Err(ReadError::NoCluster | ReadError::Joining) => return Ok(Reply::OK),
+        Err(_) if !shared.has_version(VERSION) => return Ok(Reply::OK),
+        Err(error) => return Err(error.stop()),
+    }
+    if let Some(state) = follow::read(shared.handle.adapter()).await? {
+        commit(shared, Op::End).await?;
+        if state.is_partial {
+            tracing::warn!("the full synchronization was not complete, so its data is discarded");
+        }
+        tracing::info!("the cluster has taken over and accepts writes");
+    }
+    Ok(Reply::OK)
+}
+
+/// Commits `op` and waits until this node has applied it, so that the next `INFO` shows it.
+async fn commit(shared: &Shared, op: Op) -> Outcome<()> {
+    let committed =
+        shared.handle.propose(op.command(&Steps::default())).await.map_err(|error| error.stop())?;
+    if let Some(Reply::Error(text)) = committed.replies.into_iter().next() {
+        return Err(Stop::Error(text));
+    }
+    let patience = shared.config.load().raft.request_timeout;
+    shared.handle.wait_applied(committed.index, patience).await;
+    shared.sources_changed.notify_one();
+    Ok(())
+}

@@ -1,0 +1,201 @@
+//! Encodes a command for the log, with its database, caller and script limits. These come from this node's
+//! configuration and the cluster version.
+
+use adapter::command::attribution::Attribution;
+use adapter::command::scripting::calls::origin_of;
+use adapter::command::scripting::{self, SCRIPT, ScriptContext};
+use adapter::command::{self, Flags, Group, InnerCall, Spec, acl, once};
+use adapter::error::Outcome;
+use adapter::{CommandBuffer, Stop, StorageError};
+use bytes::Bytes;
+
+use super::EXEC_WITHOUT_MULTI;
+use super::databases::{self, NOT_YET, has_several};
+use crate::clients::Client;
+use crate::shared::Shared;
+use crate::users::SessionUser;
+
+/// Returned while a downgrade to a release without scripts and sessions is still possible.
+const NOT_YET_KEPT: Stop = Stop::text(
+    "ERR scripts and sessions are not available until the cluster version is 3 or later: upgrade all nodes, then call \
+     RAFT.CLUSTER VERSION FINALIZE",
+);
+
+const NOT_YET_WAITING: Stop = Stop::text(
+    "ERR blocking commands are not available until the cluster version is 3 or later: upgrade all nodes, then call \
+     RAFT.CLUSTER VERSION FINALIZE",
+);
+
+/// Returned while a downgrade to a release without logged messages is still possible.
+const NOT_YET_PUBLISHED: Stop = Stop::text(
+    "ERR nothing can be published in transactions and scripts until the cluster version is 3 or later: upgrade all \
+     nodes, then call RAFT.CLUSTER VERSION FINALIZE",
+);
+
+/// Commands that name databases among their arguments.
+const NAMING: &[&str] = &["copy", "move", "swapdb"];
+
+/// The context that is logged with a command.
+#[derive(Debug, Default)]
+pub(crate) struct LogContext {
+    /// Omitted unless needed, so that releases without databases can read the entries of older cluster versions.
+    database: Option<u8>,
+    /// The argument position of the script command, and its encoded limits.
+    script: Option<(usize, Vec<u8>)>,
+    /// The originating connection, if client-side caching needs it.
+    author: Option<Attribution>,
+    /// The calling ACL user, if its permissions must be checked on apply.
+    user: SessionUser,
+}
+
+impl LogContext {
+    /// Validates a command for the log. `tracks` means that `CLIENT TRACKING` records the keys that it reads.
+    pub(crate) fn of(
+        shared: &Shared,
+        database: u8,
+        spec: &'static Spec,
+        args: &[&[u8]],
+        caller: &Client,
+        user: &SessionUser,
+        tracks: bool,
+    ) -> Outcome<Self> {
+        if spec.flags.has(Flags::BLOCKING) && !has_several(shared) {
+            return Err(NOT_YET_WAITING);
+        }
+        if spec.group == Group::Sessions {
+            if !has_several(shared) {
+                return Err(NOT_YET_KEPT);
+            }
+            // After `MULTI`, the connection handles `RAFT.ONCE … EXEC` before it gets here.
+            if once::runs_exec(args) {
+                return Err(EXEC_WITHOUT_MULTI);
+            }
+        }
+        let (spec, inner) = innermost(spec, args)?;
+        databases::check_version(shared, spec, inner)?;
+        if spec.group == Group::Scripting {
+            return Self::of_scripting(
+                shared,
+                database,
+                spec,
+                args.len() - inner.len(),
+                (caller, user, tracks),
+            );
+        }
+        if spec.group == Group::PubSub && spec.handler.may_write() && !has_several(shared) {
+            return Err(NOT_YET_PUBLISHED);
+        }
+        if !NAMING.contains(&spec.name) {
+            return Ok(Self::of_read(database));
+        }
+        command::check_databases(spec.name, inner, shared.config.load().limits.databases)?;
+        if has_several(shared) {
+            return Ok(Self { database: Some(database), ..Self::default() });
+        }
+        command::check_databases(spec.name, inner, 1).map_err(|_| NOT_YET)?;
+        if spec.name == "swapdb" { Err(NOT_YET) } else { Ok(Self::default()) }
+    }
+
+    fn of_scripting(
+        shared: &Shared,
+        database: u8,
+        spec: &Spec,
+        at: usize,
+        (caller, user, tracks): (&Client, &SessionUser, bool),
+    ) -> Outcome<Self> {
+        if !has_several(shared) {
+            return Err(NOT_YET_KEPT);
+        }
+        let runs = scripting::is_run(spec.name) || script_reads_by_log(spec, user, tracks);
+        let script = runs.then(|| (at, terms(shared, caller, user).encode()));
+        Ok(Self { database: Some(database), script, ..Self::default() })
+    }
+
+    /// The context of a command that refers to no other database.
+    pub(crate) fn of_read(database: u8) -> Self {
+        Self { database: (database > 0).then_some(database), ..Self::default() }
+    }
+
+    /// Attributes the command to a connection.
+    pub(crate) fn by(self, author: Option<Attribution>) -> Self {
+        Self { author, ..self }
+    }
+
+    /// Attributes the command to a user, whose permissions are rechecked on apply if they have changed.
+    pub(crate) fn by_user(self, user: &SessionUser) -> Self {
+        Self { user: user.clone(), ..self }
+    }
+
+    /// Appends the command and its context to a proposal.
+    pub(crate) fn push(&self, commands: &mut CommandBuffer, args: &[&[u8]]) {
+        if self.script.is_none() && self.author.is_none() && self.user.is_none() {
+            return commands.push_in(self.database, args);
+        }
+        let prefix = prefix(&self.user, false, self.author);
+        let mut whole: Vec<&[u8]> = prefix.iter().map(|arg| &arg[..]).collect();
+        match &self.script {
+            Some((at, terms)) => {
+                let (before, script) = args.split_at((*at).min(args.len()));
+                whole.extend([before, &[SCRIPT.as_bytes(), terms], script].concat());
+            }
+            None => whole.extend(args),
+        }
+        // Every release that understands a prefix also understands database numbers.
+        let database = self.database.or((!prefix.is_empty()).then_some(0));
+        commands.push_in(database, &whole);
+    }
+}
+
+/// Whether a read-only script must go through the log. Only there are its user's permissions checked, and its tracked
+/// reads ordered against writes.
+pub(crate) fn script_reads_by_log(spec: &Spec, user: &SessionUser, tracks: bool) -> bool {
+    (user.is_some() || tracks) && scripting::is_reading_run(spec.name)
+}
+
+/// The arguments that attribute a logged command to its user and connection. With `checks`, permissions are checked on
+/// apply even if they have not changed.
+pub(crate) fn prefix(user: &SessionUser, checks: bool, author: Option<Attribution>) -> Vec<Bytes> {
+    let of_one = |user| if checks { acl::prefix_to_check(user) } else { acl::prefix(user) };
+    let of_user = user.iter().flat_map(|user| of_one(user));
+    of_user.chain(author.into_iter().flat_map(Attribution::prefix)).collect()
+}
+
+/// Gives this node's limits to the read-only scripts of a transaction whose reply every node stores. Each node would
+/// otherwise run them under its own limits.
+pub(crate) fn with_script_limits(
+    shared: &Shared,
+    caller: &Client,
+    commands: &CommandBuffer,
+) -> Result<CommandBuffer, StorageError> {
+    let (mut limited, mut commands, mut args) = (CommandBuffer::default(), commands.commands(), Vec::new());
+    while commands.next_into(&mut args)? {
+        let is_script = command::resolve(&args).is_ok_and(|spec| scripting::is_reading_run(spec.name));
+        // The scripts of a restricted user have their limits already.
+        let script = is_script.then(|| (0, terms(shared, caller, &None).encode()));
+        LogContext { database: commands.database(), script, ..LogContext::default() }
+            .push(&mut limited, &args);
+    }
+    Ok(limited)
+}
+
+/// The limits and context for a script that is proposed now.
+fn terms(shared: &Shared, caller: &Client, user: &SessionUser) -> ScriptContext {
+    let limits = &shared.config.load().limits;
+    ScriptContext {
+        databases: limits.databases,
+        instructions: limits.script_instructions,
+        memory: limits.script_memory as u64,
+        version: shared.cluster_version(),
+        is_full: shared.eviction.is_full() || shared.handle.room() != raft::Room::Enough,
+        origin: origin_of(caller.id),
+        user: user.clone(),
+    }
+}
+
+/// Unwraps nested commands, such as `RAFT.IF`, down to the innermost one.
+fn innermost<'a, 'b>(mut spec: &'static Spec, mut args: &'a [&'b [u8]]) -> Outcome<InnerCall<'a, 'b>> {
+    while let Some(nested) = command::nested_call(spec, args)? {
+        (spec, args) = nested;
+    }
+    Ok((spec, args))
+}

@@ -1,0 +1,106 @@
+//! The connection to the target of `MIGRATE`.
+//!
+//! The target is untrusted. Every command sent to it has a single-line reply, so only one line of at most
+//! [`MAX_REPLY_BYTES`] bytes is read per command.
+
+use std::io;
+use std::time::Duration;
+
+use adapter::error::Outcome;
+use adapter::{Reply, Stop};
+use bytes::Bytes;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::request::Request;
+use crate::resp::Output;
+use crate::resp::output::SLICES;
+use crate::resp::reply::{Protocol, encode};
+
+const NOT_CONNECTED: Stop = Stop::text("IOERR error or timeout connecting to the client");
+const NOT_SENT: Stop = Stop::text("IOERR error or timeout writing to target instance");
+const NOT_ANSWERED: Stop = Stop::text("IOERR error or timeout reading to target instance");
+
+/// The maximum length of a reply, including its type byte and CRLF.
+const MAX_REPLY_BYTES: u64 = 1024;
+
+/// A connection to the target.
+pub(super) struct Target {
+    stream: BufReader<TcpStream>,
+    /// The timeout of each read and write.
+    patience: Duration,
+}
+
+/// The target's reply to a command.
+pub(super) enum Answer {
+    /// A status reply.
+    Done,
+    /// An error, without its leading `-`.
+    Refused(String),
+}
+
+impl Target {
+    /// Connects, authenticates and selects the database.
+    pub(super) async fn connect(request: &Request<'_>) -> Outcome<Self> {
+        let host = String::from_utf8_lossy(request.host);
+        let port = std::str::from_utf8(request.port).ok().and_then(|port| port.parse::<u16>().ok());
+        let connecting = TcpStream::connect((&*host, port.ok_or(NOT_SENT)?));
+        let stream = match timeout(request.timeout, connecting).await {
+            Ok(Ok(stream)) => stream,
+            // Redis reports a refused connection as a write error.
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => return Err(NOT_SENT),
+            _ => return Err(NOT_CONNECTED),
+        };
+        stream.set_nodelay(true).map_err(|_| NOT_CONNECTED)?;
+        let mut target = Self { stream: BufReader::new(stream), patience: request.timeout };
+        if !request.credentials.is_empty() {
+            target.call(&[&[&b"AUTH"[..]], &request.credentials[..]].concat()).await?;
+        }
+        target.call(&[b"SELECT", request.database.to_string().as_bytes()]).await?;
+        Ok(target)
+    }
+
+    /// Sends a setup command, and fails unless the target accepts it.
+    async fn call(&mut self, args: &[&[u8]]) -> Outcome<()> {
+        self.send(args.iter().map(|arg| Bytes::copy_from_slice(arg)).collect()).await?;
+        match self.answer().await? {
+            Answer::Done => Ok(()),
+            Answer::Refused(error) => {
+                Err(Stop::say(format!("ERR Target instance replied with error: {error}")))
+            }
+        }
+    }
+
+    /// Sends a command. It has the same encoding as an array reply, so large arguments are not copied.
+    pub(super) async fn send(&mut self, args: Vec<Bytes>) -> Outcome<()> {
+        let mut output = Output::default();
+        encode(&Reply::bulks(args), Protocol::Resp2, &mut output);
+        while !output.is_empty() {
+            let mut slices = [io::IoSlice::new(&[]); SLICES];
+            let count = output.slices(&mut slices);
+            let writing = self.stream.write_vectored(&slices[..count]);
+            match timeout(self.patience, writing).await {
+                Ok(Ok(sent @ 1..)) => output.advance(sent),
+                _ => return Err(NOT_SENT),
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the reply to the oldest outstanding command.
+    pub(super) async fn answer(&mut self) -> Outcome<Answer> {
+        let mut line = Vec::new();
+        let mut limited = (&mut self.stream).take(MAX_REPLY_BYTES);
+        let reading = limited.read_until(b'\n', &mut line);
+        match timeout(self.patience, reading).await {
+            Ok(Ok(_)) => {}
+            _ => return Err(NOT_ANSWERED),
+        }
+        match line.strip_suffix(b"\r\n") {
+            Some([b'+', ..]) => Ok(Answer::Done),
+            Some([b'-', error @ ..]) => Ok(Answer::Refused(String::from_utf8_lossy(error).into_owned())),
+            _ => Err(NOT_ANSWERED),
+        }
+    }
+}

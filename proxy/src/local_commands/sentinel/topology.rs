@@ -1,0 +1,74 @@
+//! The cluster as a Sentinel describes it. No other node is asked: Sentinel clients have very short timeouts.
+
+use std::net::SocketAddr;
+
+use raft::proxies::LeaderPlace;
+use raft::status::MemberStatus;
+use raft::types::NodeId;
+
+use crate::local_commands::redis_cluster::map::{ClusterNode, entry};
+use crate::shared::Shared;
+
+/// The members and the leader, from this node's local state.
+#[derive(Clone, Debug)]
+pub(super) struct Topology {
+    pub(super) me: NodeId,
+    pub(super) term: u64,
+    pub(super) quorum: usize,
+    /// None during an election, and without a majority.
+    pub(super) leader: Option<NodeId>,
+    /// The members whose addresses are known.
+    pub(super) nodes: Vec<ClusterNode>,
+}
+
+impl Topology {
+    /// `local` is this node's address for clients, in case it listens on all addresses and advertises none.
+    pub(super) fn now(shared: &Shared, local: SocketAddr) -> Self {
+        let handle = &shared.handle;
+        let (status, health, mut members) = (handle.status(), handle.health_view(), handle.roster());
+        if members.is_empty() {
+            let (raft, resp) = (String::new(), status.resp.clone());
+            members.push(MemberStatus {
+                id: status.id,
+                voter: true,
+                raft,
+                resp,
+                connected_ms: 0,
+                node: None,
+            });
+        }
+        let known = *handle.proxies().leader().borrow();
+        let leader = match known.place {
+            LeaderPlace::Here => Some(status.id),
+            LeaderPlace::Member(leader) => Some(leader),
+            LeaderPlace::Nowhere => None,
+        };
+        let leader = leader.filter(|_| handle.proxies().has_majority());
+        let node = |member: &MemberStatus| {
+            let is_down = health.members.iter().any(|other| other.id == member.id && other.state.is_down());
+            ClusterNode {
+                is_up: !is_down || leader == Some(member.id),
+                ..entry(&status.cluster_id, member, status.id, local)
+            }
+        };
+        let nodes = members.iter().map(node).filter(|node| node.place.port != 0).collect();
+        let quorum = members.iter().filter(|member| member.voter).count() / 2 + 1;
+        Self { me: status.id, term: known.term, quorum, leader, nodes }
+    }
+
+    pub(super) fn node(&self, id: NodeId) -> Option<&ClusterNode> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    pub(super) fn master(&self) -> Option<&ClusterNode> {
+        self.node(self.leader?)
+    }
+
+    pub(super) fn replicas(&self) -> impl Iterator<Item = &ClusterNode> {
+        self.nodes.iter().filter(|node| Some(node.id) != self.leader)
+    }
+
+    pub(super) fn peers(&self) -> impl Iterator<Item = &ClusterNode> {
+        self.nodes.iter().filter(|node| node.id != self.me)
+    }
+}

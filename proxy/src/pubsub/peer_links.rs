@@ -1,0 +1,180 @@
+//! Forwards Pub/Sub messages and queries to the other members.
+//!
+//! Each member has one queue and at most one request in flight, which carries everything queued when it started. So
+//! messages arrive in order, and a burst needs few requests. Publishers stop waiting for a slow or dead member until it
+//! responds again. Delivery is at most once: a failed request is not retried.
+
+use std::collections::HashMap;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use metrics::Counter;
+use raft::Handle;
+use raft::types::NodeId;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::peer_request::{Answer, Call, PeerRequest};
+use crate::cluster::respondent::{self, Topic};
+
+/// After this long without a response, publishers stop waiting for a member until it responds again.
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(1);
+/// The base timeout of a request. It grows by one second per `BYTES_A_SECOND` of payload.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const BYTES_A_SECOND: usize = 4 << 20;
+/// The delay after a failed request.
+const PAUSE: Duration = Duration::from_millis(50);
+/// The size limit of a member's queue. Further messages are dropped, but an empty queue accepts one of any size.
+const MAX_QUEUE_BYTES: usize = 32 << 20;
+
+/// The links to all other members.
+pub(super) struct PeerLinks {
+    handle: Handle,
+    /// A random id that distinguishes this process from earlier runs of the node.
+    process: u64,
+    links: Mutex<HashMap<NodeId, Link>>,
+    lost: Counter,
+}
+
+/// The queue and sender task for one member. Dropping it stops the task.
+struct Link {
+    queue: Arc<Queue>,
+    _task: AbortOnDropHandle<()>,
+}
+
+/// The calls that wait to be sent to a member.
+struct Queue {
+    waiting: Mutex<Waiting>,
+    added: Notify,
+    lost: Counter,
+}
+
+#[derive(Default)]
+struct Waiting {
+    calls: Vec<Call>,
+    /// The response channel of each call, if its caller is still waiting.
+    askers: Vec<Option<oneshot::Sender<Answer>>>,
+    bytes: usize,
+    /// The log index that the member applies first.
+    after: u64,
+    /// Whether the member's last response was late or missing.
+    is_silent: bool,
+}
+
+impl PeerLinks {
+    pub(super) fn new(handle: Handle) -> Self {
+        let lost = metrics::counter!("raft_proxy_pubsub_lost_total");
+        Self { handle, process: rand::random(), links: Mutex::default(), lost }
+    }
+
+    /// Queues a call for every other member. Returns response channels for the responsive ones.
+    pub(super) fn ask(&self, call: &Call, after: u64) -> Vec<oneshot::Receiver<Answer>> {
+        let members = self.handle.others();
+        if members.is_empty() {
+            return Vec::new();
+        }
+        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        if links.len() > members.len() {
+            links.retain(|member, _| members.contains(member));
+        }
+        let ask =
+            |member| links.entry(member).or_insert_with(|| self.link(member)).queue.add(call.clone(), after);
+        members.into_iter().filter_map(ask).collect()
+    }
+
+    fn link(&self, member: NodeId) -> Link {
+        let queue =
+            Arc::new(Queue { waiting: Mutex::default(), added: Notify::new(), lost: self.lost.clone() });
+        let carry = carry(Arc::clone(&queue), self.handle.clone(), member, self.process);
+        Link { queue, _task: AbortOnDropHandle::new(tokio::spawn(carry)) }
+    }
+}
+
+impl Queue {
+    fn add(&self, call: Call, after: u64) -> Option<oneshot::Receiver<Answer>> {
+        let mut waiting = self.lock();
+        let size = call.size();
+        if !waiting.calls.is_empty() && waiting.bytes + size > MAX_QUEUE_BYTES {
+            self.lost.increment(1);
+            return None;
+        }
+        let (asker, answer) = if waiting.is_silent { None } else { Some(oneshot::channel()) }.unzip();
+        waiting.bytes += size;
+        waiting.after = waiting.after.max(after);
+        waiting.calls.push(call);
+        waiting.askers.push(asker);
+        drop(waiting);
+        self.added.notify_one();
+        answer
+    }
+
+    /// Waits until the queue is not empty, and takes its contents.
+    async fn take(&self) -> Waiting {
+        loop {
+            if let Some(waiting) = self.take_now() {
+                return waiting;
+            }
+            self.added.notified().await;
+        }
+    }
+
+    fn take_now(&self) -> Option<Waiting> {
+        let mut waiting = self.lock();
+        let is_silent = waiting.is_silent;
+        let next = || Waiting { is_silent, ..Waiting::default() };
+        (!waiting.calls.is_empty()).then(|| std::mem::replace(&mut *waiting, next()))
+    }
+
+    /// Marks the member as unresponsive, and releases the waiting callers.
+    fn give_up(&self) {
+        let mut waiting = self.lock();
+        waiting.is_silent = true;
+        waiting.askers.fill_with(|| None);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Sends a member's queued calls in batches, one request at a time.
+async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) {
+    for number in 1.. {
+        let Waiting { calls, mut askers, bytes, after, .. } = queue.take().await;
+        let count = calls.len();
+        // Writing to memory does not fail.
+        let question = postcard::to_allocvec(&PeerRequest { process, number, calls }).unwrap_or_default();
+        let patience = REQUEST_TIMEOUT + Duration::from_secs((bytes / BYTES_A_SECOND) as u64);
+        let question = match after {
+            0 => respondent::question(Topic::PubSub, &question),
+            index => respondent::question_after(Topic::PubSubAfter, index, &question),
+        };
+        let mut asked = pin!(handle.ask(member, question, patience));
+        let answer = match timeout(UNRESPONSIVE_AFTER, &mut asked).await {
+            Ok(answer) => answer,
+            Err(_) => {
+                queue.give_up();
+                askers.clear();
+                asked.await
+            }
+        };
+        let answers = answer.ok().and_then(|answer| postcard::from_bytes::<Vec<Answer>>(&answer).ok());
+        let Some(answers) = answers.filter(|answers| answers.len() == count) else {
+            tracing::debug!(member, count, "a member did not answer a Pub/Sub request");
+            queue.lost.increment(count as u64);
+            queue.give_up();
+            drop(askers);
+            sleep(PAUSE).await;
+            continue;
+        };
+        queue.lock().is_silent = false;
+        for (asker, answer) in askers.into_iter().zip(answers) {
+            if let Some(asker) = asker {
+                // The caller may have disconnected.
+                let _ = asker.send(answer);
+            }
+        }
+    }
+}

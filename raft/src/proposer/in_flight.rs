@@ -1,0 +1,193 @@
+//! Tracks in-flight batches and derives the minimum size of the next one.
+//!
+//! An entry has the same overhead on every node whether it holds one command or fifty, and a synchronous client sends
+//! its next write as soon as it has a reply. So with many writers, only a sizeable batch is dispatched while another is
+//! in flight, and after a batch completes, the next lingers briefly for its clients to return. All writers then share
+//! one entry instead of alternating in two or three cohorts. If they do not return in time, lingering backs off, and
+//! meanwhile the next batch only has to match the average size in flight. Groups above [`LARGE`] are not counted, since
+//! they run concurrently with all others.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::LARGE;
+use super::queue::Pending;
+
+/// The number of pending groups from which batches linger.
+const MIN_LINGER_GROUPS: usize = 4;
+/// A batch of this many bytes does not linger: its commands cost far more than the entry's overhead.
+const LARGE_ENOUGH: usize = 16 << 10;
+/// The maximum linger time. With idle CPUs, clients return within a fraction of it.
+const MAX_LINGER: Duration = Duration::from_millis(1);
+/// A batch that is in flight for this long may be lost, and no longer delays the next.
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_millis(100);
+/// After `n` unsuccessful lingers in a row, `2^n` batches skip lingering. This caps `n`.
+const MAX_MISSES: u32 = 6;
+
+/// The in-flight batches of one route, and its linger state.
+#[derive(Debug, Default)]
+pub(super) struct InFlight(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    count: usize,
+    bytes: usize,
+    /// When the in-flight batches stop delaying the next.
+    given_up: Option<Instant>,
+    /// Set while the next batch lingers for the clients of the last one.
+    gathering: Option<Linger>,
+    /// The number of batches to dispatch before lingering again.
+    skips: u32,
+    /// The number of consecutive unsuccessful lingers.
+    misses: u32,
+}
+
+/// The next batch lingers until it has `bytes`, or at most until `until`.
+#[derive(Clone, Copy, Debug)]
+struct Linger {
+    bytes: usize,
+    until: Instant,
+}
+
+impl State {
+    /// When the minimum batch size expires; `None` if there is no minimum.
+    fn until(&self, now: Instant) -> Option<Instant> {
+        let until = match self.count {
+            0 => self.gathering.map(|gathering| gathering.until),
+            _ => self.given_up,
+        };
+        until.filter(|until| *until > now)
+    }
+}
+
+impl InFlight {
+    /// Records the dispatch of a batch.
+    pub(super) fn begin(&self, bytes: usize, now: Instant) {
+        if bytes > LARGE {
+            return;
+        }
+        let mut state = self.lock();
+        state.count += 1;
+        state.bytes += bytes;
+        state.given_up = Some(now + STALL_TIMEOUT);
+        match state.gathering.take() {
+            Some(gathering) if bytes < gathering.bytes => {
+                state.misses = (state.misses + 1).min(MAX_MISSES);
+                state.skips = 1 << state.misses;
+            }
+            Some(_) => state.misses = 0,
+            None => state.skips = state.skips.saturating_sub(1),
+        }
+    }
+
+    /// Records the completion of a batch. `pending` must still include it.
+    pub(super) fn end(&self, bytes: usize, pending: Pending, now: Instant) {
+        if bytes > LARGE {
+            return;
+        }
+        let mut state = self.lock();
+        state.count -= 1;
+        state.bytes -= bytes;
+        if state.count == 0 && state.skips == 0 && pending.groups >= MIN_LINGER_GROUPS {
+            // Wait for only three quarters, so that stragglers do not delay the rest.
+            let bytes = (pending.bytes / 4 * 3).min(LARGE_ENOUGH);
+            state.gathering = Some(Linger { bytes, until: now + MAX_LINGER });
+        }
+    }
+
+    /// The minimum bytes of a batch dispatched at `now`.
+    pub(super) fn enough(&self, pending: Pending, now: Instant) -> usize {
+        let state = self.lock();
+        if state.until(now).is_none() {
+            return 0;
+        }
+        match state.bytes.checked_div(state.count) {
+            Some(usual) if state.skips == 0 && pending.groups >= MIN_LINGER_GROUPS => usual.max(LARGE_ENOUGH),
+            Some(usual) => usual,
+            None => state.gathering.map_or(0, |gathering| gathering.bytes),
+        }
+    }
+
+    /// When the minimum batch size expires; `None` if there is no minimum.
+    pub(super) fn until(&self, now: Instant) -> Option<Instant> {
+        self.lock().until(now)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Pending groups of 100 bytes each.
+    fn writers(groups: usize) -> Pending {
+        Pending { groups, bytes: groups * 100 }
+    }
+
+    #[test]
+    fn few_writers_do_not_linger() {
+        let (under_way, now) = (InFlight::default(), Instant::now());
+        assert_eq!(under_way.enough(writers(1), now), 0);
+        under_way.begin(100, now);
+        assert_eq!(under_way.enough(writers(2), now), 100, "one beside the other");
+        under_way.end(100, writers(2), now);
+        assert_eq!(under_way.enough(writers(1), now), 0);
+    }
+
+    #[test]
+    fn many_writers_linger_to_share_an_entry() {
+        let (under_way, now) = (InFlight::default(), Instant::now());
+        under_way.begin(2000, now);
+        assert_eq!(under_way.enough(writers(40), now), LARGE_ENOUGH);
+        under_way.end(2000, writers(40), now);
+        assert_eq!(under_way.enough(writers(20), now), 3000);
+        assert_eq!(under_way.until(now), Some(now + MAX_LINGER));
+        assert_eq!(under_way.enough(writers(20), now + MAX_LINGER), 0);
+        assert_eq!(under_way.until(now + MAX_LINGER), None);
+    }
+
+    #[test]
+    fn unsuccessful_lingering_backs_off_exponentially() {
+        let (under_way, now) = (InFlight::default(), Instant::now());
+        let mut waits = Vec::new();
+        for n in 0..200 {
+            under_way.begin(400, now);
+            under_way.end(400, writers(8), now);
+            if under_way.until(now).is_some() {
+                waits.push(n);
+            }
+        }
+        assert_eq!(waits, [0, 3, 8, 17, 34, 67, 132, 197]);
+        // Once the writers return in time, every batch lingers again.
+        for _ in 0..2 * (1 << MAX_MISSES) {
+            under_way.begin(800, now);
+            under_way.end(800, writers(8), now);
+        }
+        under_way.begin(800, now);
+        assert_eq!(under_way.enough(writers(8), now), LARGE_ENOUGH);
+        under_way.end(800, writers(8), now);
+        assert!(under_way.until(now).is_some());
+    }
+
+    #[test]
+    fn a_large_group_does_not_delay_others() {
+        let (under_way, now) = (InFlight::default(), Instant::now());
+        under_way.begin(LARGE + 1, now);
+        assert_eq!(under_way.enough(writers(8), now), 0);
+        under_way.end(LARGE + 1, writers(8), now);
+        assert_eq!(under_way.until(now), None);
+    }
+
+    #[test]
+    fn a_lost_batch_delays_others_only_briefly() {
+        let (under_way, now) = (InFlight::default(), Instant::now());
+        under_way.begin(800, now);
+        assert!(under_way.enough(writers(8), now) > 0);
+        assert_eq!(under_way.enough(writers(8), now + STALL_TIMEOUT), 0);
+    }
+}
