@@ -31,6 +31,10 @@ pub fn take_over(config: &mut ClusterConfig, wanted: &ClusterConfig) -> Changes 
             Err(wanted) => changes.refused.push(format!("{} (it must be {wanted})", option.name())),
         }
     }
+    let name = config.storage.kind.name();
+    if config.storage.tables.get(name) != wanted.storage.tables.get(name) {
+        changes.refused.push(format!("storage.{name} (it is passed to the storage at startup)"));
+    }
     changes
 }
 

@@ -21,6 +21,7 @@ pub fn check(loaded: &Loaded) -> Result<(), ConfigError> {
     encryption(loaded)?;
     files(loaded)?;
     crate::backup::check(loaded)?;
+    crate::plugin::check(loaded)?;
     if loaded.config.cluster.enabled { membership(loaded) } else { Ok(()) }
 }
 

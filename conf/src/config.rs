@@ -288,6 +288,8 @@ pub enum StorageKind {
     Kiwi,
     /// Memory only; for tests.
     Memory,
+    /// A storage that the program has registered under this name.
+    Plugin(&'static str),
 }
 
 impl StorageKind {
@@ -297,6 +299,7 @@ impl StorageKind {
             Self::Embedded => "embedded",
             Self::Kiwi => "kiwi",
             Self::Memory => "memory",
+            Self::Plugin(name) => name,
         }
     }
 }
@@ -306,6 +309,8 @@ impl StorageKind {
 pub struct Storage {
     /// The storage backend.
     pub kind: StorageKind,
+    /// The tables of plug-in storages, by name.
+    pub tables: toml::Table,
     /// The block cache of the embedded engine, bytes.
     pub block_cache_bytes: usize,
     /// The record cache of the embedded engine, bytes.

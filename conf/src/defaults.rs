@@ -100,6 +100,7 @@ impl Default for Storage {
     fn default() -> Self {
         Self {
             kind: StorageKind::Embedded,
+            tables: toml::Table::new(),
             block_cache_bytes: 256 * MIB,
             record_cache_bytes: 128 * MIB,
             write_buffer_bytes: 64 * MIB,

@@ -5,6 +5,7 @@
 //! | [`output_limits`], [`keyspace_events`] | options in Redis's syntax |
 //! | [`redis_parameters`] | Redis parameters without a matching option |
 //! | [`member`], [`memory_bound`], [`consistency`], [`tls`] | structured values |
+//! | [`plugin`] | the names and tables of plug-in storages |
 //! | [`backup`] | the options of scheduled backups |
 //! | [`source`] | the options of `REPLICAOF` |
 //! | [`config`], [`defaults`] | the validated configuration and its defaults |
@@ -43,6 +44,7 @@ pub mod memory_bound;
 pub mod options;
 pub mod origin;
 pub mod output_limits;
+pub mod plugin;
 pub mod redis_parameters;
 pub mod reference;
 pub mod rewrite;

@@ -2,15 +2,16 @@
 
 use std::path::Path;
 
+use serde::de::{Deserialize, IntoDeserializer};
 use toml::de::{DeTable, DeValue};
 
-use crate::error::ConfigError;
+pub use crate::error::ConfigError;
 use crate::expected::Expected;
-use crate::loaded::Loaded;
+pub use crate::loaded::Loaded;
 use crate::options::{self, ConfigOption, Form, OPTIONS, SECTIONS};
-use crate::origin::Origin;
+pub use crate::origin::Origin;
 use crate::suggestion::unknown;
-use crate::{check, lints, syntax};
+use crate::{check, lints, plugin, syntax};
 
 /// Loads and checks a configuration.
 ///
@@ -71,6 +72,14 @@ fn read_file(loaded: &mut Loaded, path: &Path, text: &str) -> Result<(), ConfigE
         };
         for (key, value) in keys {
             let origin = at(key.span().start);
+            if name == "storage" && plugin::is_declared(key.get_ref()) {
+                let table = toml::Table::deserialize(value.clone().into_deserializer());
+                let table = table.map_err(|error| {
+                    ConfigError::at(&origin, format!("storage.{key}: {}", error.message()))
+                })?;
+                loaded.set_table(key.get_ref(), table, origin);
+                continue;
+            }
             let Some(option) = options::find(name, key.get_ref()) else {
                 let known = OPTIONS.iter().filter(|option| option.section == name).map(|option| option.key);
                 return Err(ConfigError::at(

@@ -115,6 +115,12 @@ impl Loaded {
         })
     }
 
+    /// Sets the table of a plug-in storage.
+    pub(crate) fn set_table(&mut self, name: &str, table: toml::Table, origin: Origin) {
+        self.config.storage.tables.insert(name.to_owned(), table.into());
+        self.origins.insert(format!("storage.{name}"), origin);
+    }
+
     fn assign(&mut self, option: &ConfigOption, text: &str, origin: Origin) -> Result<(), Expected> {
         let warning = lints::warning(option, text, &origin, &(option.get)(&self.config));
         let text = if lints::is_ambiguous_removal(option, text) { "0" } else { text };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::config::{
-    ClusterConfig, DebugCommands, Durability, FailureReplies, LogFormat, RedisMode, Routing, StorageKind,
+    ClusterConfig, DebugCommands, Durability, FailureReplies, LogFormat, RedisMode, Routing,
 };
 use crate::consistency::Consistency;
 use crate::eviction::EvictionPolicy;
@@ -479,7 +479,7 @@ pub static OPTIONS: &[ConfigOption] = &[
     option!("storage" "kind", "embedded | kiwi | memory", "one of the three", Text,
         "The storage: RocksDB inside the proxy, a Kiwi server, or memory only (for tests: the data is rebuilt from the log after a restart).",
         |c| c.storage.kind.name().to_owned(),
-        |c, t| put(&mut c.storage.kind, one_of(t, &[("embedded", StorageKind::Embedded), ("kiwi", StorageKind::Kiwi), ("memory", StorageKind::Memory)]))),
+        |c, t| put(&mut c.storage.kind, one_of(t, &crate::plugin::kinds()))),
     option!("storage" "block_cache_bytes", "size", "1MiB to 1024GiB", Text,
         "The block cache of the embedded engine, or of the index for Kiwi.",
         |c| value::write_size(c.storage.block_cache_bytes as u64),

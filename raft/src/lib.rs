@@ -80,6 +80,7 @@ pub use node::{Node, StartError};
 pub use report::{logger, observer, status};
 pub use standalone::Standalone;
 pub use task::boxed;
+pub use task::spawn::spawn;
 pub use types::TypeConfig;
 
 // Paths of earlier releases.

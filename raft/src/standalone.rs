@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use adapter::snapshot::{Digest, Origin};
-use adapter::{Adapter, Batch, CommandBuffer, Position, Run};
+use adapter::{Adapter, Batch, CommandBuffer, Location, Position, Run};
 use bytes::Bytes;
-use conf::{Consistency, Live, StorageKind};
+use conf::{Consistency, Live};
 use tokio::sync::OwnedRwLockWriteGuard;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -20,8 +20,9 @@ use crate::apply::committed::Committed;
 use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::dedup::Ticket;
 use crate::disk_space::{self, DiskSpace, Room};
-use crate::failure;
-use crate::handle::{Change, ChangeError, Handle, Lead, ProposeError, ReadError, Service};
+use crate::handle::{
+    AdminService, BackupService, Change, ChangeError, DataService, Handle, Lead, ProposeError, ReadError,
+};
 use crate::health::alarms::{Alarms, Kind};
 use crate::health::{HealthView, MemberHealth, MemberState};
 use crate::network::proxies::{Proxies, Unanswered};
@@ -35,7 +36,7 @@ use crate::task::boxed::Boxed;
 use crate::time::aligned_tick::beat;
 use crate::time::log_clock::LogClock;
 use crate::types::NodeId;
-use crate::version;
+use crate::{failure, version};
 
 /// The interval for polling the applied index.
 const APPLY_PAUSE: Duration = Duration::from_millis(2);
@@ -70,11 +71,11 @@ impl Standalone {
             upkeep::keep_offset(Arc::clone(&adapter), Arc::clone(&proposer), Arc::clone(&clock), || true);
         let id = standalone_id(&config.load());
         let tasks = vec![
-            AbortOnDropHandle::new(tokio::spawn(disk)),
-            AbortOnDropHandle::new(tokio::spawn(offset)),
-            AbortOnDropHandle::new(tokio::spawn(Arc::clone(&proposer).run())),
-            AbortOnDropHandle::new(tokio::spawn(expire)),
-            AbortOnDropHandle::new(tokio::spawn(watch_clock(id, Arc::clone(&clock)))),
+            AbortOnDropHandle::new(crate::spawn(disk)),
+            AbortOnDropHandle::new(crate::spawn(offset)),
+            AbortOnDropHandle::new(crate::spawn(Arc::clone(&proposer).run())),
+            AbortOnDropHandle::new(crate::spawn(expire)),
+            AbortOnDropHandle::new(crate::spawn(watch_clock(id, Arc::clone(&clock)))),
         ];
         let started = Instant::now();
         let (backups, tasks) = (Backups::new(&config.load().node.data_dir), Mutex::new(tasks));
@@ -106,7 +107,7 @@ async fn watch_clock(id: NodeId, clock: Arc<LogClock>) {
 
 /// Keeps the disk reserve, and reclaims the space of deleted data while the disk is full.
 async fn watch_disk(config: Live, space: Arc<DiskSpace>, alarms: Arc<Alarms>, adapter: Arc<dyn Adapter>) {
-    while config.load().storage.kind != StorageKind::Memory {
+    while adapter::location(&config.load()) != Location::Volatile {
         space.measure(&config, &*adapter).await;
         alarms.set(Kind::DiskFull, space.alarm());
         beat(disk_space::INTERVAL).await;
@@ -185,7 +186,7 @@ struct StandaloneService {
     tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
-impl Service for StandaloneService {
+impl DataService for StandaloneService {
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
         Box::pin(self.proposer.propose(commands))
     }
@@ -231,7 +232,7 @@ impl Service for StandaloneService {
 
     fn wait_synced(&self, index: u64, timeout: Duration) -> Boxed<'_, bool> {
         // In standalone mode, a persistent storage syncs each batch to its own log before the reply.
-        let kept = self.config.load().storage.kind != StorageKind::Memory;
+        let kept = adapter::location(&self.config.load()) != Location::Volatile;
         Box::pin(async move { kept && self.wait_applied(index, timeout).await })
     }
 
@@ -259,6 +260,12 @@ impl Service for StandaloneService {
         Box::pin(std::future::ready(Err(Unanswered::NotSent)))
     }
 
+    fn lead(&self) -> Lead {
+        Lead::Here
+    }
+}
+
+impl AdminService for StandaloneService {
     fn status(&self) -> NodeStatus {
         let applied = self.adapter.applied().position.index;
         let config = self.config.load();
@@ -315,42 +322,6 @@ impl Service for StandaloneService {
         self.members()
     }
 
-    fn lead(&self) -> Lead {
-        Lead::Here
-    }
-
-    fn make_snapshot(&self) -> Boxed<'_, ()> {
-        // There is no log to compact.
-        Box::pin(std::future::ready(()))
-    }
-
-    fn save(&self) -> Boxed<'_, bool> {
-        Box::pin(async {
-            let activity = self.adapter.listeners().activity();
-            let changes = activity.changes();
-            let flushed = self.adapter.flush().await;
-            if let Err(error) = &flushed {
-                tracing::error!(%error, "the storage could not be flushed");
-                return false;
-            }
-            note_saved(activity, changes);
-            true
-        })
-    }
-
-    fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
-        Box::pin(self.checkpointer.digest_at(index, self.config.load().raft.request_timeout))
-    }
-
-    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
-        // Writes are acknowledged after they are applied, so the snapshot includes all of them.
-        Box::pin(async { self.backups.begin(self.checkpointer.snapshot().await?, Origin::anywhere()) })
-    }
-
-    fn backups(&self) -> &Backups {
-        &self.backups
-    }
-
     fn change_membership(&self, _: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
         no_cluster()
     }
@@ -385,6 +356,40 @@ impl Service for StandaloneService {
             }
             self.adapter.close().await;
         })
+    }
+}
+
+impl BackupService for StandaloneService {
+    fn make_snapshot(&self) -> Boxed<'_, ()> {
+        // There is no log to compact.
+        Box::pin(std::future::ready(()))
+    }
+
+    fn save(&self) -> Boxed<'_, bool> {
+        Box::pin(async {
+            let activity = self.adapter.listeners().activity();
+            let changes = activity.changes();
+            let flushed = self.adapter.flush().await;
+            if let Err(error) = &flushed {
+                tracing::error!(%error, "the storage could not be flushed");
+                return false;
+            }
+            note_saved(activity, changes);
+            true
+        })
+    }
+
+    fn digest_at(&self, index: u64) -> Boxed<'_, Result<Digest, DigestError>> {
+        Box::pin(self.checkpointer.digest_at(index, self.config.load().raft.request_timeout))
+    }
+
+    fn begin_backup(&self) -> Boxed<'_, Result<StartedBackup, TakeError>> {
+        // Writes are acknowledged after they are applied, so the snapshot includes all of them.
+        Box::pin(async { self.backups.begin(self.checkpointer.snapshot().await?, Origin::anywhere()) })
+    }
+
+    fn backups(&self) -> &Backups {
+        &self.backups
     }
 }
 

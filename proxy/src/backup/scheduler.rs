@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use adapter::Backoff;
 use adapter::command::wall_clock;
 use conf::backup::Backup;
 use conf::{ClusterConfig, Consistency};
@@ -176,9 +177,9 @@ impl Scheduler {
             tracing::warn!(%error, "a backup task has failed, and will be retried");
             *slot(&mut self.status.lock()) = error.0;
         }
-        let pause = FIRST_RETRY.saturating_mul(1 << (*failures).min(16)).min(interval);
-        self.pause(pause.clamp(FIRST_RETRY, LAST_RETRY), &Notify::new()).await;
         *failures = failures.saturating_add(1);
+        let backoff = Backoff::new(FIRST_RETRY, interval.clamp(FIRST_RETRY, LAST_RETRY));
+        self.pause(backoff.after(*failures), &Notify::new()).await;
     }
 
     /// Copies the leader's status, and keeps the log that it has not archived: this node may lead next.

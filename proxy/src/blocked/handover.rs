@@ -35,7 +35,7 @@ impl Blocked {
                 None => Some(Vec::new()),
             };
             match offers {
-                Some(offers) => drop(tokio::spawn(Arc::clone(&self).hand_over(key, offers))),
+                Some(offers) => drop(raft::spawn(Arc::clone(&self).hand_over(key, offers))),
                 None => self.queue.done(key, false),
             }
         }
@@ -85,7 +85,7 @@ impl Blocked {
 
     fn try_again_later(self: &Arc<Self>, offer: &Offer) {
         let (this, node) = (Arc::downgrade(self), offer.node);
-        tokio::spawn(async move {
+        raft::spawn(async move {
             tokio::time::sleep(NODE_RETRY_DELAY).await;
             if let Some(this) = this.upgrade() {
                 this.queue.try_node_again(node);

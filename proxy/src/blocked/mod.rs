@@ -42,22 +42,22 @@ use std::sync::{Arc, Mutex};
 
 use adapter::Reply;
 use adapter::command::blocking::Wait;
-use bytes::Bytes;
-use raft::Handle;
-use raft::boxed::Boxed;
-use raft::types::NodeId;
-use tokio::sync::{Notify, watch};
-use tokio_util::task::{AbortOnDropHandle, TaskTracker};
-
-use crate::clients::Client;
 pub(crate) use barrier::{BlockedKeys, KeyHash, key_hash};
+use bytes::Bytes;
 use message::PeerRequest;
 pub(crate) use put_back::Pop;
 use queue::Queue;
+use raft::Handle;
+use raft::boxed::Boxed;
+use raft::types::NodeId;
 use readers::Readers;
+use tokio::sync::{Notify, watch};
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 pub(crate) use waiters::Waiting;
 use waiters::{Waiter, Waiters};
 use wind_down::WindDown;
+
+use crate::clients::Client;
 
 /// This node's blocked clients and, on the leader, the cluster-wide queue.
 pub(crate) struct Blocked {
@@ -106,7 +106,7 @@ impl Blocked {
 
     /// Spawns the tasks that register and serve blocked clients. Dropping the handles stops them.
     pub(crate) fn start(self: &Arc<Self>) -> [AbortOnDropHandle<()>; 2] {
-        let spawn = |task| AbortOnDropHandle::new(tokio::spawn(task));
+        let spawn = |task| AbortOnDropHandle::new(raft::spawn(task));
         let (registering, serving) = (Arc::clone(self), Arc::clone(self));
         let registering: Boxed<'static, ()> = Box::pin(registering.register_all());
         [spawn(registering), spawn(Box::pin(serving.serve_all()))]
@@ -161,7 +161,7 @@ impl Blocked {
             Some(PeerRequest::Wait(news)) => message::encode(&self.queue.register(Some(from), news)),
             Some(PeerRequest::Turn { process, key, ids }) if process == self.process => {
                 // Spawned so that the pops finish even if the leader cancels the request.
-                let taken = tokio::spawn(async move { self.take_turn(&key.into(), &ids).await });
+                let taken = raft::spawn(async move { self.take_turn(&key.into(), &ids).await });
                 message::encode(&taken.await.unwrap_or_default())
             }
             Some(PeerRequest::Turn { ids, .. }) => message::encode(&vec![message::Turn::Gone; ids.len()]),

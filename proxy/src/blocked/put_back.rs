@@ -35,7 +35,7 @@ impl Blocked {
         self.wind_down.note_pop();
         if outcome == Err(ProposeError::Unknown) {
             let (this, pops) = (Arc::downgrade(self), pops());
-            tokio::spawn(async move {
+            raft::spawn(async move {
                 let (Ok(Committed { replies, .. }), Some(this)) = (applied.await, this.upgrade()) else {
                     return;
                 };

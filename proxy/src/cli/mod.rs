@@ -49,6 +49,15 @@ pub fn main() -> ExitCode {
 
 /// Runs the command line and exits. Unlike a return from `main`, that is safe while threads use RocksDB.
 pub fn run_and_exit() -> ! {
+    // Only the `dist` profile aborts by itself. A node must not continue after one of its tasks has panicked.
+    if cfg!(panic = "unwind") {
+        let report = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            report(panic);
+            std::process::abort();
+        }));
+    }
+
     let code = exit_code();
     // At most a partial line is buffered, and the pipe may be closed.
     let _ = std::io::stdout().flush();

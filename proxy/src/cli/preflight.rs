@@ -3,8 +3,9 @@
 
 use std::io::ErrorKind;
 
+use adapter::Location;
 use adapter::acl::{DEFAULT, User};
-use conf::{ClusterConfig, ConfigError, Loaded, StorageKind, TlsMode, lints};
+use conf::{ClusterConfig, ConfigError, Loaded, TlsMode, lints};
 
 use super::exposed;
 use crate::users::Pending;
@@ -48,7 +49,7 @@ impl Preflight {
         for objection in objections {
             found.object(refuse, objection)?;
         }
-        if !config.cluster.enabled && config.storage.kind == StorageKind::Memory {
+        if !config.cluster.enabled && adapter::location(config) == Location::Volatile {
             // In-memory storage loses its users on every restart, so they are loaded from the file again.
             found.is_founder = true;
         }

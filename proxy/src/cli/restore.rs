@@ -3,9 +3,10 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use adapter::Location;
 use adapter::snapshot::Survey;
 use clap::ArgMatches;
-use conf::{ClusterConfig, StorageKind};
+use conf::ClusterConfig;
 use raft::backup::Origin;
 use raft::restore::{Restore, RestoreError};
 
@@ -29,10 +30,12 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     if let Some(dir) = args.get_one::<String>("dir") {
         config.node.data_dir = PathBuf::from(dir);
     }
-    if !config.cluster.enabled && config.storage.kind == StorageKind::Memory {
-        let why =
-            "a standalone node with storage.kind = \"memory\" keeps nothing, so there is nothing to restore";
-        return Err(Failure::Usage(why.to_owned()));
+    if !config.cluster.enabled && adapter::location(&config) == Location::Volatile {
+        let why = format!(
+            "a standalone node with storage.kind = {:?} keeps nothing, so there is nothing to restore",
+            config.storage.kind.name()
+        );
+        return Err(Failure::Usage(why));
     }
     let passphrase = read_passphrase(args)?;
     let (survey, length) = stream::check(path, passphrase.as_ref(), "checking")?;

@@ -28,13 +28,12 @@ use super::{private, reload, settings, stop, supervisor};
 use crate::audit::{Audit, Event, Kind, Outcome};
 use crate::config::reload::Reloader;
 use crate::http::Http;
-use crate::metrics;
 use crate::resources::available_memory::available;
 use crate::resources::caches;
 use crate::resources::descriptors::Descriptors;
 use crate::server::{DRAIN, Server};
-use crate::telemetry;
 use crate::users::Pending;
+use crate::{metrics, telemetry};
 
 /// How long background tasks may take to finish after the node has shut down.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -242,7 +241,7 @@ async fn serve(
     let backups = backups.map(|backups| backups.start(&server.shared()));
     let interval = config.log.performance_interval;
     let tell = metrics::performance::tell(registry, handle.clone(), interval);
-    let _telling = AbortOnDropHandle::new(tokio::spawn(tell));
+    let _telling = AbortOnDropHandle::new(raft::spawn(tell));
     // Clients are accepted while the node is joining its cluster, so that they can at least query its status.
     let mut arrived = Ok(());
     let (here, mut is_here) = watch::channel(false);
@@ -291,7 +290,7 @@ fn serve_http(
 ) -> Result<Option<AbortOnDropHandle<()>>, Failure> {
     let Some(listener) = listener else { return Ok(None) };
     let listener = tokio::net::TcpListener::from_std(listener).map_err(Failure::because("cannot listen"))?;
-    Ok(Some(AbortOnDropHandle::new(tokio::spawn(Arc::clone(http).run(listener)))))
+    Ok(Some(AbortOnDropHandle::new(raft::spawn(Arc::clone(http).run(listener)))))
 }
 
 /// Resolves at EOF on standard input. The reader thread is detached, because a blocking read cannot be cancelled.

@@ -51,7 +51,7 @@ impl Pause {
         let until = Instant::now() + lasts;
         if end.as_ref().is_none_or(|end| end.at < until) {
             let now = Arc::clone(&self.now);
-            let timer = tokio::spawn(async move {
+            let timer = raft::spawn(async move {
                 sleep_until(until).await;
                 now.send_replace(Paused::Nothing);
             });

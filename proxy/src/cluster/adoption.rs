@@ -89,7 +89,7 @@ impl Adoption {
 
 fn start(handle: Handle) -> watch::Receiver<Option<End>> {
     let (ended, end) = watch::channel(None);
-    tokio::spawn(async move {
+    raft::spawn(async move {
         let result = adopt(&handle).await;
         match &result {
             Ok(()) => tracing::info!("the storage's data was adopted"),

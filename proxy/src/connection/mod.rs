@@ -44,7 +44,9 @@ mod user;
 use std::sync::Arc;
 
 use adapter::Reply;
+pub(crate) use commands::time_slice::SliceQueue;
 use raft::listener::Slot;
+pub(crate) use serve::TOO_MANY;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::caller::Caller;
@@ -56,8 +58,6 @@ use self::socket::Socket;
 use self::store::Store;
 use crate::clients::Client;
 use crate::shared::Shared;
-pub(crate) use commands::time_slice::SliceQueue;
-pub(crate) use serve::TOO_MANY;
 
 /// A client's connection.
 pub struct Connection<S> {
@@ -94,3 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         self.socket.put(&self.caller, reply)
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use crate::session::Session;

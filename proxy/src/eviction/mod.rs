@@ -217,7 +217,7 @@ impl Eviction {
             for member in self.handle.others() {
                 if !hashes.is_empty() && leader != LeaderPlace::Member(member) {
                     let (handle, question) = (self.handle.clone(), question.clone());
-                    tokio::spawn(async move { handle.ask(member, question, WAIT_TIMEOUT).await });
+                    raft::spawn(async move { handle.ask(member, question, WAIT_TIMEOUT).await });
                 }
             }
             let verdict = match leader {

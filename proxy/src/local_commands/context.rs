@@ -5,13 +5,13 @@ use crate::session::Session;
 use crate::shared::Shared;
 
 /// The server and connection state available to a local command.
-pub(crate) struct Context<'a> {
+pub struct Context<'a> {
     /// The server.
-    pub(crate) shared: &'a Shared,
+    pub shared: &'a Shared,
     /// The connection's state.
-    pub(crate) session: &'a mut Session,
+    pub session: &'a mut Session,
     /// The connection's entry in the client registry.
-    pub(crate) client: &'a Client,
+    pub client: &'a Client,
 }
 
 impl Context<'_> {

@@ -4,8 +4,9 @@
 use adapter::command::attribution::Attribution;
 use adapter::command::scripting::calls::origin_of;
 use adapter::command::scripting::{self, SCRIPT, ScriptContext};
-use adapter::command::{self, Flags, Group, InnerCall, Spec, acl, once};
+use adapter::command::{self, Flags, Group, InnerCall, Spec, acl, once, revision};
 use adapter::error::Outcome;
+use adapter::version::WITH_CONDITIONAL_SCRIPT_LIMITS;
 use adapter::{CommandBuffer, Stop, StorageError};
 use bytes::Bytes;
 
@@ -71,15 +72,21 @@ impl LogContext {
                 return Err(EXEC_WITHOUT_MULTI);
             }
         }
+        let outer = spec;
         let (spec, inner) = innermost(spec, args)?;
         databases::check_version(shared, spec, inner)?;
         if spec.group == Group::Scripting {
+            // Every node runs a script inside `RAFT.IF`, and `RAFT.ONCE` stores its reply, so all need the same limits.
+            let is_conditional = outer.name == revision::IF
+                || command::nested_call(outer, args)?.is_some_and(|(nested, _)| nested.name == revision::IF);
+            let logs_reads =
+                tracks || is_conditional && shared.handle.cluster_version() >= WITH_CONDITIONAL_SCRIPT_LIMITS;
             return Self::of_scripting(
                 shared,
                 database,
                 spec,
                 args.len() - inner.len(),
-                (caller, user, tracks),
+                (caller, user, logs_reads),
             );
         }
         if spec.group == Group::PubSub && spec.handler.may_write() && !has_several(shared) {
@@ -101,12 +108,12 @@ impl LogContext {
         database: u8,
         spec: &Spec,
         at: usize,
-        (caller, user, tracks): (&Client, &SessionUser, bool),
+        (caller, user, logs_reads): (&Client, &SessionUser, bool),
     ) -> Outcome<Self> {
         if !has_several(shared) {
             return Err(NOT_YET_KEPT);
         }
-        let runs = scripting::is_run(spec.name) || script_reads_by_log(spec, user, tracks);
+        let runs = scripting::is_run(spec.name) || script_reads_by_log(spec, user, logs_reads);
         let script = runs.then(|| (at, terms(shared, caller, user).encode()));
         Ok(Self { database: Some(database), script, ..Self::default() })
     }

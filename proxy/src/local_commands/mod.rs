@@ -35,14 +35,14 @@ use adapter::command::Flags;
 use adapter::command::arg::is;
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
+pub use context::Context;
+pub(crate) use info::is_loading;
 
 use crate::clients::Directive;
 use crate::resp::Protocol;
 use crate::resp::lookup::Found;
 use crate::session::{Session, Watched};
 use crate::users::protection;
-pub(crate) use context::Context;
-pub(crate) use info::is_loading;
 
 /// After `MULTI`, the connection handles `EXEC` before it reaches this module.
 const EXEC_WITHOUT_MULTI: Stop = Stop::text("ERR EXEC without MULTI");

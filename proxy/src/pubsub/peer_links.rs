@@ -88,7 +88,7 @@ impl PeerLinks {
         let queue =
             Arc::new(Queue { waiting: Mutex::default(), added: Notify::new(), lost: self.lost.clone() });
         let carry = carry(Arc::clone(&queue), self.handle.clone(), member, self.process);
-        Link { queue, _task: AbortOnDropHandle::new(tokio::spawn(carry)) }
+        Link { queue, _task: AbortOnDropHandle::new(raft::spawn(carry)) }
     }
 }
 

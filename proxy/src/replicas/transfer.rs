@@ -56,7 +56,7 @@ impl Transfer {
         is_followed: bool,
     ) -> Self {
         let (sender, parts) = mpsc::channel(2);
-        let task = tokio::spawn(async move {
+        let task = raft::spawn(async move {
             let source = Source { backups, snapshot };
             let result = source.convert((target, scope), is_followed, &sender).await;
             drop(source);

@@ -3,8 +3,9 @@
 //! Under load a process takes more than the sizes of its caches: a full memtable stays while it is flushed, runs and
 //! snapshots have buffers, and the allocator keeps freed memory for a second. So the caches get only part of the budget.
 
+use adapter::Location;
 use conf::origin::Origin;
-use conf::{ClusterConfig, Loaded, MemoryBound, StorageKind};
+use conf::{ClusterConfig, Loaded, MemoryBound};
 
 const MIB: u64 = 1024 * 1024;
 /// The smallest size of a cache or buffer that is not switched off.
@@ -32,7 +33,7 @@ fn parts(config: &mut ClusterConfig) -> [(&'static str, &mut usize); 5] {
 fn total(config: &ClusterConfig, sizes: &ClusterConfig) -> u64 {
     let (raft, storage) = (&sizes.raft, &sizes.storage);
     let log = if config.cluster.enabled { raft.entry_cache_bytes + raft.log_buffer_bytes() } else { 0 };
-    let values = if config.storage.kind == StorageKind::Kiwi { storage.cache_size } else { 0 };
+    let values = if adapter::location(config) == Location::External { storage.cache_size } else { 0 };
     (log + values + storage.block_cache_bytes + storage.record_cache_bytes + storage.write_buffer_bytes)
         as u64
 }

@@ -2,7 +2,8 @@
 //!
 //! A storage fails if it cannot open a file, so files and peers are budgeted first, and clients get the rest.
 
-use conf::{ClusterConfig, StorageKind};
+use adapter::Location;
+use conf::ClusterConfig;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// Standard streams, listeners, the log, epoll, the files of a snapshot, and connections that are about to be closed.
@@ -72,11 +73,9 @@ impl Descriptors {
         let peers = if clustered { PEERS.min(limit / 8) } else { 0 };
         let log = if clustered { RAFT_LOG + ROCKSDB_EXTRA_FILES } else { 0 };
         let http = if config.listen.http.is_some() { HTTP.min(limit / 16) } else { 0 };
-        let kiwi = match config.storage.kind {
-            StorageKind::Kiwi => config.storage.connections as u64,
-            StorageKind::Embedded | StorageKind::Memory => 0,
-        };
-        let reserved = OTHERS + files + ROCKSDB_EXTRA_FILES + peers + log + http + kiwi;
+        let is_external = adapter::location(config) == Location::External;
+        let storage = if is_external { config.storage.connections as u64 } else { 0 };
+        let reserved = OTHERS + files + ROCKSDB_EXTRA_FILES + peers + log + http + storage;
         let clients = limit.saturating_sub(reserved);
         if clients < MIN_CLIENTS {
             return Err(TooFew { limit });
@@ -116,6 +115,8 @@ impl Descriptors {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may panic")]
 mod tests {
+    use conf::StorageKind;
+
     use super::*;
 
     fn divide(limit: u64, kind: StorageKind) -> Result<Descriptors, TooFew> {

@@ -202,3 +202,7 @@ impl Server {
         });
     }
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::socket::KEEPALIVE;

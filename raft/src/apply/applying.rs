@@ -48,7 +48,7 @@ impl Applying {
     pub(crate) fn speculate(self: &Arc<Self>, speculating: Speculating) {
         self.1.send_modify(|count| *count += 1);
         let (applying, began) = (Arc::clone(self), Instant::now());
-        tokio::spawn(async move {
+        crate::spawn(async move {
             let _ = tokio::time::timeout(MAX_RUN_WAIT, speculating).await;
             // The leader may need longer, and the upload's last entry is still to come.
             applying.lock().note_end(began.elapsed());

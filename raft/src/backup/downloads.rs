@@ -175,7 +175,7 @@ impl Backups {
         }
         let hold = Hold { name: name.clone(), backups: Arc::downgrade(&self.0) };
         let begun = StartedBackup { name: name.clone(), index: snapshot.applied().position.index, hold };
-        tokio::spawn(self.clone().discard_when_idle(name, Arc::downgrade(&taken)));
+        crate::spawn(self.clone().discard_when_idle(name, Arc::downgrade(&taken)));
         let reserve = Reserve::beside(&self.0.directory);
         tokio::task::spawn_blocking(move || {
             let written = write(ProgressWriter(&taken, reserve), snapshot, origin);

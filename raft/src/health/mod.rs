@@ -232,7 +232,7 @@ impl HealthMonitor {
         let mut asking = FuturesUnordered::new();
         for (id, pool) in self.pools() {
             let body = body.clone();
-            asking.push(tokio::spawn(async move { (id, ask(&pool, body, MAX_PROBE_TIMEOUT).await) }));
+            asking.push(crate::spawn(async move { (id, ask(&pool, body, MAX_PROBE_TIMEOUT).await) }));
         }
         let (mut answers, mut awaited) = (0, leader.filter(|leader| *leader != self.me));
         while (answers < wanted || awaited.is_some())

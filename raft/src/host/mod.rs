@@ -127,8 +127,13 @@ where
 
 /// Runs work that blocks on the disk. A simulated host has no threads, and runs it in a task.
 pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    spawn_boxed(Box::new(work))
+}
+
+/// Compiled once for each result type, instead of once for each caller.
+fn spawn_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
     let Some(host) = simulated() else { return tokio::task::spawn_blocking(work) };
-    tokio::spawn(async move {
+    crate::spawn(async move {
         host.disk_access().await;
         work()
     })

@@ -131,7 +131,7 @@ impl Participant {
             pinned => pinned.ok()?,
         };
         let (done, reading) = watch::channel(None);
-        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+        let task = AbortOnDropHandle::new(crate::spawn(async move {
             let Ok(Ok(Ok(snapshot))) = timeout(LAG_TIMEOUT, pinned).await else { return };
             match host::spawn_blocking(move || snapshot.slice(from)).await {
                 Ok(Ok(slice)) => drop(done.send(Some(Arc::new(slice)))),

@@ -104,7 +104,7 @@ pub(crate) fn body(mut stream: Box<dyn Read + Send>, suspect: Arc<Notify>) -> Ou
             }
         }
     };
-    tokio::spawn(async move {
+    crate::spawn(async move {
         if let Err(error) = send.await {
             tracing::warn!(%error, "cannot read the snapshot that a peer has requested");
         }

@@ -18,11 +18,10 @@ use super::device::{Change, Device, DiskError, DiskResult};
 use super::extent::HighWaterMark;
 use super::queue::{self, Receiver, Sender};
 use super::window;
-use crate::TypeConfig;
 use crate::disk_space::{DiskSpace, Room};
-use crate::failure;
 use crate::host::{self, Bug, has_bug};
 use crate::types::{Entry, LogId, Vote};
+use crate::{TypeConfig, failure};
 
 /// A batch is closed once its entries reach this size. Remaining jobs go into the next batch.
 const MAX_BATCH_BYTES: usize = 32 * 1024 * 1024;
@@ -79,7 +78,7 @@ impl Writer {
         let state =
             Thread { shared, queue, written, committed, attends: false, unsynced: false, failure: None };
         let thread = if is_simulated {
-            tokio::spawn(state.run());
+            crate::spawn(state.run());
             None
         } else {
             let run = move || {

@@ -9,11 +9,12 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use adapter::Backoff;
 use bytes::{Bytes, BytesMut};
 use openraft::error::{
     Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable,
 };
-use openraft::network::{Backoff, RPCOption};
+use openraft::network::RPCOption;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
@@ -68,9 +69,9 @@ struct Deposed {
 }
 
 /// The initial and maximum delay before retrying an unreachable peer.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(400));
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_millis(400));
 /// The initial and maximum delay before retrying a snapshot transfer.
-const SNAPSHOT_BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(1));
+const SNAPSHOT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_secs(1));
 
 /// The factory for per-peer RPC clients.
 pub struct RaftNetworkClients {
@@ -144,7 +145,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftNetworkClients {
             watermark: Arc::clone(&self.watermark),
             failed_snapshots: Arc::clone(&self.failed_snapshots),
             in_flight: None,
-            snapshot_wait: Duration::ZERO,
+            failed_transfers: 0,
         }
     }
 }
@@ -158,8 +159,8 @@ pub struct RaftNetworkClient {
     watermark: Arc<Watermark>,
     failed_snapshots: Arc<Notify>,
     in_flight: Option<InFlight>,
-    /// The delay before the next snapshot transfer after a failure. openraft resets its own backoff for each snapshot.
-    snapshot_wait: Duration,
+    /// Consecutive failed snapshot transfers, which delay the next one. openraft resets its own backoff for each snapshot.
+    failed_transfers: u32,
 }
 
 /// A follower's connection pool, and the shared state that its append responses update.
@@ -306,9 +307,8 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<NodeId>, StreamingError<TypeConfig, Fatal<NodeId>>> {
-        let wait = self.snapshot_wait;
-        let (first, longest) = SNAPSHOT_BACKOFF;
-        self.snapshot_wait = (wait * 2).clamp(first, longest);
+        let wait = SNAPSHOT_BACKOFF.after(self.failed_transfers);
+        self.failed_transfers = self.failed_transfers.saturating_add(1);
         let sent = async {
             tokio::time::sleep(wait).await;
             self.send_snapshot(vote, snapshot).await
@@ -318,17 +318,15 @@ impl RaftNetwork<TypeConfig> for RaftNetworkClient {
             sent = sent => sent,
         };
         if sent.is_ok() {
-            self.snapshot_wait = Duration::ZERO;
+            self.failed_transfers = 0;
         }
         sent
     }
 
-    fn backoff(&self) -> Backoff {
-        let (mut next, longest) = BACKOFF;
-        Backoff::new(std::iter::from_fn(move || {
-            let wait = next.mul_f64(0.5 + host::random::<f64>() / 2.0);
-            next = (next * 2).min(longest);
-            Some(wait)
+    fn backoff(&self) -> openraft::network::Backoff {
+        let mut backoff = BACKOFF;
+        openraft::network::Backoff::new(std::iter::repeat_with(move || {
+            backoff.next_delay().mul_f64(0.5 + host::random::<f64>() / 2.0)
         }))
     }
 }

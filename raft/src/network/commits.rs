@@ -99,7 +99,7 @@ impl Commits {
         follower.held = Some(Held { way: way.clone(), append: append.clone(), since });
         state.is_used = true;
         if !std::mem::replace(&mut state.is_watched, true) {
-            tokio::spawn(Arc::clone(self).watch());
+            crate::spawn(Arc::clone(self).watch());
         }
         true
     }
@@ -135,7 +135,7 @@ impl Commits {
             if follower.told < index { follower.held.take() } else { None }
         };
         if let Some(held) = held {
-            tokio::spawn(held.send());
+            crate::spawn(held.send());
         }
     }
 
@@ -147,7 +147,7 @@ impl Commits {
             let due;
             (due, pause) = self.lock().look(Instant::now());
             for held in due {
-                tokio::spawn(held.send());
+                crate::spawn(held.send());
             }
         }
     }

@@ -111,3 +111,7 @@ pub mod path {
     /// An outgoing leader asks the node to start an election.
     pub const ELECT: &str = "/raft/elect";
 }
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub mod server {}

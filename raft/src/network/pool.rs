@@ -195,7 +195,7 @@ impl Pool {
             let (response, connection) = self.exchange(path, encode, &stage).await?;
             let answer = self.read(response).await?;
             if question.is_some() && connection.version.has_frames() && self.frames.wants_connection() {
-                tokio::spawn(Arc::clone(&self.frames).upgrade(connection));
+                crate::spawn(Arc::clone(&self.frames).upgrade(connection));
             } else {
                 self.give_back(connection);
             }
@@ -307,7 +307,7 @@ impl Pool {
         let (sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.not_sent(error))?;
         // Ends with the connection; its errors reach the caller through the request.
-        tokio::spawn(async move { drop(connection.with_upgrades().await) });
+        crate::spawn(async move { drop(connection.with_upgrades().await) });
         Ok((
             address,
             Connection {

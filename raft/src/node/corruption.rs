@@ -8,8 +8,8 @@ use std::io;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use adapter::durable_file;
-use conf::{ClusterConfig, Live, StorageKind};
+use adapter::{Location, durable_file};
+use conf::{ClusterConfig, Live};
 use tokio::time::timeout;
 
 use super::error::StartError;
@@ -23,7 +23,7 @@ const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Whether a node with this configuration can be rebuilt. A Kiwi's data cannot be set aside.
 pub(super) fn is_repairable(config: &ClusterConfig) -> bool {
-    config.cluster.enabled && config.cluster.rejoin && config.storage.kind != StorageKind::Kiwi
+    config.cluster.enabled && config.cluster.rejoin && adapter::location(config) != Location::External
 }
 
 /// Schedules a repair for the next start if the error text indicates corruption. A node does this itself from the error
@@ -92,12 +92,12 @@ pub async fn repair_on(
             |answer| answer.map_err(|error| error.to_string()),
         )
     } else {
-        Err("it requires cluster.rejoin and the embedded storage".to_owned())
+        Err("it requires cluster.rejoin and a storage in the data directory".to_owned())
     };
     match answer {
         Ok(joined) => {
             let aside = data_dir.join(format!("corrupt-{}-{}", host::unix_time().as_secs(), joined.id));
-            replacement::vacate(data_dir, &["data"], &aside)?;
+            replacement::vacate(data_dir, &[adapter::location(&config).directory()], &aside)?;
             tracing::warn!(directory = %aside.display(), "the corrupt data was moved aside; delete it when it is no longer needed");
             replacement::enroll(&config, joined).map(drop)
         }

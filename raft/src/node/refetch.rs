@@ -6,9 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use adapter::embedded::OpenError;
-use adapter::{Adapter, durable_file};
-use conf::{ClusterConfig, StorageKind};
+use adapter::{Adapter, Location, OpenError, durable_file};
+use conf::ClusterConfig;
 use openraft::storage::RaftLogStorage;
 
 use super::enrollment::EnrollmentKind;
@@ -26,7 +25,7 @@ use crate::types::{LogId, NodeId};
 /// Opens the configured storage. A member sets aside an embedded one that is too corrupt to open, and starts with an
 /// empty one. Must be called on a runtime.
 pub fn open_storage(config: &ClusterConfig) -> Result<Arc<dyn Adapter>, OpenError> {
-    let is_replaceable = config.cluster.enabled && config.storage.kind == StorageKind::Embedded;
+    let is_replaceable = config.cluster.enabled && adapter::location(config) == Location::Local;
     match adapter::open(config) {
         Err(OpenError::Damaged { dir, reason }) if is_replaceable => {
             let aside = config.node.data_dir.join(format!("corrupt-{}-data", host::unix_ms()));

@@ -125,7 +125,7 @@ impl Group {
                 return Some(group.requeued());
             }
             (Outcome::Skipped(index), Source::Local { .. }) => {
-                tokio::spawn(group.await_original(index));
+                crate::spawn(group.await_original(index));
                 return None;
             }
         };

@@ -30,8 +30,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use adapter::CommandBuffer;
+use group::{Group, Source};
+use in_flight::InFlight;
+pub(crate) use outcome::Outcome;
+pub(crate) use queue::Pending;
+use queue::Queue;
 use tokio::sync::{Notify, OwnedRwLockWriteGuard, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+pub(crate) use waiting::Waiting;
 
 use self::limits::Limits;
 use crate::apply::applying::Applying;
@@ -41,12 +47,6 @@ use crate::election::majority::next_check;
 use crate::error::ProposeError;
 use crate::task::finishing::SpawnOnDrop;
 use crate::types::NodeId;
-use group::{Group, Source};
-use in_flight::InFlight;
-pub(crate) use outcome::Outcome;
-pub(crate) use queue::Pending;
-use queue::Queue;
-pub(crate) use waiting::Waiting;
 
 /// The maximum number of concurrent forwarding requests.
 const MAX_FORWARDS: usize = 4;
@@ -340,7 +340,7 @@ impl<C: Consensus> Proposer<C> {
             return;
         }
         if let Some(entry) = self.next_entry(slot) {
-            tokio::spawn(entry);
+            crate::spawn(entry);
         }
     }
 
@@ -371,7 +371,7 @@ impl<C: Consensus> Proposer<C> {
             return;
         }
         if let Some(request) = self.next_forward(leader, slot) {
-            tokio::spawn(request);
+            crate::spawn(request);
         }
     }
 
@@ -455,7 +455,7 @@ impl<C: Consensus> Proposer<C> {
         let again: Vec<Group> = groups.into_iter().zip(commands).zip(outcomes).filter_map(settle).collect();
         if !again.is_empty() {
             let proposer = Arc::clone(self);
-            tokio::spawn(async move {
+            crate::spawn(async move {
                 sleep(RETRY_PAUSE).await;
                 proposer.queue.put_back(again.into_iter().filter_map(Group::unless_applied).collect());
             });

@@ -75,7 +75,7 @@ impl Rounds {
             let rounds = Arc::clone(self);
             let first = async move {
                 if rounds.run(&round).await {
-                    tokio::spawn(async move { while rounds.run(&round).await {} });
+                    crate::spawn(async move { while rounds.run(&round).await {} });
                 }
             };
             SpawnOnDrop::new(first).await;
@@ -218,10 +218,12 @@ pub(crate) struct ReadIndex {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
-    use super::*;
     use std::sync::atomic::{AtomicU64, Ordering};
+
     use tokio::sync::Notify;
     use tokio::task::JoinHandle;
+
+    use super::*;
 
     fn quorum(configs: &[&[NodeId]]) -> Quorum {
         let mut quorum =

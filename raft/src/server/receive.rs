@@ -196,7 +196,7 @@ impl Partial {
 /// Stores and installs the snapshot in a task. The returned body carries keep-alive bytes until that finishes.
 fn install(node: Arc<dyn Inbound>, head: Head, file: Box<SnapshotFile>) -> Outgoing {
     let (signs, source) = mpsc::channel(1);
-    tokio::spawn(async move {
+    crate::spawn(async move {
         let install = async {
             let snapshot = node.keep_snapshot(file).await.map_err(|error| error.to_string())?;
             let snapshot = Snapshot { meta: head.meta, snapshot };

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use adapter::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
@@ -13,8 +14,7 @@ const DUTY: u32 = 4;
 
 /// The pause after this many failures in a row, the last of which took `took`.
 pub(crate) fn pause(failures: u32, took: Duration) -> Duration {
-    let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
-    doubled.min(LONGEST_PAUSE).max(took * DUTY)
+    Backoff::new(FIRST_PAUSE, LONGEST_PAUSE).after(failures).max(took * DUTY)
 }
 
 /// Connects the snapshot builder with clients that wait for a snapshot.

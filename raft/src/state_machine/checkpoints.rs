@@ -8,8 +8,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use adapter::embedded::open_checkpoint;
-use adapter::{StorageError, durable_file};
+use adapter::{StorageError, durable_file, open_checkpoint};
 use bytes::{Buf, Bytes};
 
 use super::applied_metadata::AppliedMetadata;

@@ -1,6 +1,6 @@
 //! Hash field expiry: every storage against the in-memory one, and replicas under load.
 //!
-//! The replies are compared with Redis 7.4 in `adapter/src/command/hash/deadlines.txt`.
+//! The replies are compared with Redis 7.4 in `adapter/commands/src/command/hash/deadlines.txt`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

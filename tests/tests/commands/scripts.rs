@@ -20,7 +20,7 @@ use tests::raw::Client;
 use tests::solo::Solo;
 
 /// The interpreter's test scripts, one per line.
-const CASES: &str = include_str!("../../../script/tests/cases.lua");
+const CASES: &str = include_str!("../../../adapter/lua/tests/cases.lua");
 /// The prefixes of cases whose replies intentionally differ from Redis 7.0.
 const MEANT: &[&str] = &["[7.2]", "[tail]", "[quirk]"];
 

@@ -15,6 +15,7 @@ mod monitoring;
 mod newcomer;
 mod protected;
 mod refusals;
+mod released_paths;
 mod reload;
 mod slips;
 mod strangers;

@@ -1,5 +1,5 @@
 //! A node whose scripts compute different results is detected and rebuilt. `PLANT_FORMAT` changes a node's
-//! `string.format`, as a different libc might (`script/src/fault_injection.rs`).
+//! `string.format`, as a different libc might (`adapter/lua/src/fault_injection.rs`).
 
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;

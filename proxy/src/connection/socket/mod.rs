@@ -14,8 +14,10 @@ mod waiting;
 
 use adapter::Reply;
 use bytes::Bytes;
+pub(super) use exchange::Event;
 use raft::listener::Slot;
 use tokio::io::{AsyncRead, AsyncWrite};
+pub(super) use waiting::at;
 
 use self::exchange::Sending;
 use self::memory::Running;
@@ -26,8 +28,6 @@ use crate::clients::LARGE;
 use crate::resp::errors::is_failure;
 use crate::resp::{Output, ProtocolError, RequestLimits, RequestParser, Requests, output, reply};
 use crate::tracking;
-pub(super) use exchange::Event;
-pub(super) use waiting::at;
 
 /// A larger reply of many elements is encoded off the worker thread, which heartbeats need.
 const SLOW_REPLY_BYTES: usize = 1024 * 1024;
@@ -133,7 +133,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
             }
         }
         if is_slow_to_encode {
-            adapter::embedded::blocking(|| self.answer(caller, reply));
+            adapter::blocking(|| self.answer(caller, reply));
         } else {
             self.answer(caller, reply);
         }

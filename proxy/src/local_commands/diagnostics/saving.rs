@@ -72,7 +72,7 @@ fn begin(context: &Context<'_>) -> Outcome<()> {
         return Err(IN_PROGRESS);
     }
     let handle = context.shared.handle.clone();
-    tokio::spawn(async move {
+    raft::spawn(async move {
         if !handle.save().await {
             tracing::warn!("the snapshot that a client requested was not created");
         }

@@ -1,6 +1,6 @@
 //! Salvages the data of a surviving node whose log is corrupt or truncated.
 
-use conf::{ClusterConfig, StorageKind};
+use conf::ClusterConfig;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 
 use super::RecoverError;
@@ -15,7 +15,7 @@ pub(super) async fn keep_storage(
     log: &LogStore,
 ) -> Result<(), RecoverError> {
     let data_dir = &config.node.data_dir;
-    let name = if config.storage.kind == StorageKind::Kiwi { "index" } else { "data" };
+    let name = adapter::location(config).directory();
     let end = log.last_log_id().map_or(0, |last| last.index + 1);
     let lost_from = log.reader().first_corrupt(|_| {}).map_or(end, |(index, _)| index);
     if !data_dir.join(name).exists() {

@@ -122,7 +122,7 @@ impl Frames {
         let writer = Arc::new(tokio::sync::Mutex::new(Writer { connection: writer, is_cut: false }));
         let answers = Arc::new(PendingResponses::new());
         let reading = read(FrameReader::new(reader, arrived), Arc::clone(&answers), Arc::clone(&writer));
-        Self { version, proof, writer, answers, _reader: AbortOnDropHandle::new(tokio::spawn(reading)) }
+        Self { version, proof, writer, answers, _reader: AbortOnDropHandle::new(crate::spawn(reading)) }
     }
 }
 

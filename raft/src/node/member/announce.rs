@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use adapter::Backoff;
 use tokio::time::{Instant, sleep};
 
 use super::replica::Replica;
@@ -22,7 +23,7 @@ use crate::types::{NodeId, Peer};
 /// How often a member checks its entry, in addition to after every cluster change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The first and the longest delay before a retry.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
+const PAUSE: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(3));
 /// The reply timeout, in addition to the time allowed for committing the change.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest `host:port`: a name of 255 bytes, in brackets, and a port.
@@ -65,12 +66,12 @@ pub(super) struct Announcer {
 impl Announcer {
     /// Announces this member's addresses whenever the membership has different ones.
     pub(super) async fn run(self: Arc<Self>) {
-        let (mut pause, longest) = PAUSE;
+        let mut backoff = PAUSE;
         // Each clone tracks the changes that it has seen, so all rounds share one.
         let mut leadership = self.replica.leadership.clone();
         loop {
             if self.is_announced() {
-                pause = PAUSE.0;
+                backoff = PAUSE;
                 tokio::select! {
                     goes_on = leadership.changed() => if !goes_on { return },
                     () = sleep(CHECK_INTERVAL) => {}
@@ -87,8 +88,7 @@ impl Announcer {
                 }
                 Err(error) => tracing::debug!(%error, "cannot announce this node's addresses to the leader"),
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(longest);
+            sleep(backoff.next_delay()).await;
         }
     }
 

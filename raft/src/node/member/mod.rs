@@ -191,5 +191,5 @@ impl Member {
 }
 
 fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<()> {
-    AbortOnDropHandle::new(tokio::spawn(task))
+    AbortOnDropHandle::new(crate::spawn(task))
 }

@@ -80,7 +80,7 @@ impl Refusal {
             .into_iter()
             .filter_map(|id| self.replica.leadership.peer(id))
             .collect();
-        tokio::spawn(async move {
+        crate::spawn(async move {
             refusal::announce(others, &error).await;
             failure::fail(error.to_string());
         });

@@ -15,7 +15,7 @@ use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
-use crate::handle::{Lead, Service};
+use crate::handle::{AdminService, BackupService, DataService, Lead};
 use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::path;
@@ -27,7 +27,7 @@ use crate::state_machine::AppliedMetadata;
 use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 
-impl Service for Member {
+impl DataService for Member {
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
         self.propose_as_member(commands, None)
     }
@@ -40,14 +40,6 @@ impl Service for Member {
         self.propose_as_member(commands, Some(late))
     }
 
-    fn roster(&self) -> Vec<MemberStatus> {
-        self.reporter.known_members()
-    }
-
-    fn step_down(&self) -> Boxed<'_, ()> {
-        Box::pin(self.resignation.resign())
-    }
-
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>> {
         if self.elections.is_removed() && consistency != Consistency::Eventual {
             return Box::pin(std::future::ready(Err(ReadError::NoCluster)));
@@ -57,10 +49,6 @@ impl Service for Member {
 
     fn room(&self) -> Room {
         self.replica.log.space().for_clients()
-    }
-
-    fn rebuild_from(&self, source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
-        Box::pin(self.repair.request(source))
     }
 
     fn seen_upto(&self) -> u64 {
@@ -115,6 +103,24 @@ impl Service for Member {
         })
     }
 
+    fn lead(&self) -> Lead {
+        self.cluster_map.sure_lead()
+    }
+}
+
+impl AdminService for Member {
+    fn roster(&self) -> Vec<MemberStatus> {
+        self.reporter.known_members()
+    }
+
+    fn step_down(&self) -> Boxed<'_, ()> {
+        Box::pin(self.resignation.resign())
+    }
+
+    fn rebuild_from(&self, source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(self.repair.request(source))
+    }
+
     fn status(&self) -> NodeStatus {
         self.reporter.node_status()
     }
@@ -135,13 +141,39 @@ impl Service for Member {
         Box::pin(self.cluster_map.members())
     }
 
-    fn lead(&self) -> Lead {
-        self.cluster_map.sure_lead()
+    fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
+        Box::pin(self.changes.change(change))
     }
 
+    fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
+        Box::pin(self.changes.transfer_to(target))
+    }
+
+    fn init_cluster(&self, _id: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::AlreadyMember)))
+    }
+
+    fn join_cluster(&self, _seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::AlreadyMember)))
+    }
+
+    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
+        Box::pin(self.changes.finalize())
+    }
+
+    fn finalize_new(&self) -> Boxed<'_, ()> {
+        Box::pin(self.changes.finalize_new())
+    }
+
+    fn shutdown(&self) -> Boxed<'_, ()> {
+        Box::pin(self.leave())
+    }
+}
+
+impl BackupService for Member {
     fn make_snapshot(&self) -> Boxed<'_, ()> {
         // openraft ignores a trigger while it builds another snapshot, so a task retries. The task exits with the node.
-        tokio::spawn(snapshot_all(
+        crate::spawn(snapshot_all(
             self.replica.raft.clone(),
             self.keeper.clone(),
             self.replica.progress.clone(),
@@ -177,33 +209,5 @@ impl Service for Member {
 
     fn backups(&self) -> &Backups {
         &self.backups
-    }
-
-    fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        Box::pin(self.changes.change(change))
-    }
-
-    fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        Box::pin(self.changes.transfer_to(target))
-    }
-
-    fn init_cluster(&self, _id: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
-        Box::pin(std::future::ready(Err(ChangeError::AlreadyMember)))
-    }
-
-    fn join_cluster(&self, _seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>> {
-        Box::pin(std::future::ready(Err(ChangeError::AlreadyMember)))
-    }
-
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        Box::pin(self.changes.finalize())
-    }
-
-    fn finalize_new(&self) -> Boxed<'_, ()> {
-        Box::pin(self.changes.finalize_new())
-    }
-
-    fn shutdown(&self) -> Boxed<'_, ()> {
-        Box::pin(self.leave())
     }
 }

@@ -30,11 +30,10 @@ use crate::error::{ProposeError, ReadError};
 use crate::host::{self, PeerListener};
 use crate::membership::change::{ChangeError, Join, Joined};
 use crate::network::credentials::Credentials;
-use crate::network::gate;
 use crate::network::pool::Pool;
 use crate::network::proxies::Proxies;
 use crate::network::traffic::Traffic;
-use crate::network::{path, wire};
+use crate::network::{gate, path, wire};
 use crate::report::status::{MemberStatus, NodeStatus, Role};
 use crate::types::{Members, NodeId, Peer};
 use crate::version;
@@ -121,10 +120,10 @@ impl NodeLifecycle {
         unclustered.answer_callers().map_err(|error| StartError::Config(error.to_string()))?;
         let (config, node) = (unclustered.config.load_full(), Arc::clone(&unclustered));
         let seeking = if config.cluster.size > 0 {
-            Some(tokio::spawn(node.assemble()))
+            Some(crate::spawn(node.assemble()))
         } else {
             tracing::info!("this node belongs to no cluster: it waits for RAFT.CLUSTER INIT or JOIN");
-            (!config.cluster.join.is_empty()).then(|| tokio::spawn(node.seek()))
+            (!config.cluster.join.is_empty()).then(|| crate::spawn(node.seek()))
         };
         *unclustered.seeking.lock().unwrap_or_else(PoisonError::into_inner) =
             seeking.map(AbortOnDropHandle::new);
@@ -154,7 +153,7 @@ impl NodeLifecycle {
             Arriving { id: enrollment.id, cluster_id: enrollment.cluster_id.clone(), known, ended };
         let unclustered = Arc::new(Self::new(config, adapter, Listening::default(), backups, Some(arriving)));
         let node = Arc::clone(&unclustered);
-        let task = tokio::spawn(async move {
+        let task = crate::spawn(async move {
             // Dropped when the attempt finishes or is aborted.
             let _end = end;
             let start = node.start_member(enrollment, listener);
@@ -262,7 +261,7 @@ impl NodeLifecycle {
         // No requests are served after the handshake.
         let answering = gate::run(credentials, listener, |_, _| async {});
         *self.answering.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(AbortOnDropHandle::new(tokio::spawn(answering)));
+            Some(AbortOnDropHandle::new(crate::spawn(answering)));
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use crate::apply::committed::{Committed, LateReplies};
 use crate::backup::{Backups, StartedBackup, TakeError};
 use crate::disk_space::Room;
 use crate::error::{ProposeError, ReadError};
-use crate::handle::{Lead, Service};
+use crate::handle::{AdminService, BackupService, DataService, Lead};
 use crate::health::HealthView;
 use crate::membership::change::{Change, ChangeError};
 use crate::network::proxies::{Proxies, Unanswered};
@@ -24,13 +24,13 @@ use crate::task::boxed::Boxed;
 use crate::types::NodeId;
 use crate::version;
 
-impl Service for NodeLifecycle {
+impl DataService for NodeLifecycle {
     fn propose(&self, commands: CommandBuffer) -> Boxed<'_, Result<Committed, ProposeError>> {
         match self.member.get() {
-            Some(member) => Service::propose(&**member, commands),
+            Some(member) => DataService::propose(&**member, commands),
             None => Box::pin(async {
                 match self.soon().await {
-                    Some(member) => Service::propose(&**member, commands).await,
+                    Some(member) => DataService::propose(&**member, commands).await,
                     None => Err(self.absent()),
                 }
             }),
@@ -48,17 +48,6 @@ impl Service for NodeLifecycle {
                 None => Err(self.absent()),
             }
         })
-    }
-
-    fn roster(&self) -> Vec<MemberStatus> {
-        self.member.get().map_or_else(Vec::new, |member| member.roster())
-    }
-
-    fn step_down(&self) -> Boxed<'_, ()> {
-        match self.member.get() {
-            Some(member) => member.step_down(),
-            None => Box::pin(std::future::ready(())),
-        }
     }
 
     fn read_barrier(&self, consistency: Consistency, seen: u64) -> Boxed<'_, Result<(), ReadError>> {
@@ -110,6 +99,48 @@ impl Service for NodeLifecycle {
         self.member.get().map_or(Room::Enough, |member| member.room())
     }
 
+    /// Until the member runs, the version is unknown, so only features of the first version may be used.
+    fn cluster_version(&self) -> u16 {
+        self.member.get().map_or(version::FIRST, |member| DataService::cluster_version(&**member))
+    }
+
+    fn proxies(&self) -> &Proxies {
+        &self.proxies
+    }
+
+    fn others(&self) -> Vec<NodeId> {
+        self.member.get().map_or_else(Vec::new, |member| DataService::others(&**member))
+    }
+
+    fn ask(
+        &self,
+        member: NodeId,
+        question: Bytes,
+        patience: Duration,
+    ) -> Boxed<'_, Result<Bytes, Unanswered>> {
+        match self.member.get() {
+            Some(node) => DataService::ask(&**node, member, question, patience),
+            None => Box::pin(std::future::ready(Err(Unanswered::NotSent))),
+        }
+    }
+
+    fn lead(&self) -> Lead {
+        self.member.get().map_or(Lead::Unsure, |member| member.lead())
+    }
+}
+
+impl AdminService for NodeLifecycle {
+    fn roster(&self) -> Vec<MemberStatus> {
+        self.member.get().map_or_else(Vec::new, |member| member.roster())
+    }
+
+    fn step_down(&self) -> Boxed<'_, ()> {
+        match self.member.get() {
+            Some(member) => member.step_down(),
+            None => Box::pin(std::future::ready(())),
+        }
+    }
+
     fn rebuild_from(&self, source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
         match self.member.get() {
             Some(member) => member.rebuild_from(source),
@@ -124,31 +155,6 @@ impl Service for NodeLifecycle {
     fn publish_metrics(&self) {
         if let Some(member) = self.member.get() {
             member.publish_metrics();
-        }
-    }
-
-    /// Until the member runs, the version is unknown, so only features of the first version may be used.
-    fn cluster_version(&self) -> u16 {
-        self.member.get().map_or(version::FIRST, |member| Service::cluster_version(&**member))
-    }
-
-    fn proxies(&self) -> &Proxies {
-        &self.proxies
-    }
-
-    fn others(&self) -> Vec<NodeId> {
-        self.member.get().map_or_else(Vec::new, |member| Service::others(&**member))
-    }
-
-    fn ask(
-        &self,
-        member: NodeId,
-        question: Bytes,
-        patience: Duration,
-    ) -> Boxed<'_, Result<Bytes, Unanswered>> {
-        match self.member.get() {
-            Some(node) => Service::ask(&**node, member, question, patience),
-            None => Box::pin(std::future::ready(Err(Unanswered::NotSent))),
         }
     }
 
@@ -185,10 +191,64 @@ impl Service for NodeLifecycle {
         }
     }
 
-    fn lead(&self) -> Lead {
-        self.member.get().map_or(Lead::Unsure, |member| member.lead())
+    fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
+        match self.member.get() {
+            Some(member) => member.change_membership(change),
+            None => Box::pin(std::future::ready(Err(self.absent_change()))),
+        }
     }
 
+    fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
+        match self.member.get() {
+            Some(member) => member.transfer_leadership(target),
+            None => Box::pin(std::future::ready(Err(self.absent_change()))),
+        }
+    }
+
+    fn init_cluster(&self, id: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
+        Box::pin(self.init(id))
+    }
+
+    fn join_cluster(&self, seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(async move { self.join(&seeds).await })
+    }
+
+    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
+        match self.member.get() {
+            Some(member) => AdminService::finalize_version(&**member),
+            None => Box::pin(std::future::ready(Err(self.absent_change()))),
+        }
+    }
+
+    fn finalize_new(&self) -> Boxed<'_, ()> {
+        match self.member.get() {
+            Some(member) => member.finalize_new(),
+            None => Box::pin(std::future::ready(())),
+        }
+    }
+
+    fn shutdown(&self) -> Boxed<'_, ()> {
+        Box::pin(async {
+            self.closed.store(true, Ordering::Release);
+            self.seeking.lock().unwrap_or_else(PoisonError::into_inner).take();
+            self.closing.cancel();
+            self.listener.close();
+            if let Some(arriving) = &self.arriving {
+                // Wait until the startup task has exited and closed its files.
+                let _ = arriving.ended.clone().changed().await;
+            }
+            if let Some(member) = self.member.get() {
+                return member.shutdown().await;
+            }
+            if let Err(error) = self.adapter.flush().await {
+                tracing::error!(%error, "the storage could not be flushed");
+            }
+            self.adapter.close().await;
+        })
+    }
+}
+
+impl BackupService for NodeLifecycle {
     fn make_snapshot(&self) -> Boxed<'_, ()> {
         match self.member.get() {
             Some(member) => member.make_snapshot(),
@@ -229,61 +289,5 @@ impl Service for NodeLifecycle {
 
     fn backups(&self) -> &Backups {
         &self.backups
-    }
-
-    fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        match self.member.get() {
-            Some(member) => member.change_membership(change),
-            None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
-    }
-
-    fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>> {
-        match self.member.get() {
-            Some(member) => member.transfer_leadership(target),
-            None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
-    }
-
-    fn init_cluster(&self, id: Option<String>) -> Boxed<'_, Result<String, ChangeError>> {
-        Box::pin(self.init(id))
-    }
-
-    fn join_cluster(&self, seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>> {
-        Box::pin(async move { self.join(&seeds).await })
-    }
-
-    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>> {
-        match self.member.get() {
-            Some(member) => Service::finalize_version(&**member),
-            None => Box::pin(std::future::ready(Err(self.absent_change()))),
-        }
-    }
-
-    fn finalize_new(&self) -> Boxed<'_, ()> {
-        match self.member.get() {
-            Some(member) => member.finalize_new(),
-            None => Box::pin(std::future::ready(())),
-        }
-    }
-
-    fn shutdown(&self) -> Boxed<'_, ()> {
-        Box::pin(async {
-            self.closed.store(true, Ordering::Release);
-            self.seeking.lock().unwrap_or_else(PoisonError::into_inner).take();
-            self.closing.cancel();
-            self.listener.close();
-            if let Some(arriving) = &self.arriving {
-                // Wait until the startup task has exited and closed its files.
-                let _ = arriving.ended.clone().changed().await;
-            }
-            if let Some(member) = self.member.get() {
-                return member.shutdown().await;
-            }
-            if let Err(error) = self.adapter.flush().await {
-                tracing::error!(%error, "the storage could not be flushed");
-            }
-            self.adapter.close().await;
-        })
     }
 }

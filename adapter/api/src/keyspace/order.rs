@@ -1,0 +1,94 @@
+//! The order in which a hash or a set returns all of its elements.
+//!
+//! Applications rely on the order of Redis's compact encodings, so small collections keep it here, within the default
+//! limits of Redis 7.2. The order is replicated state: scripts can observe it, and snapshots and digests include it.
+
+use super::Kind;
+pub use crate::version::WITH_ORDER as ORDERED_FROM_VERSION;
+
+/// `hash-max-listpack-entries`
+pub const HASH_LISTPACK_ENTRIES: u64 = 512;
+/// `set-max-intset-entries`
+pub const INTSET_ENTRIES: u64 = 512;
+/// `set-max-listpack-entries`, `zset-max-listpack-entries`
+pub const SET_LISTPACK_ENTRIES: u64 = 128;
+/// `set-max-listpack-value`, `zset-max-listpack-value`, `hash-max-listpack-value`
+pub const LISTPACK_VALUE: usize = 64;
+
+/// The iteration order of a whole hash or set. A collection only ever moves towards [`Order::Hash`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Order {
+    /// By [`Point`](super::Point).
+    #[default]
+    Hash,
+    /// In the order of insertion, like a listpack.
+    Insertion,
+    /// By value, like an intset, while a set holds only integers. Any other element switches it to insertion order.
+    Natural,
+}
+
+impl Order {
+    /// The order of new collections at a cluster version.
+    pub const fn at_version(version: u16) -> Self {
+        if version >= ORDERED_FROM_VERSION { Self::Natural } else { Self::Hash }
+    }
+
+    /// The stable code used in stored records and snapshots.
+    pub const fn code(self) -> u8 {
+        match self {
+            Self::Hash => 0,
+            Self::Insertion => 1,
+            Self::Natural => 2,
+        }
+    }
+
+    /// The order with this code.
+    pub const fn from_code(code: u8) -> Option<Self> {
+        match code {
+            0 => Some(Self::Hash),
+            1 => Some(Self::Insertion),
+            2 => Some(Self::Natural),
+            _ => None,
+        }
+    }
+
+    /// The order after an element is written. `len` is the length with that element.
+    pub fn after(self, kind: Kind, len: u64, name: &[u8], value: &[u8]) -> Self {
+        let is_short = name.len() <= LISTPACK_VALUE && value.len() <= LISTPACK_VALUE;
+        match (self, kind) {
+            (Self::Hash, _) => Self::Hash,
+            (Self::Natural, Kind::Set) if len <= INTSET_ENTRIES && parse_i64(name).is_some() => Self::Natural,
+            (_, Kind::Set) if is_short && len <= SET_LISTPACK_ENTRIES => Self::Insertion,
+            (_, Kind::Hash) if is_short && len <= HASH_LISTPACK_ENTRIES => Self::Insertion,
+            _ => Self::Hash,
+        }
+    }
+
+    /// Whether a new element goes before an existing one.
+    pub fn goes_before(self, new: &[u8], existing: &[u8]) -> bool {
+        if self != Self::Natural {
+            return false;
+        }
+        // Integers are canonical, so the longer text has the greater magnitude.
+        let magnitude = new.len().cmp(&existing.len()).then_with(|| new.cmp(existing));
+        match (new.starts_with(b"-"), existing.starts_with(b"-")) {
+            (false, false) => magnitude.is_lt(),
+            (true, true) => magnitude.is_gt(),
+            (is_negative, _) => is_negative,
+        }
+    }
+}
+
+/// Parses a 64-bit integer as strictly as Redis: no `+`, leading zero or whitespace.
+pub fn parse_i64(bytes: &[u8]) -> Option<i64> {
+    let digits = bytes.strip_prefix(b"-").unwrap_or(bytes);
+    let well_formed = match digits {
+        [b'0'] => bytes.len() == 1,
+        [b'1'..=b'9', rest @ ..] => rest.len() < 20 && rest.iter().all(u8::is_ascii_digit),
+        _ => false,
+    };
+    if !well_formed {
+        return None;
+    }
+    std::str::from_utf8(bytes).ok()?.parse().ok()
+}

@@ -1,0 +1,222 @@
+//! Translates changes to a stream's records into commands for Redis replicas.
+//!
+//! Each change is inspected before it is made. Entries are recorded immediately. Changes to consumers and pending
+//! entries are deferred until their group is saved, which supplies its name. A new stream is sent in full when its
+//! command finishes, as are streams with a change that no Redis command can express, and all JSON documents.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::Kind;
+use bytes::Bytes;
+
+use super::recorder::{Output, digits};
+use crate::command::generic::json_payload;
+use crate::command::generic::rdb::stream_encoder::stream_without_entries;
+use crate::command::json;
+use crate::command::stream::names::{Name, Record};
+use crate::command::stream::records::{Group, Pending, unpack_fields};
+use crate::command::stream::{Head, Id, entries, group};
+
+/// The maximum entries and bytes per read when a stream is sent in full.
+const PAGE: (u64, usize) = (1024, 1 << 20);
+
+/// A stream that is being changed.
+pub(super) struct OpenKey {
+    pub(super) database: u8,
+    key: Vec<u8>,
+    is_sent_whole: bool,
+    implied: Implied,
+    /// Changes deferred until their group is saved, each with the group's number.
+    waiting: Vec<(u64, GroupChange)>,
+}
+
+/// How the commands recorded since the stream header was last saved have changed the replica's header.
+#[derive(Default)]
+struct Implied {
+    last: Id,
+    added: u64,
+    max_deleted: Id,
+}
+
+enum GroupChange {
+    ConsumerAdded(Vec<u8>),
+    ConsumerRemoved(Vec<u8>),
+    Delivered(Id, Pending),
+    Acknowledged(Id),
+}
+
+impl OpenKey {
+    pub(super) fn new(out: &Output<'_>, key: &[u8]) -> Outcome<Self> {
+        Ok(Self {
+            database: out.database,
+            key: key.to_vec(),
+            is_sent_whole: out.keyspace.meta(key)?.is_none_or(|meta| meta.kind != Kind::Stream),
+            implied: Implied::default(),
+            waiting: Vec::new(),
+        })
+    }
+
+    pub(super) fn is(&self, database: u8, key: &[u8]) -> bool {
+        self.database == database && self.key == key
+    }
+
+    pub(super) fn put(&mut self, out: &mut Output<'_>, name: &[u8], stored: &[u8]) -> Outcome<()> {
+        if self.is_sent_whole {
+            return Ok(());
+        }
+        match Record::decode(name, stored)? {
+            Record::Head(head) => self.put_head(out, &head)?,
+            Record::Entry(id) => {
+                add_entry(out, &self.key, id, &Bytes::copy_from_slice(stored))?;
+                self.implied.last = id;
+                self.implied.added += 1;
+            }
+            Record::Group(name, group) => self.put_group(out, name, &group)?,
+            Record::ConsumerByNumber(group) => {
+                self.waiting.push((group, GroupChange::ConsumerAdded(stored.to_vec())))
+            }
+            Record::Pending(group, id, pending) => {
+                self.waiting.push((group, GroupChange::Delivered(id, pending)))
+            }
+            Record::Consumer(..) | Record::Owned(..) | Record::Idempotence | Record::Index => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove(&mut self, out: &mut Output<'_>, name: &[u8]) -> Outcome<()> {
+        if self.is_sent_whole {
+            return Ok(());
+        }
+        match Name::parse(name)? {
+            Name::Entry(id) => {
+                out.push(&[b"XDEL", &self.key, &id.text()]);
+                self.implied.max_deleted = self.implied.max_deleted.max(id);
+            }
+            Name::Group(name) => out.push(&[b"XGROUP", b"DESTROY", &self.key, name]),
+            Name::Consumer(group, name) => {
+                self.waiting.push((group, GroupChange::ConsumerRemoved(name.to_vec())))
+            }
+            Name::Pending(group, id) => self.waiting.push((group, GroupChange::Acknowledged(id))),
+            Name::Head | Name::ConsumerByNumber(_) | Name::Owned(..) | Name::Idempotence | Name::Index => {}
+        }
+        Ok(())
+    }
+
+    /// Records only ranges of entries. Other ranges belong to a consumer or group, whose own removal is recorded.
+    pub(super) fn remove_range(&mut self, out: &mut Output<'_>, from: &[u8], to: &[u8]) -> Outcome<()> {
+        let (false, Ok(Name::Entry(from))) = (self.is_sent_whole, Name::parse(from)) else { return Ok(()) };
+        let head = Head::find(out.keyspace, &self.key)?.unwrap_or_default();
+        let is_prefix = head.len == 0 || from <= head.first;
+        // `to` is either the first kept entry or a position just after the last removed one.
+        let first_kept = match (Name::parse(to), to.split_last().map(|(_, name)| Name::parse(name))) {
+            (Ok(Name::Entry(id)), _) => Some(Some(id)),
+            (_, Some(Ok(Name::Entry(id)))) => Some(id.next()),
+            _ => None,
+        };
+        match first_kept.filter(|_| is_prefix) {
+            Some(Some(id)) => out.push(&[b"XTRIM", &self.key, b"MINID", &id.text()]),
+            Some(None) => out.push(&[b"XTRIM", &self.key, b"MAXLEN", b"0"]),
+            None => self.is_sent_whole = true,
+        }
+        Ok(())
+    }
+
+    /// Records the rest, after the last change has been made.
+    pub(super) fn finish(self, out: &mut Output<'_>) -> Outcome<()> {
+        if !self.is_sent_whole && self.waiting.is_empty() {
+            return Ok(());
+        }
+        let Some(meta) = out.keyspace.meta(&self.key)? else { return Ok(()) };
+        let deadline = meta.deadline.map_or_else(|| digits(0), |deadline| out.time(deadline));
+        if meta.kind == Kind::Json {
+            // Not `JSON.SET`: on a replica without the module, an unknown command would abort the whole transaction.
+            let payload = json_payload(&json::text(out.keyspace, &self.key)?);
+            out.push(&[b"DEL", &self.key]);
+            out.push(&[b"RESTORE", &self.key, &deadline, &payload, b"REPLACE", b"ABSTTL"]);
+            return Ok(());
+        }
+        send_stream(out, &self.key, &deadline)
+    }
+
+    fn put_head(&mut self, out: &mut Output<'_>, head: &Head) -> Outcome<()> {
+        let old = Head::find(out.keyspace, &self.key)?.unwrap_or_default();
+        let Implied { last, added, max_deleted } = std::mem::take(&mut self.implied);
+        let max_deleted = old.max_deleted.max(max_deleted);
+        let implied = (old.last.max(last), old.added.saturating_add(added), max_deleted);
+        if head.max_deleted == Id::MIN && max_deleted != Id::MIN {
+            // `XSETID` cannot reset the maximum deleted ID.
+            self.is_sent_whole = true;
+        } else if (head.last, head.added, head.max_deleted) != implied {
+            set_head(out, &self.key, head);
+        }
+        Ok(())
+    }
+
+    fn put_group(&mut self, out: &mut Output<'_>, name: &[u8], group: &Group) -> Outcome<()> {
+        let old = Group::find(out.keyspace, &self.key, name)?;
+        if old.is_none_or(|old| (old.last, old.read) != (group.last, group.read)) {
+            let verb: &[u8] = if old.is_none() { b"CREATE" } else { b"SETID" };
+            let read = group.read.map_or_else(|| b"-1".to_vec(), count);
+            out.push(&[b"XGROUP", verb, &self.key, name, &group.last.text(), b"ENTRIESREAD", &read]);
+        }
+        let key = &self.key[..];
+        for (_, change) in self.waiting.extract_if(.., |(number, _)| *number == group.number) {
+            match change {
+                GroupChange::ConsumerAdded(consumer) => {
+                    out.push(&[b"XGROUP", b"CREATECONSUMER", key, name, &consumer]);
+                }
+                GroupChange::ConsumerRemoved(consumer) => {
+                    out.push(&[b"XGROUP", b"DELCONSUMER", key, name, &consumer]);
+                }
+                GroupChange::Acknowledged(id) => out.push(&[b"XACK", key, name, &id.text()]),
+                // `XCLAIM` drops a pending entry that the stream no longer has.
+                GroupChange::Delivered(id, _) if entries::find(out.keyspace, key, id)?.is_none() => {
+                    self.is_sent_whole = true;
+                }
+                GroupChange::Delivered(id, pending) => {
+                    let consumer = group::owner_of(out.keyspace, key, group, &pending)?;
+                    let (id, time, count) = (id.text(), out.time(pending.delivered), count(pending.count));
+                    let claim: [&[u8]; 6] = [b"XCLAIM", key, name, &consumer, b"0", &id];
+                    let options: [&[u8]; 6] = [b"TIME", &time, b"RETRYCOUNT", &count, b"FORCE", b"JUSTID"];
+                    out.push(&[claim, options].concat());
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Sends a stream in full. Groups use `RESTORE`, the only way to create pending entries for deleted IDs. Entries use
+/// `XADD`, because servers disagree on a detail of the listpack layout.
+fn send_stream(out: &mut Output<'_>, key: &[u8], deadline: &[u8]) -> Outcome<()> {
+    let head = Head::find(out.keyspace, key)?.unwrap_or_default();
+    let payload = stream_without_entries(out.keyspace, key, &head, out.clock_offset)?;
+    out.push(&[b"RESTORE", key, deadline, &payload, b"REPLACE", b"ABSTTL"]);
+    let (count, bytes) = PAGE;
+    let mut next = Some(Id::MIN);
+    while let Some(from) = next.filter(|_| out.effects.admits(0)) {
+        let range = entries::Range { from, count, bytes, ..entries::Range::ALL };
+        let page = entries::read(out.keyspace, key, &head, range)?;
+        page.iter().try_for_each(|(id, stored)| add_entry(out, key, *id, stored))?;
+        next = page.last().and_then(|(id, _)| id.next());
+    }
+    set_head(out, key, &head);
+    Ok(())
+}
+
+fn add_entry(out: &mut Output<'_>, key: &[u8], id: Id, stored: &Bytes) -> Outcome<()> {
+    let (id, fields) = (id.text(), unpack_fields(stored)?);
+    let mut command: Vec<&[u8]> = vec![b"XADD", key, &id];
+    command.extend(fields.iter().map(|field| &field[..]));
+    out.push(&command);
+    Ok(())
+}
+
+fn set_head(out: &mut Output<'_>, key: &[u8], head: &Head) {
+    let (last, added, max_deleted) = (head.last.text(), count(head.added), head.max_deleted.text());
+    out.push(&[b"XSETID", key, &last, b"ENTRIESADDED", &added, b"MAXDELETEDID", &max_deleted]);
+}
+
+/// A counter as an argument, which Redis parses as signed.
+fn count(count: u64) -> Vec<u8> {
+    digits(count.min(i64::MAX.unsigned_abs()))
+}

@@ -1,0 +1,100 @@
+//! Following other servers (`REPLICAOF`): the replicated state, and the internal commands that change it.
+//!
+//! The leader holds the connections. It proposes what it receives as [`Op`]s, each conditional on a source's token and
+//! position, so a repeated or late proposal does nothing. The position advances in the same command as the data.
+//!
+//! | command | what it does |
+//! |---|---|
+//! | `raft.source op [step …]` | applies an [`Op`], and replies with a [`Verdict`] |
+//! | `raft.sources` | returns the [`State`] |
+
+mod op;
+mod replay;
+mod state;
+
+pub use adapter_api::version::WITH_REPLICAOF as VERSION;
+use bytes::Bytes;
+pub use op::{Change, Op, Steps, Verdict};
+pub use replay::check;
+pub use state::{Link, Phase, Setup, Source, State};
+
+use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::{Following, Keyspace, MAX_DATABASES, SHARED_STATE};
+use adapter_api::{Adapter, Reply};
+
+use super::{Flags, Group, Handler, Keys, Spec, acl, generic};
+
+const CHANGE: &str = "raft.source";
+const READ: &str = "raft.sources";
+
+const READONLY: Stop = Stop::text("READONLY You can't write against a read only replica.");
+const LOADING: Stop = Stop::text("LOADING the dataset is being loaded from the source of REPLICAOF");
+const MALFORMED: Stop = Stop::text("ERR malformed replication state");
+
+/// The commands of this group.
+pub(super) static COMMANDS: &[Spec] = &[
+    Spec::nested(CHANGE, -2, Group::Server, op::run).keys(Keys::None).brought_by(VERSION).with(
+        Flags::INTERNAL,
+        "7.2.0",
+        "That of the commands that it carries",
+        "Changes what the cluster follows, or applies commands of a source",
+    ),
+    Spec::read(READ, 1, Group::Server, state::reply).keys(Keys::None).with(
+        Flags::INTERNAL.or(Flags::FAST),
+        "7.2.0",
+        "O(N) where N is the number of sources",
+        "Returns what the cluster follows",
+    ),
+];
+
+/// Reads the state from the local storage. Returns `None` if the cluster has no source.
+pub async fn read(adapter: &dyn Adapter) -> Outcome<Option<State>> {
+    match adapter.read(SHARED_STATE, vec![Bytes::from_static(READ.as_bytes())], 0).await.reply {
+        Reply::Bulk(encoded) => decode(&encoded).map(Some),
+        Reply::Error(text) => Err(Stop::Error(text)),
+        _ => Ok(None),
+    }
+}
+
+/// Refuses reads and scripts of clients while the copy is incomplete.
+pub(super) fn admit_read(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
+    if keyspace.following()? != Following::Loading || keyspace.selected() >= MAX_DATABASES {
+        return Ok(());
+    }
+    let reads = match spec.handler {
+        Handler::Read(_) => !spec.flags.has(Flags::INTERNAL) && !spec.flags.has(Flags::LOADING),
+        Handler::Nested(_) => spec.group == Group::Scripting,
+        Handler::Write(_) | Handler::Front => false,
+    };
+    if reads { Err(LOADING) } else { Ok(()) }
+}
+
+/// Intercepts client writes while the cluster is a read-only replica. Returns `None` if the command may run.
+pub(super) fn intercept_write(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<Option<Reply>> {
+    // The order matters: `selected` is charged to a script's budget.
+    if keyspace.following()? == Following::No
+        || !spec.flags.has(Flags::WRITE)
+        || keyspace.selected() >= MAX_DATABASES
+    {
+        return Ok(None);
+    }
+    match spec.name {
+        acl::CHANGE => Ok(None),
+        // The read that found the expired key must still succeed.
+        generic::EXPIRE_DUE => Ok(Some(Reply::Integer(0))),
+        _ => Err(READONLY),
+    }
+}
+
+fn encode(value: &impl serde::Serialize) -> Vec<u8> {
+    // Writing plain data to a vector cannot fail.
+    postcard::to_allocvec(value).unwrap_or_default()
+}
+
+fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Outcome<T> {
+    postcard::from_bytes(bytes).map_err(|_| MALFORMED)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
+mod tests;

@@ -1,0 +1,249 @@
+//! Operations on the `REPLICAOF` state: their log encoding and how they are applied.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{KeyspaceMut, SHARED_STATE};
+use adapter_api::{CommandBuffer, Reply};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::replay::{self, Halt};
+use super::state::{Link, Phase, Setup, Source, State};
+use super::{CHANGE, MALFORMED, decode, encode};
+use crate::command::random::SeededRng;
+use crate::command::{Call, ReadBudget, adoption};
+
+/// An operation on the `REPLICAOF` state. The log encodes variants by index, so their order is fixed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Op {
+    /// Follows these servers. The data stays until one of them begins a full synchronization.
+    Start(Setup, Vec<(String, u16)>),
+    /// Stops following and makes the cluster writable. An incomplete copy is discarded.
+    End,
+    /// Changes a source, if it still has `token`, and gives it the token `next`.
+    Change {
+        /// The index of the source.
+        source: usize,
+        /// The expected token.
+        token: u64,
+        /// The new token.
+        next: u64,
+        /// The change to apply.
+        change: Change,
+    },
+    /// Applies the [`Steps`] in the remaining arguments, if the source still has `token` and is at `from`.
+    Apply {
+        /// The index of the source.
+        source: usize,
+        /// The expected token.
+        token: u64,
+        /// The expected position before the steps.
+        from: u64,
+    },
+}
+
+/// A change to the state of one source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    /// The state of the connection.
+    Link(Link),
+    /// A full synchronization starts, with this replication ID.
+    Load(String),
+    /// The full synchronization has finished, at this offset and with this database selected.
+    Loaded(u64, u8),
+    /// The stream continues after this offset, under this replication id.
+    Resume(u64, String),
+}
+
+/// The result of an [`Op`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Applied, now or by an earlier attempt.
+    Applied = 0,
+    /// Ignored, because the preceding steps have not been applied yet.
+    Early = 1,
+    /// The source's state is no longer the one that the proposer knows.
+    Stale = 2,
+}
+
+impl Verdict {
+    /// Parses the reply to an op. Returns `None` for an error.
+    pub fn of(reply: &Reply) -> Option<Self> {
+        [Self::Applied, Self::Early, Self::Stale].into_iter().find(|it| *reply == Reply::Integer(*it as i64))
+    }
+}
+
+impl Op {
+    /// Builds the `raft.source` command for this op.
+    pub fn command(&self, steps: &Steps) -> CommandBuffer {
+        let op = encode(self);
+        let args: Vec<&[u8]> =
+            [CHANGE.as_bytes(), &op].into_iter().chain(steps.args.iter().map(|arg| &arg[..])).collect();
+        let mut commands = CommandBuffer::default();
+        commands.push_in(Some(SHARED_STATE), &args);
+        commands
+    }
+}
+
+/// The argument before each command of [`Steps`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Head {
+    pub(super) database: u8,
+    /// The number of arguments; 0 for a step that only advances the position.
+    pub(super) args: usize,
+    /// The source's position after the command; `None` inside a transaction.
+    pub(super) end: Option<u64>,
+}
+
+/// Consecutive commands of a source.
+#[derive(Clone, Debug, Default)]
+pub struct Steps {
+    args: Vec<Bytes>,
+    count: usize,
+    bytes: usize,
+    end: u64,
+}
+
+impl Steps {
+    /// Adds a command, which may be empty. `end` is the position after it, or none if it is atomic with the next.
+    pub fn push(&mut self, database: u8, args: Vec<Bytes>, end: Option<u64>) {
+        self.args.push(encode(&Head { database, args: args.len(), end }).into());
+        self.bytes += args.iter().map(|arg| 4 + arg.len()).sum::<usize>();
+        self.args.extend(args);
+        self.count += 1;
+        self.end = end.unwrap_or(self.end);
+    }
+
+    /// Adds the steps that come next.
+    pub fn append(&mut self, next: Self) {
+        self.args.extend(next.args);
+        self.count += next.count;
+        self.bytes += next.bytes;
+        self.end = self.end.max(next.end);
+    }
+
+    /// The number of steps.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The number of arguments that the steps occupy in the log.
+    pub fn args(&self) -> usize {
+        self.args.len()
+    }
+
+    /// The approximate size of the steps in the log.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The source's position after the last step.
+    pub fn end(&self) -> u64 {
+        self.end
+    }
+}
+
+/// `raft.source op [step …]`
+pub(super) fn run(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>, _room: &mut ReadBudget) -> Outcome<Reply> {
+    let before = State::read(keyspace)?;
+    let mut state = before.clone().unwrap_or_default();
+    let mut tokens = (0..).map(|number| SeededRng::call_seed(!call.seed, number));
+    let verdict = match decode(call.arg(1))? {
+        Op::Start(..) if keyspace.is_loading()? => return Err(adoption::LOADING),
+        Op::Start(_, addresses) if addresses.is_empty() => return Err(MALFORMED),
+        Op::Start(setup, addresses) => start(&mut state, setup, addresses, &mut tokens),
+        Op::End => {
+            if state.is_partial {
+                replay::flush(keyspace)?;
+            }
+            State::remove(keyspace)?;
+            return Ok(Reply::Integer(Verdict::Applied as i64));
+        }
+        Op::Change { source, token, next, change } => match state.sources.get(source).map(|it| it.token) {
+            Some(found) if found == next => Verdict::Applied,
+            Some(found) if found == token => update(keyspace, &mut state, source, next, change, &mut tokens)?,
+            _ => Verdict::Stale,
+        },
+        Op::Apply { source, token, from } => match state.sources.get(source) {
+            Some(found) if found.token == token && found.position > from => Verdict::Applied,
+            Some(found) if found.token == token && found.position < from => Verdict::Early,
+            Some(found) if found.token == token => apply(keyspace, &mut state, source, call, &mut tokens)?,
+            _ => Verdict::Stale,
+        },
+    };
+    if !state.sources.is_empty() && before.as_ref() != Some(&state) {
+        state.write(keyspace, before.as_ref())?;
+    }
+    Ok(Reply::Integer(verdict as i64))
+}
+
+type Tokens<'a> = &'a mut dyn Iterator<Item = u64>;
+
+fn start(state: &mut State, setup: Setup, addresses: Vec<(String, u16)>, tokens: Tokens<'_>) -> Verdict {
+    // With the same number of sources, keep the positions: a promoted replica of the old source continues its history.
+    if state.sources.len() != addresses.len() {
+        state.sources = vec![Source::default(); addresses.len()];
+    }
+    for ((source, (host, port)), token) in state.sources.iter_mut().zip(addresses).zip(tokens) {
+        if source.link != Link::Up || source.host != host || source.port != port {
+            *source = Source { host, port, token, link: Link::Connecting, ..source.clone() };
+        }
+    }
+    state.setup = setup;
+    Verdict::Applied
+}
+
+fn update(
+    keyspace: &mut dyn KeyspaceMut,
+    state: &mut State,
+    index: usize,
+    token: u64,
+    change: Change,
+    tokens: Tokens<'_>,
+) -> Outcome<Verdict> {
+    let old = Source { token, ..state.sources[index].clone() };
+    state.sources[index] = match change {
+        Change::Link(link) => Source { link, ..old },
+        Change::Load(replication_id) => {
+            let is_first = state.sources.iter().all(|source| source.phase == Phase::Waiting);
+            if is_first || old.phase != Phase::Waiting {
+                restart(keyspace, state, tokens)?;
+            }
+            Source { phase: Phase::Loading, link: Link::Up, replication_id, position: 0, database: 0, ..old }
+        }
+        Change::Loaded(position, database) => Source { phase: Phase::Streaming, position, database, ..old },
+        Change::Resume(offset, _) if old.offset() != Some(offset) => return Ok(Verdict::Stale),
+        Change::Resume(_, replication_id) => Source { link: Link::Up, replication_id, ..old },
+    };
+    state.is_partial &= state.sources.iter().any(|source| source.phase != Phase::Streaming);
+    Ok(Verdict::Applied)
+}
+
+/// Flushes the data. Keys do not record their source, so all sources have to synchronize again.
+fn restart(keyspace: &mut dyn KeyspaceMut, state: &mut State, tokens: Tokens<'_>) -> Outcome<()> {
+    replay::flush(keyspace)?;
+    state.is_partial = true;
+    let started = state.sources.iter_mut().filter(|source| source.phase != Phase::Waiting);
+    for (source, token) in started.zip(tokens) {
+        *source = Source { host: source.host.clone(), port: source.port, token, ..Source::default() };
+    }
+    Ok(())
+}
+
+fn apply(
+    keyspace: &mut dyn KeyspaceMut,
+    state: &mut State,
+    index: usize,
+    call: &Call<'_>,
+    tokens: Tokens<'_>,
+) -> Outcome<Verdict> {
+    let is_shard = state.sources.len() > 1;
+    let source = &mut state.sources[index];
+    match replay::run(keyspace, source, is_shard, call.from(2), call.seed)? {
+        None => return Ok(Verdict::Applied),
+        Some(Halt::Failed(reason)) => {
+            (source.link, source.token) = (Link::Stopped(reason), tokens.next().unwrap_or_default());
+        }
+        Some(Halt::ShardFlushed) => restart(keyspace, state, tokens)?,
+    }
+    Ok(Verdict::Stale)
+}

@@ -1,0 +1,154 @@
+//! Redis's RDB format of one value, in which `DUMP` and `RESTORE` exchange keys with real servers.
+//!
+//! ```text
+//! payload := type u8 | value | RDB version u16 | CRC64 u64      (numbers of the footer little-endian)
+//! ```
+//! [`writer`] emits the plain encodings that every Redis since 7.0 reads, or since 7.4 where fields of a hash have
+//! deadlines. [`value`] and [`stream`] read the core types of Redis up to 8.8 and Valkey up to 9.1: plain ([`reader`]),
+//! compressed ([`lzf`]) and packed ([`zipmap`], [`ziplist`], [`listpack`], [`intset`]). `adapter-formats` reads whole
+//! RDB files with the same decoders. Input is untrusted: no length is used for an allocation before its bytes have
+//! arrived. Source of the format: Redis's `rdb.h`, `rdb.c`.
+
+pub mod crc64;
+pub mod dialect;
+pub mod functions;
+pub(super) mod intset;
+pub mod json;
+pub(super) mod listpack;
+pub mod lzf;
+pub mod module;
+mod packed;
+pub mod reader;
+pub mod stream;
+pub mod stream_decoder;
+pub mod stream_encoder;
+pub mod value;
+pub mod writer;
+pub(super) mod ziplist;
+mod zipmap;
+
+use std::borrow::Cow;
+
+use adapter_api::version::WITH_RDB_12;
+use bytes::Bytes;
+
+pub use self::dialect::Dialect;
+use adapter_api::error::{Outcome, Stop};
+
+/// The RDB version that Redis 7.0 writes and all later ones read.
+const WRITTEN_VERSION: u16 = 10;
+/// The RDB version of Redis 7.2, the newest that was read before cluster version 4.
+const NEWEST_VERSION_BEFORE: u16 = 11;
+/// The RDB version of Redis 7.4: the newest that was read before cluster version 5, and that of field deadlines.
+const NEWEST_VERSION: u16 = 12;
+/// Bytes of the footer.
+const FOOTER: usize = 2 + 8;
+
+const BAD_FOOTER: Stop = Stop::text("ERR DUMP payload version or checksum are wrong");
+/// The value is not well-formed.
+pub const BAD_FORMAT: Stop = Stop::text("ERR Bad data format");
+
+/// The first byte of a payload, as in Redis's `rdb.h`.
+#[allow(missing_docs, reason = "the names are those of Redis's `RDB_TYPE_*`")]
+pub mod types {
+    pub const STRING: u8 = 0;
+    pub const LIST: u8 = 1;
+    pub const SET: u8 = 2;
+    /// Scores as text.
+    pub(in super::super) const ZSET: u8 = 3;
+    pub const HASH: u8 = 4;
+    /// Scores as binary doubles.
+    pub const ZSET_2: u8 = 5;
+    /// A value of a module, as the release candidates of Redis 4 wrote it.
+    pub const MODULE_EARLY: u8 = 6;
+    /// A value of a module.
+    pub const MODULE: u8 = 7;
+    /// Small hashes before Redis 2.6.
+    pub(in super::super) const HASH_ZIPMAP: u8 = 9;
+    pub(in super::super) const LIST_ZIPLIST: u8 = 10;
+    pub(in super::super) const SET_INTSET: u8 = 11;
+    pub(in super::super) const ZSET_ZIPLIST: u8 = 12;
+    pub(in super::super) const HASH_ZIPLIST: u8 = 13;
+    /// Nodes that are ziplists.
+    pub(in super::super) const LIST_QUICKLIST: u8 = 14;
+    pub(in super::super) const HASH_LISTPACK: u8 = 16;
+    pub(in super::super) const ZSET_LISTPACK: u8 = 17;
+    /// Nodes that are listpacks or single elements.
+    pub(in super::super) const LIST_QUICKLIST_2: u8 = 18;
+    /// Since Redis 7.2.
+    pub(in super::super) const SET_LISTPACK: u8 = 20;
+    /// Streams of Redis 5.
+    pub(in super::super) const STREAM: u8 = 15;
+    /// Streams of Redis 7.0: with the count of added entries and the maximum deleted ID.
+    pub const STREAM_2: u8 = 19;
+    /// Streams of Redis 7.2: with the active time of consumers.
+    pub(in super::super) const STREAM_3: u8 = 21;
+    /// A hash with deadlines of fields, as the release candidates of Redis 7.4 wrote it.
+    pub(in super::super) const HASH_TIMED_EARLY: u8 = 22;
+    /// The listpack encoding of `HASH_TIMED_EARLY`.
+    pub(in super::super) const HASH_LISTPACK_TIMED_EARLY: u8 = 23;
+    /// A hash with field expiry times, stored relative to the earliest one.
+    pub const HASH_TIMED: u8 = 24;
+    /// A listpack hash with absolute field expiry times.
+    pub(in super::super) const HASH_LISTPACK_TIMED: u8 = 25;
+    /// Valkey's hash with field deadlines. Redis uses the same number for [`HASH_TIMED_EARLY`].
+    pub(in super::super) const VALKEY_HASH_TIMED: u8 = 22;
+    /// Streams of Redis 8.6: with idempotent producers.
+    pub(in super::super) const STREAM_4: u8 = 26;
+    /// Streams of Redis 8.8: with pending entries that `XNACK` has released.
+    pub(in super::super) const STREAM_5: u8 = 27;
+    /// The arrays of Redis 8.8, which are not supported.
+    pub const ARRAY: u8 = 28;
+}
+
+/// An entry of a packed encoding: a borrowed string, or an integer formatted as decimal.
+pub type Element<'a> = Cow<'a, [u8]>;
+
+fn integer(value: i64) -> Element<'static> {
+    Cow::Owned(itoa::Buffer::new().format(value).as_bytes().to_vec())
+}
+
+/// The cluster version that a payload needs before it enters the log. What version 5 has added is decided when the
+/// entry is applied ([`open`]), because older logs hold such payloads together with their rejection.
+pub(in crate::command) fn version_of(payload: &[u8]) -> u16 {
+    let is_new_type = payload
+        .first()
+        .is_some_and(|kind| (types::HASH_TIMED_EARLY..=types::HASH_LISTPACK_TIMED).contains(kind));
+    let is_new_type = is_new_type || stream::is_stream(payload, Dialect::Redis74);
+    let footer = payload.split_last_chunk::<8>().and_then(|(checked, _)| checked.last_chunk::<2>());
+    let is_new_version = footer.is_some_and(|version| u16::from_le_bytes(*version) > NEWEST_VERSION_BEFORE);
+    if is_new_type || is_new_version { WITH_RDB_12 } else { 1 }
+}
+
+/// Adds the footer.
+pub(super) fn seal(mut body: Vec<u8>) -> Bytes {
+    let version = match body.first() {
+        Some(&types::HASH_TIMED) => NEWEST_VERSION,
+        _ => WRITTEN_VERSION,
+    };
+    body.extend_from_slice(&version.to_le_bytes());
+    let crc = crc64::checksum(&body);
+    body.extend_from_slice(&crc.to_le_bytes());
+    Bytes::from(body)
+}
+
+/// Checks the footer as a cluster of that version does. Returns the type and the value, and how to read them.
+pub fn open(payload: &[u8], cluster_version: u16) -> Outcome<(&[u8], Dialect)> {
+    let (checked, crc) = payload.split_last_chunk::<8>().ok_or(BAD_FOOTER)?;
+    let (body, version) = checked.split_last_chunk::<2>().ok_or(BAD_FOOTER)?;
+    let (version, crc) = (u16::from_le_bytes(*version), u64::from_le_bytes(*crc));
+    let dialect = Dialect::of(version, cluster_version).ok_or(BAD_FOOTER)?;
+    // Redis 8 omits the checksum when it migrates slots.
+    let is_unchecked = crc == 0 && dialect == Dialect::Redis && version > NEWEST_VERSION;
+    if payload.len() < FOOTER || !is_unchecked && crc64::checksum(checked) != crc {
+        return Err(BAD_FOOTER);
+    }
+    match body {
+        [module::KEY_METADATA, rest @ ..] if dialect == Dialect::Redis => {
+            let mut reader = reader::Reader::new(rest);
+            module::skip_key_metadata(&mut reader)?;
+            Ok((reader.rest(), dialect))
+        }
+        _ => Ok((body, dialect)),
+    }
+}

@@ -1,0 +1,82 @@
+//! Data of Redis modules: values, auxiliary data and key metadata.
+//!
+//! ```text
+//! value  := id | fields
+//! id     := a length: nine characters of six bits, then ten bits of encoding version
+//! fields := (tag | field)* | 0
+//! ```
+//! The tags make it possible to skip the data of an unknown module.
+
+use adapter_api::error::Outcome;
+
+use super::reader::Source;
+use super::{BAD_FORMAT, Element};
+
+/// Redis 8.6 puts this opcode and the metadata of modules in front of a value's type.
+pub const KEY_METADATA: u8 = 243;
+
+pub(super) const END: u64 = 0;
+const SIGNED: u64 = 1;
+const UNSIGNED: u64 = 2;
+const FLOAT: u64 = 3;
+const DOUBLE: u64 = 4;
+pub(super) const STRING: u64 = 5;
+
+const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+/// A type that a module has registered.
+#[derive(Debug)]
+pub struct ModuleType {
+    /// The module type's name of nine characters.
+    pub name: String,
+    /// The version of the module's own encoding.
+    pub encoding: u64,
+}
+
+impl ModuleType {
+    /// Reads the 64-bit module id.
+    pub fn read<'a>(source: &mut impl Source<'a>) -> Outcome<Self> {
+        let id = source.count()?;
+        let name = (0..9).map(|at| char::from(ALPHABET[(id >> (58 - 6 * at)) as usize & 63])).collect();
+        Ok(Self { name, encoding: id & 1023 })
+    }
+
+    /// Whether its values are JSON documents: text, or CBOR in encoding 4.
+    pub fn is_json(&self) -> bool {
+        self.name == "ReJSON-RL" && matches!(self.encoding, 2..=4)
+    }
+}
+
+/// The bytes of a value whose type [is JSON](ModuleType::is_json).
+pub fn read_json<'a>(source: &mut impl Source<'a>) -> Outcome<Element<'a>> {
+    if source.count()? != STRING {
+        return Err(BAD_FORMAT);
+    }
+    let text = source.string()?;
+    // Encoding 2 appends the name of a search index.
+    skip_fields(source)?;
+    Ok(text)
+}
+
+/// Skips fields, up to and including the end mark.
+pub fn skip_fields<'a>(source: &mut impl Source<'a>) -> Outcome<()> {
+    loop {
+        match source.count()? {
+            END => return Ok(()),
+            SIGNED | UNSIGNED => source.count().map(drop),
+            FLOAT => source.array::<4>().map(drop),
+            DOUBLE => source.array::<8>().map(drop),
+            STRING => source.string().map(drop),
+            _ => Err(BAD_FORMAT),
+        }?;
+    }
+}
+
+/// Skips what follows [`KEY_METADATA`]: `count | (class u32 | fields) * count`.
+pub fn skip_key_metadata<'a>(source: &mut impl Source<'a>) -> Outcome<()> {
+    for _ in 0..source.count()? {
+        source.array::<4>()?;
+        skip_fields(source)?;
+    }
+    Ok(())
+}

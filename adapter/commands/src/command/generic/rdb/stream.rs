@@ -1,0 +1,244 @@
+//! Streams in Redis's RDB format: types 15, 19 (Redis 7.0), 21 (7.2), 26 (8.6) and 27 (8.8). Type 19 is written.
+//!
+//! ```text
+//! stream   := count | (id, listpack)* | length | last id | [first id | greatest deleted id | entries added] | groups |
+//!             [producers]
+//! groups   := count | (name | last id | [entries read] | pending | consumers | [count | released id*])*
+//! pending  := count | (id, delivery time i64, delivery count)*
+//! consumers:= count | (name | seen time i64 | [active time i64] | count | id*)*
+//! producers:= duration | size | count | (name | count | (idempotency id | id)*)* | added | duplicates
+//! listpack := entries | deleted | field names | 0 | (flags | ms | seq | [number of fields] | fields | elements)*
+//! ```
+//! Entry IDs are deltas from the master ID that precedes the listpack; an entry with the same fields as the
+//! first has only its values. Source: Redis's `rdb.c`, `t_stream.c`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::Keyspace;
+use bytes::Bytes;
+
+use super::listpack::Listpack;
+use super::reader::{Reader, Source};
+use super::stream_decoder::{Part, StreamDecoder};
+use super::writer::{put_length, put_string};
+use super::{BAD_FORMAT, Dialect, types};
+use crate::command::stream::entries::{self, Entry, Range};
+use crate::command::stream::load::{LoadedConsumer, LoadedGroup, LoadedProducers};
+use crate::command::stream::records::{Group, unpack_fields};
+use crate::command::stream::{Head, Id, group};
+
+/// Entry flag: the entry is deleted.
+pub(super) const DELETED: i64 = 1;
+/// Entry flag: the entry has the same field names as the node's master entry.
+pub(super) const SAME_FIELDS: i64 = 2;
+/// The listpack elements of an entry besides fields and values: flags, millisecond delta and sequence delta.
+pub(super) const FIXED: i64 = 3;
+/// The entry and byte limits of a node, equal to the Redis defaults.
+pub(super) const NODE: (u64, usize) = (100, 4096);
+/// Field and producer names are stored once for many entries. A payload in which they expand to more than this multiple
+/// of its size is rejected as a decompression bomb.
+const MAX_EXPANSION_RATIO: usize = 16;
+/// Names may always expand to this many bytes, regardless of `MAX_EXPANSION_RATIO`.
+const EXPANSION_ALLOWANCE: usize = 64 << 20;
+
+/// Whether a value is a stream.
+pub fn is_stream(body: &[u8], dialect: Dialect) -> bool {
+    use types::{STREAM, STREAM_2, STREAM_3, STREAM_4, STREAM_5};
+    matches!(body, [kind @ (STREAM | STREAM_2 | STREAM_3 | STREAM_4 | STREAM_5), ..] if dialect.has_type(*kind))
+}
+
+/// A validated stream payload.
+pub(in super::super) struct Payload<'a> {
+    body: &'a [u8],
+    dialect: Dialect,
+    /// The stream's metadata, excluding its groups.
+    pub(in super::super) head: Head,
+    pub(in super::super) groups: Vec<LoadedGroup>,
+    pub(in super::super) producers: LoadedProducers,
+}
+
+impl<'a> Payload<'a> {
+    /// Validates the entire payload.
+    pub(in super::super) fn open(body: &'a [u8], dialect: Dialect) -> Outcome<Self> {
+        let reader = &mut Reader::new(body);
+        let mut decoder = StreamDecoder::open(reader.byte()?, dialect, reader)?;
+        let (mut head, mut groups, mut producers) =
+            (Head::default(), Groups::default(), LoadedProducers::default());
+        let mut repeated = 0_usize;
+        let mut collect = |part: Part<'_>| {
+            match part {
+                Part::Entry { shared_names, .. } => repeated = repeated.saturating_add(shared_names),
+                Part::Head(found) => head = found,
+                Part::Limits { duration, size } => producers.limits = Some((duration, size)),
+                Part::Produced { producer, token, id } => {
+                    repeated = repeated.saturating_add(producer.len());
+                    producers.messages.push((producer.clone(), token, id));
+                }
+                Part::Counters { added, duplicates } => producers.counters = Some((added, duplicates)),
+                part => groups.add(part).ok_or(BAD_FORMAT)?,
+            }
+            let is_too_much = repeated > EXPANSION_ALLOWANCE && repeated / MAX_EXPANSION_RATIO > body.len();
+            if is_too_much { Err(BAD_FORMAT) } else { Ok(()) }
+        };
+        while decoder.step(reader, &mut collect)? {}
+        if !reader.is_empty() || !groups.unassigned.is_empty() {
+            return Err(BAD_FORMAT);
+        }
+        Ok(Self { body, dialect, head, groups: groups.loaded, producers })
+    }
+
+    /// Visits the entries in ID order.
+    pub(in super::super) fn visit(&self, mut each: impl FnMut(Id, &[&[u8]]) -> Outcome<()>) -> Outcome<()> {
+        let reader = &mut Reader::new(self.body);
+        let mut decoder = StreamDecoder::open(reader.byte()?, self.dialect, reader)?;
+        while decoder.has_entries() {
+            decoder.step(reader, &mut |part| match part {
+                Part::Entry { id, fields, .. } => {
+                    each(id, &fields.iter().map(|field| &***field).collect::<Vec<_>>())
+                }
+                _ => Ok(()),
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Collects the groups of a payload.
+#[derive(Default)]
+struct Groups {
+    loaded: Vec<LoadedGroup>,
+    names: BTreeSet<Bytes>,
+    /// The names of the last group's consumers.
+    consumers: BTreeSet<Bytes>,
+    /// The delivery times and counts of the pending entries that no consumer has listed yet.
+    unassigned: BTreeMap<Id, (u64, u64)>,
+}
+
+impl Groups {
+    /// Adds a part. Returns `None` if it contradicts the earlier ones.
+    fn add(&mut self, part: Part<'_>) -> Option<()> {
+        match part {
+            Part::Group { name, last, read } => {
+                (self.unassigned.is_empty() && self.names.insert(name.clone())).then_some(())?;
+                self.consumers.clear();
+                self.loaded.push(LoadedGroup { name, last, read, ..LoadedGroup::default() });
+            }
+            Part::Pending { id, delivered, count } => {
+                self.unassigned.insert(id, (delivered, count)).is_none().then_some(())?;
+            }
+            Part::Consumer { name, seen, active } => {
+                self.consumers.insert(name.clone()).then_some(())?;
+                let consumer = LoadedConsumer { name, seen, active, pending: Vec::new() };
+                self.loaded.last_mut()?.consumers.push(consumer);
+            }
+            Part::Owned(id) => {
+                let (delivered, count) = self.unassigned.remove(&id)?;
+                self.loaded.last_mut()?.consumers.last_mut()?.pending.push((id, delivered, count));
+            }
+            Part::Released(id) => {
+                let (_, count) = self.unassigned.remove(&id)?;
+                self.loaded.last_mut()?.released.push((id, count));
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+/// Writes the type byte and the stream.
+pub(in super::super) fn put(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8]) -> Outcome<()> {
+    let head = Head::find(keyspace, key)?.unwrap_or_default();
+    let (mut nodes, mut packed, mut next) = (0, Vec::new(), Some(Id::MIN));
+    while let Some(from) = next {
+        let (count, bytes) = NODE;
+        let page = entries::read(keyspace, key, &head, Range { from, count, bytes, ..Range::ALL })?;
+        let (Some((first, _)), Some((last, _))) = (page.first(), page.last()) else { break };
+        nodes += 1;
+        put_string(&mut packed, &first.to_bytes());
+        put_string(&mut packed, &pack_node(&page, Listpack::default())?);
+        next = last.next();
+    }
+    body.push(types::STREAM_2);
+    put_length(body, nodes);
+    body.append(&mut packed);
+    put_length(body, head.len);
+    for id in [head.last, head.first, head.max_deleted] {
+        put_id(body, id);
+    }
+    put_length(body, head.added);
+    let groups = group::groups(keyspace, key)?;
+    put_length(body, groups.len() as u64);
+    for (name, group) in &groups {
+        put_string(body, name);
+        put_id(body, group.last);
+        put_length(body, group.read.unwrap_or(u64::MAX));
+        put_group(body, keyspace, key, group)?;
+    }
+    Ok(())
+}
+
+pub(super) fn put_id(body: &mut Vec<u8>, id: Id) {
+    put_length(body, id.ms);
+    put_length(body, id.seq);
+}
+
+fn put_group(body: &mut Vec<u8>, keyspace: &dyn Keyspace, key: &[u8], group: &Group) -> Outcome<()> {
+    let pending = group::page(keyspace, key, group, Id::MIN, u64::MAX)?;
+    put_length(body, pending.len() as u64);
+    for (id, pending) in &pending {
+        body.extend_from_slice(&id.to_bytes());
+        body.extend_from_slice(&pending.delivered.to_le_bytes());
+        put_length(body, pending.count);
+    }
+    let mut consumers = Vec::new();
+    for (name, consumer) in group::consumers(keyspace, key, group)? {
+        let ids = group::ids_of(keyspace, key, group, consumer.number, Id::MIN, u64::MAX)?;
+        consumers.push((name, consumer.seen, ids));
+    }
+    // This format needs an owner for every entry. Released ones go to the consumer with the empty name, which sorts first.
+    let released: Vec<Id> =
+        pending.iter().filter(|(_, pending)| pending.owner().is_none()).map(|(id, _)| *id).collect();
+    match consumers.first_mut() {
+        Some((name, _, ids)) if name.is_empty() => ids.extend(released),
+        _ if released.is_empty() => {}
+        _ => consumers.insert(0, (Bytes::new(), 0, released)),
+    }
+    put_length(body, consumers.len() as u64);
+    for (name, seen, ids) in consumers {
+        put_string(body, &name);
+        body.extend_from_slice(&seen.to_le_bytes());
+        put_length(body, ids.len() as u64);
+        ids.into_iter().for_each(|id| body.extend_from_slice(&id.to_bytes()));
+    }
+    Ok(())
+}
+
+/// Encodes the entries of one node as a listpack.
+pub(super) fn pack_node(page: &[Entry], mut packed: Listpack) -> Outcome<Vec<u8>> {
+    let entries = page.iter().map(|(id, record)| Ok((*id, unpack_fields(record)?)));
+    let entries = entries.collect::<Outcome<Vec<_>>>()?;
+    let Some((master, first)) = entries.first() else { return Err(BAD_FORMAT) };
+    let names = |fields: &[Bytes]| fields.iter().step_by(2).cloned().collect::<Vec<Bytes>>();
+    let master_names = names(first);
+    packed.push_integer(entries.len() as i64);
+    packed.push_integer(0);
+    packed.push_integer(master_names.len() as i64);
+    master_names.iter().for_each(|name| packed.push(name));
+    packed.push_integer(0);
+    for (id, fields) in &entries {
+        let has_same = names(fields) == master_names;
+        packed.push_integer(if has_same { SAME_FIELDS } else { 0 });
+        packed.push_integer(id.ms.wrapping_sub(master.ms) as i64);
+        packed.push_integer(id.seq.wrapping_sub(master.seq) as i64);
+        if has_same {
+            fields.iter().skip(1).step_by(2).for_each(|value| packed.push(value));
+            packed.push_integer(fields.len() as i64 / 2 + FIXED);
+        } else {
+            packed.push_integer(fields.len() as i64 / 2);
+            fields.iter().for_each(|field| packed.push(field));
+            packed.push_integer(fields.len() as i64 + FIXED + 1);
+        }
+    }
+    Ok(packed.finish())
+}

@@ -1,0 +1,216 @@
+//! Encodes a stream [as type 19](super::stream) from its records, in the order of their names.
+//!
+//! It holds one node of entries, the groups, and the consumers of one group.
+
+use std::collections::BTreeMap;
+
+use adapter_api::effects::unix_ms;
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{Direction, Flow, Keyspace, STREAM_END};
+use bytes::Bytes;
+
+use super::listpack::{Listpack, has_two_back_lengths};
+use super::stream::{NODE, pack_node, put_id};
+use super::writer::{put_length, put_string, put_time};
+use super::{seal, types};
+use crate::command::stream::entries::Entry;
+use crate::command::stream::names::Record;
+use crate::command::stream::records::{Consumer, GROUPS, Group, Pending, corrupt, unpack_fields};
+use crate::command::stream::{Head, Id};
+
+/// Encodes everything after the number of nodes.
+pub struct StreamEncoder {
+    has_short_back_lengths: bool,
+    clock_offset: i64,
+    head: Head,
+    /// The entries of the next node, and their bytes.
+    node: (Vec<Entry>, usize),
+    nodes: u64,
+    /// The groups that are not written yet, by number.
+    groups: BTreeMap<u64, (Vec<u8>, Group)>,
+    has_ended_entries: bool,
+    open: Option<GroupEncoder>,
+    /// Whether old and new servers pack one of the values differently.
+    pub is_version_specific: bool,
+    /// Whether the stream has idempotent producers, whose state is left out.
+    pub is_idempotent: bool,
+}
+
+/// The state of a consumer group whose header has been written.
+struct GroupEncoder {
+    number: u64,
+    clock_offset: i64,
+    /// The consumers that are not written yet, by number.
+    consumers: BTreeMap<u64, (Vec<u8>, Consumer)>,
+    /// Pending entries that `XNACK` has released. The format needs an owner: the consumer with the empty name.
+    released: Vec<Id>,
+    has_ended_pending: bool,
+    /// The number of IDs that the written counts declare. It must equal `written` at the end.
+    announced: u64,
+    written: u64,
+}
+
+impl StreamEncoder {
+    /// `has_short_back_lengths` selects the listpack encoding of newer servers.
+    pub fn new(has_short_back_lengths: bool, clock_offset: i64) -> Self {
+        Self {
+            has_short_back_lengths,
+            clock_offset,
+            head: Head::default(),
+            node: (Vec::new(), 0),
+            nodes: 0,
+            groups: BTreeMap::new(),
+            has_ended_entries: false,
+            open: None,
+            is_version_specific: false,
+            is_idempotent: false,
+        }
+    }
+
+    /// Encodes the stream's next record into `out`.
+    pub fn add(&mut self, out: &mut Vec<u8>, name: &[u8], stored: &[u8]) -> Outcome<()> {
+        match Record::decode(name, stored)? {
+            Record::Head(head) => self.head = head,
+            Record::Idempotence => self.is_idempotent = true,
+            Record::Entry(id) => self.add_entry(out, id, Bytes::copy_from_slice(stored))?,
+            Record::Group(name, group) => drop(self.groups.insert(group.number, (name.to_vec(), group))),
+            Record::Consumer(group, name, consumer) => {
+                self.group(out, group)?.consumers.insert(consumer.number, (name.to_vec(), consumer));
+            }
+            Record::Pending(group, id, pending) => self.group(out, group)?.add_pending(out, id, &pending),
+            Record::Owned(group, consumer, id) => self.group(out, group)?.add_owned(out, consumer, id),
+            Record::ConsumerByNumber(_) | Record::Index => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the number of nodes.
+    pub fn finish(mut self, out: &mut Vec<u8>) -> Outcome<u64> {
+        self.end_entries(out)?;
+        while let Some(&number) = self.groups.keys().next() {
+            self.group(out, number)?;
+        }
+        self.open.take().map_or(Ok(()), |open| open.finish(out))?;
+        Ok(self.nodes)
+    }
+
+    fn add_entry(&mut self, out: &mut Vec<u8>, id: Id, stored: Bytes) -> Outcome<()> {
+        // A long string has 5 bytes before it in a listpack.
+        let is_specific = |field: &Bytes| has_two_back_lengths(5 + field.len());
+        self.is_version_specific |= stored.len() > NODE.1 && unpack_fields(&stored)?.iter().any(is_specific);
+        self.head.len += 1;
+        self.node.1 += stored.len();
+        self.node.0.push((id, stored));
+        if self.node.0.len() as u64 >= NODE.0 || self.node.1 >= NODE.1 { self.end_node(out) } else { Ok(()) }
+    }
+
+    fn end_node(&mut self, out: &mut Vec<u8>) -> Outcome<()> {
+        let (entries, _) = std::mem::take(&mut self.node);
+        let Some((first, _)) = entries.first() else { return Ok(()) };
+        put_string(out, &first.to_bytes());
+        put_string(out, &pack_node(&entries, Listpack::new(self.has_short_back_lengths))?);
+        self.nodes += 1;
+        Ok(())
+    }
+
+    /// Writes the last node and the stream metadata, once. All groups must be known, because their count is included.
+    fn end_entries(&mut self, out: &mut Vec<u8>) -> Outcome<()> {
+        if !std::mem::replace(&mut self.has_ended_entries, true) {
+            self.end_node(out)?;
+            let Head { len, first, last, max_deleted, added, .. } = self.head;
+            put_length(out, len);
+            [last, first, max_deleted].into_iter().for_each(|id| put_id(out, id));
+            put_length(out, added);
+            put_length(out, self.groups.len() as u64);
+        }
+        Ok(())
+    }
+
+    /// Returns the encoder of a group, first finishing the open group if it is a different one.
+    fn group(&mut self, out: &mut Vec<u8>, number: u64) -> Outcome<&mut GroupEncoder> {
+        self.end_entries(out)?;
+        if self.open.as_ref().is_none_or(|open| open.number != number) {
+            self.open.take().map_or(Ok(()), |open| open.finish(out))?;
+            let (name, group) = self.groups.remove(&number).ok_or_else(corrupt)?;
+            put_string(out, &name);
+            put_id(out, group.last);
+            put_length(out, group.read.unwrap_or(u64::MAX));
+            put_length(out, group.pending);
+            self.open = Some(GroupEncoder {
+                number,
+                clock_offset: self.clock_offset,
+                consumers: BTreeMap::new(),
+                released: Vec::new(),
+                has_ended_pending: false,
+                announced: group.pending,
+                written: 0,
+            });
+        }
+        self.open.as_mut().ok_or_else(corrupt)
+    }
+}
+
+impl GroupEncoder {
+    fn add_pending(&mut self, out: &mut Vec<u8>, id: Id, pending: &Pending) {
+        self.put_id(out, id);
+        put_time(out, unix_ms(pending.delivered, self.clock_offset));
+        put_length(out, pending.count);
+        if !self.consumers.contains_key(&pending.consumer) {
+            self.released.push(id);
+        }
+    }
+
+    fn add_owned(&mut self, out: &mut Vec<u8>, consumer: u64, id: Id) {
+        self.begin_consumers_up_to(out, consumer);
+        self.put_id(out, id);
+    }
+
+    fn finish(mut self, out: &mut Vec<u8>) -> Outcome<()> {
+        self.begin_consumers_up_to(out, u64::MAX);
+        if self.announced == self.written { Ok(()) } else { Err(corrupt()) }
+    }
+
+    fn begin_consumers_up_to(&mut self, out: &mut Vec<u8>, last: u64) {
+        if !std::mem::replace(&mut self.has_ended_pending, true) {
+            if !self.released.is_empty() && self.consumers.values().all(|(name, _)| !name.is_empty()) {
+                let owner = Consumer { number: u64::MAX, seen: 0, active: None, pending: 0 };
+                self.consumers.insert(owner.number, (Vec::new(), owner));
+            }
+            put_length(out, self.consumers.len() as u64);
+        }
+        while let Some(next) = self.consumers.first_entry().filter(|next| *next.key() <= last) {
+            let (name, consumer) = next.remove();
+            let released = if name.is_empty() { std::mem::take(&mut self.released) } else { Vec::new() };
+            let count = consumer.pending + released.len() as u64;
+            put_string(out, &name);
+            put_time(out, unix_ms(consumer.seen, self.clock_offset));
+            put_length(out, count);
+            self.announced += count;
+            released.into_iter().for_each(|id| self.put_id(out, id));
+        }
+    }
+
+    fn put_id(&mut self, out: &mut Vec<u8>, id: Id) {
+        out.extend_from_slice(&id.to_bytes());
+        self.written += 1;
+    }
+}
+
+/// A `RESTORE` payload with the stream's groups but no entries, to which `XADD` can then add all entries.
+pub(in crate::command) fn stream_without_entries(
+    keyspace: &dyn Keyspace,
+    key: &[u8],
+    head: &Head,
+    clock_offset: i64,
+) -> Outcome<Bytes> {
+    let mut encoder = StreamEncoder::new(false, clock_offset);
+    encoder.head.added = head.added;
+    let (mut body, mut added) = (vec![types::STREAM_2, 0], Ok(()));
+    keyspace.stream_visit(key, GROUPS.0, STREAM_END, Direction::Forward, &mut |name, stored| {
+        added = encoder.add(&mut body, name, stored);
+        if added.is_ok() { Flow::Continue(()) } else { Flow::Break(()) }
+    })?;
+    added?;
+    encoder.finish(&mut body)?;
+    Ok(seal(body))
+}

@@ -1,0 +1,45 @@
+//! The `JSON.*` commands, compatible with the RedisJSON module.
+//!
+//! A document is stored as compact text. A command parses it, works on the tree, and stores the text again, so a failed
+//! command changes nothing. Every node runs the writes, so all work is counted in a [`budget::Budget`].
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | [`table`] | the rows of the command table |
+//! | [`budget`] | the limits |
+//! | [`parse`], [`mod@format`] | text to tree, and back |
+//! | [`cbor`] | the binary format in RedisJSON's RDB files |
+//! | [`document`] | documents in a keyspace |
+//! | [`path`] | JSONPath and legacy paths |
+//! | [`read`], [`write`](mod@write), [`update`] | the commands that read, that replace or remove values, and that change them |
+
+mod budget;
+mod cbor;
+mod document;
+mod format;
+mod parse;
+mod path;
+mod read;
+mod table;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
+mod tests;
+mod update;
+mod write;
+
+pub use document::text;
+pub(crate) use document::{Text, stored_len};
+pub use table::COMMANDS;
+
+use adapter_api::error::Stop;
+pub(crate) use adapter_api::version::WITH_JSON as VERSION;
+
+const NO_KEY: Stop = Stop::text("ERR could not perform this operation on a key that doesn't exist");
+
+/// Whether a read may search a document, which can be slow even for a small one.
+pub(super) fn may_search(args: &[&[u8]]) -> bool {
+    let searches = |path: &&[u8]| {
+        path.iter().any(|byte| b"?*,".contains(byte)) || path.windows(2).any(|pair| pair == b"..")
+    };
+    args.len() > 16 || args.iter().skip(2).any(searches)
+}

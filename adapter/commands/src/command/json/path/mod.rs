@@ -1,0 +1,94 @@
+//! Paths: JSONPath, which begins with `$` and selects any number of values, and RedisJSON's legacy paths, which stand
+//! for one.
+//!
+//! `jsonpath-rust` parses a path, after [`dialect`] has rewritten it to RFC 9535. The crate's evaluator cannot be
+//! stopped and compiles any regular expression, so [`select`] and [`filter`] evaluate its syntax tree instead, within
+//! the command's budget.
+
+mod dialect;
+mod edit;
+mod filter;
+mod pattern;
+mod select;
+
+use jsonpath_rust::parser::model::{Segment, Selector};
+use jsonpath_rust::parser::parse_json_path;
+use serde_json::Value;
+
+pub(super) use self::filter::equal;
+use self::select::Search;
+use super::budget::Budget;
+use adapter_api::error::{Outcome, Stop};
+
+/// The maximum length of a path in bytes.
+const MAX_LEN: usize = 16 * 1024;
+/// Steps for each byte that is parsed.
+const PARSE_STEPS: usize = 8;
+/// The maximum characters of a path that an error message quotes.
+const SHOWN: usize = 128;
+
+/// A parsed path.
+#[derive(Debug)]
+pub(super) struct Path<'a> {
+    /// As the client wrote it.
+    pub(super) text: &'a str,
+    pub(super) is_legacy: bool,
+    segments: Vec<Segment>,
+    /// The numbers in its filters; see [`dialect`].
+    numbers: Vec<Value>,
+}
+
+impl<'a> Path<'a> {
+    /// Parses a path. `None` defaults to the legacy root, `.`.
+    pub(super) fn parse(text: Option<&'a [u8]>, budget: &mut Budget) -> Outcome<Self> {
+        let bytes = text.unwrap_or(b".");
+        if bytes.len() > MAX_LEN {
+            return Err(Stop::text("ERR a JSON path has at most 16384 bytes"));
+        }
+        let text = std::str::from_utf8(bytes).map_err(|_| Stop::text("ERR a JSON path must be UTF-8"))?;
+        let is_legacy = !matches!(bytes, [b'$'] | [b'$', b'.' | b'[', ..]);
+        let mut path = Self { text, is_legacy, segments: Vec::new(), numbers: Vec::new() };
+        let rooted = match bytes {
+            b"." | b"$" => return Ok(path),
+            _ if !is_legacy => text.to_owned(),
+            [b'.', ..] => format!("${text}"),
+            _ => format!("$.{text}"),
+        };
+        let invalid = || Stop::say(format!("ERR invalid JSON path '{}'", shown(text)));
+        let (standard, numbers) = dialect::to_standard(&rooted).ok_or_else(invalid)?;
+        budget.spend(standard.len() * PARSE_STEPS * dialect::backtracking(&standard)?)?;
+        path.segments = parse_json_path(&standard).map_err(|_| invalid())?.segments;
+        path.numbers = numbers;
+        Ok(path)
+    }
+
+    pub(super) fn is_root(&self) -> bool {
+        self.segments.is_empty()
+    }
+
+    /// Whether the path has only single names and indexes, and so selects at most one value.
+    pub(super) fn is_singular(&self) -> bool {
+        let is_step = |segment| matches!(segment, &Segment::Selector(Selector::Name(_) | Selector::Index(_)));
+        self.segments.iter().all(is_step)
+    }
+
+    /// Evaluates the path and returns the selected values.
+    pub(super) fn select<'v>(&self, root: &'v Value, budget: &mut Budget) -> Outcome<Vec<&'v Value>> {
+        Search::new(root, &self.numbers, budget).follow(&self.segments, root)
+    }
+
+    /// The error of a legacy path that selects nothing. `or` is empty, or another possible reason.
+    pub(super) fn missing(&self, or: &str) -> Stop {
+        Stop::say(format!("ERR Path '{}' does not exist{or}", shown(self.text)))
+    }
+}
+
+fn shown(text: &str) -> String {
+    text.chars().take(SHOWN).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
+
+/// The position of an index, which counts from the end if it is negative. It may be past the end; as in RedisJSON, an
+/// index before the start means the first element.
+fn position(index: i64, len: usize) -> usize {
+    if index < 0 { len.saturating_sub(index.unsigned_abs() as usize) } else { index as usize }
+}

@@ -1,0 +1,375 @@
+//! The command table and the implementations of all commands.
+//!
+//! A command is declared once, as a [`Spec`] in the table of its group ([`string`], [`hash`], …). From the table
+//! come arity checks, routing, `COMMAND`'s replies and the compatibility page.
+
+pub mod acl;
+pub mod adoption;
+pub mod arg;
+pub mod attribution;
+pub mod bitmap;
+pub mod blocking;
+pub mod cluster;
+pub mod effects;
+pub mod effort;
+pub mod eviction;
+pub mod follow;
+pub mod generic;
+pub mod geo;
+pub mod glob;
+pub mod hash;
+pub mod hyperloglog;
+mod in_batch;
+pub mod introspection;
+pub mod json;
+pub mod key_spec;
+pub mod list;
+pub mod long;
+mod mpop;
+pub mod number;
+pub mod once;
+mod pubsub;
+pub mod random;
+pub mod recent;
+pub mod replicated;
+pub mod revision;
+mod reworded;
+pub mod scan;
+pub mod scripting;
+mod sentinel;
+pub mod server;
+pub mod set;
+pub mod slot;
+pub mod spec;
+mod store;
+pub mod stream;
+pub mod string;
+pub mod subscribers;
+pub mod syntax;
+pub mod text;
+pub mod wall_clock;
+pub mod zset;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ptr;
+use std::sync::LazyLock;
+
+pub use in_batch::apply_batch;
+pub use in_batch::run_batch;
+pub use spec::{Flags, Group, Handler, Keys, Spec};
+
+use adapter_api::Reply;
+use adapter_api::batch::CommandBuffer;
+use adapter_api::bytes_hash::BytesHash;
+use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut};
+
+/// One call of a command.
+#[derive(Clone, Copy, Debug)]
+pub struct Call<'a> {
+    /// The command name and arguments. The arity has been checked.
+    pub args: &'a [&'a [u8]],
+    /// The seed of all randomness in this call; the same on every replica.
+    pub seed: u64,
+}
+
+/// All groups of the table.
+pub static GROUPS: &[&[Spec]] = &[
+    server::COMMANDS,
+    cluster::COMMANDS,
+    sentinel::COMMANDS,
+    introspection::COMMANDS,
+    acl::COMMANDS,
+    string::COMMANDS,
+    bitmap::COMMANDS,
+    generic::COMMANDS,
+    hash::COMMANDS,
+    list::COMMANDS,
+    set::COMMANDS,
+    zset::COMMANDS,
+    geo::COMMANDS,
+    hyperloglog::COMMANDS,
+    stream::COMMANDS,
+    json::COMMANDS,
+    blocking::COMMANDS,
+    adoption::COMMANDS,
+    follow::COMMANDS,
+    revision::COMMANDS,
+    once::COMMANDS,
+    pubsub::COMMANDS,
+    scripting::COMMANDS,
+    attribution::COMMANDS,
+    eviction::COMMANDS,
+];
+
+static BY_NAME: LazyLock<HashMap<&'static [u8], &'static Spec, BytesHash>> =
+    LazyLock::new(|| all().map(|spec| (spec.name.as_bytes(), spec)).collect());
+
+/// The longest name that the table may hold.
+const MAX_NAME_LEN: usize = 32;
+
+/// All commands, internal ones included.
+pub fn all() -> impl Iterator<Item = &'static Spec> {
+    GROUPS.iter().flat_map(|group| group.iter())
+}
+
+/// The addresses of the specs of all `RAFT.*` commands and their subcommands.
+static RAFT_SPECS: LazyLock<HashSet<usize>> = LazyLock::new(|| {
+    let own = all().filter(|spec| spec.name.starts_with("raft."));
+    own.flat_map(|spec| std::iter::once(spec).chain(spec.subcommands))
+        .map(|spec| ptr::from_ref(spec).addr())
+        .collect()
+});
+
+/// Whether a command is a `RAFT.*` extension, which Redis does not have.
+fn is_own(spec: &Spec) -> bool {
+    RAFT_SPECS.contains(&ptr::from_ref(spec).addr())
+}
+
+/// Looks up a command by name, ignoring case. This includes internal commands, which the proxy rejects from clients.
+pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
+    let mut lower = [0; MAX_NAME_LEN];
+    let lower = lower.get_mut(..name.len())?;
+    lower.copy_from_slice(name);
+    lower.make_ascii_lowercase();
+    BY_NAME.get(&*lower).copied()
+}
+
+/// A command, with its parent if it is a subcommand.
+pub type Named = (&'static Spec, Option<&'static Spec>);
+
+/// Looks up a name such as `get`, `config` or `config|get`, ignoring case. Internal commands are excluded.
+pub fn by_full_name(name: &[u8]) -> Option<Named> {
+    let mut parts = name.splitn(2, |byte| *byte == b'|');
+    let spec = lookup(parts.next()?).filter(|spec| !spec.flags.has(Flags::INTERNAL))?;
+    match parts.next() {
+        None => Some((spec, None)),
+        Some(sub) => spec.subcommand(sub).map(|sub| (sub, Some(spec))),
+    }
+}
+
+/// Finds the command, or the subcommand, that `args` calls, and checks the number of arguments.
+pub fn resolve(args: &[&[u8]]) -> Outcome<&'static Spec> {
+    let Some(spec) = args.first().and_then(|name| lookup(name)) else {
+        return Err(text::unknown_command(args));
+    };
+    if !spec.arity_allows(args.len()) {
+        return Err(text::wrong_arity(spec.name));
+    }
+    if spec.subcommands.is_empty() || args.len() < 2 {
+        return Ok(spec);
+    }
+    let sub = spec.subcommand(args[1]).ok_or_else(|| text::unknown_subcommand(spec.name, args[1]))?;
+    if sub.arity_allows(args.len()) { Ok(sub) } else { Err(text::wrong_arity(&sub.full_name(spec))) }
+}
+
+/// Builds the `raft.expire` commands that remove those of `keys` that have expired in log time. Database 0 uses the
+/// encoding without a database index, which old nodes understand; other databases are empty while such nodes remain.
+pub fn expire_due(keys: &[DatabaseKey]) -> CommandBuffer {
+    let mut by_database: BTreeMap<u8, Vec<&[u8]>> = BTreeMap::new();
+    for DatabaseKey { database, key } in keys {
+        by_database.entry(*database).or_insert_with(|| vec![generic::EXPIRE_DUE.as_bytes()]).push(key);
+    }
+    let mut commands = CommandBuffer::default();
+    for (database, args) in by_database {
+        commands.push_in((database > 0).then_some(database), &args);
+    }
+    commands
+}
+
+/// Rejects a command that names a database index outside `0..databases`.
+pub fn check_databases(name: &str, args: &[&[u8]], databases: u8) -> Outcome<()> {
+    generic::check_databases(name, args, databases)
+}
+
+/// The minimum cluster version at which every node executes this call identically.
+pub fn version_of(spec: &Spec, args: &[&[u8]]) -> u16 {
+    let of_arguments = match spec.name {
+        "restore" => args.get(3).map_or(1, |payload| generic::version_of_payload(payload)),
+        "hscan" if scan::has_no_values(args) => scan::WITH_NO_VALUES,
+        _ => 1,
+    };
+    spec.version.max(of_arguments)
+}
+
+/// A wrapped command and its arguments.
+pub type InnerCall<'a, 'b> = (&'static Spec, &'a [&'b [u8]]);
+
+/// Extracts the command that a wrapper runs. Returns `None` if there is none or it is known only at execution time, and
+/// an error if the wrapper would reject it.
+pub fn nested_call<'a, 'b>(spec: &Spec, args: &'a [&'b [u8]]) -> Outcome<Option<InnerCall<'a, 'b>>> {
+    match spec.name {
+        revision::IF => revision::call_of_if(args, reworded::OUTSIDE_LOG).map(Some),
+        once::ONCE => once::call_of_once(args).map(Some),
+        server::READ => Ok(server::call_of_read(args).map(|(_, call)| call)),
+        _ => Ok(None),
+    }
+}
+
+/// Runs a read with `database` temporarily selected.
+fn in_database<T>(keyspace: &dyn Keyspace, database: u8, look: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
+    let selected = keyspace.selected();
+    keyspace.select(database);
+    let found = look();
+    keyspace.select(selected);
+    found
+}
+
+/// Runs a write with `database` temporarily selected.
+fn in_database_mut<T>(
+    keyspace: &mut dyn KeyspaceMut,
+    database: u8,
+    change: impl FnOnce(&mut dyn KeyspaceMut) -> Outcome<T>,
+) -> Outcome<T> {
+    let selected = keyspace.selected();
+    keyspace.select(database);
+    let changed = change(keyspace);
+    keyspace.select(selected);
+    changed
+}
+
+/// Rejects client commands while data is being adopted, or loaded from another server.
+fn admit(keyspace: &dyn Keyspace, spec: &Spec) -> Outcome<()> {
+    let is_exempt = || spec.flags.has(Flags::INTERNAL) || spec.flags.has(Flags::LOADING);
+    if keyspace.is_loading()? && !is_exempt() {
+        return Err(adoption::LOADING);
+    }
+    follow::admit_read(keyspace, spec)
+}
+
+/// Runs a read-only command.
+pub fn read(keyspace: &dyn Keyspace, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
+    read_resolved(keyspace, resolve(args)?, args, seed)
+}
+
+/// Runs a read-only command that is already [`resolve`]d.
+pub fn read_resolved(keyspace: &dyn Keyspace, spec: &Spec, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
+    match spec.handler {
+        Handler::Read(run) => {
+            admit(keyspace, spec)?;
+            let reply = run(keyspace, &Call { args, seed })?;
+            // Loading may have started during the read.
+            admit(keyspace, spec)?;
+            Ok(reply)
+        }
+        Handler::Write(_) | Handler::Nested(_) => Err(Stop::text("ERR a write command cannot run as a read")),
+        Handler::Front => {
+            Err(Stop::text("ERR this command is answered by the server and not by the storage"))
+        }
+    }
+}
+
+/// The maximum total size of the read replies in one log entry or transaction. All of them are held in memory before
+/// the first is sent.
+const MAX_READ_BYTES: usize = 512 << 20;
+
+/// The remaining byte budget for the read replies of one log entry or transaction.
+#[derive(Debug)]
+pub struct ReadBudget(usize);
+
+impl Default for ReadBudget {
+    fn default() -> Self {
+        Self(MAX_READ_BYTES)
+    }
+}
+
+impl ReadBudget {
+    /// Charges a reply to the budget and returns it, or fails if it does not fit.
+    pub fn take(&mut self, reply: Reply) -> Outcome<Reply> {
+        self.fill(reply.size())?;
+        Ok(reply)
+    }
+
+    /// Charges `bytes` to the budget, or fails.
+    fn fill(&mut self, bytes: usize) -> Outcome<()> {
+        let left = self.0.checked_sub(bytes);
+        self.0 = left.ok_or(Stop::text("ERR transactions read more than 512 MB at once"))?;
+        Ok(())
+    }
+}
+
+/// Runs a nested command of a log entry in `database`. Read replies are charged to `room`.
+pub fn run_in_entry(
+    keyspace: &mut dyn KeyspaceMut,
+    database: Option<u8>,
+    args: &[&[u8]],
+    seed: u64,
+    room: &mut ReadBudget,
+) -> Outcome<Reply> {
+    run_resolved(keyspace, database, resolve(args)?, args, seed, room)
+}
+
+/// Runs a command of a log entry.
+///
+/// A command without a database index uses the legacy single-database encoding. It runs in database 0, and naming any
+/// other database must remain an error, or a replay would diverge from the nodes that first applied the entry.
+fn run_resolved(
+    keyspace: &mut dyn KeyspaceMut,
+    database: Option<u8>,
+    spec: &Spec,
+    args: &[&[u8]],
+    seed: u64,
+    room: &mut ReadBudget,
+) -> Outcome<Reply> {
+    if database.is_none() {
+        check_databases(spec.name, args, 1)?;
+    }
+    keyspace.select(database.unwrap_or(0));
+    if spec.flags.has(Flags::VIEW_ONLY) {
+        return Err(reworded::among_writes(spec.name, keyspace.cluster_version()));
+    }
+    let reply = run(keyspace, spec, args, seed, room)?;
+    if matches!(spec.handler, Handler::Read(_)) { room.take(reply) } else { Ok(reply) }
+}
+
+/// Runs a read or write command.
+pub fn write(keyspace: &mut dyn KeyspaceMut, args: &[&[u8]], seed: u64) -> Outcome<Reply> {
+    run(keyspace, resolve(args)?, args, seed, &mut ReadBudget::default())
+}
+
+/// Runs a write command, and emits the keyspace event that its spec declares, if any.
+fn run_write(
+    keyspace: &mut dyn KeyspaceMut,
+    spec: &Spec,
+    run: fn(&mut dyn KeyspaceMut, &Call<'_>) -> Outcome<Reply>,
+    call: &Call<'_>,
+) -> Outcome<Reply> {
+    if let Some(reply) = follow::intercept_write(keyspace, spec)? {
+        return Ok(reply);
+    }
+    keyspace.gathered().begin_command();
+    let reply = keyspace.adopt_speculated(call.args)?.map_or_else(|| run(keyspace, call), Ok)?;
+    if let Some(event) = spec.event {
+        keyspace.notify_of_change(spec.group.class(), event, call.key());
+    }
+    Ok(reply)
+}
+
+/// Runs a command. Its nested commands share the read budget `room`.
+fn run(
+    keyspace: &mut dyn KeyspaceMut,
+    spec: &Spec,
+    args: &[&[u8]],
+    seed: u64,
+    room: &mut ReadBudget,
+) -> Outcome<Reply> {
+    if !matches!(spec.handler, Handler::Front) {
+        admit(keyspace, spec)?;
+    }
+    match spec.handler {
+        Handler::Read(run) => {
+            let reply = run(keyspace, &Call { args, seed });
+            keyspace.gathered().read();
+            reply
+        }
+        Handler::Write(run) => run_write(keyspace, spec, run, &Call { args, seed }),
+        Handler::Nested(run) => run(keyspace, &Call { args, seed }, room),
+        Handler::Front => {
+            Err(Stop::text("ERR this command is answered by the server and not by the storage"))
+        }
+    }
+}
+
+// Paths of earlier releases.
+#[doc(hidden)]
+pub use self::{Handler as Run, ReadBudget as ReadRoom, attribution as by};

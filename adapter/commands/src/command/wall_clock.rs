@@ -1,0 +1,38 @@
+//! Unix times in commands, such as that of `EXPIREAT`.
+//!
+//! Deadlines are stored in log time, which never steps. When the wall clocks do, the leader stores their difference
+//! from it as the *offset*, and commands convert with that.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{CLOCK_OFFSET, Keyspace, SHARED_STATE};
+use adapter_api::{Adapter, CommandBuffer, Reply};
+use bytes::Bytes;
+
+/// Converts a time in milliseconds to log time, unless it is relative.
+pub(super) fn to_log_time(keyspace: &dyn Keyspace, time: i64, is_absolute: bool) -> Outcome<i64> {
+    // A time that has passed stays positive, as a deadline must.
+    Ok(if is_absolute && time > 0 { time.saturating_add(keyspace.clock_offset()?).max(1) } else { time })
+}
+
+/// The conversion of log time to Unix milliseconds.
+pub(super) fn to_unix_time(keyspace: &dyn Keyspace) -> Outcome<impl Fn(u64) -> u64 + use<>> {
+    let offset = keyspace.clock_offset()?;
+    Ok(move |time: u64| time.saturating_add_signed(offset.saturating_neg()))
+}
+
+/// The command that stores an offset.
+pub fn set_offset(offset_ms: i64) -> CommandBuffer {
+    let mut commands = CommandBuffer::default();
+    commands.push_in(Some(SHARED_STATE), &[b"ZADD", CLOCK_OFFSET, offset_ms.to_string().as_bytes(), b""]);
+    commands
+}
+
+/// The stored offset, unless the storage cannot be read now.
+pub async fn read_offset(adapter: &dyn Adapter) -> Option<i64> {
+    let call = [b"ZSCORE", CLOCK_OFFSET, b""].map(Bytes::from_static).to_vec();
+    match adapter.read(SHARED_STATE, call, 0).await.reply {
+        Reply::Double(offset) => Some(offset as i64),
+        Reply::Null => Some(0),
+        _ => None,
+    }
+}

@@ -1,0 +1,11 @@
+//! The Redis commands, each implemented once over the keyspace traits. This crate depends on no particular storage.
+//!
+//! Start reading at [`command::Spec`], then [`command::apply_batch`] and [`command::read`].
+
+pub mod acl;
+pub mod command;
+pub mod running_digest;
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+mod transcript;

@@ -1,0 +1,216 @@
+//! Converts a [snapshot stream](adapter_api::snapshot) to an RDB file, in bounded memory.
+//!
+//! The snapshot is read twice. An RDB file puts its version and the size of each value first, while a snapshot reveals
+//! them last, and the clock offset anywhere. [`Plan::new`] collects these, and [`Plan::write`] uses them.
+//!
+//! Hidden databases are left out, except the function libraries.
+
+mod file;
+mod value;
+
+use std::io::{self, Read, Write};
+
+use adapter_api::effects::{Effects, Encoded, is_visible, unix_ms};
+use adapter_api::error::{Stop, StorageError};
+use adapter_api::snapshot::{Header, Item, SnapshotReader};
+use file::Pass;
+use value::Shape;
+
+/// Field expiry commands are sent in chunks of about this many bytes.
+const CHUNK: usize = 256 * 1024;
+
+/// The server that a file is for. It matters only for field deadlines, and for stream fields of three exact lengths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// Redis 7.0 or 7.2, or Valkey 7 or 8. The file has no field deadlines.
+    Redis70,
+    /// Redis 7.4.
+    Redis74,
+    /// Redis 8.
+    Redis8,
+    /// Valkey 9.
+    Valkey9,
+}
+
+impl Target {
+    /// All targets.
+    pub const ALL: [Self; 4] = [Self::Redis70, Self::Redis74, Self::Redis8, Self::Valkey9];
+
+    /// The user-facing name.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Redis70 => "redis-7.0",
+            Self::Redis74 => "redis-7.4",
+            Self::Redis8 => "redis-8",
+            Self::Valkey9 => "valkey-9",
+        }
+    }
+
+    /// Whether the server supports hash field expiry.
+    pub fn has_field_deadlines(self) -> bool {
+        self != Self::Redis70
+    }
+
+    fn has_short_back_lengths(self) -> bool {
+        matches!(self, Self::Redis8 | Self::Valkey9)
+    }
+}
+
+/// What a file includes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Function libraries, and the keys and fields that had not expired at the snapshot's time.
+    Live,
+    /// Expired keys and fields too. A replica needs them: while the cluster follows another server, that server may
+    /// still extend their TTL.
+    Stored,
+    /// Only the libraries.
+    Functions,
+}
+
+impl Scope {
+    /// Keys and fields that expire at or before this log time are omitted.
+    fn cutoff(self, header: &Header) -> u64 {
+        if self == Self::Stored { 0 } else { header.applied.now_ms }
+    }
+}
+
+/// Why a snapshot was not converted.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The snapshot cannot be read.
+    #[error(transparent)]
+    Snapshot(#[from] StorageError),
+    /// The output failed.
+    #[error("cannot write: {0}")]
+    Output(#[from] io::Error),
+    /// The data is incomplete.
+    #[error("the cluster is still loading the data of a Kiwi or of another server")]
+    Loading,
+    /// The two passes disagree.
+    #[error("the snapshot changed while it was read")]
+    Changed,
+}
+
+impl From<Stop> for Error {
+    fn from(stop: Stop) -> Self {
+        Self::Snapshot(match stop {
+            Stop::Storage(error) => error,
+            other => StorageError::Corrupt(format!("{other:?}")),
+        })
+    }
+}
+
+/// Statistics of an exported file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+pub struct Summary {
+    /// The log index of the snapshot.
+    pub index: u64,
+    /// The size of the file.
+    pub bytes: u64,
+    /// The keys of all databases.
+    pub keys: u64,
+    /// How many databases the server needs.
+    pub databases: u16,
+    /// The function libraries.
+    pub libraries: u64,
+    /// The fields that have a deadline, whether or not the target can store it.
+    pub field_ttls: u64,
+    /// The JSON documents, which need a module.
+    pub json_documents: u64,
+    /// The streams with values that old and new servers pack differently.
+    pub version_specific_streams: u64,
+    /// The streams whose state of idempotent producers is left out.
+    pub idempotent_streams: u64,
+}
+
+/// The result of the first pass.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    target: Target,
+    scope: Scope,
+    summary: Summary,
+    clock_offset: i64,
+    /// The shapes of the values that are too large to buffer, in snapshot order.
+    large: Vec<Shape>,
+}
+
+impl Plan {
+    /// Reads and verifies a whole snapshot.
+    pub fn new(snapshot: impl Read, target: Target, scope: Scope) -> Result<Self, Error> {
+        let empty = Self { target, scope, summary: Summary::default(), clock_offset: 0, large: Vec::new() };
+        Pass::new(&empty, None).run(snapshot)
+    }
+
+    /// The statistics of the file to be written.
+    pub fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// Whether every [`Target`] loads the file.
+    pub fn is_portable(&self) -> bool {
+        let has_field_deadlines = self.summary.field_ttls > 0 && self.target.has_field_deadlines();
+        !has_field_deadlines && self.summary.version_specific_streams == 0
+    }
+
+    /// Writes the file from the same snapshot, in many small writes.
+    pub fn write(&self, snapshot: impl Read, out: &mut dyn Write) -> Result<(), Error> {
+        let written = Pass::new(self, Some(&mut *out)).run(snapshot)?;
+        if written.summary != self.summary {
+            return Err(Error::Changed);
+        }
+        Ok(out.flush()?)
+    }
+
+    /// Produces the commands that set the field deadlines of the same snapshot.
+    pub fn field_deadlines(
+        &self,
+        snapshot: impl Read,
+        mut send: impl FnMut(Encoded) -> io::Result<()>,
+    ) -> Result<(), Error> {
+        let mut reader = SnapshotReader::new(snapshot)?;
+        let now_ms = self.scope.cutoff(reader.header());
+        let empty = || Effects::without_transactions(usize::MAX);
+        let (mut commands, mut database, mut hash) = (empty(), 0, None);
+        loop {
+            let item = reader.next_item()?;
+            match (item, &hash) {
+                (Item::Database(number), _) => database = number,
+                (Item::Key { head, key }, _) => {
+                    let is_exported = is_visible(database, key) && is_live(head.deadline, now_ms);
+                    hash = is_exported.then(|| key.to_vec());
+                }
+                (Item::TimedField(field, _, deadline), Some(key)) if deadline > now_ms => {
+                    commands.set_field_deadline(
+                        database,
+                        key,
+                        field,
+                        Some(unix_ms(deadline, self.clock_offset)),
+                    );
+                }
+                _ => {}
+            }
+            let is_last = matches!(item, Item::End(_));
+            if is_last || commands.len() >= CHUNK {
+                send(std::mem::replace(&mut commands, empty()).finish().map_err(io::Error::other)?)?;
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    /// The oldest version that can hold the content, so that as many servers as possible load it and others refuse it.
+    fn magic(&self) -> &'static [u8; 9] {
+        match self.target {
+            _ if self.is_portable() => b"REDIS0010",
+            Target::Redis70 => b"REDIS0010",
+            Target::Redis74 | Target::Redis8 => b"REDIS0012",
+            Target::Valkey9 => b"VALKEY080",
+        }
+    }
+}
+
+fn is_live(deadline: Option<u64>, now_ms: u64) -> bool {
+    deadline.is_none_or(|deadline| deadline > now_ms)
+}

@@ -1,0 +1,402 @@
+//! Reads an RDB file as a sequence of write commands, in bounded memory.
+//!
+//! ```text
+//! file   := ("REDIS" 4 digits | "VALKEY" 3 digits) | record* | 255 | CRC64 u64 (from version 5 on; 0 for none)
+//! record := opcode | operands, or type | key | value
+//! ```
+
+mod error;
+mod input;
+mod long_string;
+mod output;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
+
+use bytes::Bytes;
+
+pub use self::error::Error;
+use self::input::Input;
+use self::long_string::LongString;
+use self::output::{COMMAND_BYTES, Output, word};
+use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::MAX_DATABASES;
+use adapter_commands::command::arg::MAX_STRING;
+use adapter_commands::command::generic::rdb::functions::LIBRARY;
+use adapter_commands::command::generic::rdb::module::{self, ModuleType};
+use adapter_commands::command::generic::rdb::reader::{Source, StringHeader};
+use adapter_commands::command::generic::rdb::stream_decoder::StreamDecoder;
+use adapter_commands::command::generic::rdb::value::Decoder;
+use adapter_commands::command::generic::rdb::{BAD_FORMAT, Dialect, dialect, json, stream, types};
+use adapter_commands::command::number::format_u64;
+
+/// Valkey's opcode for a slot migration in progress. Redis uses the number for [`module::KEY_METADATA`].
+const SLOT_IMPORT: u8 = 243;
+const SLOT_INFO: u8 = 244;
+const LIBRARY_EARLY: u8 = 246;
+const MODULE_AUX: u8 = 247;
+const IDLE: u8 = 248;
+const FREQUENCY: u8 = 249;
+const AUX: u8 = 250;
+const RESIZE: u8 = 251;
+const DEADLINE_MS: u8 = 252;
+const DEADLINE_SECONDS: u8 = 253;
+const SELECT: u8 = 254;
+const END: u8 = 255;
+
+/// The first RDB version with a checksum.
+const WITH_CHECKSUM: u16 = 5;
+/// The maximum number of aux fields and of warnings that are kept, and the maximum size of a kept aux field.
+const MAX_KEPT: usize = 256;
+/// The maximum bytes of a key that an error message quotes.
+const SHOWN_KEY: usize = 100;
+
+/// What is read next.
+#[derive(Debug)]
+enum State {
+    Header,
+    Record,
+    /// The type and the value of a `DUMP` payload.
+    Payload,
+    /// The rest of a long string, and the command that writes its next chunk.
+    String(LongString, &'static str),
+    Collection(Decoder),
+    Stream(Box<StreamDecoder>),
+    Ended,
+}
+
+/// Why reading stops.
+enum Failure {
+    /// The input has failed or is malformed.
+    Input,
+    Other(Error),
+}
+
+impl From<Stop> for Failure {
+    fn from(_: Stop) -> Self {
+        Self::Input
+    }
+}
+
+/// The commands that recreate an RDB file in empty databases, each with the number of its database.
+///
+/// Large values take several commands of about 256 KiB. Deadlines are absolute and follow their data; those that have
+/// passed are included. The checksum is verified at the end, so commands may precede an error, which ends the iteration.
+/// Nothing is read past the checksum. Reads are small, so `R` should be buffered.
+#[derive(Debug)]
+pub struct Commands<R> {
+    input: Input<R>,
+    output: Output,
+    state: State,
+    /// The RDB version of a file; none for a payload.
+    version: Option<u16>,
+    dialect: Dialect,
+    /// The deadline of the key that comes next, or is being read.
+    deadline: Option<u64>,
+    is_in_value: bool,
+    keys: u64,
+    aux: BTreeMap<Vec<u8>, Vec<u8>>,
+    ignored: BTreeSet<String>,
+}
+
+impl<'a> Commands<&'a [u8]> {
+    /// The commands that recreate the value of a `DUMP` payload under a key that does not exist.
+    pub fn of_payload(database: u8, key: Bytes, payload: &'a [u8]) -> Result<Self, Error> {
+        let Ok((body, dialect)) = adapter_commands::command::generic::rdb::open(payload, u16::MAX) else {
+            let key = shown(&key);
+            return Err(Error::Unsupported(format!(
+                "the payload of key {key} has a wrong version or checksum"
+            )));
+        };
+        let mut commands = Self { state: State::Payload, dialect, ..Self::new(body) };
+        (commands.output.database, commands.output.key) = (database, key);
+        Ok(commands)
+    }
+}
+
+impl<R: Read> Commands<R> {
+    /// Creates the iterator without reading any input.
+    pub fn new(reader: R) -> Self {
+        Self {
+            input: Input::new(reader),
+            output: Output::default(),
+            state: State::Header,
+            version: None,
+            dialect: Dialect::Redis,
+            deadline: None,
+            is_in_value: false,
+            keys: 0,
+            aux: BTreeMap::new(),
+            ignored: BTreeSet::new(),
+        }
+    }
+
+    /// An aux field that was read, such as `redis-ver` or `repl-stream-db`. They precede the keys.
+    pub fn aux(&self, name: &str) -> Option<&[u8]> {
+        self.aux.get(name.as_bytes()).map(Vec::as_slice)
+    }
+
+    /// The number of keys so far.
+    pub fn keys(&self) -> u64 {
+        self.keys
+    }
+
+    /// The number of bytes read.
+    pub fn position(&self) -> u64 {
+        self.input.position
+    }
+
+    /// Descriptions of what was skipped because it has no equivalent here.
+    pub fn ignored(&self) -> &BTreeSet<String> {
+        &self.ignored
+    }
+
+    /// The reader, positioned after the last byte that was needed.
+    pub fn into_inner(self) -> R {
+        self.input.reader
+    }
+
+    fn step(&mut self) -> Result<(), Failure> {
+        let (input, output) = (&mut self.input, &mut self.output);
+        let has_more = match &mut self.state {
+            State::Header => return self.header(),
+            State::Record => return self.record(),
+            State::Payload => {
+                let kind = input.byte()?;
+                return self.start_value(kind);
+            }
+            State::String(string, command) => string
+                .next(input)?
+                .map(|chunk| output.push_on_key(std::mem::replace(command, "APPEND"), [chunk.into()]))
+                .is_some(),
+            State::Collection(decoder) => decoder.step(input, &mut |item| output.add_item(item))?,
+            State::Stream(decoder) => decoder.step(input, &mut |part| output.add_stream_part(part))?,
+            State::Ended => return Ok(()),
+        };
+        if !has_more {
+            self.end_value();
+        }
+        Ok(())
+    }
+
+    fn header(&mut self) -> Result<(), Failure> {
+        let header = self.input.array::<9>()?;
+        let (digits, known) = match header.strip_prefix(b"VALKEY") {
+            Some(digits) => (Some(digits), dialect::VALKEY..=dialect::VALKEY),
+            None => (header.strip_prefix(b"REDIS"), 1..=dialect::NEWEST_REDIS),
+        };
+        let version = digits.and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
+        let version = version.ok_or(Failure::Other(Error::NotRdb))?;
+        let dialect = Dialect::of(version, u16::MAX).filter(|_| known.contains(&version));
+        self.dialect = dialect.ok_or(Failure::Other(Error::Version(version)))?;
+        (self.version, self.state) = (Some(version), State::Record);
+        Ok(())
+    }
+
+    fn record(&mut self) -> Result<(), Failure> {
+        let input = &mut self.input;
+        match input.byte()? {
+            SLOT_IMPORT if self.dialect == Dialect::Valkey => {
+                input.string()?;
+                let ranges = input.count()?;
+                self.skip_numbers(ranges.saturating_mul(2))?;
+                self.ignore("a slot migration in progress, whose slots may be incomplete".to_owned());
+            }
+            module::KEY_METADATA => {
+                module::skip_key_metadata(input)?;
+                self.ignore("metadata that modules have attached to keys".to_owned());
+            }
+            SLOT_INFO => self.skip_numbers(3)?,
+            LIBRARY => {
+                let source = input.string()?.into_owned().into();
+                self.output.push(vec![word("FUNCTION"), word("LOAD"), word("REPLACE"), source]);
+            }
+            LIBRARY_EARLY => {
+                return Err(unsupported("functions of a release candidate of Redis 7.0 are not supported"));
+            }
+            MODULE_AUX => {
+                let name = ModuleType::read(input)?.name;
+                module::skip_fields(input)?;
+                self.ignore(format!("auxiliary data of the module type {name}"));
+            }
+            IDLE => self.skip_numbers(1)?,
+            FREQUENCY => input.byte().map(drop)?,
+            AUX => self.read_aux()?,
+            RESIZE => self.skip_numbers(2)?,
+            DEADLINE_MS => self.deadline = deadline(input.time()?.cast_signed()),
+            DEADLINE_SECONDS => {
+                self.deadline = deadline(i64::from(i32::from_le_bytes(input.array()?)) * 1000)
+            }
+            SELECT => {
+                let number = input.count()?;
+                let database = u8::try_from(number).ok().filter(|number| *number < MAX_DATABASES);
+                self.output.database = database.ok_or_else(|| {
+                    unsupported(format!(
+                        "database {number} is out of range: a cluster has at most {MAX_DATABASES}"
+                    ))
+                })?;
+            }
+            END => self.end()?,
+            kind => {
+                self.output.key = input.string()?.into_owned().into();
+                self.start_value(kind)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn skip_numbers(&mut self, count: u64) -> Outcome<()> {
+        (0..count).try_for_each(|_| self.input.count().map(drop))
+    }
+
+    fn ignore(&mut self, what: String) {
+        if self.ignored.len() < MAX_KEPT {
+            self.ignored.insert(what);
+        }
+    }
+
+    fn read_aux(&mut self) -> Outcome<()> {
+        let (name, value) = (self.input.string()?.into_owned(), self.input.string()?.into_owned());
+        // Before Redis 7, the replication stream that follows may call cached scripts by their hash.
+        if name == b"lua" {
+            self.output.push(vec![word("SCRIPT"), word("LOAD"), value.into()]);
+        } else if self.aux.len() < MAX_KEPT && name.len() + value.len() <= MAX_KEPT {
+            self.aux.insert(name, value);
+        }
+        Ok(())
+    }
+
+    fn end(&mut self) -> Result<(), Failure> {
+        if self.version >= Some(WITH_CHECKSUM) {
+            let found = self.input.checksum();
+            let stored = u64::from_le_bytes(self.input.array()?);
+            if stored != 0 && stored != found {
+                return Err(Failure::Other(Error::Checksum { stored, found }));
+            }
+        }
+        self.state = State::Ended;
+        Ok(())
+    }
+
+    fn start_value(&mut self, kind: u8) -> Result<(), Failure> {
+        self.is_in_value = true;
+        self.keys += 1;
+        match kind {
+            types::STRING => self.start_string()?,
+            types::MODULE | types::MODULE_EARLY => {
+                let module = ModuleType::read(&mut self.input)?;
+                if kind != types::MODULE || !module.is_json() {
+                    let ModuleType { name, encoding } = module;
+                    return Err(
+                        self.unsupported_key(&format!("has the module type {name} (encoding {encoding})"))
+                    );
+                }
+                let text = match json::decode(&module, &module::read_json(&mut self.input)?) {
+                    Err(Stop::Error(reason)) => {
+                        return Err(self.unsupported_key(&format!(
+                            "is an invalid or oversized JSON document ({reason})"
+                        )));
+                    }
+                    text => text?.into_bytes().into(),
+                };
+                self.output.push_on_key("JSON.SET", [word("$"), text]);
+                self.end_value();
+            }
+            types::ARRAY if self.dialect == Dialect::Redis => return Err(self.unsupported_key("is an array")),
+            _ if stream::is_stream(&[kind], self.dialect) => {
+                self.state =
+                    State::Stream(Box::new(StreamDecoder::open(kind, self.dialect, &mut self.input)?));
+            }
+            _ => self.state = State::Collection(Decoder::open(kind, self.dialect, &mut self.input)?),
+        }
+        Ok(())
+    }
+
+    fn start_string(&mut self) -> Result<(), Failure> {
+        const LONG: u64 = COMMAND_BYTES as u64;
+        let string = match self.input.string_header()? {
+            StringHeader::Plain { len } | StringHeader::Compressed { len, .. } if len > MAX_STRING => {
+                return Err(self.unsupported_key("is a string of more than 512 MiB"));
+            }
+            StringHeader::Plain { len: len @ LONG.. } => LongString::plain(len),
+            StringHeader::Compressed { stored, len: len @ LONG.. } => LongString::compressed(stored, len),
+            // An instruction takes at most two bytes for each that it produces.
+            StringHeader::Compressed { stored, len } if stored > 2 * len => return Err(BAD_FORMAT.into()),
+            header => {
+                let value = self.input.string_after(header)?.into_owned().into();
+                match self.deadline.take() {
+                    Some(deadline) => {
+                        self.output.push_on_key("SET", [value, word("PXAT"), format_u64(deadline)])
+                    }
+                    None => self.output.push_on_key("SET", [value]),
+                }
+                self.end_value();
+                return Ok(());
+            }
+        };
+        self.state = State::String(string, "SET");
+        Ok(())
+    }
+
+    fn end_value(&mut self) {
+        self.output.close();
+        if let Some(deadline) = self.deadline.take() {
+            self.output.push_on_key("PEXPIREAT", [format_u64(deadline)]);
+        }
+        self.is_in_value = false;
+        self.state = if self.version.is_some() { State::Record } else { State::Ended };
+    }
+
+    fn current_key(&self) -> String {
+        format!("key {} of database {}", shown(&self.output.key), self.output.database)
+    }
+
+    fn unsupported_key(&self, what: &str) -> Failure {
+        unsupported(format!("{} {what}, which is not supported", self.current_key()))
+    }
+
+    fn explain(&mut self, failure: Failure) -> Error {
+        if let Failure::Other(error) = failure {
+            return error;
+        }
+        let place = match self.keys {
+            _ if self.is_in_value => format!("in {}", self.current_key()),
+            0 => "before the first key".to_owned(),
+            _ => format!("after key {}", shown(&self.output.key)),
+        };
+        if self.input.has_ended() {
+            return Error::Truncated { place };
+        }
+        self.input.failure.take().map_or(Error::Corrupt { position: self.input.position, place }, Error::Io)
+    }
+}
+
+impl<R: Read> Iterator for Commands<R> {
+    type Item = Result<(u8, Vec<Bytes>), Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while self.output.ready.is_empty() && !matches!(self.state, State::Ended) {
+            if let Err(failure) = self.step() {
+                self.state = State::Ended;
+                self.output.ready.clear();
+                return Some(Err(self.explain(failure)));
+            }
+        }
+        self.output.ready.pop_front().map(Ok)
+    }
+}
+
+/// Converts a stored expiry time to a positive one, as commands require. -1 means no expiry.
+fn deadline(ms: i64) -> Option<u64> {
+    (ms != -1).then_some(ms.max(1).unsigned_abs())
+}
+
+fn unsupported(text: impl Into<String>) -> Failure {
+    Failure::Other(Error::Unsupported(text.into()))
+}
+
+/// The start of a key, quoted, with control characters and other bytes escaped.
+pub fn shown(key: &[u8]) -> String {
+    let more = if key.len() > SHOWN_KEY { "..." } else { "" };
+    format!("\"{}\"{more}", key[..key.len().min(SHOWN_KEY)].escape_ascii())
+}

@@ -1,0 +1,480 @@
+//! The adapter: applies runs to the store, runs read commands on views, takes and installs snapshots.
+
+use std::io::Read;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use adapter_api::batch::{CommandBuffer, LongArgument, WholeUpload};
+pub use adapter_api::blocking;
+use adapter_api::error::{Stop, StorageError};
+use adapter_api::events::Listeners;
+use adapter_api::keyspace::{DatabaseKey, Keyspace, KeyspaceMut, following};
+use adapter_api::slow_reads::{self, Attempt};
+use adapter_api::snapshot::{Digest, DigestBuilder, SnapshotReader, Version, load_into};
+use adapter_api::{
+    Adapter, Applied, Health, Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, failpoint,
+};
+use adapter_commands::command::{self, scripting};
+use arc_swap::ArcSwap;
+use async_trait::async_trait;
+use bytes::Bytes;
+use conf::Storage;
+
+use crate::embedded::checkpoint;
+use crate::embedded::data_dir::{DataDir, Generation};
+use crate::embedded::db::store::{Log, Setup, Store};
+use crate::embedded::error::{OpenError, storage, unless_disk_full};
+use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::keyspace::view::{View, ViewBudget};
+use crate::embedded::offload::dirty_log::DirtySet;
+use crate::embedded::offload::evict::{EVICTIONS_PER_BATCH, FlushedValue};
+use crate::embedded::offload::flush_batch::FlushBatch;
+use crate::embedded::offload::remote::RemoteValues;
+use crate::embedded::offload::worker_state::{Refill, WorkerState};
+use crate::embedded::reads::{borrow_args, run_read, run_reads};
+use crate::embedded::reclaim::Reclaimer;
+use crate::embedded::recount::Recounter;
+use crate::embedded::snapshot::{MakeRemoteValues, StoreSnapshot, scan_content};
+use crate::embedded::speculation::{self, Speculator};
+use crate::embedded::sweep::{SweepStatus, Sweeper, sweep_some};
+use crate::embedded::upkeep::{Host, Upkeep};
+use crate::embedded::writer::Writer;
+
+/// Larger runs, by commands or by bytes, move off the async worker thread.
+const SMALL_RUN_COMMANDS: u64 = 2048;
+const SMALL_RUN_BYTES: usize = 512 * 1024;
+/// The storage is flushed after applying for this long, which bounds the replay after a crash.
+const MAX_REPLAY_TIME: Duration = Duration::from_secs(2);
+
+/// Keys and values in RocksDB.
+pub struct EmbeddedAdapter {
+    /// The four background threads are declared first, so that they are joined before the database is closed.
+    sweeper: Sweeper,
+    reclaimer: Reclaimer,
+    recounter: Recounter,
+    upkeep: Upkeep,
+    store: Arc<ArcSwap<Store>>,
+    writer: Arc<Mutex<Writer>>,
+    listeners: Listeners,
+}
+
+/// The store and its writer, for the upkeep thread.
+struct Shared(Arc<ArcSwap<Store>>, Arc<Mutex<Writer>>);
+
+impl Host for Shared {
+    fn store(&self) -> Arc<Store> {
+        self.0.load_full()
+    }
+
+    fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _writer = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        work()
+    }
+}
+
+impl EmbeddedAdapter {
+    /// Opens the storage in its own directory, creating it if needed.
+    ///
+    /// With `wal`, every applied run is durable when `apply` returns: for use without a Raft log. Without it, a
+    /// crash loses what was applied since the last flush, and the log replays it.
+    pub fn open(dir: &Path, config: &Storage, wal: bool) -> Result<Self, OpenError> {
+        let log = if wal { Log::EveryRun } else { Log::Off };
+        Self::open_with(dir, Setup { storage: config.clone(), log, dirty_log: false })
+    }
+
+    /// Opens a store that tracks changes, so that its values can be offloaded to another storage.
+    pub(crate) fn open_tracked(dir: &Path, config: &Storage, wal: bool) -> Result<Self, OpenError> {
+        let log = if wal { Log::EveryRun } else { Log::OnDemand };
+        Self::open_with(dir, Setup { storage: config.clone(), log, dirty_log: true })
+    }
+
+    fn open_with(dir: &Path, setup: Setup) -> Result<Self, OpenError> {
+        let (data_dir, generation) = DataDir::open(dir, setup)?;
+        let Generation { number, store } = generation;
+        let following = storage(following::stored(&View::short(&store, 0, ViewBudget::Unhurried)));
+        store.set_following(following.map_err(OpenError::Storage)?);
+        let writer = Mutex::new(Writer::new(data_dir, number));
+        let (store, writer) = (Arc::new(ArcSwap::from_pointee(store)), Arc::new(writer));
+        let (sweeper, reclaimer) = (Sweeper::default(), Reclaimer::default());
+        let upkeep =
+            Upkeep::start(Shared(Arc::clone(&store), Arc::clone(&writer))).map_err(OpenError::io(dir))?;
+        upkeep.serve(&store.load());
+        let adapter = Self {
+            sweeper,
+            reclaimer,
+            recounter: Recounter::default(),
+            upkeep,
+            store,
+            writer,
+            listeners: Listeners::default(),
+        };
+        if !adapter.store.load().state().databases.dropped().is_empty() {
+            adapter.start_sweeping();
+        }
+        Ok(adapter)
+    }
+
+    /// Applies a run. None if it is missing remote values: these have been recorded in `remote`, and nothing has
+    /// changed.
+    pub(crate) fn apply_with(
+        &self,
+        run: &Run,
+        remote: Option<&dyn RemoteValues>,
+    ) -> Result<Option<Vec<Vec<Reply>>>, StorageError> {
+        let mut writer = self.lock_writer();
+        let store = self.store.load_full();
+        writer.prepare_run(&store)?;
+        let began = Instant::now();
+        let mut txn = Txn::begin(&store, remote);
+        txn.source.gathered = self.listeners.begin();
+        let mut replies = Vec::with_capacity(run.batches.len());
+        for batch in &run.batches {
+            txn.advance(batch.now_ms());
+            txn.set_revision(batch.revision());
+            if writer.staging.is_of(batch.upload()) {
+                txn.source.offered = writer.staging.offer(batch);
+                let results = writer.speculator.take().into_iter().flat_map(Speculator::finish);
+                let start = batch.raw().as_ptr().addr();
+                txn.source.speculated = results.map(|(place, result)| (start + place, result)).collect();
+            }
+            store.fetch_ahead(batch)?;
+            let keep_looking = || remote.is_none_or(RemoteValues::keep_looking);
+            let answered = command::apply_batch(&mut txn, batch, keep_looking);
+            let answered = answered.inspect_err(|_| writer.abandon(&store, txn.source.state.next_version))?;
+            if remote.is_some_and(|remote| remote.has_missing() && !remote.keep_looking()) {
+                break;
+            }
+            replies.push(answered);
+        }
+        let next_version = txn.source.state.next_version;
+        if remote.is_some_and(RemoteValues::has_missing) {
+            txn.abandon().inspect_err(|_| writer.abandon(&store, next_version))?;
+            return Ok(None);
+        }
+        failpoint::reached("apply-begun");
+        let is_over = run.batches.iter().any(|batch| writer.staging.is_of(batch.upload()));
+        let has_dropped = !txn.source.state.databases.dropped().is_empty();
+        let (is_cleared, left) = (txn.source.is_cleared(), txn.source.offered.left().to_vec());
+        let mut gathered = std::mem::take(&mut txn.source.gathered);
+        txn.commit(run.position.clone()).inspect_err(|_| writer.abandon(&store, next_version))?;
+        self.listeners.deliver_effects(&mut gathered, run.position.index);
+        self.listeners.deliver(&gathered);
+        failpoint::reached("apply-committed");
+        if has_dropped {
+            self.start_sweeping();
+        }
+        if is_over {
+            writer.staging.keep(&store, &left)?;
+        } else if is_cleared {
+            writer.drop_staging(&store)?;
+        }
+        writer.applying += began.elapsed();
+        if writer.applying >= MAX_REPLAY_TIME {
+            writer.applying = Duration::ZERO;
+            store.request_flush();
+        }
+        if store.should_seal() {
+            unless_disk_full(writer.start_background_write(&store))?;
+        }
+        Ok(Some(replies))
+    }
+
+    /// Starts deleting the keys of flushed databases in the background. The caller must exclude concurrent runs.
+    fn start_sweeping(&self) {
+        let (store, writer) = (Arc::clone(&self.store), Arc::clone(&self.writer));
+        self.sweeper.start(move |progress, is_running| {
+            let _writer = writer.lock().unwrap_or_else(PoisonError::into_inner);
+            let turn = sweep_some(&store.load_full(), progress)?;
+            if turn == SweepStatus::Last {
+                // Cleared under the writer lock, before another run can flush a database.
+                is_running.store(false, Ordering::Release);
+            }
+            Ok(turn)
+        });
+    }
+
+    /// Stages the part of a long argument that has arrived so far.
+    pub(crate) fn stage_argument(&self, arrived: &LongArgument<'_>) -> Result<(), StorageError> {
+        self.lock_writer().staging_of(arrived.upload).add(&self.store.load_full(), arrived)
+    }
+
+    /// Deletes the staged data of an abandoned upload.
+    pub(crate) fn drop_staging(&self) -> Result<(), StorageError> {
+        self.lock_writer().drop_staging(&self.store.load_full())
+    }
+
+    fn read_lent(&self, database: u8, args: &[&[u8]], now_ms: u64, attempt: &mut Attempt) -> ReadOutcome {
+        run_read(&self.store.load(), database, args, now_ms, None, attempt).unwrap_or_else(|| {
+            let stop = Stop::Storage(StorageError::Corrupt("a value is not in the store".to_owned()));
+            Reply::from(stop).into()
+        })
+    }
+
+    fn apply_run(&self, run: &Run) -> Result<Vec<Vec<Reply>>, StorageError> {
+        let replies = self.apply_with(run, None)?;
+        replies.ok_or_else(|| StorageError::Corrupt("a value is not in the store".to_owned()))
+    }
+
+    /// Takes a snapshot of the current content. `remote` is constructed on the thread that scans it.
+    pub(crate) fn take_snapshot(
+        &self,
+        remote: Option<MakeRemoteValues>,
+    ) -> Result<StoreSnapshot, StorageError> {
+        let _writer = self.lock_writer();
+        StoreSnapshot::new(self.store.load_full(), remote)
+    }
+
+    /// The digest of the current content.
+    pub(crate) fn digest_with(
+        &self,
+        remote: Option<&dyn RemoteValues>,
+    ) -> Result<(Position, Digest), StorageError> {
+        let store = self.store.load_full();
+        let view = View::fixed(&store, 0).with(remote);
+        let position = storage(view.source.state())?.applied.position;
+        let mut digest = DigestBuilder::default();
+        scan_content(&view, remote, &mut digest)?;
+        Ok((position, digest.digest()))
+    }
+
+    /// Confirms a flush batch of the current generation, except for `remaining`, and evicts the flushed values that
+    /// are still the newest.
+    pub(crate) fn confirm(
+        &self,
+        store: &Store,
+        flush_batch: &mut FlushBatch<'_>,
+        flushed: &[FlushedValue],
+        remaining: DirtySet,
+        worker_state: &WorkerState,
+    ) -> Result<(), StorageError> {
+        // The order matters. After a crash in between, the batch is flushed again, possibly starting by emptying
+        // the remote storage; the values must still be here for that.
+        store.confirm(flush_batch, remaining, worker_state)?;
+        failpoint::reached("flush-confirmed");
+        self.evict(store, flushed)?;
+        failpoint::reached("flush-evicted");
+        Ok(())
+    }
+
+    /// Evicts the flushed values that are still the newest, between runs.
+    pub(crate) fn evict(&self, store: &Store, flushed: &[FlushedValue]) -> Result<(), StorageError> {
+        flushed.chunks(EVICTIONS_PER_BATCH).try_for_each(|flushed| {
+            let _writer = self.lock_writer();
+            store.evict(flushed)
+        })
+    }
+
+    /// The current generation.
+    pub(crate) fn store(&self) -> Arc<Store> {
+        self.store.load_full()
+    }
+
+    pub(crate) fn install_stream(&self, stream: impl Read) -> Result<Applied, StorageError> {
+        let mut writer = self.lock_writer();
+        let next = writer
+            .data_dir
+            .create_next(writer.generation)
+            .map_err(OpenError::during("install a snapshot"))?;
+        let applied = match fill(&next.store, stream) {
+            Ok(applied) => applied,
+            Err(error) => {
+                next.store.remove_when_closed();
+                return Err(error);
+            }
+        };
+        if next.store.dirty_log().is_some() {
+            let refill = Some(Refill::default());
+            let before = self.store.load().worker_state()?;
+            next.store.set_worker_state(&WorkerState { in_flight: true, lost: false, refill, ..before })?;
+        }
+        failpoint::reached("install-filled");
+        writer.data_dir.switch_to(next.number).map_err(OpenError::during("install a snapshot"))?;
+        failpoint::reached("install-switched");
+        writer.switch_to(next.number);
+        self.upkeep.serve(&next.store);
+        let old = self.store.swap(Arc::new(next.store));
+        old.remove_when_closed();
+        self.listeners.replaced(applied.position.index);
+        Ok(applied)
+    }
+
+    /// The store, for direct changes.
+    #[cfg(test)]
+    pub(crate) fn store_for_tests(&self) -> Arc<Store> {
+        self.store.load_full()
+    }
+
+    fn lock_writer(&self) -> std::sync::MutexGuard<'_, Writer> {
+        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for EmbeddedAdapter {
+    fn drop(&mut self) {
+        self.store.load().cancel_compaction();
+    }
+}
+
+/// Loads a snapshot stream into an empty store and flushes it.
+fn fill(store: &Store, stream: impl Read) -> Result<Applied, StorageError> {
+    let mut reader = SnapshotReader::new(stream)?;
+    let applied = reader.header().applied.clone();
+    let mut txn = Txn::load(store);
+    if reader.header().version >= Version::WithOrder {
+        txn.source.extend_format();
+    }
+    load_into(&mut txn, &mut reader)?;
+    failpoint::reached("install-loaded");
+    txn.source.following = storage(following::stored(&txn))?;
+    txn.advance(applied.now_ms);
+    txn.commit(applied.position.clone())?;
+    store.flush()?;
+    Ok(applied)
+}
+
+/// Runs `work` inline for a short run, which is cheaper than moving off the async worker thread.
+pub(crate) fn applying<T>(run: &Run, work: impl FnOnce() -> T) -> T {
+    let commands = run.batches.iter().map(|batch| u64::from(batch.count())).sum::<u64>();
+    let bytes = run.batches.iter().map(|batch| batch.raw().len()).sum::<usize>();
+    // A script or an upload can be slow even if the run is small.
+    let may_be_long =
+        || run.names(scripting::SCRIPT) || run.batches.iter().any(|batch| batch.upload().is_some());
+    let is_short = commands <= SMALL_RUN_COMMANDS && bytes <= SMALL_RUN_BYTES && !may_be_long();
+    if is_short { work() } else { blocking(work) }
+}
+
+#[async_trait]
+impl Adapter for EmbeddedAdapter {
+    fn applied(&self) -> Applied {
+        self.store.load().state().applied
+    }
+
+    async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
+        applying(&run, || self.apply_run(&run))
+    }
+
+    fn listeners(&self) -> &Listeners {
+        &self.listeners
+    }
+
+    async fn stage(&self, arrived: LongArgument<'_>) -> Result<(), StorageError> {
+        unless_disk_full(blocking(|| self.stage_argument(&arrived)))
+    }
+
+    fn is_long(&self, commands: &CommandBuffer) -> bool {
+        speculation::has_long(&self.store.load(), commands)
+    }
+
+    async fn speculate(&self, upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
+        blocking(|| {
+            let mut writer = self.lock_writer();
+            let (staging, effects_limit) = (writer.staging_of(upload.upload), self.listeners.effects_limit());
+            let started =
+                unless_disk_full(Speculator::start(self.store.load_full(), staging, &upload, effects_limit))?;
+            let ended;
+            (writer.speculator, ended) = started.unzip();
+            Ok(ended)
+        })
+    }
+
+    async fn unstage(&self) -> Result<(), StorageError> {
+        blocking(|| self.drop_staging())
+    }
+
+    fn string_len(&self, database: u8, key: &[u8]) -> Option<u64> {
+        let store = self.store.load();
+        View::light(&store, 0).of(database).string_len(key).ok()
+    }
+
+    async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
+        slow_reads::read(|attempt| self.read_lent(database, &borrow_args(&args), now_ms, attempt)).await
+    }
+
+    fn read_now(&self, database: u8, args: &[&[u8]], now_ms: u64) -> Option<ReadOutcome> {
+        slow_reads::try_read(|attempt| self.read_lent(database, args, now_ms, attempt))
+    }
+
+    async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
+        let read = slow_reads::read(|attempt| run_reads(&self.store.load(), &calls, now_ms, None, attempt));
+        read.await.unwrap_or_default()
+    }
+
+    async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
+        let store = self.store.load_full();
+        blocking(|| storage(View::short(&store, now_ms, ViewBudget::Unhurried).due_keys(now_ms, limit)))
+    }
+
+    async fn flush_ahead(&self) -> Result<(), StorageError> {
+        blocking(|| self.store.load_full().flush_ahead())
+    }
+
+    async fn flush(&self) -> Result<Position, StorageError> {
+        blocking(|| {
+            let _writer = self.lock_writer();
+            let store = self.store.load_full();
+            let position = store.state().applied.position;
+            store.flush()?;
+            Ok(position)
+        })
+    }
+
+    fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        Ok(Box::new(self.take_snapshot(None)?))
+    }
+
+    fn can_checkpoint(&self, directory: &Path) -> bool {
+        checkpoint::is_possible(&self.store.load(), directory)
+    }
+
+    fn checkpoint(&self, path: &Path) -> Result<Applied, StorageError> {
+        checkpoint::create(&self.store.load_full(), path)
+    }
+
+    async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
+        blocking(|| self.install_stream(stream))
+    }
+
+    async fn digest(&self) -> Result<(Position, Digest), StorageError> {
+        blocking(|| self.digest_with(None))
+    }
+
+    fn data_bytes(&self) -> u64 {
+        self.store.load().live_bytes()
+    }
+
+    fn live_bytes(&self) -> Option<u64> {
+        self.recounter.live_bytes(Shared(Arc::clone(&self.store), Arc::clone(&self.writer)))
+    }
+
+    fn reclaim(&self) {
+        self.reclaimer.start(self.store.load_full());
+    }
+
+    fn health(&self) -> Health {
+        let store = self.store.load();
+        let bytes = store.content_bytes();
+        // A full disk is no fault of the storage, which still serves reads.
+        let (ok, detail) = match unless_disk_full(store.check_background()) {
+            Ok(()) => (true, "embedded storage (RocksDB)".to_owned()),
+            Err(error) => {
+                (false, format!("embedded storage (RocksDB): a flush or a compaction failed: {error}"))
+            }
+        };
+        Health { ok, detail, bytes }
+    }
+
+    fn is_out_of_space(&self) -> bool {
+        matches!(self.store.load().check_space(), Err(StorageError::DiskFull(_)))
+    }
+
+    fn unflushed_bytes(&self) -> u64 {
+        self.store.load().unflushed_bytes()
+    }
+
+    fn corruption(&self) -> Option<String> {
+        self.store.load().corruption()
+    }
+}

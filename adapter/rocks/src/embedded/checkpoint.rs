@@ -1,0 +1,78 @@
+//! Checkpoints: the engine's files at one log position, hard-linked into a directory of their own.
+//!
+//! Creating one copies no data and does not pause writes. All column families are flushed together with the state
+//! record, so the files always hold the content at exactly one position. A checkpoint shares its files with the live
+//! database: it survives their deletion, but not their corruption.
+
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+
+use adapter_api::error::StorageError;
+use adapter_api::snapshot::{Digest, Origin, SnapshotWriter};
+use adapter_api::{Applied, Snapshot};
+use conf::Storage;
+use rocksdb::checkpoint::Checkpoint;
+
+use crate::embedded::db::store::{Access, Log, Setup, Store};
+use crate::embedded::error::OpenError;
+use crate::embedded::keyspace::view::View;
+use crate::embedded::snapshot::scan_content;
+
+/// The size of each cache of an open checkpoint. It is read once, mostly in order.
+const CACHE_BYTES: usize = 8 * 1024 * 1024;
+/// The files that an open checkpoint keeps open.
+const OPEN_FILES: usize = 32;
+/// Tells RocksDB to link the files as they are, without a flush.
+const NEVER_FLUSH: u64 = u64::MAX;
+
+/// Whether the store's files can be hard-linked into `directory`. Otherwise a checkpoint would be a full copy.
+pub(super) fn is_possible(store: &Store, directory: &Path) -> bool {
+    let probe = directory.join("link-probe.tmp");
+    let is_linked = fs::hard_link(store.db().path().join("CURRENT"), &probe).is_ok();
+    is_linked && fs::remove_file(&probe).is_ok()
+}
+
+/// Durably creates a checkpoint of what the store has flushed, in the new directory `path`.
+pub(super) fn create(store: &Store, path: &Path) -> Result<Applied, StorageError> {
+    Checkpoint::new(store.db())
+        .and_then(|checkpoint| checkpoint.create_checkpoint_with_log_size(path, NEVER_FLUSH))
+        .map_err(crate::rocksdb_failure::during("create a checkpoint"))?;
+    Ok(open_checkpoint(path)?.applied().clone())
+}
+
+/// Opens a checkpoint made by [`Adapter::checkpoint`](adapter_api::Adapter::checkpoint), without changing it. The directory
+/// must exist until the snapshot is dropped. Blocking.
+pub fn open_checkpoint(path: &Path) -> Result<Box<dyn Snapshot>, StorageError> {
+    let storage = Storage {
+        block_cache_bytes: CACHE_BYTES,
+        record_cache_bytes: CACHE_BYTES,
+        write_buffer_bytes: CACHE_BYTES,
+        max_open_files: OPEN_FILES,
+        ..Storage::default()
+    };
+    let setup = Setup { storage, log: Log::Off, dirty_log: false };
+    let store = Store::open_for(path, &setup, Access::Read);
+    let store = store.map_err(OpenError::during("open a checkpoint"))?;
+    Ok(Box::new(OpenCheckpoint { applied: store.state().applied, store }))
+}
+
+struct OpenCheckpoint {
+    applied: Applied,
+    store: Store,
+}
+
+impl Snapshot for OpenCheckpoint {
+    fn applied(&self) -> &Applied {
+        &self.applied
+    }
+
+    fn write(self: Box<Self>, origin: Origin, out: &mut (dyn Write + Send)) -> Result<Digest, StorageError> {
+        let mut writer = SnapshotWriter::new(out, &origin.header(self.applied.clone()))?;
+        // The clock is 0, so that expired keys which the log has not removed yet are included.
+        scan_content(&View::fixed(&self.store, 0), None, &mut writer)?;
+        let (out, digest) = writer.finish()?;
+        out.flush().map_err(StorageError::engine("write a snapshot"))?;
+        Ok(digest)
+    }
+}

@@ -1,0 +1,103 @@
+use std::collections::BTreeMap;
+
+use adapter_commands::command::random::SeededRng;
+
+use super::*;
+
+/// A model of RocksDB's content.
+type Database = BTreeMap<Vec<u8>, Vec<u8>>;
+
+fn set(database: &mut Database, place: &[u8], record: Option<&[u8]>) {
+    match record {
+        Some(record) => database.insert(place.to_vec(), record.to_vec()),
+        None => database.remove(place),
+    };
+}
+
+fn write_sealed(records: &mut RecordCache, database: &mut Database) {
+    let Some(sealed) = records.sealed() else { return };
+    let in_order = sealed.in_order();
+    assert!(in_order.is_sorted_by(|one, other| one.0 < other.0), "a place comes once, in order");
+    for (place, record) in in_order {
+        set(database, place, record);
+    }
+    drop(sealed);
+    records.set_written();
+}
+
+#[test]
+fn the_cache_is_never_stale_under_random_operations() {
+    const CAPACITY: usize = 4 * PAGE;
+    let (mut records, mut chance) = (RecordCache::new(CAPACITY), SeededRng::new(7));
+    let (mut database, mut newest) = (Database::new(), Database::new());
+    for n in 0..200_000_u64 {
+        let place = format!("place {}", chance.below(3000)).into_bytes();
+        let length = if chance.below(500) == 0 { 20_000 } else { chance.below(60) as usize * 10 };
+        let record = (chance.below(8) > 0).then(|| vec![n as u8; length]);
+        match chance.below(20) {
+            0..8 => {
+                let is_new = record.is_some() && !newest.contains_key(&place);
+                records.buffer(&place, record.as_deref(), is_new);
+                records.end_run();
+                // A record that was created and removed since the last seal leaves nothing.
+                assert!(records.is_buffered(&place) || record.is_none() && !database.contains_key(&place));
+                set(&mut newest, &place, record.as_deref());
+            }
+            8 if records.fill() > 0 => {
+                write_sealed(&mut records, &mut database);
+                records.seal(State::default());
+            }
+            9 if chance.below(100) == 0 => {
+                write_sealed(&mut records, &mut database);
+                records.seal(State::default());
+                write_sealed(&mut records, &mut database);
+                assert!(!records.has_buffered() && database == newest);
+                let all = chance.below(8) == 0;
+                records.begin_change(all, std::iter::once(place.as_slice()));
+                assert_eq!((records.changes(), records.get(&place)), (None, None));
+                if all {
+                    newest.clear();
+                }
+                set(&mut newest, &place, record.as_deref());
+                database.clone_from(&newest);
+                records.end_change();
+                records.keep(&place, record.as_deref());
+            }
+            _ => {
+                let known = records.get(&place).map(|record| record.map(<[u8]>::to_vec));
+                if known.is_none() {
+                    records.keep(&place, database.get(&place).map(Vec::as_slice));
+                }
+                let found = known.unwrap_or_else(|| database.get(&place).cloned());
+                assert!(found.as_ref() == newest.get(&place), "step {n}");
+            }
+        }
+        let written = records.pages.size - records.buffered_bytes().next_multiple_of(PAGE);
+        assert!(written <= CAPACITY + 2 * PAGE, "{written} bytes after step {n}");
+    }
+}
+
+#[test]
+fn eviction_is_oldest_first_but_spares_entries_that_were_read() {
+    let mut records = RecordCache::new(4 * PAGE);
+    let place = |n: u32| n.to_be_bytes();
+    for n in 0..20_000 {
+        records.keep(&place(n), Some(&[n as u8; 100]));
+        assert_eq!(records.get(&place(0)), Some(Some(&[0; 100][..])), "after {n}");
+    }
+    assert_eq!(records.get(&place(1)), None);
+    assert_eq!(records.get(&place(19_999)), Some(Some(&[19_999_u32 as u8; 100][..])));
+}
+
+#[test]
+fn a_few_records_that_were_sealed_take_no_page_of_their_own() {
+    let mut records = RecordCache::new(16 * PAGE);
+    for n in 0..1000_u32 {
+        records.buffer(&n.to_be_bytes(), Some(b"record"), true);
+        records.end_run();
+        records.seal(State::default());
+        write_sealed(&mut records, &mut Database::new());
+    }
+    assert!(records.pages.size <= 2 * PAGE, "{}", records.pages.size);
+    assert!((0..1000_u32).all(|n| records.get(&n.to_be_bytes()) == Some(Some(b"record"))));
+}

@@ -1,0 +1,85 @@
+//! Finding records: in memory first, then in RocksDB.
+
+use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
+
+use adapter_api::batch::Batch;
+use adapter_api::error::{Outcome, StorageError};
+
+use crate::embedded::db::record_cache::RecordCache;
+use crate::embedded::db::schema::{Family, meta_key};
+use crate::embedded::db::store::Store;
+
+/// Batches with fewer commands are not worth prefetching.
+const MIN_PREFETCH_COMMANDS: u32 = 16;
+/// From this many commands on, a batch's records do not fit into the CPU caches.
+const MAX_PREFETCH_COMMANDS: u32 = 4096;
+
+impl Store {
+    /// Looks up a record, in memory first.
+    pub(super) fn get_record<T>(&self, place: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
+        let changes = {
+            let records = self.records();
+            if let Some(record) = records.get(place) {
+                return Ok(record.map(decode));
+            }
+            records.changes()
+        };
+        let found = self.db.get_pinned_cf_opt(self.cf(Family::Meta)?, place, &self.reads);
+        let Some(record) = found.map_err(self.faults.record("read"))? else { return Ok(None) };
+        if changes.is_some()
+            && let Ok(mut records) = self.records.try_write()
+            && records.changes() == changes
+        {
+            records.keep(place, Some(&record));
+        }
+        Ok(Some(decode(&record)))
+    }
+
+    /// Locks the record cache for reading.
+    pub(super) fn records(&self) -> RwLockReadGuard<'_, RecordCache> {
+        self.records.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the record cache for writing.
+    pub(super) fn records_mut(&self) -> RwLockWriteGuard<'_, RecordCache> {
+        self.records.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Prefetches the records of a batch's keys into the CPU caches.
+    pub(crate) fn fetch_ahead(&self, batch: &Batch) -> Result<(), StorageError> {
+        if !(MIN_PREFETCH_COMMANDS..MAX_PREFETCH_COMMANDS).contains(&batch.count()) {
+            return Ok(());
+        }
+        let (mut commands, mut args, mut names) = (batch.commands(), Vec::new(), Vec::new());
+        while commands.next_into(&mut args)? {
+            // The first argument is usually a key. A wrong guess is harmless.
+            names.extend(args.get(1).copied());
+        }
+        self.records().fetch_ahead(names.into_iter().map(meta_key));
+        Ok(())
+    }
+
+    /// Empties the record cache after a write that bypassed it. No record may be buffered.
+    pub(crate) fn forget_records(&self) {
+        self.records_mut().clear();
+    }
+
+    /// Runs `write`, which changes records directly in RocksDB, and keeps the cache coherent. `all` means that it also
+    /// deletes every other record. During the write, readers miss the cache and see the old or the new record in
+    /// RocksDB.
+    pub(crate) fn replace_records<'p>(
+        &self,
+        all: bool,
+        changed: impl Iterator<Item = (&'p [u8], Option<&'p [u8]>)> + Clone,
+        write: impl FnOnce() -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        self.records_mut().begin_change(all, changed.clone().map(|(place, _)| place));
+        let written = write();
+        let mut records = self.records_mut();
+        records.end_change();
+        if written.is_ok() {
+            changed.for_each(|(place, record)| records.keep(place, record));
+        }
+        written
+    }
+}

@@ -1,0 +1,194 @@
+//! Look-ups and ordered scans of rows through the layers in memory and RocksDB.
+
+use std::cmp::Ordering;
+use std::collections::btree_map;
+
+use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::{Direction, Flow};
+use rocksdb::perf::{PerfContext, PerfMetric};
+use rocksdb::{ReadOptions, Snapshot};
+use smallvec::SmallVec;
+
+use crate::embedded::db::cursor::Cursor;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::row::{RowKey, compare};
+use crate::embedded::db::row_cache::RowCache;
+use crate::embedded::db::rows::{Effect, Effects, Layers, bounds};
+use crate::embedded::db::schema::{Family, KeyBuf};
+use crate::embedded::db::store::Store;
+
+/// The maximum number of consecutive tombstones that a brief scan skips.
+const BRIEF_TOMBSTONES: u64 = 4096;
+
+/// The callback of a scan, given the key and the value.
+pub(crate) type Visitor<'v> = dyn FnMut(&[u8], &[u8]) -> Outcome<Flow> + 'v;
+
+/// The parameters of a scan.
+pub(crate) struct Scan<'a> {
+    pub(crate) family: Family,
+    pub(crate) range: &'a KeyRange,
+    pub(crate) direction: Direction,
+}
+
+/// The data source beneath the in-memory layers of a scan.
+#[derive(Clone, Copy)]
+pub(crate) enum ScanBase<'a> {
+    /// Only the layers are read.
+    Nothing,
+    /// RocksDB, at the snapshot if there is one.
+    Stored(Option<&'a Snapshot<'a>>),
+    /// RocksDB, for a read that must be brief: the scan fails with [`Stop::Pending`] at a long run of tombstones.
+    StoredBriefly,
+}
+
+impl Store {
+    /// Looks up a committed row. No run may be committed meanwhile.
+    pub(crate) fn row<T>(
+        &self,
+        layers: &Layers,
+        family: Family,
+        key: RowKey,
+        decode: impl FnOnce(&[u8]) -> T,
+    ) -> Outcome<Option<T>> {
+        if let Some(effect) = layers.get(family, &key) {
+            return Ok(effect.value.as_deref().map(decode));
+        }
+        if !RowCache::covers(family) {
+            return self.get(None, family, key.bytes(), decode);
+        }
+        if let Some(value) = self.row_cache.get(family, &key) {
+            return Ok(Some(decode(&value)));
+        }
+        self.get(None, family, key.bytes(), |value| {
+            self.row_cache.insert(family, key.clone(), value);
+            decode(value)
+        })
+    }
+
+    /// Visits the rows of a range. `layers` come newest first. Returns whether the visitor stopped the scan.
+    pub(crate) fn scan<'a>(
+        &'a self,
+        scan: &Scan<'_>,
+        layers: impl Iterator<Item = &'a Effects>,
+        below: ScanBase<'a>,
+        visit: &mut Visitor<'_>,
+    ) -> Outcome<Flow> {
+        let Scan { family, range, direction } = *scan;
+        if range.is_empty() {
+            return Ok(Flow::Continue(()));
+        }
+        let skipped_before = tombstones_skipped();
+        let stored = match below {
+            ScanBase::Nothing => None,
+            ScanBase::Stored(snapshot) => Some(self.cursor(snapshot, family, range, direction)?),
+            ScanBase::StoredBriefly => {
+                let mut options = ReadOptions::default();
+                options.set_max_skippable_internal_keys(BRIEF_TOMBSTONES);
+                Some(self.cursor_with(options, None, family, range, direction)?)
+            }
+        };
+        let layers = layers.filter(|effects| !effects.is_empty());
+        let layers =
+            layers.map(|effects| LayerCursor::new(effects.range(bounds(range)), direction)).collect();
+        let mut merge = Merge { layers, stored, direction, visited: 0, skipped: 0 };
+        let stopped_at = merge.run(visit)?;
+        let flow = if stopped_at.is_some() { Flow::Break(()) } else { Flow::Continue(()) };
+        let skipped = merge.skipped + tombstones_skipped().saturating_sub(skipped_before);
+        self.chores.note_waste(skipped.saturating_sub(merge.visited), || {
+            let passed = match (direction, stopped_at) {
+                (_, None) => range.clone(),
+                (Direction::Forward, Some(last)) => KeyRange::new(range.lower.clone(), last),
+                (Direction::Backward, Some(last)) => KeyRange { lower: last, upper: range.upper.clone() },
+            };
+            (family, passed)
+        });
+        Ok(flow)
+    }
+}
+
+/// How many tombstones RocksDB's iterators have stepped over on this thread.
+fn tombstones_skipped() -> u64 {
+    thread_local! {
+        static CONTEXT: PerfContext = PerfContext::default();
+    }
+    CONTEXT.with(|context| context.metric(PerfMetric::InternalDeleteSkippedCount))
+}
+
+/// A position in one layer.
+struct LayerCursor<'a> {
+    rest: btree_map::Range<'a, RowKey, Effect>,
+    current: Option<(&'a RowKey, &'a Effect)>,
+}
+
+impl<'a> LayerCursor<'a> {
+    fn new(rest: btree_map::Range<'a, RowKey, Effect>, direction: Direction) -> Self {
+        let mut cursor = Self { rest, current: None };
+        cursor.advance(direction);
+        cursor
+    }
+
+    fn advance(&mut self, direction: Direction) {
+        self.current = match direction {
+            Direction::Forward => self.rest.next(),
+            Direction::Backward => self.rest.next_back(),
+        };
+    }
+}
+
+/// A merge of the layers and RocksDB, in which the newest effect on a key wins.
+struct Merge<'a> {
+    layers: SmallVec<[LayerCursor<'a>; 3]>,
+    stored: Option<Cursor<'a>>,
+    direction: Direction,
+    visited: u64,
+    /// Deletes in the layers that were stepped over.
+    skipped: u64,
+}
+
+impl Merge<'_> {
+    /// Returns the key at which the visitor stopped, if it did.
+    fn run(&mut self, visit: &mut Visitor<'_>) -> Outcome<Option<KeyBuf>> {
+        let direction = self.direction;
+        let order = |left: &[u8], right: &[u8]| match direction {
+            Direction::Forward => compare(left, right),
+            Direction::Backward => compare(right, left),
+        };
+        loop {
+            // Of equal keys, `min_by` returns the first: the newest.
+            let heads = self.layers.iter().filter_map(|layer| layer.current);
+            let above = heads.min_by(|one, other| order(one.0.bytes(), other.0.bytes()));
+            let below = self.stored.as_ref().and_then(Cursor::item);
+            if below.is_none()
+                && let Some(ended) = &self.stored
+            {
+                if ended.hit_skip_limit() {
+                    return Err(Stop::Pending);
+                }
+                self.stored = None;
+                continue;
+            }
+            let (first, key, value) = match (above, below) {
+                (None, None) => return Ok(None),
+                (None, Some((key, value))) => (Ordering::Greater, key, Some(value)),
+                (Some((key, effect)), None) => (Ordering::Less, key.bytes(), effect.value.as_deref()),
+                (Some((key, effect)), Some((other, value))) => match order(key.bytes(), other) {
+                    Ordering::Greater => (Ordering::Greater, other, Some(value)),
+                    first => (first, key.bytes(), effect.value.as_deref()),
+                },
+            };
+            match value {
+                Some(value) if visit(key, value)?.is_break() => return Ok(Some(KeyBuf::from_slice(key))),
+                Some(_) => self.visited += 1,
+                None => self.skipped += 1,
+            }
+            if let Some(cursor) = self.stored.as_mut().filter(|_| first.is_ge()) {
+                cursor.advance()?;
+            }
+            if let Some((passed, _)) = above.filter(|_| first.is_le()) {
+                let is_at =
+                    |layer: &&mut LayerCursor<'_>| layer.current.is_some_and(|(key, _)| key == passed);
+                self.layers.iter_mut().filter(is_at).for_each(|layer| layer.advance(direction));
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! The state record, written with every commit: position, clock, and counts.
+
+use adapter_api::{Applied, Position};
+use bytes::Bytes;
+
+use crate::embedded::db::databases::Databases;
+use crate::embedded::db::schema::take_u64;
+
+/// The format version of everything stored. Unknown versions are refused.
+pub(crate) const FORMAT: u32 = 2;
+/// The format with a database table. Written only while several databases are in use.
+pub(crate) const FORMAT_OF_DATABASES: u32 = 3;
+/// The format with [extended records](crate::embedded::db::record), packed collections and trees. Written from cluster
+/// version 5 on.
+pub(crate) const FORMAT_EXTENDED: u32 = 4;
+pub(crate) const STATE_KEY: &[u8] = b"state";
+/// The versions of content that is written ahead of its command ([`staging`](crate::embedded::staging)).
+pub(crate) const STAGED_KEY: &[u8] = b"staged";
+
+/// The state record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct State {
+    /// The position and the clock of the data.
+    pub(crate) applied: Applied,
+    /// The next content version; none at or above it is in use.
+    pub(crate) next_version: u64,
+    /// The id and key counts of each database.
+    pub(crate) databases: Databases,
+    /// Whether the store is in [`FORMAT_EXTENDED`].
+    pub(crate) is_extended: bool,
+    /// The sum of the [weights](crate::embedded::db::record::Record::weight) of all keys; meaningful once the store is
+    /// extended. Older content counts with the size that it had on disk then.
+    pub(crate) live_bytes: u64,
+}
+
+impl State {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let only = self.databases.only().filter(|_| !self.is_extended);
+        let format = match only {
+            Some(_) => FORMAT,
+            None if self.is_extended => FORMAT_EXTENDED,
+            None => FORMAT_OF_DATABASES,
+        };
+        let mut out = format.to_be_bytes().to_vec();
+        let Applied { position, now_ms } = &self.applied;
+        for number in [position.index, *now_ms, self.next_version] {
+            out.extend_from_slice(&number.to_be_bytes());
+        }
+        match only {
+            Some((keys, deadlines)) => {
+                out.extend_from_slice(&keys.to_be_bytes());
+                out.extend_from_slice(&deadlines.to_be_bytes());
+            }
+            None => self.databases.encode(&mut out),
+        }
+        if self.is_extended {
+            out.extend_from_slice(&self.live_bytes.to_be_bytes());
+        }
+        out.extend_from_slice(&position.mark);
+        out
+    }
+
+    /// Decodes the record; none if it is truncated. Check [`State::format`] first.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut rest = bytes.get(4..)?;
+        let index = take_u64(&mut rest)?;
+        let now_ms = take_u64(&mut rest)?;
+        let next_version = take_u64(&mut rest)?;
+        let databases = match Self::format(bytes)? {
+            FORMAT => Databases::of_one(take_u64(&mut rest)?, take_u64(&mut rest)?),
+            _ => Databases::decode(&mut rest)?,
+        };
+        let is_extended = Self::format(bytes)? == FORMAT_EXTENDED;
+        let live_bytes = if is_extended { take_u64(&mut rest)? } else { 0 };
+        let position = Position { index, mark: Bytes::copy_from_slice(rest) };
+        Some(Self { applied: Applied { position, now_ms }, next_version, databases, is_extended, live_bytes })
+    }
+
+    pub(crate) fn format(bytes: &[u8]) -> Option<u32> {
+        bytes.first_chunk().map(|format| u32::from_be_bytes(*format))
+    }
+}

@@ -1,0 +1,154 @@
+//! Writing sets and sorted sets.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{Direction, Flow, Kind};
+
+use crate::embedded::db::schema::{
+    Family, Record, decode_score, meta_key, record_key, score_entry, split_record_key,
+};
+use crate::embedded::error::damaged;
+use crate::embedded::keyspace::members::Collection;
+use crate::embedded::keyspace::packing::{PackLimit, Put};
+use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::tree::TreeMut;
+use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::offload::value_ref::{NO_VALUE, Value};
+
+/// The length of a stored score.
+const SCORE: u64 = size_of::<f64>() as u64;
+/// A slice of a conversion ends at this many bytes.
+const SLICE_BYTES: usize = 1 << 20;
+
+impl<'s> Txn<'s> {
+    /// Puts a member of a set. Returns whether it is new.
+    pub(crate) fn put_member(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool> {
+        let (old, mut set) = self.open(key, Kind::Set)?;
+        if self.member(&set, member, |_| ())?.is_some() {
+            return Ok(false);
+        }
+        let put = Put { name: member, given: Some(b""), stored: Vec::new(), replaces: None };
+        self.admit(&mut set, &put)?;
+        self.put_element(&mut set, put)?;
+        self.close(key, old, set)?;
+        Ok(true)
+    }
+
+    /// Removes a member of a set. Returns whether it existed.
+    pub(crate) fn remove_member(&mut self, key: &[u8], member: &[u8]) -> Outcome<bool> {
+        let Some(mut set) = self.open_existing(key)? else { return Ok(false) };
+        if self.member(&set, member, |_| ())?.is_none() {
+            return Ok(false);
+        }
+        let old = set.record;
+        self.remove_element(&mut set, member, 0)?;
+        self.close(key, Some(old), set)?;
+        Ok(true)
+    }
+
+    /// Puts a member of a sorted set. Returns its previous score.
+    pub(crate) fn put_score(&mut self, key: &[u8], member: &[u8], score: f64) -> Outcome<Option<f64>> {
+        debug_assert!(!score.is_nan(), "a score must be a number");
+        // Adding zero turns -0.0 into 0.0.
+        let score = score + 0.0;
+        let (old, mut set) = self.open(key, Kind::SortedSet)?;
+        let before = self.member(&set, member, decode_score)?.transpose()?;
+        if before == Some(score) {
+            return Ok(before);
+        }
+        // Decided first: the counts of the record do not add up while the member is moved.
+        let has_rows = set.record.has_score_rows() || !self.source.state.is_extended;
+        let bytes = score.to_be_bytes();
+        let put = Put {
+            name: member,
+            given: Some(&bytes),
+            stored: bytes.to_vec(),
+            replaces: before.map(|_| SCORE),
+        };
+        self.admit(&mut set, &put)?;
+        self.put_element(&mut set, put)?;
+        if set.packed.is_none() {
+            if let Some(before) = before {
+                self.unindex_score(&mut set, &score_entry(before, member), has_rows)?;
+            }
+            self.index_score(&mut set, &score_entry(score, member), has_rows)?;
+        }
+        self.close(key, old, set)?;
+        Ok(before)
+    }
+
+    /// Removes a member of a sorted set. Returns its score.
+    pub(crate) fn remove_score(&mut self, key: &[u8], member: &[u8]) -> Outcome<Option<f64>> {
+        let Some(mut set) = self.open_existing(key)? else { return Ok(None) };
+        let Some(score) = self.member(&set, member, decode_score)?.transpose()? else { return Ok(None) };
+        let old = set.record;
+        self.remove_element(&mut set, member, SCORE)?;
+        if set.packed.is_none() {
+            self.unindex_score(&mut set, &score_entry(score, member), old.has_score_rows())?;
+        }
+        self.close(key, Some(old), set)?;
+        Ok(Some(score))
+    }
+
+    /// Whether an entry belongs among the rows, which all sort after the tree.
+    fn is_score_row(&self, set: &Collection, entry: &[u8], has_rows: bool) -> Outcome<bool> {
+        Ok(has_rows && self.last_ranked(set)?.is_none_or(|last| last.as_slice() < entry))
+    }
+
+    fn index_score(&mut self, set: &mut Collection, entry: &[u8], has_rows: bool) -> Outcome<()> {
+        if self.is_score_row(set, entry, has_rows)? {
+            return self.source.insert(Family::Scores, record_key(set.version, entry), Vec::new());
+        }
+        self.tree(set).insert(entry)
+    }
+
+    fn unindex_score(&mut self, set: &mut Collection, entry: &[u8], has_rows: bool) -> Outcome<()> {
+        if self.is_score_row(set, entry, has_rows)? {
+            return self.source.delete(Family::Scores, record_key(set.version, entry));
+        }
+        self.tree(set).remove(entry)
+    }
+
+    pub(super) fn tree<'t>(&'t mut self, set: &'t mut Collection) -> TreeMut<'t, 's> {
+        TreeMut { overlay: &mut self.source, version: set.version, record: &mut set.record }
+    }
+
+    /// Packs a collection that fits its record, or moves the lowest score rows of a sorted set, at most `most`, into its
+    /// tree. No command can tell: the revision stays and no event is raised. Returns whether score rows are left.
+    pub(crate) fn convert(&mut self, key: &[u8], most: usize) -> Outcome<bool> {
+        let is_due = |record: &Record| record.has_score_rows() || record.could_be_packed();
+        let set = self.open_existing(key)?.filter(|set| is_due(&set.record));
+        let Some(mut set) = set.filter(|_| self.source.state.is_extended) else { return Ok(false) };
+        let old = set.record;
+        self.pack_within(&mut set, PackLimit::WHOLE)?;
+        if set.record.has_score_rows() {
+            let (mut slice, mut bytes) = (Vec::new(), 0);
+            let _ = self.source.scan(
+                Family::Scores,
+                &self.score_rows(&set)?,
+                Direction::Forward,
+                &mut |place, _| {
+                    slice.push(split_record_key(place)?.to_vec());
+                    bytes += place.len();
+                    Ok(if slice.len() < most && bytes < SLICE_BYTES {
+                        Flow::Continue(())
+                    } else {
+                        Flow::Break(())
+                    })
+                },
+            )?;
+            if slice.is_empty() {
+                return Err(damaged("the scores of a sorted set"));
+            }
+            for entry in slice {
+                self.source.delete(Family::Scores, record_key(set.version, &entry))?;
+                self.tree(&mut set).insert(&entry)?;
+            }
+        }
+        let new = Record { is_extended: true, ..set.record };
+        self.forget_last();
+        self.count_weight(key, Some(&old), Some(&new));
+        let body = set.packed.as_ref().map_or(NO_VALUE, |body| Value::Inline(body));
+        self.source.put(Family::Meta, meta_key(key), new.encode(body))?;
+        Ok(new.has_score_rows())
+    }
+}

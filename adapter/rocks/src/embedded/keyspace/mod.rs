@@ -1,0 +1,28 @@
+//! The typed keyspace over the store, for read commands and for runs of writes.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`reader`] | what reading needs: look-ups and ordered scans |
+//! | [`typed`] | records and values of any reader, with the record read last |
+//! | [`read`] | [`Keyspace`](adapter_api::Keyspace) over them |
+//! | [`members`], [`packing`] | reading and writing elements, packed or in rows |
+//! | [`scores`], [`tree`] | sorted sets in the order of scores, and their counted tree |
+//! | [`view`] | a consistent view for one read command |
+//! | [`txn`] | a run in progress: its effects, overlaid on the store |
+//! | [`keys`], [`strings`], [`collections`], [`fields`], [`lists`], [`streams`] | [`KeyspaceMut`](adapter_api::KeyspaceMut) over a run |
+
+mod collections;
+mod fields;
+mod keys;
+mod lists;
+pub(crate) mod members;
+mod packing;
+mod read;
+pub(crate) mod reader;
+mod scores;
+mod streams;
+mod strings;
+pub(crate) mod tree;
+pub(crate) mod txn;
+mod typed;
+pub(crate) mod view;

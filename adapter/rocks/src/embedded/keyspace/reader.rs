@@ -1,0 +1,78 @@
+//! The low-level read interface: point look-ups and ordered scans.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::following::Following;
+use adapter_api::keyspace::{Direction, Flow};
+use bytes::Bytes;
+
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::scan::Visitor;
+use crate::embedded::db::schema::{Family, Record};
+use crate::embedded::db::state::State;
+use crate::embedded::db::store::Store;
+use crate::embedded::error::damaged;
+use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
+use crate::embedded::offload::value_ref::ValuePointer;
+
+/// A source of stored rows: a view of the store, or a run in progress.
+pub(crate) trait Reader {
+    /// The store underneath.
+    fn store(&self) -> &Store;
+
+    /// Looks up a value and decodes it.
+    fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>>;
+
+    /// Visits the keys of a range in order, or in reverse. Returns whether the visitor stopped the scan.
+    fn scan(
+        &self,
+        family: Family,
+        range: &KeyRange,
+        direction: Direction,
+        visit: &mut Visitor<'_>,
+    ) -> Outcome<Flow>;
+
+    /// The id under which a database's keys are stored.
+    fn database_id(&self, database: u8) -> Outcome<u32>;
+
+    /// The state, for its counts.
+    fn state(&self) -> Outcome<State>;
+
+    /// Whether data is being adopted.
+    fn is_loading(&self) -> bool;
+
+    /// The cluster version of the entry that is being applied; `u16::MAX` outside the log.
+    fn cluster_version(&self) -> u16 {
+        u16::MAX
+    }
+
+    /// Whether the cluster is replicating from an external server.
+    fn following(&self) -> Following {
+        self.store().following()
+    }
+
+    /// Where remote values come from; none if all values are inline.
+    fn remote(&self) -> Option<&dyn RemoteValues> {
+        None
+    }
+
+    /// A remote value.
+    fn remote_value(&self, place: ValueId, pointer: ValuePointer) -> Outcome<Bytes> {
+        let remote = self.remote().ok_or_else(|| damaged("a missing value"))?;
+        remote.value(place, pointer, &|place| self.readahead(place))
+    }
+
+    /// Reads ahead; only for full scans.
+    fn readahead(&self, _place: &ValueId) -> Outcome<Vec<RemoteValue>> {
+        Ok(Vec::new())
+    }
+
+    /// Called for every record before it is used; may stop the command.
+    fn check_record(&self, _record: &Record) -> Outcome<()> {
+        Ok(())
+    }
+
+    /// Called before this many bytes of a long string are read; may stop the command.
+    fn check_bytes(&self, _bytes: u64) -> Outcome<()> {
+        Ok(())
+    }
+}

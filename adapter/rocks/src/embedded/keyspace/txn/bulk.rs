@@ -1,0 +1,44 @@
+//! Copies the raw rows of a large key directly into RocksDB, bypassing the run's overlay.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{Direction, Flow, Kind};
+use rocksdb::WriteBatch;
+
+use super::Overlay;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::schema::{Record, place_key, record_key, split_record_key, version_range};
+use crate::embedded::keyspace::reader::Reader;
+
+/// The size of one write, bytes.
+const BATCH_BYTES: usize = 4 * 1024 * 1024;
+
+impl Overlay<'_> {
+    /// Spills a copy of a record's rows under a new version, and returns that version. The run must not have cleared
+    /// the store.
+    pub(crate) fn copy_rows(&mut self, record: &Record, from: u64) -> Outcome<u64> {
+        let to = self.new_version();
+        self.may_spill()?;
+        (self.unspilled_from, self.has_spilled) = (self.state.next_version, true);
+        let mut batch = WriteBatch::with_capacity_bytes(BATCH_BYTES);
+        let rows = match record.kind {
+            // Trimmed elements stay visible to a scan until their range deletion reaches RocksDB.
+            Kind::List => {
+                KeyRange::new(place_key(from, record.head), place_key(from, record.head + record.len))
+            }
+            _ => version_range(from),
+        };
+        for &family in record.families() {
+            let _ = self.scan(family, &rows, Direction::Forward, &mut |key, value| {
+                self.store.put(&mut batch, family, &record_key(to, split_record_key(key)?), value)?;
+                if batch.size_in_bytes() >= BATCH_BYTES {
+                    self.may_spill()?;
+                    self.store
+                        .write(std::mem::replace(&mut batch, WriteBatch::with_capacity_bytes(BATCH_BYTES)))?;
+                }
+                Ok(Flow::Continue(()))
+            })?;
+        }
+        self.store.write(batch)?;
+        Ok(to)
+    }
+}

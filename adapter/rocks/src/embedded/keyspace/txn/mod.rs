@@ -1,0 +1,394 @@
+//! A run in progress: its uncommitted effects, overlaid on the store.
+//!
+//! Reads see the effects. When the run ends, all of them are committed together with the state and its position.
+//!
+//! A single command can add a lot (a string of 512 MiB, a union of large sets). No reader can find content under
+//! versions that this run allocated until its records are committed, so such content may be spilled to the store
+//! when the overlay grows too large. A crash then leaves content without a record; the next start removes it,
+//! because its version is not below the stored `next_version`.
+
+mod bulk;
+mod commit;
+mod mark;
+mod read;
+mod readahead;
+mod removal;
+pub(crate) mod speculative;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::LazyLock;
+
+use adapter_api::Position;
+use adapter_api::error::{Outcome, StorageError};
+use adapter_api::events::EventBuffer;
+use adapter_api::keyspace::{Following, Order};
+use adapter_api::reserved::ADOPTION;
+use mark::Savepoint;
+use readahead::Readahead;
+use rocksdb::WriteBatch;
+use speculative::{Speculated, Speculation};
+
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::{AllEffects, Effect, Layers, RangeDeletion};
+use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, version_start};
+use crate::embedded::db::state::{STAGED_KEY, State};
+use crate::embedded::db::store::Store;
+use crate::embedded::error::damaged;
+use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::typed::TypedKeyspace;
+use crate::embedded::offload::remote::RemoteValues;
+use crate::embedded::offload::value_ref::Value;
+use crate::embedded::staging::StagedArguments;
+
+/// Effects kept in memory before they are spilled, bytes.
+const SPILL_BYTES: usize = 16 * 1024 * 1024;
+/// Room for growth in a row that is edited in place, bytes.
+const SLACK: usize = 128;
+
+/// Which effects may be spilled to the store before the run is committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Spill {
+    /// Content under new versions only.
+    NewVersions,
+    /// All effects, because the store has no readers yet.
+    Everything,
+}
+
+/// The effects of a run.
+pub(crate) struct Overlay<'s> {
+    store: &'s Store,
+    /// The buffered rows of earlier runs.
+    layers: Layers,
+    remote: Option<&'s dyn RemoteValues>,
+    pub(crate) state: State,
+    /// The revision assigned to changed keys.
+    pub(crate) revision: u64,
+    /// The order in which new hashes and sets start.
+    pub(crate) order: Order,
+    /// The cluster version of the entry that is being applied.
+    pub(crate) cluster_version: u16,
+    pending: AllEffects,
+    /// Range deletions, applied before `pending`. Apart from `holes`, reads can ignore them: they cover dropped
+    /// versions, or list positions that are out of bounds or rewritten in `pending`.
+    ranges: Vec<RangeDeletion>,
+    /// The range deletions inside live content, which reads must respect.
+    holes: Vec<RangeDeletion>,
+    /// Whether everything in the store is deleted before `pending` takes effect.
+    cleared: bool,
+    /// Whether data is being adopted.
+    loading: bool,
+    /// Whether the cluster is replicating from an external server.
+    pub(crate) following: Following,
+    /// The events to deliver to listeners after the commit.
+    pub(crate) gathered: EventBuffer,
+    /// Long arguments that are already staged in the store.
+    pub(crate) offered: StagedArguments,
+    /// Results that commands may adopt, by the address of the command's name.
+    pub(crate) speculated: Vec<(usize, Speculated)>,
+    /// Set if this run is speculative.
+    speculation: Option<Speculation<'s>>,
+    readahead: Readahead,
+    /// The key that owns each changed version, for the dirty log.
+    owners: BTreeMap<u64, Vec<u8>>,
+    /// The changed parts of those versions.
+    touched: Vec<(Family, Vec<u8>)>,
+    /// Keys whose content came from another key.
+    moved: Vec<Vec<u8>>,
+    spill: Spill,
+    /// Versions from here on were allocated by this run.
+    new_from: u64,
+    /// Nothing of the versions from here on is in the store.
+    unspilled_from: u64,
+    has_spilled: bool,
+    /// Approximate size of the effects since the last spill.
+    bytes: usize,
+    /// Effects are spilled when they take this many bytes.
+    pub(crate) spill_bytes: usize,
+    /// The current savepoint, if any.
+    mark: Option<Box<Savepoint>>,
+    /// The sequence number of the latest savepoint.
+    marks: u32,
+}
+
+impl<'s> Overlay<'s> {
+    fn new(
+        store: &'s Store,
+        remote: Option<&'s dyn RemoteValues>,
+        spill: Spill,
+        state: State,
+        layers: Layers,
+    ) -> Self {
+        let next = state.next_version;
+        Self {
+            store,
+            layers,
+            remote,
+            state,
+            revision: 0,
+            order: Order::Hash,
+            cluster_version: u16::MAX,
+            pending: Default::default(),
+            ranges: Vec::new(),
+            holes: Vec::new(),
+            cleared: false,
+            loading: store.is_loading(),
+            following: store.following(),
+            gathered: EventBuffer::default(),
+            offered: StagedArguments::default(),
+            speculated: Vec::new(),
+            speculation: None,
+            readahead: Readahead::default(),
+            owners: BTreeMap::new(),
+            touched: Vec::new(),
+            moved: Vec::new(),
+            spill,
+            new_from: next,
+            unspilled_from: next,
+            has_spilled: false,
+            bytes: 0,
+            spill_bytes: SPILL_BYTES,
+            mark: None,
+            marks: 0,
+        }
+    }
+
+    /// Raises the store to [`FORMAT_EXTENDED`](crate::embedded::db::state::FORMAT_EXTENDED) with this run.
+    pub(crate) fn extend_format(&mut self) {
+        if !self.state.is_extended {
+            self.state.is_extended = true;
+            let has_keys = self.state.databases.keys() > 0;
+            self.state.live_bytes = if has_keys { self.store.content_bytes() + self.bytes as u64 } else { 0 };
+        }
+    }
+
+    /// The record under a meta key, even if expired.
+    pub(crate) fn record(&self, place: &KeyBuf) -> Outcome<Option<Record>> {
+        let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
+        self.get(Family::Meta, place, decode)?.transpose()
+    }
+
+    /// Allocates a version.
+    pub(crate) fn new_version(&mut self) -> u64 {
+        let version = self.state.next_version;
+        self.state.next_version += 1;
+        version
+    }
+
+    /// Puts a row that may exist.
+    pub(crate) fn put(&mut self, family: Family, key: KeyBuf, value: Vec<u8>) -> Outcome<()> {
+        self.write(family, &key, value, false)
+    }
+
+    /// Puts a row that does not exist.
+    pub(crate) fn insert(&mut self, family: Family, key: KeyBuf, value: Vec<u8>) -> Outcome<()> {
+        self.write(family, &key, value, true)
+    }
+
+    /// Puts a row. `is_new`: it is known not to exist.
+    pub(crate) fn write(&mut self, family: Family, key: &[u8], value: Vec<u8>, is_new: bool) -> Outcome<()> {
+        self.loading |= family == Family::Meta && is_adoption(key);
+        self.set(family, key, Some(value), is_new);
+        self.spill_effects()
+    }
+
+    /// Puts a list element or a string chunk.
+    pub(crate) fn put_value(
+        &mut self,
+        family: Family,
+        key: KeyBuf,
+        value: &[u8],
+        is_new: bool,
+    ) -> Outcome<()> {
+        self.touch(family, || key.clone());
+        self.write(family, &key, Value::Inline(value).encode(), is_new)
+    }
+
+    pub(crate) fn delete(&mut self, family: Family, key: KeyBuf) -> Outcome<()> {
+        self.loading &= family != Family::Meta || !is_adoption(&key);
+        self.set(family, &key, None, false);
+        self.spill_effects()
+    }
+
+    fn set(&mut self, family: Family, key: &[u8], value: Option<Vec<u8>>, is_new: bool) {
+        let is_new = is_new || self.nothing_below(family, key);
+        let mut effect = Effect { value: value.map(Into::into), is_new, mark: self.marks };
+        let row = RowKey::of(key);
+        let before = match self.pending[family as usize].entry(row.clone()) {
+            Entry::Vacant(_) if is_new && effect.value.is_none() => return,
+            Entry::Vacant(entry) => {
+                self.bytes += entry.insert(effect).size(&row);
+                None
+            }
+            Entry::Occupied(entry) if entry.get().is_new && effect.value.is_none() => Some(entry.remove()),
+            Entry::Occupied(mut entry) => {
+                effect.is_new = entry.get().is_new;
+                self.bytes += effect.size(&row);
+                Some(entry.insert(effect))
+            }
+        };
+        self.bytes = self.bytes.saturating_sub(before.as_ref().map_or(0, |before| before.size(&row)));
+        if let Some(mark) = &mut self.mark {
+            mark.note(family, row, before);
+        }
+    }
+
+    /// Changes a row that exists, in place.
+    pub(crate) fn edit<T>(
+        &mut self,
+        family: Family,
+        key: &[u8],
+        change: impl FnOnce(&mut Vec<u8>) -> Outcome<T>,
+    ) -> Outcome<T> {
+        let row = RowKey::of(key);
+        if let Some(effect) = self.pending[family as usize].get_mut(&row) {
+            if let Some(mark) = self.mark.as_mut().filter(|_| effect.mark != self.marks) {
+                mark.note(family, row, Some(effect.clone()));
+                effect.mark = self.marks;
+            }
+            return effect.value.as_mut().ok_or_else(|| damaged("a page"))?.edit(change);
+        }
+        let copy = |bytes: &[u8]| {
+            let mut copy = Vec::with_capacity(bytes.len() + SLACK);
+            copy.extend_from_slice(bytes);
+            copy
+        };
+        let mut value = self.get(family, key, copy)?.ok_or_else(|| damaged("a page"))?;
+        let result = change(&mut value)?;
+        self.write(family, key, value, false)?;
+        Ok(result)
+    }
+
+    /// Notes the key of a version whose content is about to change.
+    pub(crate) fn note_owner(&mut self, version: u64, key: &[u8]) {
+        if self.store.dirty_log().is_some() && version < self.new_from {
+            self.owners.entry(version).or_insert_with(|| key.to_vec());
+        }
+    }
+
+    /// Notes that a part of a key's content changes, under the key that its row has, or would have if it is packed.
+    pub(crate) fn touch(&mut self, family: Family, place: impl FnOnce() -> KeyBuf) {
+        if self.owners.is_empty() {
+            return;
+        }
+        let place = place();
+        if family.version_of(&place).is_some_and(|version| self.owners.contains_key(&version)) {
+            self.touched.push((family, place.into_vec()));
+        }
+    }
+
+    /// Notes that a key takes over the content of another one.
+    pub(crate) fn note_moved(&mut self, key: &[u8]) {
+        if self.store.dirty_log().is_some() {
+            self.moved.push(key.to_vec());
+        }
+    }
+
+    /// Claims a staged argument and returns its version. After the commit it is ordinary content.
+    pub(crate) fn take_offered(&mut self, argument: &[u8]) -> Option<u64> {
+        // Clearing the store also deletes staged content at commit.
+        if self.cleared {
+            return None;
+        }
+        let version = self.offered.take(argument)?;
+        self.set(Family::State, STAGED_KEY, Some(self.offered.encode_left()), false);
+        Some(version)
+    }
+
+    /// Whether the run has cleared the store.
+    pub(crate) fn is_cleared(&self) -> bool {
+        self.cleared
+    }
+
+    /// The number of effects: puts and deletes, and range deletions.
+    #[cfg(test)]
+    pub(crate) fn effect_counts(&self) -> (usize, usize) {
+        (self.pending.iter().map(BTreeMap::len).sum(), self.ranges.len())
+    }
+
+    /// Whether the store certainly has nothing under a key, so that no look-up is needed.
+    fn nothing_below(&self, family: Family, key: &[u8]) -> bool {
+        self.cleared || family.version_of(key).is_some_and(|version| version >= self.unspilled_from)
+    }
+
+    /// Spills what may be spilled, once the overlay is too large.
+    #[inline]
+    fn spill_effects(&mut self) -> Outcome<()> {
+        if self.bytes < self.spill_bytes || self.cleared { Ok(()) } else { self.spill_now() }
+    }
+
+    /// Fails if a speculative run may write no more to the store.
+    fn may_spill(&self) -> Outcome<()> {
+        self.speculation.as_ref().map_or(Ok(()), |speculation| speculation.check(&self.state))
+    }
+
+    fn spill_now(&mut self) -> Outcome<()> {
+        self.may_spill()?;
+        // Effects on versions older than the savepoint stay in memory, because a rollback may have to restore them.
+        let new_from = self.mark.as_ref().map_or(self.new_from, |mark| mark.next_version());
+        let new_from = RowKey::of(&version_start(new_from));
+        let everything = self.spill == Spill::Everything;
+        let is_ripe = |(_, from, _): &RangeDeletion| everything || from.as_slice() >= new_from.bytes();
+        let ranges: Vec<_> = self.ranges.extract_if(.., |range| is_ripe(range)).collect();
+        self.holes.retain(|hole| !is_ripe(hole));
+        let spilled = Family::ALL.map(|family| {
+            let pending = &mut self.pending[family as usize];
+            match self.spill {
+                Spill::Everything => std::mem::take(pending),
+                Spill::NewVersions if Family::VERSIONED.contains(&family) => pending.split_off(&new_from),
+                Spill::NewVersions => BTreeMap::new(),
+            }
+        });
+        let mut batch = WriteBatch::with_capacity_bytes(self.bytes);
+        self.store.put_effects(&mut batch, &ranges, &spilled)?;
+        self.store.write(batch)?;
+        if everything {
+            self.store.forget_records();
+        }
+        self.unspilled_from = self.state.next_version;
+        self.has_spilled = true;
+        self.bytes = 0;
+        Ok(())
+    }
+}
+
+/// Whether a record is that of the adoption in progress.
+fn is_adoption(place: &[u8]) -> bool {
+    static PLACE: LazyLock<KeyBuf> = LazyLock::new(|| meta_key(ADOPTION));
+    place == PLACE.as_slice()
+}
+
+/// A run in progress.
+pub(crate) type Txn<'s> = TypedKeyspace<Overlay<'s>>;
+
+impl<'s> Txn<'s> {
+    /// Begins a run on top of the last commit.
+    pub(crate) fn begin(store: &'s Store, remote: Option<&'s dyn RemoteValues>) -> Self {
+        Self::over(
+            Overlay::new(store, remote, Spill::NewVersions, store.state(), store.layers()),
+            store.now_ms(),
+        )
+    }
+
+    /// Starts a bulk load into a store that has no readers yet. The clock starts at 0.
+    pub(crate) fn load(store: &'s Store) -> Self {
+        Self::over(Overlay::new(store, None, Spill::Everything, store.state(), store.layers()), 0)
+    }
+
+    /// Advances the clock to the time of the next batch. It never goes back.
+    pub(crate) fn advance(&mut self, now_ms: u64) {
+        self.now_ms = self.now_ms.max(now_ms);
+    }
+
+    /// Abandons the run; nothing has changed.
+    pub(crate) fn abandon(self) -> Result<(), StorageError> {
+        self.source.abandon()
+    }
+
+    /// Commits everything, with the resulting position.
+    pub(crate) fn commit(mut self, position: Position) -> Result<(), StorageError> {
+        self.source.state.applied.position = position;
+        self.source.state.applied.now_ms = self.now_ms;
+        self.source.commit()
+    }
+}

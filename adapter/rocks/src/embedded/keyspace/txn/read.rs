@@ -1,0 +1,126 @@
+//! Reading through a run's effects.
+
+use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::following::Following;
+use adapter_api::keyspace::{Direction, Flow};
+
+use super::Overlay;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::RangeDeletion;
+use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
+use crate::embedded::db::schema::Family;
+use crate::embedded::db::state::State;
+use crate::embedded::db::store::Store;
+use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::offload::remote::RemoteValues;
+
+impl Overlay<'_> {
+    fn is_in_hole(&self, family: Family, key: &[u8]) -> bool {
+        self.holes.iter().any(|(of, from, to)| *of == family && from.as_slice() <= key && key < to.as_slice())
+    }
+
+    /// The parts of a range in ascending order, and whether each is a hole.
+    fn split_at_holes(&self, family: Family, range: &KeyRange) -> Vec<(KeyRange, bool)> {
+        let mut holes: Vec<&RangeDeletion> = self.holes.iter().filter(|hole| hole.0 == family).collect();
+        holes.sort_unstable();
+        let (mut parts, mut rest) = (Vec::new(), range.clone());
+        for (_, from, to) in holes {
+            for (end, is_hole) in [(from, false), (to, true)] {
+                let end = rest.upper.as_ref().map_or(end, |upper| upper.min(end)).clone();
+                if rest.lower < end {
+                    let lower = std::mem::replace(&mut rest.lower, end.clone());
+                    parts.push((KeyRange::new(lower, end), is_hole));
+                }
+            }
+        }
+        parts.push((rest, false));
+        parts
+    }
+
+    fn scan_part(&self, scan: &Scan<'_>, is_hole: bool, visit: &mut Visitor<'_>) -> Outcome<Flow> {
+        let pending = std::iter::once(&self.pending[scan.family as usize]);
+        if is_hole || self.nothing_below(scan.family, &scan.range.lower) {
+            return self.store.scan(scan, pending, ScanBase::Nothing, visit);
+        }
+        let snapshot = match &self.speculation {
+            Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower)?,
+            None => None,
+        };
+        self.store.scan(scan, pending.chain(self.layers.of(scan.family)), ScanBase::Stored(snapshot), visit)
+    }
+}
+
+impl Reader for Overlay<'_> {
+    fn store(&self) -> &Store {
+        self.store
+    }
+
+    fn cluster_version(&self) -> u16 {
+        self.cluster_version
+    }
+
+    fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
+        let row = RowKey::of(key);
+        if let Some(effect) = self.pending[family as usize].get(&row) {
+            return Ok(effect.value.as_deref().map(decode));
+        }
+        if self.nothing_below(family, key) || self.is_in_hole(family, key) {
+            return Ok(None);
+        }
+        if let Some(speculation) = &self.speculation {
+            return speculation.get(self.store, family, key, decode);
+        }
+        if let Some(value) = self.readahead.get(family, &row) {
+            return Ok(Some(decode(value)));
+        }
+        // Spilled rows are not committed, so they must not enter the row cache.
+        if family == Family::Meta || family.version_of(key).is_some_and(|version| version >= self.new_from) {
+            return self.store.get(None, family, key, decode);
+        }
+        self.store.row(&self.layers, family, row, decode)
+    }
+
+    fn scan(
+        &self,
+        family: Family,
+        range: &KeyRange,
+        direction: Direction,
+        visit: &mut Visitor<'_>,
+    ) -> Outcome<Flow> {
+        if self.holes.is_empty() {
+            return self.scan_part(&Scan { family, range, direction }, false, visit);
+        }
+        let mut parts = self.split_at_holes(family, range);
+        if direction == Direction::Backward {
+            parts.reverse();
+        }
+        for (range, is_hole) in &parts {
+            if self.scan_part(&Scan { family, range, direction }, *is_hole, visit)?.is_break() {
+                return Ok(Flow::Break(()));
+            }
+        }
+        Ok(Flow::Continue(()))
+    }
+
+    fn state(&self) -> Outcome<State> {
+        // The counts of keys are not validated when a speculative result is adopted.
+        if self.speculation.is_some() { Err(Stop::Pending) } else { Ok(self.state.clone()) }
+    }
+
+    fn database_id(&self, database: u8) -> Outcome<u32> {
+        Ok(self.state.databases.id(database))
+    }
+
+    fn following(&self) -> Following {
+        self.following
+    }
+
+    fn is_loading(&self) -> bool {
+        self.loading
+    }
+
+    fn remote(&self) -> Option<&dyn RemoteValues> {
+        self.remote
+    }
+}

@@ -1,0 +1,74 @@
+//! Reading ahead in a list that a run drains: one scan costs much less than a RocksDB look-up for each element.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{Direction, End, Flow};
+
+use super::Overlay;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::scan::{Scan, ScanBase};
+use crate::embedded::db::schema::{Family, Record, place_key};
+
+/// Reading ahead starts with this many pops in a row from one list.
+const STREAK: u64 = 4;
+/// The maximum number of elements per scan.
+const MAX_ELEMENTS: u64 = 256;
+/// The maximum bytes per scan, estimated from the list's average element size.
+const MAX_BYTES: u64 = 64 * 1024;
+
+/// Prefetched committed elements. They stay valid for the whole run, because its own effects are checked first.
+#[derive(Default)]
+pub(super) struct Readahead {
+    version: u64,
+    pops: u64,
+    places: std::ops::Range<u64>,
+    /// In the order of their keys.
+    rows: Vec<(RowKey, Vec<u8>)>,
+}
+
+impl Readahead {
+    pub(super) fn get(&self, family: Family, key: &RowKey) -> Option<&[u8]> {
+        let rows = if family == Family::Elements { &self.rows[..] } else { &[] };
+        rows.binary_search_by(|(row, _)| row.cmp(key)).ok().map(|at| &rows[at].1[..])
+    }
+}
+
+impl Overlay<'_> {
+    /// Counts a pop, and prefetches elements at that end of the list once the pops form a streak.
+    pub(crate) fn before_pop(&mut self, list: &Record, version: u64, end: End) -> Outcome<()> {
+        let ahead = &mut self.readahead;
+        if ahead.version != version {
+            *ahead = Readahead { version, ..Readahead::default() };
+        }
+        ahead.pops += 1;
+        let past_end = list.head + list.len;
+        let next = if end == End::Head { list.head } else { past_end - 1 };
+        let is_committed = version < self.new_from && self.speculation.is_none();
+        if ahead.pops < STREAK || ahead.places.contains(&next) || !is_committed {
+            return Ok(());
+        }
+        let fitting = MAX_BYTES / list.average_bytes(1).max(1);
+        let count = (ahead.pops * STREAK).min(MAX_ELEMENTS).min(fitting).min(list.len);
+        if count < STREAK {
+            return Ok(());
+        }
+        ahead.places = if end == End::Head { next..next + count } else { past_end - count..past_end };
+        ahead.rows.clear();
+        let range =
+            KeyRange::new(place_key(version, ahead.places.start), place_key(version, ahead.places.end));
+        let scan = Scan { family: Family::Elements, range: &range, direction: Direction::Forward };
+        let mut bytes = 0;
+        let _ = self.store.scan(
+            &scan,
+            self.layers.of(scan.family),
+            ScanBase::Stored(None),
+            &mut |key, value| {
+                bytes += value.len() as u64;
+                ahead.rows.push((RowKey::of(key), value.to_vec()));
+                // The average may be far off.
+                Ok(if bytes > 2 * MAX_BYTES { Flow::Break(()) } else { Flow::Continue(()) })
+            },
+        )?;
+        Ok(())
+    }
+}

@@ -1,0 +1,131 @@
+//! Removing content in a run: few rows one by one, many by a range deletion.
+
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{Direction, Flow, Kind};
+
+use super::Overlay;
+use super::mark::Removed;
+use crate::embedded::db::databases::Databases;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::record::ELEMENT_OVERHEAD;
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::schema::{CHUNK, Family, KeyBuf, MIDDLE, Record, place_key, version_start};
+use crate::embedded::keyspace::reader::Reader;
+
+/// Up to this many rows are deleted individually. Range tombstones slow down reads, so about every hundredth forces a
+/// memtable flush ([`tombstones`](crate::embedded::db::tombstones)). They pay off only for many rows.
+const MAX_POINT_DELETES: u64 = 512;
+
+impl Overlay<'_> {
+    /// Deletes the content of a record: row by row if it is small, otherwise with a range tombstone.
+    pub(crate) fn drop_content(&mut self, record: &Record) -> Outcome<()> {
+        let Some(version) = record.version else { return Ok(()) };
+        let ranges = self.ranges.len();
+        self.drop_version(record, version)?;
+        if self.ranges.len() > ranges {
+            self.gathered.frees_later(1);
+        }
+        Ok(())
+    }
+
+    fn drop_version(&mut self, record: &Record, version: u64) -> Outcome<()> {
+        let count = match record.kind {
+            Kind::String => return self.drop_places(Family::Chunks, version, 0, record.len.div_ceil(CHUNK)),
+            Kind::List => {
+                let end = record.head.saturating_add(record.len);
+                return self.drop_places(Family::Elements, version, record.head, end);
+            }
+            // A stream's row count is unknown, so its change count serves as the estimate.
+            Kind::Stream => record.len.max(record.head.saturating_sub(MIDDLE)),
+            Kind::Set | Kind::SortedSet | Kind::Hash | Kind::Json => record.len,
+        };
+        for family in record.families() {
+            self.drop_range(*family, version_start(version), version_start(version + 1), count)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the positions `from..to` of a version.
+    pub(crate) fn drop_places(&mut self, family: Family, version: u64, from: u64, to: u64) -> Outcome<()> {
+        if to.saturating_sub(from) > MAX_POINT_DELETES {
+            self.delete_range(family, place_key(version, from), place_key(version, to));
+            return Ok(());
+        }
+        (from..to).try_for_each(|place| self.delete(family, place_key(version, place)))
+    }
+
+    /// Deletes the roughly `count` rows in `lower..upper` from a key that stays live. Returns their size if they were
+    /// few enough to be read.
+    pub(crate) fn delete_live_range(
+        &mut self,
+        family: Family,
+        lower: KeyBuf,
+        upper: KeyBuf,
+        count: u64,
+    ) -> Outcome<Option<u64>> {
+        let hole = (family, lower.clone(), upper.clone());
+        let is_stored = !self.nothing_below(family, &lower);
+        let removed = self.drop_range(family, lower, upper, count)?;
+        if removed.is_none() && is_stored {
+            self.holes.push(hole);
+        }
+        Ok(removed)
+    }
+
+    /// Removes the keys in `lower..upper`, of which there are about `count`. Returns their size if they were few.
+    fn drop_range(
+        &mut self,
+        family: Family,
+        lower: KeyBuf,
+        upper: KeyBuf,
+        count: u64,
+    ) -> Outcome<Option<u64>> {
+        if count <= MAX_POINT_DELETES {
+            let (mut found, mut bytes) = (Vec::new(), 0);
+            let range = KeyRange::new(lower.clone(), upper.clone());
+            let flow = self.scan(family, &range, Direction::Forward, &mut |key, value| {
+                found.push(KeyBuf::from_slice(key));
+                bytes += (key.len() - size_of::<u64>() + value.len()) as u64 + ELEMENT_OVERHEAD;
+                // `count` may be an underestimate.
+                Ok(if found.len() as u64 > MAX_POINT_DELETES { Flow::Break(()) } else { Flow::Continue(()) })
+            })?;
+            if flow.is_continue() {
+                found.into_iter().try_for_each(|key| self.delete(family, key))?;
+                return Ok(Some(bytes));
+            }
+        }
+        self.delete_range(family, lower, upper);
+        Ok(None)
+    }
+
+    fn delete_range(&mut self, family: Family, lower: KeyBuf, upper: KeyBuf) {
+        let inside = RowKey::of(&lower)..RowKey::of(&upper);
+        for (key, effect) in self.pending[family as usize].extract_if(inside, |_, _| true) {
+            self.bytes = self.bytes.saturating_sub(effect.size(&key));
+            if let Some(mark) = &mut self.mark {
+                mark.note(family, key, Some(effect));
+            }
+        }
+        if !self.nothing_below(family, &lower) {
+            self.ranges.push((family, lower, upper));
+        }
+    }
+
+    /// Clears the store. Spilled content is deleted with everything else at commit.
+    pub(crate) fn clear(&mut self) {
+        let removed = Removed {
+            pending: std::mem::take(&mut self.pending),
+            ranges: std::mem::take(&mut self.ranges),
+            touched: std::mem::take(&mut self.touched),
+            moved: std::mem::take(&mut self.moved),
+        };
+        if let Some(mark) = &mut self.mark {
+            mark.note_clear(removed);
+        }
+        self.bytes = 0;
+        self.cleared = true;
+        self.loading = false;
+        self.state.databases = Databases::default();
+        self.state.live_bytes = 0;
+    }
+}

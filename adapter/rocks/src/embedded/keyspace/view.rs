@@ -1,0 +1,341 @@
+//! A consistent view of the store for one read command.
+//!
+//! Most reads are short: `GET` looks up one record. Such a read takes no RocksDB snapshot, which would need RocksDB's
+//! global mutex. Instead it blocks commits while it runs, within a [budget](BUDGET) of work. If a commit is in
+//! progress, the read does not wait, but is limited to a single look-up, which sees the state either before or after
+//! the commit.
+//!
+//! A longer read copies the buffered data of its keys and takes a snapshot for the rest. Only a read whose keys are not
+//! known in advance drains the buffer first.
+
+use std::cell::{Cell, OnceCell};
+
+use adapter_api::error::{Outcome, Stop};
+use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind};
+use rocksdb::Snapshot;
+
+use crate::embedded::db::commit_lock::CommitPin;
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::names::name_of;
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::{AllEffects, Effect, Layers, bounds};
+use crate::embedded::db::scan::{Scan, ScanBase, Visitor};
+use crate::embedded::db::schema::{Family, Record, deadline_key, meta_key, split_deadline, version_range};
+use crate::embedded::db::state::State;
+use crate::embedded::db::store::Store;
+use crate::embedded::keyspace::reader::Reader;
+use crate::embedded::keyspace::typed::TypedKeyspace;
+use crate::embedded::offload::remote::{RemoteValue, RemoteValues, ValueId};
+
+/// The longest string whose length [`View::string_len`] reports, in bytes.
+const LONG_STRING: u64 = 256 * 1024;
+/// The work budget of a brief read. One unit is one scanned row.
+const BUDGET: u64 = 4096;
+/// The budget units charged for a row look-up.
+const LOOKUP: u64 = 2;
+/// Bytes per budget unit.
+const BYTES: u64 = 64;
+/// Packed elements per budget unit.
+const PACKED: u64 = 16;
+/// The maximum bytes of buffered records and rows that a [detached](View::detached) view copies. Copying blocks
+/// commits.
+const MAX_COPIED_BYTES: usize = 2 * 1024 * 1024;
+
+/// How much work a view may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ViewBudget {
+    /// Unlimited. The calling thread may block.
+    Unhurried,
+    /// No more work than the [`BUDGET`].
+    Brief,
+}
+
+/// What keeps the content stable between look-ups.
+enum Isolation<'s> {
+    /// No isolation, so only one look-up is allowed. `used` is set by that look-up.
+    SingleLookup {
+        used: Cell<bool>,
+        /// [`Store::id_changes`] before the look-up.
+        id_changes: u64,
+    },
+    /// No commit becomes visible meanwhile. The layers are taken by the first read of a row, and dropped first.
+    CommitsPinned { layers: OnceCell<Layers>, _commits: CommitPin<'s> },
+    /// A snapshot, overlaid with copies of some keys' records and buffered rows.
+    Detached(Box<(Snapshot<'s>, State, AllEffects)>),
+    /// A snapshot with everything, taken by the first look-up.
+    Snapshot(OnceCell<Box<(Snapshot<'s>, State)>>),
+}
+
+/// The store, as one command sees it.
+pub(crate) struct StoreReader<'s> {
+    store: &'s Store,
+    remote: Option<&'s dyn RemoteValues>,
+    isolation: Isolation<'s>,
+    pace: ViewBudget,
+    spent: Cell<u64>,
+}
+
+/// The keyspace of a read command.
+pub(crate) type View<'s> = TypedKeyspace<StoreReader<'s>>;
+
+impl<'s> View<'s> {
+    fn isolated(store: &'s Store, now_ms: u64, pace: ViewBudget, isolation: Isolation<'s>) -> Self {
+        Self::over(StoreReader { store, remote: None, isolation, pace, spent: Cell::new(0) }, now_ms)
+    }
+
+    /// A view that never waits, for a command that is probably brief. Returns [`Stop::Pending`] if the
+    /// command has to be run again on another view.
+    pub(crate) fn light(store: &'s Store, now_ms: u64) -> Self {
+        let isolation = match store.try_pin_commits() {
+            Some(commits) => Isolation::CommitsPinned { layers: OnceCell::new(), _commits: commits },
+            None => Isolation::SingleLookup {
+                id_changes: store.id_changes(),
+                // With remapped databases, resolving the id already counts as the one look-up.
+                used: Cell::new(!store.has_own_ids()),
+            },
+        };
+        Self::isolated(store, now_ms, ViewBudget::Brief, isolation)
+    }
+
+    /// A view for a short command. Returns [`Stop::Pending`] if it needs a snapshot.
+    pub(crate) fn short(store: &'s Store, now_ms: u64, pace: ViewBudget) -> Self {
+        let isolation = Isolation::CommitsPinned { layers: OnceCell::new(), _commits: store.pin_commits() };
+        Self::isolated(store, now_ms, pace, isolation)
+    }
+
+    /// A stable view of the given keys, or `None` if they have too much buffered data to copy. Reading any other key
+    /// returns [`Stop::Pending`].
+    pub(crate) fn detached(
+        store: &'s Store,
+        now_ms: u64,
+        database: u8,
+        keys: &[&[u8]],
+    ) -> Outcome<Option<Self>> {
+        let _commits = store.pin_commits();
+        let (layers, state) = (store.layers(), store.state());
+        let (mut copy, mut bytes) = (AllEffects::default(), 0);
+        let mut add = |family: Family, key: &RowKey, effect: &Effect| {
+            bytes += effect.size(key);
+            copy[family as usize].entry(key.clone()).or_insert_with(|| effect.clone());
+            bytes <= MAX_COPIED_BYTES
+        };
+        for key in keys {
+            let place = meta_key(&name_of(state.databases.id(database), key));
+            let value = store.get(None, Family::Meta, &place, <[u8]>::to_vec)?;
+            let record = value.as_deref().map(Record::decode).transpose()?.map(|(record, _)| record);
+            if !add(
+                Family::Meta,
+                &RowKey::of(&place),
+                &Effect { value: value.map(Into::into), is_new: false, mark: 0 },
+            ) {
+                return Ok(None);
+            }
+            let Some((record, version)) = record.and_then(|record| Some((record, record.version?))) else {
+                continue;
+            };
+            for &family in record.families() {
+                let mut rows = layers.of(family).flat_map(|rows| rows.range(bounds(&version_range(version))));
+                if !rows.all(|(key, effect)| add(family, key, effect)) {
+                    return Ok(None);
+                }
+            }
+        }
+        let isolation = Isolation::Detached(Box::new((store.raw_snapshot(), state, copy)));
+        Ok(Some(Self::isolated(store, now_ms, ViewBudget::Unhurried, isolation).of(database)))
+    }
+
+    /// A view pinned at the first look-up, for as long as it lives.
+    pub(crate) fn fixed(store: &'s Store, now_ms: u64) -> Self {
+        Self::isolated(store, now_ms, ViewBudget::Unhurried, Isolation::Snapshot(OnceCell::new()))
+    }
+
+    /// Sets where remote values come from.
+    pub(crate) fn with(mut self, remote: Option<&'s dyn RemoteValues>) -> Self {
+        self.source.remote = remote;
+        self
+    }
+
+    /// Selects a database.
+    pub(crate) fn of(self, database: u8) -> Self {
+        self.select(database);
+        self
+    }
+
+    /// The length of the string at a key, even if expired. Reads only the record.
+    pub(crate) fn string_len(&self, key: &[u8]) -> Outcome<u64> {
+        let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
+        let record = self.source.get(Family::Meta, &meta_key(&self.name(key)?), decode)?.transpose()?;
+        let string = record.filter(|record| record.kind == Kind::String);
+        Some(string.map_or(0, |record| record.len)).filter(|len| *len <= LONG_STRING).ok_or(Stop::Pending)
+    }
+
+    /// Whether the command might succeed on [`View::short`].
+    pub(crate) fn is_single(&self) -> bool {
+        matches!(self.source.isolation, Isolation::SingleLookup { .. })
+    }
+}
+
+impl<'s> StoreReader<'s> {
+    /// The snapshot and its state, if the view has one. Uses up the look-up of a view that has only one.
+    fn snapshot(&self) -> Outcome<Option<(&Snapshot<'s>, &State)>> {
+        match &self.isolation {
+            Isolation::SingleLookup { used, .. } if used.replace(true) => Err(Stop::Pending),
+            Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => Ok(None),
+            Isolation::Detached(detached) => Ok(Some((&detached.0, &detached.1))),
+            Isolation::Snapshot(cell) => {
+                let pinned = match cell.get() {
+                    Some(pinned) => pinned,
+                    None => {
+                        let taken = self.store.snapshot()?;
+                        cell.get_or_init(|| Box::new(taken))
+                    }
+                };
+                Ok(Some((&pinned.0, &pinned.1)))
+            }
+        }
+    }
+
+    /// Counts work; stops a brief command that has done too much.
+    fn spend(&self, work: u64) -> Outcome<()> {
+        self.spent.set(self.spent.get() + work);
+        if self.pace == ViewBudget::Brief && self.spent.get() > BUDGET { Err(Stop::Pending) } else { Ok(()) }
+    }
+
+    /// Fails if database ids changed during a lock-free look-up, which may then have read another database's key.
+    fn check_ids(&self) -> Outcome<()> {
+        match &self.isolation {
+            Isolation::SingleLookup { id_changes, .. } if *id_changes != self.store.id_changes() => {
+                Err(Stop::Pending)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn scan_pinned(&self, layers: &Layers, scan: &Scan<'_>, visit: &mut Visitor<'_>) -> Outcome<Flow> {
+        let below =
+            if self.pace == ViewBudget::Brief { ScanBase::StoredBriefly } else { ScanBase::Stored(None) };
+        self.store.scan(scan, layers.of(scan.family), below, &mut |key, value| {
+            // The bytes of chunks are counted before they are read.
+            let bytes = if scan.family == Family::Chunks { 0 } else { key.len() + value.len() };
+            self.spend(1 + bytes as u64 / BYTES)?;
+            visit(key, value)
+        })
+    }
+
+    /// Visits deadlines in order. The scan starts at the known lower bound and then raises it, so that the tombstones
+    /// of expired keys are skipped only once.
+    fn scan_deadlines(&self, layers: &Layers, range: &KeyRange, visit: &mut Visitor<'_>) -> Outcome<Flow> {
+        let tombstones = self.store.tombstones();
+        let known = deadline_key(tombstones.first_deadline(), b"");
+        let mut is_first = range.lower <= known;
+        let range = KeyRange { lower: range.lower.clone().max(known), upper: range.upper.clone() };
+        let scan = Scan { family: Family::Deadlines, range: &range, direction: Direction::Forward };
+        let flow = self.scan_pinned(layers, &scan, &mut |key, value| {
+            if std::mem::take(&mut is_first) {
+                tombstones.none_before(split_deadline(key)?);
+            }
+            visit(key, value)
+        })?;
+        if let Some(upper) = range.upper.as_ref().filter(|_| is_first) {
+            tombstones.none_before(split_deadline(upper)?);
+        }
+        Ok(flow)
+    }
+}
+
+impl Reader for StoreReader<'_> {
+    fn store(&self) -> &Store {
+        self.store
+    }
+
+    fn get<T>(&self, family: Family, key: &[u8], decode: impl FnOnce(&[u8]) -> T) -> Outcome<Option<T>> {
+        match (&self.isolation, family) {
+            (Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. }, Family::Meta) => {}
+            (Isolation::SingleLookup { .. }, _) => return Err(Stop::Pending),
+            (Isolation::CommitsPinned { layers, .. }, _) => {
+                self.spend(LOOKUP)?;
+                let layers = layers.get_or_init(|| self.store.layers());
+                let counted = |value: &[u8]| self.spend(value.len() as u64 / BYTES).map(|()| decode(value));
+                return self.store.row(layers, family, RowKey::of(key), counted)?.transpose();
+            }
+            (Isolation::Detached(detached), _) => match detached.2[family as usize].get(&RowKey::of(key)) {
+                Some(effect) => return Ok(effect.value.as_deref().map(decode)),
+                None if family == Family::Meta => return Err(Stop::Pending),
+                None => {}
+            },
+            (Isolation::Snapshot(_), _) => {}
+        }
+        let found = self.store.get(self.snapshot()?.map(|(snapshot, _)| snapshot), family, key, decode)?;
+        self.check_ids()?;
+        Ok(found)
+    }
+
+    fn scan(
+        &self,
+        family: Family,
+        range: &KeyRange,
+        direction: Direction,
+        visit: &mut Visitor<'_>,
+    ) -> Outcome<Flow> {
+        let scan = Scan { family, range, direction };
+        match (&self.isolation, family) {
+            (Isolation::Snapshot(_), _) => {
+                let snapshot = self.snapshot()?.map(|(snapshot, _)| snapshot);
+                self.store.scan(&scan, std::iter::empty(), ScanBase::Stored(snapshot), visit)
+            }
+            // Buffered records are unordered.
+            (Isolation::SingleLookup { .. }, _) | (_, Family::Meta) => Err(Stop::Pending),
+            (Isolation::CommitsPinned { layers, .. }, _) => {
+                let layers = layers.get_or_init(|| self.store.layers());
+                match family {
+                    Family::Deadlines => self.scan_deadlines(layers, range, visit),
+                    _ => self.scan_pinned(layers, &scan, visit),
+                }
+            }
+            (Isolation::Detached(_), Family::Deadlines) => Err(Stop::Pending),
+            (Isolation::Detached(detached), _) => {
+                let (snapshot, _, copy) = &**detached;
+                self.store.scan(
+                    &scan,
+                    [&copy[family as usize]].into_iter(),
+                    ScanBase::Stored(Some(snapshot)),
+                    visit,
+                )
+            }
+        }
+    }
+
+    fn state(&self) -> Outcome<State> {
+        Ok(self.snapshot()?.map_or_else(|| self.store.state(), |(_, state)| state.clone()))
+    }
+
+    fn database_id(&self, database: u8) -> Outcome<u32> {
+        match &self.isolation {
+            Isolation::SingleLookup { .. } | Isolation::CommitsPinned { .. } => {
+                Ok(self.store.database_id(database))
+            }
+            _ => Ok(self.snapshot()?.map_or(database.into(), |(_, state)| state.databases.id(database))),
+        }
+    }
+
+    fn is_loading(&self) -> bool {
+        self.store.is_loading()
+    }
+
+    fn remote(&self) -> Option<&dyn RemoteValues> {
+        self.remote
+    }
+
+    fn readahead(&self, place: &ValueId) -> Outcome<Vec<RemoteValue>> {
+        let Some((snapshot, _)) = self.snapshot()? else { return Ok(Vec::new()) };
+        Ok(self.store.remote_values_after(snapshot, place)?)
+    }
+
+    fn check_record(&self, record: &Record) -> Outcome<()> {
+        if record.is_packed { self.spend(record.len / PACKED) } else { Ok(()) }
+    }
+
+    fn check_bytes(&self, bytes: u64) -> Outcome<()> {
+        self.spend(bytes / BYTES)
+    }
+}

@@ -1,0 +1,246 @@
+//! Finds the pointers to remote values, and restores fetched values inline.
+
+use adapter_api::error::{Outcome, StorageError};
+use adapter_api::keyspace::Direction;
+use bytes::Bytes;
+use rocksdb::Snapshot;
+
+use crate::embedded::db::key_range::{KeyRange, lower_bound};
+use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, split_meta_key, version_start};
+use crate::embedded::db::store::Store;
+use crate::embedded::error::storage_error;
+use crate::embedded::keyspace::members::{Row, rows_of};
+use crate::embedded::offload::edits::ValueEdits;
+use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
+use crate::embedded::offload::value_ref::Value;
+
+/// A pointer found in the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RemoteEntry {
+    /// The key of the row or record that holds the pointer.
+    pub(crate) at: Vec<u8>,
+    pub(crate) need: RemoteValue,
+}
+
+/// A page of the keys that have remote values.
+#[derive(Default)]
+pub(crate) struct RemoteKeys {
+    pub(crate) strings: Vec<RemoteValue>,
+    pub(crate) contents: Vec<ContentId>,
+    /// The meta key at which the next page starts.
+    pub(crate) next: Option<Vec<u8>>,
+}
+
+/// A search for remote values, with the budget it has left.
+struct Search {
+    entries: Vec<RemoteEntry>,
+    values: usize,
+    bytes: u64,
+    places: usize,
+}
+
+impl Search {
+    fn new(values: usize, bytes: u64, places: usize) -> Self {
+        Self { entries: Vec::new(), values, bytes, places }
+    }
+
+    fn add(&mut self, entry: RemoteEntry) {
+        self.bytes = self.bytes.saturating_sub(entry.need.1.len);
+        self.entries.push(entry);
+    }
+
+    /// Adds a row's value to the results if it is remote.
+    fn offer(&mut self, content: &ContentId, at: &[u8], stored: &[u8]) -> Outcome<()> {
+        if let Value::Remote(pointer) = Value::decode(stored)? {
+            self.add(RemoteEntry { at: at.to_vec(), need: (content.at(at)?, pointer) });
+        }
+        Ok(())
+    }
+
+    /// Charges one row to the budget and returns whether the search may continue.
+    fn goes_on(&mut self) -> bool {
+        self.places = self.places.saturating_sub(1);
+        self.places > 0 && self.bytes > 0 && self.entries.len() < self.values
+    }
+}
+
+impl Store {
+    /// The content of a key and its length, if its values may be remote.
+    pub(crate) fn content_of(&self, key: &[u8]) -> Outcome<Option<(ContentId, u64)>> {
+        let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record);
+        let record = self.get(None, Family::Meta, &meta_key(key), decode)?.transpose()?;
+        Ok(record.and_then(|Record { kind, version, len, .. }| {
+            let content = ContentId { key: Bytes::copy_from_slice(key), kind, version: version? };
+            content.family().map(|_| (content, len))
+        }))
+    }
+
+    /// The remote values of a key after the row key `after`, limited to one fetch round.
+    pub(crate) fn remote_values_in(
+        &self,
+        content: &ContentId,
+        after: Option<&[u8]>,
+    ) -> Result<Vec<RemoteEntry>, StorageError> {
+        let mut found = Search::new(16 * 1024, 4 << 20, usize::MAX);
+        self.search(&self.snapshot()?.0, content, after, &mut found)?;
+        Ok(found.entries)
+    }
+
+    /// The remote values among a key's next `places` rows. It ignores buffered changes, so it is only for read-ahead.
+    pub(crate) fn remote_values_near(
+        &self,
+        content: &ContentId,
+        after: Option<&[u8]>,
+        places: u64,
+        bytes: u64,
+    ) -> Result<Vec<RemoteEntry>, StorageError> {
+        let mut found = Search::new(usize::MAX, bytes, places as usize + 1);
+        self.search(&self.raw_snapshot(), content, after, &mut found)?;
+        Ok(found.entries)
+    }
+
+    /// The remote values among the first `places` rows of each key. It ignores buffered changes.
+    pub(crate) fn first_remote_values(
+        &self,
+        keys: &[Vec<u8>],
+        places: u64,
+        bytes: u64,
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let (snapshot, mut found) = (self.raw_snapshot(), Search::new(usize::MAX, bytes, 0));
+        for key in keys {
+            found.places = places as usize + 2;
+            if !found.goes_on() {
+                break;
+            }
+            let place = meta_key(key);
+            let record = self.get(Some(&snapshot), Family::Meta, &place, <[u8]>::to_vec);
+            if let Some(record) = record.map_err(storage_error)? {
+                self.search_key(&snapshot, &place, &record, &mut found)?;
+            }
+        }
+        Ok(found.entries.into_iter().map(|entry| entry.need).collect())
+    }
+
+    /// The keys with remote values among the 1,024 records that start at the meta key `from`.
+    pub(crate) fn remote_keys(&self, from: &[u8]) -> Result<RemoteKeys, StorageError> {
+        let (snapshot, range) = (self.snapshot()?.0, KeyRange::from(KeyBuf::from_slice(from)));
+        let mut cursor = self.cursor(Some(&snapshot), Family::Meta, &range, Direction::Forward)?;
+        let mut page = RemoteKeys::default();
+        for _ in 0..1024 {
+            let Some((at, record)) = cursor.item() else { break };
+            let mut first = Search::new(1, u64::MAX, usize::MAX);
+            self.search_key(&snapshot, at, record, &mut first)?;
+            if let Some(RemoteEntry { need, .. }) = first.entries.pop() {
+                match need.0.in_content() {
+                    Some((content, _)) => page.contents.push(content),
+                    None => page.strings.push(need),
+                }
+            }
+            cursor.advance()?;
+        }
+        page.next = cursor.item().map(|(at, _)| at.to_vec());
+        Ok(page)
+    }
+
+    /// The remote values that follow `place` in a full scan, bounded by count, size and rows examined.
+    pub(crate) fn remote_values_after(
+        &self,
+        snapshot: &Snapshot<'_>,
+        place: &ValueId,
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let mut found = Search::new(4096, 4 << 20, 32 * 1024);
+        if let Some((content, at)) = place.in_content() {
+            self.search(snapshot, &content, Some(&at), &mut found)?;
+        }
+        let mut after = meta_key(&place.key);
+        after.push(0);
+        let mut cursor =
+            self.cursor(Some(snapshot), Family::Meta, &KeyRange::from(after), Direction::Forward)?;
+        while let Some((at, record)) = cursor.item()
+            && found.goes_on()
+        {
+            self.search_key(snapshot, at, record, &mut found)?;
+            cursor.advance()?;
+        }
+        Ok(found.entries.into_iter().map(|entry| entry.need).collect())
+    }
+
+    /// Collects the remote values of the key whose record is stored under the meta key `at`.
+    fn search_key(
+        &self,
+        snapshot: &Snapshot<'_>,
+        at: &[u8],
+        record: &[u8],
+        found: &mut Search,
+    ) -> Result<(), StorageError> {
+        let (_, key) = split_meta_key(at).map_err(storage_error)?;
+        let (record, value) = Record::decode(record).map_err(storage_error)?;
+        match (value, record.version) {
+            (Value::Remote(pointer), _) => {
+                let place = ValueId { key: Bytes::copy_from_slice(key), part: Part::String };
+                found.add(RemoteEntry { at: at.to_vec(), need: (place, pointer) });
+            }
+            (Value::Inline(_), Some(version)) if Record::values(record.kind).is_some() => {
+                let content = ContentId { key: Bytes::copy_from_slice(key), kind: record.kind, version };
+                self.search(snapshot, &content, None, found)?;
+            }
+            (Value::Inline(_), _) => {}
+        }
+        Ok(())
+    }
+
+    fn search(
+        &self,
+        snapshot: &Snapshot<'_>,
+        content: &ContentId,
+        after: Option<&[u8]>,
+        found: &mut Search,
+    ) -> Result<(), StorageError> {
+        let Some(family) = content.family() else { return Ok(()) };
+        if let Some(rows) = self.packed_rows(snapshot, content).map_err(storage_error)? {
+            let mut later = rows.iter().filter(|(at, _)| Some(at.as_slice()) > after);
+            while let Some((at, stored)) = later.next()
+                && found.goes_on()
+            {
+                found.offer(content, at, stored).map_err(storage_error)?;
+            }
+            return Ok(());
+        }
+        let range = KeyRange::new(lower_bound(content.version, after), version_start(content.version + 1));
+        let mut cursor = self.cursor(Some(snapshot), family, &range, Direction::Forward)?;
+        while let Some((at, stored)) = cursor.item()
+            && found.goes_on()
+        {
+            found.offer(content, at, stored).map_err(storage_error)?;
+            cursor.advance()?;
+        }
+        Ok(())
+    }
+
+    /// The rows that a packed hash stands for; none if the content is not one.
+    fn packed_rows(&self, snapshot: &Snapshot<'_>, content: &ContentId) -> Outcome<Option<Vec<Row>>> {
+        let decode = |bytes: &[u8]| match Record::decode(bytes)? {
+            (record, Value::Inline(body)) if record.is_packed && record.version == Some(content.version) => {
+                Ok(Some(rows_of(content.version, body)?))
+            }
+            _ => Ok(None),
+        };
+        self.get(Some(snapshot), Family::Meta, &meta_key(&content.key), decode)?.unwrap_or(Ok(None))
+    }
+
+    /// Replaces pointers by their values, where they are still stored.
+    pub(crate) fn restore(&self, values: &[(RemoteValue, Bytes)]) -> Result<(), StorageError> {
+        let commits = self.lock_commits();
+        self.drain_buffer(&commits)?;
+        let mut edits = ValueEdits::new(self);
+        for ((id, pointer), value) in values {
+            let (family, place) = match id.in_content() {
+                Some((content, place)) => (content.family().unwrap_or(Family::Meta), place),
+                None => (Family::Meta, meta_key(&id.key)),
+            };
+            let is_it = |found: Value<'_>| found == Value::Remote(*pointer);
+            edits.replace(&id.key, family, &place, is_it, Value::Inline(value)).map_err(storage_error)?;
+        }
+        edits.write(&commits)
+    }
+}

@@ -1,0 +1,141 @@
+//! Executes read commands, each on the cheapest view that suffices.
+
+use adapter_api::error::Stop;
+use adapter_api::keyspace::Keyspace;
+use adapter_api::slow_reads::Attempt;
+use adapter_api::{ReadCall, ReadOutcome, Reply};
+use adapter_commands::command::effort::computes_long;
+use adapter_commands::command::random::fresh_seed;
+use adapter_commands::command::{self, Flags, Group, ReadBudget};
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use crate::embedded::adapter::blocking;
+use crate::embedded::db::store::Store;
+use crate::embedded::keyspace::view::{View, ViewBudget};
+use crate::embedded::offload::remote::RemoteValues;
+
+/// Up to this many commands are first tried with commits pinned, instead of on a snapshot.
+const MAX_PINNED_READS: usize = 64;
+
+/// Borrows the arguments as slices.
+pub(crate) fn borrow_args(args: &[Bytes]) -> SmallVec<[&[u8]; 8]> {
+    args.iter().map(|arg| &arg[..]).collect()
+}
+
+/// Runs a read command on the current content. None if it is missing remote values or a permit.
+pub(crate) fn run_read(
+    store: &Store,
+    database: u8,
+    args: &[&[u8]],
+    now_ms: u64,
+    remote: Option<&dyn RemoteValues>,
+    attempt: &mut Attempt,
+) -> Option<ReadOutcome> {
+    let has_missing = || remote.is_some_and(RemoteValues::has_missing);
+    let now_ms = now_ms.max(store.now_ms());
+    let seed = fresh_seed();
+    let spec = match command::resolve(args) {
+        Ok(spec) => spec,
+        Err(stop) => return Some(Reply::from(stop).into()),
+    };
+    if !(spec.flags.has(Flags::SLOW) && computes_long(spec, args)) {
+        let single = {
+            let view = View::light(store, now_ms).with(remote).of(database);
+            match command::read_resolved(&view, spec, args, seed) {
+                Err(Stop::Pending) if has_missing() => return None,
+                // It reads more than expected: run it again on a slower view.
+                Err(Stop::Pending) => view.is_single(),
+                result => return Some(outcome(&view, result)),
+            }
+        };
+        if single {
+            let read = || {
+                let view = View::short(store, now_ms, ViewBudget::Brief).with(remote).of(database);
+                match command::read_resolved(&view, spec, args, seed) {
+                    Err(Stop::Pending) => None,
+                    result => Some(outcome(&view, result)),
+                }
+            };
+            let outcome = blocking(read);
+            if outcome.is_some() || has_missing() {
+                return outcome;
+            }
+        }
+    }
+    attempt.run_slowly(|| {
+        let keys: Vec<&[u8]> =
+            spec.key_indices(args).iter().filter_map(|at| args.get(*at).copied()).collect();
+        // Scripts read their own source under a key that they do not name.
+        if !keys.is_empty()
+            && spec.group != Group::Scripting
+            && let Ok(Some(view)) = View::detached(store, now_ms, database, &keys)
+        {
+            let view = view.with(remote);
+            match command::read_resolved(&view, spec, args, seed) {
+                Err(Stop::Pending) if has_missing() => return None,
+                Err(Stop::Pending) => {}
+                result => return Some(outcome(&view, result)),
+            }
+        }
+        let view = View::fixed(store, now_ms).with(remote).of(database);
+        match command::read_resolved(&view, spec, args, seed) {
+            Err(Stop::Pending) if has_missing() => None,
+            result => Some(outcome(&view, result)),
+        }
+    })
+}
+
+/// Runs read commands on one view. None if they are missing remote values or a permit.
+pub(crate) fn run_reads(
+    store: &Store,
+    calls: &[ReadCall],
+    now_ms: u64,
+    remote: Option<&dyn RemoteValues>,
+    attempt: &mut Attempt,
+) -> Option<Vec<ReadOutcome>> {
+    let now_ms = now_ms.max(store.now_ms());
+    // A few short commands need no snapshot, so the buffer is not drained and they work even on a full disk.
+    if remote.is_none() && calls.len() <= MAX_PINNED_READS {
+        let view = View::light(store, now_ms);
+        let outcomes = if view.is_single() {
+            drop(view);
+            blocking(|| run_all(&View::short(store, now_ms, ViewBudget::Brief), calls, || false))
+        } else {
+            run_all(&view, calls, || false)
+        };
+        if outcomes.is_some() {
+            return outcomes;
+        }
+    }
+    attempt.run_slowly(|| {
+        let view = View::fixed(store, now_ms).with(remote);
+        let outcomes = run_all(&view, calls, || remote.is_none_or(RemoteValues::keep_looking));
+        // Commands after the first miss were run only to collect their missing values.
+        outcomes.filter(|_| !remote.is_some_and(RemoteValues::has_missing))
+    })
+}
+
+/// Runs all calls on one view. Returns `None` if a call cannot complete on it and `goes_on` returns false.
+fn run_all(view: &View<'_>, calls: &[ReadCall], goes_on: impl Fn() -> bool) -> Option<Vec<ReadOutcome>> {
+    let mut room = ReadBudget::default();
+    let mut outcomes = Vec::with_capacity(calls.len());
+    for call in calls {
+        view.select(call.database);
+        let result =
+            command::read(view, &borrow_args(&call.args), fresh_seed()).and_then(|reply| room.take(reply));
+        if matches!(result, Err(Stop::Pending)) && !goes_on() {
+            return None;
+        }
+        outcomes.push(outcome(view, result));
+    }
+    Some(outcomes)
+}
+
+fn outcome(view: &View<'_>, result: Result<Reply, Stop>) -> ReadOutcome {
+    if let Err(Stop::Storage(error)) = &result {
+        tracing::error!(%error, "a read failed");
+    }
+    let reply = result.unwrap_or_else(Reply::from);
+    ReadOutcome { reply, expired: view.take_expired(), lookups: view.take_lookups() }
+}

@@ -1,0 +1,149 @@
+//! Executing the [long commands](adapter_commands::command::long) of an upload on a thread, before their turn in the log.
+//!
+//! Other runs are applied meanwhile. When the upload ends, its run [adopts](super::keyspace::txn::speculative) each
+//! result that is still valid, in a time that does not grow with the command, and executes the other commands as
+//! usual. So speculation changes no reply and no content, and each node does it on its own.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+
+use adapter_api::Speculating;
+use adapter_api::batch::{CommandBuffer, Commands, WholeUpload};
+use adapter_api::effect_hash::Hashed;
+use adapter_api::effects::Effects;
+use adapter_api::error::{Outcome, Stop, StorageError};
+use adapter_api::keyspace::{Keyspace, KeyspaceMut, Order};
+use adapter_commands::command::effects::recorded;
+use adapter_commands::command::long;
+use tokio::sync::oneshot;
+
+use crate::embedded::db::store::Store;
+use crate::embedded::db::write_set::WriteSet;
+use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::keyspace::txn::speculative::{Speculated, Speculation};
+use crate::embedded::keyspace::view::{View, ViewBudget};
+use crate::embedded::staging::Staging;
+
+/// Versions that are reserved for the content of one command.
+const VERSIONS: u64 = 4;
+/// The maximum number of speculated commands per upload.
+const MAX_COMMANDS: usize = 16;
+
+/// A long command, copied out of its upload.
+struct Job {
+    /// The offset of its name in the upload's batch.
+    place: usize,
+    command: CommandBuffer,
+    versions: Range<u64>,
+    /// Set if its effects are recorded for replicas.
+    effects_limit: Option<usize>,
+}
+
+/// The speculation thread of one upload. Dropping this cancels the work and joins the thread.
+pub(super) struct Speculator {
+    thread: Option<JoinHandle<Vec<(usize, Speculated)>>>,
+    is_cancelled: Arc<AtomicBool>,
+}
+
+/// Visits the long commands, with their databases.
+fn visit_long(store: &Store, mut commands: Commands<'_>, mut visit: impl FnMut(u8, &[&[u8]])) {
+    let mut args = Vec::new();
+    // A malformed command is reported when it is applied.
+    while let Ok(true) = commands.next_into(&mut args) {
+        let Some(call) = long::candidate(&args).filter(|_| store.is_extended()) else { continue };
+        let database = commands.database().unwrap_or(0);
+        let view = || View::short(store, store.now_ms(), ViewBudget::Unhurried).of(database);
+        if matches!(long::is_long(&view(), call), Ok(true)) {
+            visit(database, call);
+        }
+    }
+}
+
+/// Whether any of the commands would be executed speculatively.
+pub(super) fn has_long(store: &Store, commands: &CommandBuffer) -> bool {
+    let mut found = false;
+    visit_long(store, commands.commands(), |_, _| found = true);
+    found
+}
+
+impl Speculator {
+    /// Starts executing the long commands of an upload, if it has any. The caller must hold the writer lock.
+    pub(super) fn start(
+        store: Arc<Store>,
+        staging: &mut Staging,
+        upload: &WholeUpload<'_>,
+        effects_limit: Option<usize>,
+    ) -> Result<Option<(Self, Speculating)>, StorageError> {
+        let mut jobs = Vec::new();
+        visit_long(&store, upload.commands(), |database, args| {
+            if jobs.len() < MAX_COMMANDS {
+                let mut command = CommandBuffer::default();
+                command.push_in(Some(database), args);
+                jobs.push(Job { place: upload.place_of(args[0]), command, versions: 0..0, effects_limit });
+            }
+        });
+        if jobs.is_empty() {
+            return Ok(None);
+        }
+        for job in &mut jobs {
+            job.versions = staging.reserve(&store, upload.upload, VERSIONS)?;
+        }
+        let (is_cancelled, version) = (Arc::new(AtomicBool::new(false)), upload.version);
+        let (cancelled, (running, ended)) = (Arc::clone(&is_cancelled), oneshot::channel::<()>());
+        let written = store.track_writes();
+        let work = move || {
+            let _running = running;
+            let results =
+                jobs.iter().filter_map(|job| match execute(&store, job, version, &written, &cancelled) {
+                    Ok(result) => Some((job.place, result)),
+                    Err(reason) => {
+                        tracing::debug!(?reason, "a long command will be executed in log order");
+                        None
+                    }
+                });
+            results.collect()
+        };
+        let thread = thread::Builder::new().name("speculation".to_owned()).spawn(work);
+        let thread = Some(thread.map_err(StorageError::engine("start a thread"))?);
+        Ok(Some((Self { thread, is_cancelled }, Box::pin(async move { drop(ended.await) }))))
+    }
+
+    /// Waits for the results. Each comes with the offset of its command's name in the batch.
+    pub(super) fn finish(mut self) -> Vec<(usize, Speculated)> {
+        self.thread.take().and_then(|thread| thread.join().ok()).unwrap_or_default()
+    }
+}
+
+impl Drop for Speculator {
+    fn drop(&mut self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+        if let Some(thread) = self.thread.take() {
+            // Its results are not needed.
+            let _ = thread.join();
+        }
+    }
+}
+
+fn execute(
+    store: &Store,
+    job: &Job,
+    version: u16,
+    written: &Arc<WriteSet>,
+    is_cancelled: &AtomicBool,
+) -> Outcome<Speculated> {
+    let (mut commands, mut args) = (job.command.commands(), Vec::new());
+    if is_cancelled.load(Ordering::Relaxed) || !commands.next_into(&mut args)? {
+        return Err(Stop::Pending);
+    }
+    let (snapshot, state) = store.snapshot()?;
+    let speculation = Speculation::new(&snapshot, Arc::clone(written), job.versions.clone(), is_cancelled);
+    let mut txn = Txn::speculate(store, &state, speculation);
+    txn.set_order(Order::at_version(version));
+    txn.set_cluster_version(version);
+    txn.select(commands.database().unwrap_or(0));
+    txn.gathered().effects = job.effects_limit.map(|limit| Box::new(Effects::without_transactions(limit)));
+    let reply = recorded(&mut Hashed { inner: &mut txn }, |keyspace| long::run(keyspace, &args))?;
+    txn.into_speculated(reply)
+}

@@ -1,0 +1,137 @@
+//! The thread that does a store's [chores](super::db::chores): it compacts ranges in which scans meet many tombstones or
+//! a burst of deletes has ended, packs collections that have become small, and moves the scores of older sorted sets into trees.
+//!
+//! A conversion commits one slice at a time between runs, and every slice leaves a valid set. So a crash loses nothing,
+//! and the next command on the set requests the rest.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle, Thread};
+use std::time::{Duration, Instant};
+
+use adapter_api::error::StorageError;
+
+use crate::embedded::db::key_range::KeyRange;
+use crate::embedded::db::schema::{Family, KeyBuf, join};
+use crate::embedded::db::store::Store;
+use crate::embedded::error::storage;
+use crate::embedded::keyspace::txn::Txn;
+
+/// Members that are converted at once, while runs wait.
+const SLICE: usize = 1024;
+/// The pause between two slices.
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// The interval in which a burst of deletes must have stopped.
+const QUIET: Duration = Duration::from_millis(50);
+/// After a compaction of bursts, the next waits this many times as long. RocksDB rewrites whole files, so steady deletes
+/// with short gaps would otherwise keep a core busy.
+const PAUSE_FACTOR: u32 = 9;
+/// The range of a burst is compacted if its files have no more bytes than this for each delete.
+const BYTES_PER_DELETE: u64 = 1024;
+
+/// The adapter operations that background threads need.
+pub(super) trait Host: Send + 'static {
+    /// The current generation.
+    fn store(&self) -> Arc<Store>;
+    /// Runs `work` while no run is applied.
+    fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T;
+}
+
+/// Dropping it stops the thread.
+pub(super) struct Upkeep {
+    thread: Option<JoinHandle<()>>,
+    is_stopping: Arc<AtomicBool>,
+}
+
+impl Upkeep {
+    pub(super) fn start(host: impl Host) -> std::io::Result<Self> {
+        let is_stopping = Arc::new(AtomicBool::new(false));
+        let stop = Arc::clone(&is_stopping);
+        let thread = thread::Builder::new().name("upkeep".to_owned()).spawn(move || {
+            let mut next_look = Instant::now() + QUIET;
+            while !stop.load(Ordering::Acquire) {
+                let began = Instant::now();
+                if began >= next_look {
+                    compact_bursts(&host.store());
+                    next_look = Instant::now() + QUIET.max(began.elapsed() * PAUSE_FACTOR);
+                }
+                if do_one(&host) {
+                    thread::sleep(PAUSE);
+                } else if host.store().chores().has_burst() {
+                    thread::park_timeout(QUIET);
+                } else {
+                    thread::park();
+                }
+            }
+        })?;
+        Ok(Self { thread: Some(thread), is_stopping })
+    }
+
+    /// Registers this thread to be woken by the store's requests.
+    pub(super) fn serve(&self, store: &Store) {
+        self.worker().into_iter().for_each(|worker| store.chores().set_worker(worker));
+    }
+
+    fn worker(&self) -> Option<&Thread> {
+        self.thread.as_ref().map(JoinHandle::thread)
+    }
+}
+
+impl Drop for Upkeep {
+    fn drop(&mut self) {
+        self.is_stopping.store(true, Ordering::Release);
+        if let Some(thread) = self.thread.take() {
+            thread.thread().unpark();
+            // It has logged its own errors.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Performs one step of the requested work. Returns false if there was none.
+fn do_one(host: &impl Host) -> bool {
+    let store = host.store();
+    let chores = store.chores();
+    if let Some(name) = chores.conversion() {
+        let has_more = host.between_runs(|| convert_slice(&store, &name, SLICE)).unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot convert a collection; its next command retries");
+            false
+        });
+        if !has_more {
+            chores.converted(&name);
+        }
+        return true;
+    }
+    let Some((family, range)) = chores.compaction() else { return false };
+    let began = Instant::now();
+    compact(&store, family, &range);
+    chores.compacted(began.elapsed());
+    true
+}
+
+/// Compacts after bulk removals, so that the next scan need not. Sparse deletes in much data are left to RocksDB.
+fn compact_bursts(store: &Store) {
+    for (family, deletes) in store.chores().take_ended_bursts() {
+        let Some((first, last)) = deletes.ends() else { continue };
+        if store.file_bytes(family, first, last) <= deletes.count.saturating_mul(BYTES_PER_DELETE) {
+            compact(store, family, &KeyRange::new(KeyBuf::from_slice(first), join(&[last, b"\0"])));
+        }
+    }
+}
+
+fn compact(store: &Store, family: Family, range: &KeyRange) {
+    if let Err(error) = store.compact(family, range) {
+        tracing::warn!(%error, "cannot compact a range with many tombstones");
+    }
+}
+
+/// Converts a collection, or a slice of a sorted set. Returns whether more is left. The caller must hold the writer
+/// lock.
+pub(super) fn convert_slice(store: &Store, name: &[u8], members: usize) -> Result<bool, StorageError> {
+    let mut txn = Txn::begin(store, None);
+    let has_more = storage(txn.convert(name, members))?;
+    let position = txn.source.state.applied.position.clone();
+    txn.commit(position)?;
+    Ok(has_more)
+}

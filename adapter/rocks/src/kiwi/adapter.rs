@@ -1,0 +1,603 @@
+//! The adapter: commands run over the index, and run again once the values they were missing have been fetched.
+
+use std::collections::HashSet;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use adapter_api::batch::{CommandBuffer, LongArgument, WholeUpload};
+use adapter_api::error::{Stop, StorageError};
+use adapter_api::events::Listeners;
+use adapter_api::keyspace::DatabaseKey;
+use adapter_api::slow_reads::{self, Attempt};
+use adapter_api::snapshot::Digest;
+use adapter_api::{
+    Adapter, Applied, Detached, Fact, Health, ImportSource, Position, ReadCall, ReadOutcome, Reply, Run,
+    Snapshot, Speculating,
+};
+use adapter_commands::command::adoption::LOADING;
+use adapter_commands::command::scripting;
+use async_trait::async_trait;
+use bytes::Bytes;
+use conf::Storage;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, oneshot, watch};
+
+use super::client::{Client, SAFE_ARGS, SAFE_BYTES, Target};
+use super::compatibility::Capabilities;
+use super::connection_state::{ConnectionState, LossReport, missing_value_message};
+use super::fetcher::{FetchError, Fetcher};
+use super::import::KiwiImport;
+use super::list_locks::ListLocks;
+use super::read_context::ReadContext;
+use super::snapshot_gate::SnapshotGate;
+use super::snapshot_values::SnapshotValues;
+use super::value_cache::ValueCache;
+use super::write_behind::{Control, DetachRequest, InlineLimits, Worker};
+use super::{prefetch, read_ahead};
+use crate::embedded::adapter::{applying, blocking};
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::remote::RemoteValue;
+use crate::embedded::offload::worker_state::WorkerState;
+use crate::embedded::reads::{borrow_args, run_read, run_reads};
+use crate::embedded::{EmbeddedAdapter, OpenError};
+
+/// Delay before a run retries values that could not be fetched.
+const RETRY: Duration = Duration::from_millis(50);
+/// Rounds without finding the same value after which it counts as lost: in one or two rounds it may just have
+/// changed.
+const MISSING_ROUNDS: u32 = 20;
+/// Runs are held up while more dirty names than this wait to be flushed. Each takes some 40 bytes in the dirty log
+/// on disk.
+const MAX_PENDING_CHANGES: usize = 10_000_000;
+
+/// At shutdown, the wait for pending changes to reach Kiwi. Service managers usually allow 30 s in all.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// At shutdown, the wait for a request to Kiwi that is in flight.
+const WORKER_SHUTDOWN: Duration = Duration::from_secs(3);
+
+/// Keys live in an index beside Kiwi, values on Kiwi.
+pub struct KiwiAdapter {
+    index: Arc<EmbeddedAdapter>,
+    cache: Arc<ValueCache>,
+    fetcher: Fetcher,
+    connection: watch::Receiver<ConnectionState>,
+    work: Arc<Notify>,
+    client: Arc<Client>,
+    control: Arc<Control>,
+    /// Where detaching writes the keys that Kiwi cannot hold.
+    export_path: PathBuf,
+    worker_thread: Mutex<Option<JoinHandle<()>>>,
+    config: Storage,
+    safe_reply: usize,
+    runtime: Handle,
+    gate: SnapshotGate,
+    losses: LossReport,
+    /// The content has gone back to a position before what reads have already seen.
+    rebuilding: AtomicBool,
+    import: KiwiImport,
+}
+
+/// Counts consecutive rounds in which the same value was missing.
+#[derive(Default)]
+struct MissCounter {
+    missing: Option<RemoteValue>,
+    rounds: u32,
+}
+
+impl MissCounter {
+    /// Records what a round was missing; true once the same value has been missing for too many rounds.
+    async fn is_exceeded(&mut self, missing: RemoteValue) -> bool {
+        if self.missing.as_ref() == Some(&missing) {
+            self.rounds += 1;
+            tokio::time::sleep(RETRY).await;
+        } else {
+            *self = Self { missing: Some(missing), rounds: 0 };
+        }
+        self.rounds >= MISSING_ROUNDS
+    }
+}
+
+impl KiwiAdapter {
+    /// Opens the index in its own directory, creating it if needed, and starts connecting to Kiwi. Must be called
+    /// on a runtime that outlives the adapter.
+    ///
+    /// With `wal`, every applied run is durable in the index when `apply` returns, and no value is evicted: for
+    /// use without a Raft log.
+    pub fn open(dir: &Path, config: &Storage, wal: bool) -> Result<Self, OpenError> {
+        let index = Arc::new(EmbeddedAdapter::open_tracked(dir, config, wal)?);
+        let cache = Arc::new(ValueCache::new(config.cache_size));
+        let client = Arc::new(Client::new(Target {
+            address: config.address.clone(),
+            username: config.username.clone(),
+            password: config.password.clone(),
+            connections: config.connections,
+            timeout: config.timeout,
+        }));
+        let (connection, connection_watch) =
+            watch::channel(ConnectionState::Down(format!("connecting to {}", config.address)));
+        let lists = Arc::new(ListLocks::default());
+        let fetcher = Fetcher::new(
+            Arc::clone(&client),
+            Arc::clone(&index),
+            connection_watch.clone(),
+            Arc::clone(&cache),
+            Arc::clone(&lists),
+            config.hurry,
+        );
+        let (work, control) = (Arc::new(Notify::new()), Arc::new(Control::default()));
+        let (gate, losses) = (SnapshotGate::default(), LossReport::default());
+        let safe_reply = client.safe_reply();
+        let inline =
+            InlineLimits { keep: if wal { usize::MAX } else { config.keep_values }, reply: safe_reply };
+        let import = KiwiImport {
+            client: Arc::clone(&client),
+            index: Arc::clone(&index),
+            connections: config.connections,
+            progress: Arc::default(),
+            work: Arc::clone(&work),
+        };
+        let worker = Worker {
+            gate: gate.clone(),
+            losses: losses.clone(),
+            client: Arc::clone(&client),
+            fetcher: fetcher.clone(),
+            index: Arc::clone(&index),
+            cache: Arc::clone(&cache),
+            connection,
+            lists,
+            work: Arc::clone(&work),
+            control: Arc::clone(&control),
+            is_standalone: wal,
+            settle_time: config.settle_time,
+            inline,
+            runtime: Handle::current(),
+        };
+        let worker_thread = std::thread::Builder::new().name("kiwi".to_owned()).spawn(move || worker.run());
+        let worker_thread = worker_thread.map_err(StorageError::engine("start a thread"))?;
+        Ok(Self {
+            index,
+            cache,
+            fetcher,
+            connection: connection_watch,
+            work,
+            client,
+            control,
+            export_path: dir.with_file_name("detached.resp"),
+            worker_thread: Mutex::new(Some(worker_thread)),
+            config: config.clone(),
+            safe_reply,
+            runtime: Handle::current(),
+            gate,
+            losses,
+            rebuilding: AtomicBool::new(false),
+            import,
+        })
+    }
+
+    /// Whether everything applied so far has been flushed to Kiwi.
+    pub fn is_caught_up(&self) -> bool {
+        let store = self.index.store();
+        let is_idle = || !self.control.busy.load(Ordering::Acquire);
+        is_idle()
+            && !store.has_dirty()
+            && is_idle()
+            && matches!(store.worker_state(), Ok(WorkerState { refill: None, .. }))
+    }
+
+    /// Fetches what an attempt was missing, and what the next is likely to miss. Returns a missing value that was
+    /// not found, if any.
+    async fn fetch(
+        &self,
+        context: &mut ReadContext<'_>,
+        needs: Vec<RemoteValue>,
+        mut ahead: Vec<RemoteValue>,
+    ) -> Result<Option<RemoteValue>, FetchError> {
+        let required: HashSet<&RemoteValue> = needs.iter().collect();
+        ahead.retain(|value| !context.has(value));
+        ahead.extend(needs.iter().cloned());
+        let mut missing = None;
+        for (need, value) in self.fetcher.fetch_uncached(ahead).await? {
+            match value {
+                Some(value) => context.add(need, value),
+                None if missing.is_none() && required.contains(&need) => missing = Some(need),
+                None => {}
+            }
+        }
+        Ok(missing.or(self.fetcher.fetch_all(context.take_contents()).await?))
+    }
+
+    /// Tells the write-behind worker that a value is gone from Kiwi.
+    fn report_missing(&self, (id, _): &RemoteValue) -> String {
+        let reason = missing_value_message(id);
+        self.losses.note(reason.clone());
+        self.work.notify_one();
+        reason
+    }
+
+    fn snapshot_values(&self) -> SnapshotValues {
+        SnapshotValues::begin(&self.index, &self.fetcher, &self.runtime, &self.gate, &self.losses)
+    }
+
+    /// The state of the connection. A Kiwi that has stopped answering is down long before a request times out.
+    fn state(&self) -> ConnectionState {
+        match (self.connection.borrow().clone(), self.client.liveness().hung_for()) {
+            (ConnectionState::Up(_), Some(silence)) => {
+                ConnectionState::Down(format!("it has answered no request for {} s", silence.as_secs()))
+            }
+            (state, _) => state,
+        }
+    }
+
+    /// Flushes pending changes while that can still finish in time, and logs what remains.
+    async fn drain(&self) {
+        self.control.draining.store(true, Ordering::Release);
+        self.work.notify_one();
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
+        while !self.is_caught_up() {
+            let resumes = Instant::now() + self.control.paused_for().unwrap_or_default();
+            if self.state().trouble().is_some() || resumes >= deadline {
+                tracing::warn!(
+                    pending_changes = self.pending_changes(),
+                    refilling = self.index.store().worker_state().is_ok_and(|state| state.refill.is_some()),
+                    storage = self.health().detail,
+                    "Kiwi is not up to date; the remaining changes stay in the index and are sent at the next start"
+                );
+                return;
+            }
+            tokio::time::sleep(RETRY / 5).await;
+        }
+        tracing::info!("no change is waiting for Kiwi");
+    }
+
+    /// Changes not yet on Kiwi; at least one while a flush is in progress.
+    fn pending_changes(&self) -> usize {
+        let store = self.index.store();
+        (store.dirty_names() + store.buffered_names()).max(usize::from(!self.is_caught_up()))
+    }
+
+    fn is_lost(&self) -> Result<bool, StorageError> {
+        Ok(self.index.store().worker_state()?.lost)
+    }
+
+    /// Gives the request in flight some time to complete, which needs a live runtime.
+    fn stop_worker(&self) {
+        self.control.stopping.store(true, Ordering::Release);
+        self.work.notify_one();
+        let Some(thread) = self.worker_thread.lock().unwrap_or_else(PoisonError::into_inner).take() else {
+            return;
+        };
+        blocking(|| {
+            let deadline = Instant::now() + WORKER_SHUTDOWN;
+            while !thread.is_finished() && Instant::now() < deadline {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        });
+    }
+
+    /// Sleeps before a run retries. During shutdown it never returns: the run will be replayed from the log, and the
+    /// runtime's timer may have stopped.
+    async fn pause(&self) {
+        if self.control.stopping.load(Ordering::Acquire) {
+            std::future::pending::<()>().await;
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+
+    /// Runs a read on the index, fetching missing values from Kiwi and retrying until it completes.
+    async fn read_with<T: Send>(
+        &self,
+        read: impl Fn(&Store, &ReadContext<'_>, &mut Attempt) -> Option<T> + Send + Sync,
+    ) -> Result<T, Stop> {
+        let mut context = ReadContext::new(&self.cache);
+        let mut misses = MissCounter::default();
+        let mut rounds = 0_u32;
+        loop {
+            let (read, known) = (&read, &mut context);
+            let outcome = slow_reads::read(move |attempt| {
+                // The store is loaded before the flag is read: a store from before the rebuild began is still valid.
+                let store = self.index.store();
+                if self.rebuilding.load(Ordering::SeqCst) {
+                    return Err(LOADING);
+                }
+                Ok(read(&store, known, attempt))
+            });
+            if let Some(outcome) = outcome.await? {
+                return Ok(outcome);
+            }
+            // A scan collects its own missing values. Only a script misses them one by one, round after round.
+            let needs = context.take_needs();
+            rounds += 1;
+            let ahead = match &needs[..] {
+                [_] if rounds > 1 => context.read_ahead.around(&self.index.store(), &needs)?,
+                _ => Vec::new(),
+            };
+            match self.fetch(&mut context, needs, ahead).await {
+                Ok(None) => {}
+                Ok(Some(missing)) => {
+                    if misses.is_exceeded(missing.clone()).await {
+                        let reason = self.report_missing(&missing);
+                        return Err(Stop::say(format!("ERR the storage has lost data: {reason}")));
+                    }
+                }
+                Err(error) => return Err(Stop::say(format!("ERR {error}"))),
+            }
+        }
+    }
+
+    async fn backpressure(&self) {
+        while self.index.store().dirty_names() > MAX_PENDING_CHANGES && self.corruption().is_none() {
+            self.pause().await;
+        }
+    }
+}
+
+impl Drop for KiwiAdapter {
+    fn drop(&mut self) {
+        self.stop_worker();
+    }
+}
+
+#[async_trait]
+impl Adapter for KiwiAdapter {
+    fn reads_wait(&self) -> bool {
+        true
+    }
+
+    fn applied(&self) -> Applied {
+        self.index.applied()
+    }
+
+    async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
+        self.backpressure().await;
+        let _writer = self.control.writer.lock().await;
+        let mut context = ReadContext::new(&self.cache);
+        context.expect_many();
+        let mut misses = MissCounter::default();
+        let mut rounds = 0_u32;
+        loop {
+            if let Some(replies) = applying(&run, || self.index.apply_with(&run, Some(&context)))? {
+                self.work.notify_one();
+                return Ok(replies);
+            }
+            let (store, needs) = (self.index.store(), context.take_needs());
+            let mut ahead = context.read_ahead.around(&store, &needs)?;
+            rounds += 1;
+            if rounds == 2 && run.names(scripting::SCRIPT) {
+                ahead.extend(blocking(|| read_ahead::named_in(&store, &run))?);
+            }
+            // A committed run cannot be skipped: wait for Kiwi, or until it is certain that Kiwi has lost the
+            // value.
+            match self.fetch(&mut context, needs, ahead).await {
+                Ok(None) => {}
+                Ok(Some(missing)) => {
+                    if misses.is_exceeded(missing.clone()).await {
+                        self.report_missing(&missing);
+                    }
+                }
+                Err(error) if self.is_lost()? => return Err(StorageError::Lost(error.to_string())),
+                Err(error) => {
+                    // A corrupt index also stops the worker that would reconnect.
+                    if let Some(reason) = self.corruption() {
+                        return Err(StorageError::Corrupt(reason));
+                    }
+                    tracing::debug!(%error, "a run waits for values");
+                    self.pause().await;
+                }
+            }
+        }
+    }
+
+    fn listeners(&self) -> &Listeners {
+        self.index.listeners()
+    }
+
+    async fn stage(&self, arrived: LongArgument<'_>) -> Result<(), StorageError> {
+        self.index.stage(arrived).await
+    }
+
+    fn is_long(&self, commands: &CommandBuffer) -> bool {
+        !prefetch::large_sources(&self.index.store(), commands.commands()).is_empty()
+    }
+
+    async fn speculate(&self, upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
+        let sources = prefetch::large_sources(&self.index.store(), upload.commands());
+        if sources.is_empty() {
+            return Ok(None);
+        }
+        let fetcher = self.fetcher.clone();
+        Ok(Some(Box::pin(async move {
+            if let Err(error) = fetcher.fetch_all(sources).await {
+                tracing::debug!(%error, "values will be fetched when their command is applied");
+            }
+        })))
+    }
+
+    async fn unstage(&self) -> Result<(), StorageError> {
+        self.index.unstage().await
+    }
+
+    async fn read(&self, database: u8, args: Vec<Bytes>, now_ms: u64) -> ReadOutcome {
+        let args = borrow_args(&args);
+        let read = self.read_with(|store, context, attempt| {
+            run_read(store, database, &args, now_ms, Some(context), attempt)
+        });
+        let read = read.await;
+        read.unwrap_or_else(|stop| Reply::from(stop).into())
+    }
+
+    async fn read_together(&self, calls: Vec<ReadCall>, now_ms: u64) -> Vec<ReadOutcome> {
+        let read = self
+            .read_with(|store, context, attempt| run_reads(store, &calls, now_ms, Some(context), attempt))
+            .await;
+        read.unwrap_or_else(|stop| {
+            let reply = Reply::from(stop);
+            calls.iter().map(|_| reply.clone().into()).collect()
+        })
+    }
+
+    async fn due_keys(&self, now_ms: u64, limit: usize) -> Result<Vec<DatabaseKey>, StorageError> {
+        self.index.due_keys(now_ms, limit).await
+    }
+
+    async fn flush_ahead(&self) -> Result<(), StorageError> {
+        self.index.flush_ahead().await
+    }
+
+    async fn flush(&self) -> Result<Position, StorageError> {
+        self.index.flush().await
+    }
+
+    fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        let snapshot_values = self.snapshot_values();
+        let taken = self.index.take_snapshot(Some(Box::new(move || Box::new(snapshot_values))))?;
+        Ok(Box::new(taken))
+    }
+
+    async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
+        let _writer = self.control.writer.lock().await;
+        let applied = self.index.install(stream).await?;
+        // Whatever was missing has been replaced.
+        self.losses.take();
+        self.work.notify_one();
+        Ok(applied)
+    }
+
+    async fn digest(&self) -> Result<(Position, Digest), StorageError> {
+        loop {
+            let (snapshot_values, index) = (self.snapshot_values(), Arc::clone(&self.index));
+            let digested = tokio::task::spawn_blocking(move || {
+                let digest = index.digest_with(Some(&snapshot_values));
+                (digest, snapshot_values.is_replaced())
+            });
+            match digested.await.map_err(StorageError::engine("make a digest"))? {
+                // A snapshot was installed in the meantime: start over.
+                (Err(StorageError::Lost(_)), true) => {}
+                (digest, _) => return digest,
+            }
+        }
+    }
+
+    async fn lost(&self) -> String {
+        let mut connection = self.connection.clone();
+        loop {
+            if let ConnectionState::Lost(reason) = &*connection.borrow_and_update()
+                && self.is_lost().unwrap_or(false)
+            {
+                return reason.clone();
+            }
+            if connection.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    fn set_rebuilding(&self, rebuilding: bool) {
+        self.rebuilding.store(rebuilding, Ordering::SeqCst);
+    }
+
+    async fn close(&self) {
+        self.drain().await;
+        self.stop_worker();
+    }
+
+    async fn detach(&self, drain_timeout: Duration) -> Result<Detached, String> {
+        if let Some(reason) = self.state().trouble() {
+            return Err(reason.to_owned());
+        }
+        let (answer, answered) = oneshot::channel();
+        let request = DetachRequest::new(drain_timeout, self.export_path.clone(), answer);
+        match &mut *self.control.detach() {
+            Some(_) => return Err("another request to detach is waiting".to_owned()),
+            free => *free = Some(request),
+        }
+        self.work.notify_one();
+        answered.await.unwrap_or_else(|_| Err("the node is stopping".to_owned()))
+    }
+
+    fn import_source(&self) -> Option<Box<dyn ImportSource>> {
+        Some(Box::new(self.import.clone()))
+    }
+
+    fn data_bytes(&self) -> u64 {
+        self.index.data_bytes()
+    }
+
+    fn live_bytes(&self) -> Option<u64> {
+        self.index.live_bytes()
+    }
+
+    fn is_out_of_space(&self) -> bool {
+        self.index.is_out_of_space()
+    }
+
+    fn unflushed_bytes(&self) -> u64 {
+        self.index.unflushed_bytes()
+    }
+
+    fn corruption(&self) -> Option<String> {
+        self.index.corruption()
+    }
+
+    fn reclaim(&self) {
+        self.index.reclaim();
+    }
+
+    fn health(&self) -> Health {
+        let bytes = self.index.health().bytes;
+        let (ok, what) = match self.state().trouble() {
+            None if self.rebuilding.load(Ordering::SeqCst) => {
+                (false, "it has lost data, and the node is being rebuilt".to_owned())
+            }
+            None => {
+                let paused = self.control.paused_for().map(|left| {
+                    format!(", in {} s, because an earlier request may still take effect", left.as_secs() + 1)
+                });
+                (true, format!("{} changes pending{}", self.pending_changes(), paused.unwrap_or_default()))
+            }
+            Some(reason) => (false, self.import.progress.sentence().unwrap_or_else(|| reason.to_owned())),
+        };
+        Health { ok, detail: format!("Kiwi at {}; {what}", self.config.address), bytes }
+    }
+
+    fn facts(&self) -> Vec<Fact> {
+        let connection = self.state();
+        let is_settling = connection.trouble().is_none() && self.control.paused_for().is_some();
+        let instances = match connection {
+            ConnectionState::Up(Capabilities { instances: 2.. }) => "several",
+            ConnectionState::Up(_) => "one",
+            _ => "unknown",
+        };
+        let state = self.index.store().worker_state().unwrap_or_default();
+        let (hits, misses, cached) = self.cache.counts();
+        let Health { detail, bytes, .. } = self.health();
+        vec![
+            Fact::text("address", &*self.config.address),
+            Fact::text("state", if is_settling { "settling" } else { connection.state() }),
+            Fact::text("detail", detail),
+            Fact::text("mode", if instances == "unknown" { "unknown" } else { "standalone" }),
+            Fact::text("instances", instances),
+            Fact::level("connections_limit", self.config.connections as u64),
+            Fact::level("request_arguments_limit", SAFE_ARGS as u64),
+            Fact::level("request_bytes_limit", SAFE_BYTES as u64),
+            Fact::level("reply_bytes_limit", self.safe_reply as u64),
+            Fact::level("pending_changes", self.pending_changes() as u64),
+            Fact::level("pending_changes_limit", MAX_PENDING_CHANGES as u64),
+            Fact::count("flushes", state.sequence),
+            Fact::level("refilling", state.refill.is_some().into()),
+            Fact::level("rebuilding", self.rebuilding.load(Ordering::SeqCst).into()),
+            Fact::count("cache_hits", hits),
+            Fact::count("cache_misses", misses),
+            Fact::level("cache_bytes", cached),
+            Fact::level("cache_bytes_limit", self.config.cache_size as u64),
+            Fact::level("index_bytes", bytes),
+            // Backward-compatible aliases for three of the fields above.
+            Fact::level("waiting_changes", self.pending_changes() as u64),
+            Fact::level("waiting_changes_limit", MAX_PENDING_CHANGES as u64),
+            Fact::count("waves", state.sequence),
+        ]
+    }
+}

@@ -1,0 +1,127 @@
+//! Fingerprints of content, computed alike from Kiwi and from the index, to verify that both have the same.
+
+use std::sync::Arc;
+
+use adapter_api::keyspace::Kind;
+use adapter_api::{ImportError, RESERVED};
+use adapter_commands::command::adoption::Op;
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+
+use super::scan::Scanner;
+use super::{KEYS_AT_ONCE, KINDS};
+use crate::kiwi::client::Client;
+
+/// The fingerprint of a set of keys, in any order.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Fingerprint {
+    pub(crate) keys: u64,
+    sum: u128,
+}
+
+impl Fingerprint {
+    pub(crate) fn add(&mut self, kind: Kind, key: &[u8], content: &KeyContent) {
+        let parts = [content.ordered.digest128().to_be_bytes(), content.unordered.to_be_bytes()];
+        self.keys += 1;
+        self.sum = self.sum.wrapping_add(xxh3_128(&[&[kind.code()], parts.as_flattened(), key].concat()));
+    }
+}
+
+/// The hashed content of one key.
+#[derive(Default)]
+pub(crate) struct KeyContent {
+    ordered: Xxh3,
+    unordered: u128,
+}
+
+impl KeyContent {
+    /// The next bytes of a string.
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
+        self.ordered.update(bytes);
+    }
+
+    /// The next element of a list.
+    pub(crate) fn element(&mut self, element: &[u8]) {
+        self.ordered.update(&xxh3_128(element).to_be_bytes());
+    }
+
+    /// A hash field with its value, or a set member with an empty value.
+    pub(crate) fn entry(&mut self, name: &[u8], value: &[u8]) {
+        let hashes = [xxh3_128(name).to_be_bytes(), xxh3_128(value).to_be_bytes()];
+        self.unordered = self.unordered.wrapping_add(xxh3_128(hashes.as_flattened()));
+    }
+
+    /// A member of a sorted set. Kiwi has no infinite scores, and ignores changes below 2.2e-16.
+    pub(crate) fn scored(&mut self, member: &[u8], score: f64) {
+        let score =
+            if score.abs() < 2.0 { (score * 1e9).round() / 1e9 } else { score.clamp(f64::MIN, f64::MAX) };
+        // Adding zero turns -0.0 into 0.0.
+        self.entry(member, &(score + 0.0).to_be_bytes());
+    }
+
+    fn add(&mut self, piece: Op) {
+        match piece {
+            Op::New(_) => *self = Self::default(),
+            Op::Piece(_, _, bytes) => self.bytes(&bytes),
+            Op::Fields(_, pairs) => pairs.chunks_exact(2).for_each(|pair| self.entry(&pair[0], &pair[1])),
+            Op::Members(_, members) => members.iter().for_each(|member| self.entry(member, b"")),
+            Op::Scores(_, members) => members.iter().for_each(|(member, score)| self.scored(member, *score)),
+            Op::Elements(_, elements) => elements.iter().for_each(|element| self.element(element)),
+            Op::Deadline(..) => {}
+        }
+    }
+}
+
+/// Reads all of Kiwi. Returns the fingerprint of the clients' keys, and the reserved keys.
+pub(crate) async fn of_kiwi(client: &Arc<Client>) -> Result<(Fingerprint, Vec<Bytes>), ImportError> {
+    let scanner = Scanner::new(Arc::clone(client), Arc::default());
+    let (mut fingerprint, mut reserved, mut reading) = (Fingerprint::default(), Vec::new(), JoinSet::new());
+    for kind in KINDS {
+        let mut cursor = Some(b"0".to_vec());
+        while let Some(from) = cursor {
+            let (next, keys) = scanner.scan(&from, Some(kind)).await?;
+            for key in keys {
+                if key.starts_with(RESERVED) {
+                    reserved.push(key);
+                } else {
+                    collect(&mut reading, KEYS_AT_ONCE - 1, &mut fingerprint).await?;
+                    reading.spawn(read_key(scanner.clone(), kind, key));
+                }
+            }
+            cursor = Some(next).filter(|next| next != b"0");
+        }
+    }
+    collect(&mut reading, 0, &mut fingerprint).await?;
+    Ok((fingerprint, reserved))
+}
+
+type KeyRead = Result<(Kind, Bytes, KeyContent), ImportError>;
+
+/// Adds finished reads until at most `left` are running.
+async fn collect(
+    reading: &mut JoinSet<KeyRead>,
+    left: usize,
+    fingerprint: &mut Fingerprint,
+) -> Result<(), ImportError> {
+    while reading.len() > left
+        && let Some(read) = reading.join_next().await
+    {
+        let (kind, key, content) = read.map_err(|_| ImportError::BrokenOff)??;
+        fingerprint.add(kind, &key, &content);
+    }
+    Ok(())
+}
+
+async fn read_key(scanner: Scanner, kind: Kind, key: Bytes) -> KeyRead {
+    let (sender, mut pieces) = mpsc::channel(1);
+    let mut content = KeyContent::default();
+    let hash = async {
+        while let Some(piece) = pieces.recv().await {
+            content.add(piece);
+        }
+    };
+    let (read, ()) = tokio::join!(scanner.key(kind, key.clone(), Some(sender)), hash);
+    read.map(|_| (kind, key, content))
+}

@@ -1,0 +1,208 @@
+//! Ownership and fencing markers on Kiwi: whose data it holds, and how much of it.
+//!
+//! The sequence number of the last flush is stored on Kiwi under several keys, enough that every RocksDB instance
+//! of Kiwi holds at least one. An instance writes in order. If its marker is that of the last flush after a
+//! restart, it has lost nothing; an older marker, or none, means that it was wiped, restored from a copy, or has
+//! lost its tail.
+
+use std::collections::HashSet;
+
+use adapter_api::RESERVED;
+use redis_protocol::resp2::types::BytesFrame;
+
+use super::client::{Client, Request, RequestError, bulk, scanned};
+use super::instances::instance_of;
+use crate::embedded::offload::worker_state::WorkerState;
+
+/// The number of fixed markers. An instance that holds none of them gets an extra one.
+const MARKERS: usize = 16;
+
+/// The state of a Kiwi, according to its markers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Ownership {
+    /// Kiwi is empty.
+    Empty,
+    /// All markers are this node's and up to date.
+    Ours,
+    /// Data is missing.
+    Behind(String),
+    /// The markers are this node's, but name a later flush than the index has recorded.
+    Ahead(String),
+    /// The data is another node's.
+    Foreign(String),
+    /// There is data without any marker.
+    Unmarked(String),
+    /// There is data that this node has adopted and not yet taken over.
+    Adopted(String),
+    /// This node has adopted the data, and an unfinished takeover has already set the markers.
+    HalfAdopted,
+}
+
+fn key(number: usize) -> Vec<u8> {
+    [RESERVED, b"mark:", number.to_string().as_bytes()].concat()
+}
+
+/// The keys of all markers for this many instances.
+fn keys(instances: u16) -> Vec<Vec<u8>> {
+    let mut keys: Vec<Vec<u8>> = (0..MARKERS).map(key).collect();
+    if instances == 0 {
+        return keys;
+    }
+    let mut covered: HashSet<u16> = keys.iter().map(|key| instance_of(key, instances)).collect();
+    let missing = usize::from(instances) - covered.len();
+    keys.extend((MARKERS..).map(key).filter(|key| covered.insert(instance_of(key, instances))).take(missing));
+    keys
+}
+
+/// The key of the marker that names the adopter. It is removed before the first flush.
+fn adopted_key() -> Vec<u8> {
+    [RESERVED, b"adopted"].concat()
+}
+
+fn adopter_marker(state: &WorkerState) -> String {
+    format!("{:032x}", state.owner)
+}
+
+/// Marks the data as adopted.
+pub(super) async fn set_adopted(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
+    client.call(Request::new(&[b"SET", &adopted_key(), adopter_marker(state).as_bytes()])).await.map(drop)
+}
+
+/// Removes the adoption marker.
+pub(super) async fn clear_adopted(client: &Client) -> Result<(), RequestError> {
+    client.call(Request::new(&[b"DEL", &adopted_key()])).await.map(drop)
+}
+
+fn marker(state: &WorkerState) -> String {
+    format!("{:032x}:{}", state.owner, state.sequence)
+}
+
+/// Advances the markers by one flush. False if they did not name the flush before: this detects a Kiwi that was
+/// emptied between two flushes.
+pub(super) async fn advance(client: &Client, state: &WorkerState) -> Result<bool, RequestError> {
+    let value = marker(state);
+    let swap = Request::new(&[b"GETSET", &key(0), value.as_bytes()]);
+    let (old, set) = tokio::join!(client.call(swap), set_from(client, state, 1));
+    set?;
+    let old = bulk(old?);
+    let before = marker(&WorkerState { sequence: state.sequence.saturating_sub(1), ..state.clone() });
+    // An earlier attempt of this flush may have come this far.
+    Ok(old.is_some_and(|old| old == before || old == value))
+}
+
+/// Marks an empty Kiwi as this node's before any other write, even though a refill is pending. Otherwise a crash could
+/// leave data without an owner. The markers get sequence 0, which precedes every flush.
+pub(super) async fn claim(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
+    set(client, &WorkerState { sequence: 0, ..state.clone() }).await
+}
+
+/// Sets the markers unconditionally.
+pub(super) async fn set(client: &Client, state: &WorkerState) -> Result<(), RequestError> {
+    set_from(client, state, 0).await
+}
+
+async fn set_from(client: &Client, state: &WorkerState, first: usize) -> Result<(), RequestError> {
+    let value = marker(state);
+    let mut request = Request::new(&[b"MSET"]);
+    for key in &keys(state.extra.marked_instances)[first..] {
+        request.push(key);
+        request.push(value.as_bytes());
+    }
+    client.call(request).await.map(drop)
+}
+
+/// Reads the markers. The flush after the last confirmed one may have arrived too.
+pub(super) async fn read(client: &Client, state: &WorkerState) -> Result<Ownership, RequestError> {
+    let mut request = Request::new(&[b"MGET"]);
+    keys(state.extra.marked_instances).iter().for_each(|key| request.push(key));
+    request.push(&adopted_key());
+    let BytesFrame::Array(values) = client.call(request).await? else {
+        return Ok(Ownership::Foreign(format!("{} does not answer MGET as Kiwi does", client.address())));
+    };
+    let mut found: Vec<Option<String>> = values
+        .into_iter()
+        .map(|value| bulk(value).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+        .collect();
+    let is_adopted = found.pop().flatten() == Some(adopter_marker(state));
+    if found.iter().all(Option::is_none) {
+        return unmarked(client, is_adopted).await;
+    }
+    if is_adopted {
+        return Ok(Ownership::HalfAdopted);
+    }
+    // Another node's markers come first: a missing marker must not cause that node's Kiwi to be emptied.
+    let own = adopter_marker(state);
+    found.sort_by_key(|value| value.as_ref().is_none_or(|value| value.starts_with(&own)));
+    for value in &found {
+        let Some((owner, sequence)) = value.as_deref().and_then(|value| value.split_once(':')) else {
+            return Ok(Ownership::Behind(format!("{} has lost some of this node's data", client.address())));
+        };
+        if owner != format!("{:032x}", state.owner) {
+            return Ok(Ownership::Foreign(format!(
+                "{} holds the data of another node, or of a deleted index; give this node a Kiwi of its own, or an empty one",
+                client.address()
+            )));
+        }
+        let sequence: u64 = sequence.parse().unwrap_or(0);
+        if sequence < state.sequence {
+            return Ok(Ownership::Behind(format!(
+                "{} has the data of flush {sequence}, not of flush {}: it has lost its newest writes, or \
+                 was replaced by an older copy",
+                client.address(),
+                state.sequence
+            )));
+        }
+        if sequence > state.sequence + 1 {
+            return Ok(Ownership::Ahead(format!(
+                "{} is ahead of this node's own data: flush {sequence} and not {}",
+                client.address(),
+                state.sequence
+            )));
+        }
+    }
+    Ok(Ownership::Ours)
+}
+
+/// Classifies a Kiwi without markers.
+async fn unmarked(client: &Client, is_adopted: bool) -> Result<Ownership, RequestError> {
+    let address = client.address();
+    if is_empty(client).await? {
+        return Ok(Ownership::Empty);
+    }
+    let reason = format!(
+        "{address} holds data without this node's ownership marker; give the node an empty Kiwi (FLUSHALL, \
+         or another data-dir), or adopt the data with RAFT.CLUSTER INIT ADOPT on this node"
+    );
+    Ok(if is_adopted { Ownership::Adopted(reason) } else { Ownership::Unmarked(reason) })
+}
+
+/// Whether Kiwi holds no key at all. `RANDOMKEY` cannot tell: it returns nil for an instance that fails to read.
+async fn is_empty(client: &Client) -> Result<bool, RequestError> {
+    let mut cursor = b"0".to_vec();
+    // Small at first, so that the reply stays small. It grows while Kiwi finds only expired keys.
+    let mut count = 1_u32;
+    loop {
+        let request = Request::new(&[b"SCAN", &cursor, b"COUNT", count.to_string().as_bytes()]);
+        match scanned(client.call(request).await?) {
+            Some((next, keys)) if keys.is_empty() && next == b"0" => return Ok(true),
+            Some((next, keys)) if keys.is_empty() => (cursor, count) = (next, (count * 4).min(256)),
+            _ => return Ok(false),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kiwi::instances::MAX_INSTANCES;
+
+    #[test]
+    fn every_instance_holds_a_marker() {
+        for instances in (1..=64).chain([128, 256, MAX_INSTANCES]) {
+            let covered: HashSet<u16> =
+                keys(instances).iter().map(|key| instance_of(key, instances)).collect();
+            assert_eq!(covered.len(), usize::from(instances));
+        }
+        assert_eq!(keys(3), keys(0));
+    }
+}

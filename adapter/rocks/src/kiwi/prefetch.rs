@@ -1,0 +1,35 @@
+//! Large keys that a command moves or copies.
+//!
+//! Such a command needs every value of its key in the index. It is proposed as an upload, so that each node fetches
+//! the values before the command's turn in the log, while other writes are applied.
+
+use adapter_api::batch::Commands;
+use adapter_api::keyspace::Kind;
+use adapter_commands::command::long;
+
+use super::client::{SAFE_ARGS, SAFE_BYTES};
+use crate::embedded::db::names::name_of;
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::remote::ContentId;
+
+/// These need all values of their first key.
+const COMMANDS: [&str; 4] = ["copy", "move", "rename", "renamenx"];
+
+/// The contents that the commands need whole, and that take more than one request to fetch.
+pub(super) fn large_sources(store: &Store, mut commands: Commands<'_>) -> Vec<ContentId> {
+    let (mut args, mut sources) = (Vec::new(), Vec::new());
+    // A malformed command or record is reported when the command is applied.
+    while let Ok(true) = commands.next_into(&mut args) {
+        let Some([command, key, ..]) = long::innermost(&args) else { continue };
+        if !COMMANDS.iter().any(|name| command.eq_ignore_ascii_case(name.as_bytes())) {
+            continue;
+        }
+        let name = name_of(store.state().databases.id(commands.database().unwrap_or(0)), key);
+        if let Ok(Some((content, len))) = store.content_of(&name)
+            && len > if content.kind == Kind::String { SAFE_BYTES } else { SAFE_ARGS } as u64
+        {
+            sources.push(content);
+        }
+    }
+    sources
+}

@@ -1,0 +1,134 @@
+//! Fetching values before a command asks for them.
+//!
+//! A command stops at its first missing value, and so does the next pop of the same list. Without reading ahead, a
+//! thousand pops would take a thousand round trips, and apply would wait for all of them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+
+use adapter_api::Run;
+use adapter_api::error::StorageError;
+
+use crate::embedded::db::names::name_of;
+use crate::embedded::db::schema::place_key;
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::remote::{ContentId, Part, RemoteValue};
+
+/// Values read ahead at first, their growth per round, and the most per round.
+const FIRST_WINDOW: u64 = 16;
+const GROWTH: u64 = 8;
+const MAX_WINDOW: u64 = 16 * 1024;
+/// Bytes read ahead per round.
+const MAX_BYTES: u64 = 16 << 20;
+/// Rounds of reading ahead in one hash. Its fields are read in any order, so more would be wasted on a large one.
+const HASH_ROUNDS: u32 = 6;
+/// Longer arguments are assumed not to be keys.
+const MAX_KEY: usize = 1024;
+
+/// What has been read ahead for one command or run, by the version of the content.
+#[derive(Default)]
+pub(super) struct ReadAhead {
+    /// For each list, the positions last covered and the window size.
+    lists: HashMap<u64, (Range<u64>, u64)>,
+    /// For each hash, the number of rounds with a miss and the last row key covered.
+    hashes: HashMap<u64, (u32, Option<Vec<u8>>)>,
+}
+
+impl ReadAhead {
+    /// The values near those that an attempt was missing.
+    pub(super) fn around(
+        &mut self,
+        store: &Store,
+        needs: &[RemoteValue],
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let mut missed = BTreeMap::<u64, (ContentId, Range<u64>, u64)>::new();
+        for (id, pointer) in needs {
+            let places = match id.part {
+                Part::Element(_, place) => place..place + 1,
+                Part::Field(..) => 0..0,
+                Part::String | Part::Piece(..) => continue,
+            };
+            let Some((content, _)) = id.in_content() else { continue };
+            let (_, span, _) =
+                missed.entry(content.version).or_insert((content, places.clone(), pointer.len));
+            *span = span.start.min(places.start)..span.end.max(places.end);
+        }
+        let bytes = MAX_BYTES / missed.len().max(1) as u64;
+        let mut ahead = Vec::new();
+        for (content, span, value_len) in missed.into_values() {
+            let most = (bytes / value_len.max(1)).min(MAX_WINDOW);
+            if span.is_empty() {
+                ahead.extend(self.in_hash(store, &content, most, bytes)?);
+                continue;
+            }
+            for places in self.list_windows(content.version, span, most) {
+                let Some(before) = places.start.checked_sub(1).filter(|_| !places.is_empty()) else {
+                    continue;
+                };
+                let after = place_key(content.version, before);
+                let found =
+                    store.remote_values_near(&content, Some(&after), places.end - places.start, bytes)?;
+                ahead.extend(found.into_iter().map(|entry| entry.need));
+            }
+        }
+        Ok(ahead)
+    }
+
+    /// The positions before and after the missed ones. The window grows while a list is read in one direction.
+    fn list_windows(&mut self, version: u64, missed: Range<u64>, most: u64) -> [Range<u64>; 2] {
+        let (before, after) = match self.lists.get(&version) {
+            Some((last, window)) if missed.start >= last.end && missed.start - last.end < *window => {
+                (0, window * GROWTH)
+            }
+            Some((last, window)) if missed.end <= last.start && last.start - missed.end < *window => {
+                (window * GROWTH, 0)
+            }
+            // Both ends are being read.
+            Some((_, window)) if missed.end - missed.start > *window => (window * GROWTH, window * GROWTH),
+            _ => (FIRST_WINDOW, FIRST_WINDOW),
+        };
+        let (before, after) = (before.min(most), after.min(most));
+        let covered = missed.start.saturating_sub(before)..missed.end.saturating_add(after);
+        self.lists.insert(version, (covered.clone(), before.max(after)));
+        [covered.start..missed.start, missed.end..covered.end]
+    }
+
+    /// From the second miss on, a growing part of the hash.
+    fn in_hash(
+        &mut self,
+        store: &Store,
+        content: &ContentId,
+        most: u64,
+        bytes: u64,
+    ) -> Result<Vec<RemoteValue>, StorageError> {
+        let (rounds, after) = self.hashes.entry(content.version).or_default();
+        *rounds += 1;
+        if !(2..=HASH_ROUNDS + 1).contains(rounds) {
+            return Ok(Vec::new());
+        }
+        let window = (FIRST_WINDOW * GROWTH.pow(*rounds - 1)).min(most);
+        let found = store.remote_values_near(content, after.as_deref(), window, bytes)?;
+        if let Some(last) = found.last() {
+            *after = Some(last.at.clone());
+        }
+        Ok(found.into_iter().map(|entry| entry.need).collect())
+    }
+}
+
+/// The first values of every key that the arguments of a run may name. A script that fails at a missing value
+/// reveals only one key per attempt.
+pub(super) fn named_in(store: &Store, run: &Run) -> Result<Vec<RemoteValue>, StorageError> {
+    let databases = store.state().databases;
+    let mut names = Vec::new();
+    for batch in &run.batches {
+        let (mut commands, mut args) = (batch.commands(), Vec::new());
+        while names.len() < MAX_WINDOW as usize && commands.next_into(&mut args)? {
+            let id = databases.id(commands.database().unwrap_or(0));
+            let keys = args.iter().skip(1).filter(|arg| arg.len() <= MAX_KEY).take(MAX_WINDOW as usize);
+            names.extend(keys.map(|key| name_of(id, key).to_vec()));
+        }
+    }
+    names.sort_unstable();
+    names.dedup();
+    store.first_remote_values(&names, FIRST_WINDOW, MAX_BYTES)
+}

@@ -1,0 +1,205 @@
+//! One flush: cut a batch, plan it, send it, advance the markers, confirm it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use adapter_api::error::StorageError;
+use adapter_api::failpoint;
+use adapter_api::keyspace::Point;
+use bytes::Bytes;
+use redis_protocol::resp2::types::BytesFrame;
+
+use super::cooldown::Cooldowns;
+use super::error::FlushError;
+use super::plan::{Plan, Planner, resolve_pending_op};
+use super::worker::Worker;
+use crate::embedded::db::names::place_point;
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::dirty_log::DirtyParts;
+use crate::embedded::offload::flush_batch::FlushBatch;
+use crate::embedded::offload::placement::Placement;
+use crate::embedded::offload::remote::{RemoteValue, ValueId};
+use crate::embedded::offload::worker_state::{Refill, WorkerState};
+use crate::kiwi::client::Request;
+use crate::kiwi::connection_state::missing_value_message;
+use crate::kiwi::ownership;
+
+/// Bytes per second that even a busy Kiwi writes. It may be silent for as long as a flush takes at this rate.
+const SLOWEST_RATE: f64 = (16 << 20) as f64;
+
+/// A batch in which every change was held back by a cooldown.
+pub(super) struct Cooling {
+    /// When the first of them may be sent.
+    pub(super) until: Instant,
+    /// The number of dirty names that were held back.
+    pub(super) names: usize,
+}
+
+/// State that is kept between flushes until the worker reconnects.
+pub(super) struct Session {
+    /// The number of Kiwi's instances.
+    pub(super) instances: u16,
+    pub(super) cooldowns: Cooldowns,
+}
+
+impl Worker {
+    /// Flushes one batch.
+    pub(super) fn flush(
+        &self,
+        store: &Arc<Store>,
+        session: &mut Session,
+    ) -> Result<Option<Cooling>, FlushError> {
+        self.control.busy.store(true, Ordering::Release);
+        let flushed = store.take_flush_batch().map_err(FlushError::from).and_then(|mut batch| {
+            self.flush_batch(store, &mut batch, session).inspect_err(|_| store.return_batch(&mut batch))
+        });
+        self.control.busy.store(false, Ordering::Release);
+        flushed
+    }
+
+    fn flush_batch(
+        &self,
+        store: &Store,
+        batch: &mut FlushBatch<'_>,
+        session: &mut Session,
+    ) -> Result<Option<Cooling>, FlushError> {
+        let state = &mut store.worker_state()?;
+        let open_below = self.gate.open_below();
+        let cleared = batch.dirty.cleared;
+        if cleared || state.awaits_refill() {
+            if open_below.is_some() {
+                return Err(FlushError::Gated);
+            }
+            record_in_flight(store, state)?;
+            if cleared {
+                state.refill = None;
+            }
+            self.empty_kiwi(store, state)?;
+        }
+        failpoint::reached("flush-cut");
+        let plan = self.plan(batch, state, open_below, &session.cooldowns)?;
+        let cooling = plan.cooling_until.filter(|_| plan.jobs.is_empty());
+        if plan.jobs.is_empty() && !plan.remaining.is_empty() && cooling.is_none() {
+            return Err(FlushError::Gated);
+        }
+        // Changes that are held back go to the end of the dirty log, so that they delay no others.
+        let cooling = cooling.map(|until| Cooling { until, names: plan.remaining.count() });
+        if cooling.is_none() {
+            record_in_flight(store, state)?;
+            if !plan.pending_ops.is_empty() {
+                store.set_placements(&plan.pending_ops)?;
+                store.sync()?;
+            }
+            failpoint::reached("flush-planned");
+            let _working =
+                self.client.liveness().allow(Duration::from_secs_f64(plan.cost() as f64 / SLOWEST_RATE));
+            self.send(plan.jobs)?;
+            failpoint::reached("flush-sent");
+            state.sequence += 1;
+            state.extra.marked_instances = session.instances;
+            if !self.runtime.block_on(ownership::advance(&self.client, state))? {
+                return Err(self.record_loss(store, self.emptied_reason()));
+            }
+            failpoint::reached("flush-marked");
+        }
+        store.set_placements(&plan.placements)?;
+        session.cooldowns.record(plan.rewrites);
+        for ((id, pointer), value) in plan.values {
+            self.cache.put(id, pointer, value);
+        }
+        state.extra.has_all_values &= plan.flushed.is_empty();
+        self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?;
+        Ok(cooling)
+    }
+
+    /// Empties Kiwi and marks it as this node's.
+    fn empty_kiwi(&self, store: &Store, state: &mut WorkerState) -> Result<(), FlushError> {
+        // Kiwi removes its keys one by one.
+        let working = self.client.liveness().allow(self.client.timeout());
+        self.runtime.block_on(self.client.call(Request::new(&[b"FLUSHALL"])))?;
+        drop(working);
+        failpoint::reached("kiwi-emptied");
+        store.clear_placements()?;
+        if let Some(refill) = &mut state.refill {
+            refill.emptied = true;
+        }
+        self.runtime.block_on(ownership::set(&self.client, state))?;
+        store.set_worker_state(state)?;
+        Ok(())
+    }
+
+    fn plan(
+        &self,
+        batch: &FlushBatch<'_>,
+        state: &mut WorkerState,
+        open_below: Option<Point>,
+        cooldowns: &Cooldowns,
+    ) -> Result<Plan, FlushError> {
+        let is_gated = |key: &[u8]| open_below.is_some_and(|open_below| place_point(key) >= open_below);
+        let fetch = |needs| self.fetch_for_plan(needs);
+        let mut planner = Planner::new(batch, self.inline, cooldowns, &fetch);
+        for (key, parts) in &batch.dirty.keys {
+            if planner.is_full() || is_gated(key) {
+                planner.defer(key, parts.clone());
+            } else {
+                planner.add(key, self.settled_placement(batch, key)?, parts.clone())?;
+            }
+        }
+        if let Some(Refill { emptied: true, from }) = state.refill.clone() {
+            let (keys, mut next) = batch.keys_page(&from)?;
+            for (place, key) in keys {
+                if planner.is_full() || is_gated(&key) {
+                    next = Some(place);
+                    break;
+                }
+                if !batch.dirty.keys.contains_key(&key) {
+                    planner.add(&key, self.settled_placement(batch, &key)?, DirtyParts::new())?;
+                }
+            }
+            state.refill = next.map(|from| Refill { emptied: true, from });
+        }
+        Ok(planner.finish())
+    }
+
+    /// The placement of a key. A pending list operation is resolved first, from the list's length on Kiwi.
+    fn settled_placement(&self, batch: &FlushBatch<'_>, key: &[u8]) -> Result<Option<Placement>, FlushError> {
+        let placement = match batch.placement(key)? {
+            Some(placement) if placement.pending_op.is_some() => placement,
+            settled => return Ok(settled),
+        };
+        let reply = self.runtime.block_on(self.client.call(Request::new(&[b"LLEN", key])))?;
+        let found = if let BytesFrame::Integer(found) = reply { u64::try_from(found).ok() } else { None };
+        let settled: Option<Placement> = found.and_then(|found| resolve_pending_op(placement, found));
+        let settled = settled.ok_or_else(|| {
+            self.record_loss(
+                batch.store(),
+                format!("the list at key '{}' has changed unexpectedly", key.escape_ascii()),
+            )
+        })?;
+        batch.store().set_placements(&[(key.to_vec(), Some(settled.clone()))])?;
+        Ok(Some(settled))
+    }
+
+    /// Fetches values that a plan sends again. The worker is Kiwi's only writer, so one that is not found is lost.
+    fn fetch_for_plan(&self, needs: Vec<RemoteValue>) -> Result<Vec<(ValueId, Bytes)>, StorageError> {
+        let found = self.runtime.block_on(self.fetcher.fetch_uncached(needs));
+        let found = found.map_err(|error| StorageError::Away(error.to_string()))?;
+        let require = |((id, _), value): (RemoteValue, Option<Bytes>)| match value {
+            Some(value) => Ok((id, value)),
+            None => {
+                self.losses.note(missing_value_message(&id));
+                Err(StorageError::Lost(missing_value_message(&id)))
+            }
+        };
+        found.into_iter().map(require).collect()
+    }
+}
+
+/// Records durably that requests are about to be sent. The rest of `state` may be ahead of what is stored.
+fn record_in_flight(store: &Store, state: &mut WorkerState) -> Result<(), StorageError> {
+    if !std::mem::replace(&mut state.in_flight, true) {
+        store.set_worker_state(&WorkerState { in_flight: true, ..store.worker_state()? })?;
+    }
+    Ok(())
+}

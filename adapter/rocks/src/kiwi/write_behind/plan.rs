@@ -1,0 +1,254 @@
+//! Turning a flush batch into requests.
+//!
+//! Requests state the result, not the change, so they are idempotent. Pushing to and trimming lists is the
+//! exception; see [`lists`].
+
+mod collections;
+mod lists;
+mod pipeline;
+mod strings;
+
+use std::time::Instant;
+
+use adapter_api::RESERVED;
+use adapter_api::error::StorageError;
+use adapter_api::keyspace::Kind;
+use bytes::Bytes;
+pub(crate) use lists::resolve_pending_op;
+
+use super::cooldown::Cooldowns;
+use super::send::Job;
+use crate::embedded::db::names::is_prefixed;
+use crate::embedded::db::schema::{Family, Record};
+use crate::embedded::keyspace::members::Row;
+use crate::embedded::offload::dirty_log::{DirtyParts, DirtySet, SEGMENT_NAMES, moved_marker};
+use crate::embedded::offload::evict::FlushedValue;
+use crate::embedded::offload::flush_batch::{FlushBatch, KeyState, Visit, place_of_key};
+use crate::embedded::offload::placement::Placement;
+use crate::embedded::offload::remote::{Part, RemoteValue, ValueId};
+use crate::embedded::offload::value_ref::{StoredValue, ValuePointer};
+use crate::kiwi::client::{Request, RequestPacker};
+
+/// Approximate size of a batch, bytes.
+const BATCH_BYTES: usize = 8 << 20;
+
+/// The value lengths that stay inline in the index.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct InlineLimits {
+    /// Values up to this length stay inline.
+    pub(crate) keep: usize,
+    /// Fields and elements above this length stay inline, since Kiwi cannot return a part of them.
+    pub(crate) reply: usize,
+}
+
+impl InlineLimits {
+    /// Whether a field's value or an element of this length is evicted.
+    const fn evicts(self, len: usize) -> bool {
+        self.keep < len && len <= self.reply
+    }
+}
+
+/// Fetches remote values, all of them or none.
+pub(crate) type Fetch<'f> = dyn Fn(Vec<RemoteValue>) -> Result<Vec<(ValueId, Bytes)>, StorageError> + 'f;
+
+/// The requests and bookkeeping of one flush.
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub(crate) jobs: Vec<Job>,
+    /// The keys that Kiwi will rewrite as a whole, and the bytes that it writes for each.
+    pub(crate) rewrites: Vec<(Vec<u8>, u64)>,
+    /// When the first change that is held back by a cooldown may be sent.
+    pub(crate) cooling_until: Option<Instant>,
+    /// Placements with the list operations about to be sent.
+    pub(crate) pending_ops: Vec<(Vec<u8>, Option<Placement>)>,
+    /// Placements after the flush.
+    pub(crate) placements: Vec<(Vec<u8>, Option<Placement>)>,
+    /// The values that are on Kiwi after the flush.
+    pub(crate) flushed: Vec<FlushedValue>,
+    /// The same values, for the cache.
+    pub(crate) values: Vec<(RemoteValue, Bytes)>,
+    /// Changes deferred to the next batch.
+    pub(crate) remaining: DirtySet,
+    bytes: usize,
+    names: usize,
+}
+
+impl Plan {
+    /// Approximately the bytes that Kiwi will write.
+    pub(crate) fn cost(&self) -> u64 {
+        self.bytes as u64 + self.rewrites.iter().map(|(_, bytes)| bytes).sum::<u64>()
+    }
+}
+
+/// Builds the plan of a flush batch.
+pub(crate) struct Planner<'c, 's> {
+    batch: &'c FlushBatch<'s>,
+    inline: InlineLimits,
+    cooldowns: &'c Cooldowns,
+    fetch: &'c Fetch<'c>,
+    plan: Plan,
+    sets: RequestPacker,
+    deletes: RequestPacker,
+}
+
+impl<'c, 's> Planner<'c, 's> {
+    pub(crate) fn new(
+        batch: &'c FlushBatch<'s>,
+        inline: InlineLimits,
+        cooldowns: &'c Cooldowns,
+        fetch: &'c Fetch<'c>,
+    ) -> Self {
+        Self {
+            batch,
+            inline,
+            cooldowns,
+            fetch,
+            plan: Plan::default(),
+            sets: RequestPacker::new(&[b"MSET"]),
+            deletes: RequestPacker::new(&[b"DEL"]),
+        }
+    }
+
+    /// Whether the batch is large enough.
+    pub(crate) fn is_full(&self) -> bool {
+        self.plan.bytes >= BATCH_BYTES || self.plan.names >= SEGMENT_NAMES
+    }
+
+    /// Defers a change to the next batch.
+    pub(crate) fn defer(&mut self, key: &[u8], parts: DirtyParts) {
+        self.plan.remaining.keys.entry(key.to_vec()).or_default().extend(parts);
+    }
+
+    /// Whether a request that makes Kiwi rewrite this key has to wait.
+    fn is_cooling(&mut self, key: &[u8]) -> bool {
+        let until = self.cooldowns.until(key);
+        self.plan.cooling_until = self.plan.cooling_until.into_iter().chain(until).min();
+        until.is_some()
+    }
+
+    pub(crate) fn finish(mut self) -> Plan {
+        for request in self.sets.finish().into_iter().chain(self.deletes.finish()) {
+            self.plan.jobs.push(Job::ordered(vec![request]));
+        }
+        self.plan
+    }
+
+    /// Plans the requests for a changed key, given its current placement.
+    pub(crate) fn add(
+        &mut self,
+        key: &[u8],
+        placement: Option<Placement>,
+        mut parts: DirtyParts,
+    ) -> Result<(), StorageError> {
+        // Reserved keys stay in the index.
+        if key.starts_with(RESERVED) && !is_prefixed(key) {
+            return Ok(());
+        }
+        self.plan.names += 1;
+        let has_moved = parts.remove(&moved_marker());
+        match self.batch.key_state(key)? {
+            KeyState::Missing => {
+                self.deletes.push(&[key]);
+                if placement.is_some() {
+                    self.plan.placements.push((key.to_vec(), None));
+                }
+                Ok(())
+            }
+            KeyState::Short(StoredValue::Remote) => Ok(()),
+            KeyState::Short(StoredValue::Inline(value)) => {
+                self.add_short(key, value, placement.is_some());
+                Ok(())
+            }
+            KeyState::Content { kind, version, head, len, packed } => {
+                let same = placement.filter(|placement| placement.version == version && !has_moved);
+                let content = Content { key, kind, version, head, len, packed };
+                match (kind, same) {
+                    (Kind::Stream | Kind::Json, Some(_)) => Ok(()),
+                    (Kind::Stream | Kind::Json, None) => {
+                        self.keep_here(key, kind, version);
+                        Ok(())
+                    }
+                    (Kind::List, placement) => self.add_list(&content, placement, parts),
+                    (_, None) => self.add_content(&content, None),
+                    (Kind::String, Some(Placement { upto: None, .. })) => self.add_pieces(&content, parts),
+                    (_, Some(placement)) => self.add_parts(&content, &placement, parts),
+                }
+            }
+        }
+    }
+
+    /// Streams and JSON documents stay in the index, so this only deletes the key's previous value from Kiwi.
+    fn keep_here(&mut self, key: &[u8], kind: Kind, version: u64) {
+        self.deletes.push(&[key]);
+        let placement = Placement { version, kind, head: 0, len: 0, upto: None, pending_op: None };
+        self.plan.placements.push((key.to_vec(), Some(placement)));
+    }
+
+    fn add_short(&mut self, key: &[u8], value: Vec<u8>, replaces: bool) {
+        if replaces {
+            // Kiwi's MSET does not replace other types.
+            let requests = vec![Request::new(&[b"DEL", key]), Request::new(&[b"SET", key, &value])];
+            self.plan.jobs.push(Job::ordered(requests));
+            self.plan.placements.push((key.to_vec(), None));
+        } else {
+            self.sets.push(&[key, &value]);
+        }
+        self.plan.bytes += key.len() + value.len();
+        self.mark_flushed(key, Part::String, Family::Meta, place_of_key(key), value);
+    }
+
+    /// Records a value that will be on Kiwi after this flush.
+    fn mark_flushed(&mut self, key: &[u8], part: Part, family: Family, place: Vec<u8>, value: Vec<u8>) {
+        if value.len() <= self.inline.keep {
+            return;
+        }
+        let pointer = ValuePointer::of(&value);
+        let key = Bytes::copy_from_slice(key);
+        self.plan.flushed.push(FlushedValue { key: key.clone(), family, place, pointer });
+        self.plan.values.push(((ValueId { key, part }, pointer), value.into()));
+    }
+}
+
+/// The content of a key.
+struct Content<'a> {
+    key: &'a [u8],
+    kind: Kind,
+    version: u64,
+    head: u64,
+    len: u64,
+    /// Its rows in order, if it is packed and the store has none.
+    packed: Option<Vec<Row>>,
+}
+
+impl Content<'_> {
+    /// The column family that describes all of it.
+    fn family(&self) -> Family {
+        Record::values(self.kind).unwrap_or(Family::Members)
+    }
+
+    /// The value under a row key.
+    fn row(&self, batch: &FlushBatch<'_>, place: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        let Some(rows) = &self.packed else { return batch.stored(self.family(), place) };
+        Ok(rows.binary_search_by(|(at, _)| at.as_slice().cmp(place)).ok().map(|at| rows[at].1.clone()))
+    }
+
+    /// Visits the rows after the row key `after`, in order.
+    fn scan(
+        &self,
+        batch: &FlushBatch<'_>,
+        after: Option<&[u8]>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), StorageError> {
+        let Some(rows) = &self.packed else { return batch.scan(self.family(), self.version, after, visit) };
+        for (place, stored) in rows.iter().filter(|(place, _)| Some(place.as_slice()) > after) {
+            if visit(place, stored)?.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn storage_error(stop: adapter_api::Stop) -> StorageError {
+    crate::embedded::storage_error(stop)
+}

@@ -1,0 +1,128 @@
+//! Taking over an adopted Kiwi in place: no key is removed, so it holds all of its data at every moment.
+//!
+//! While clients still get `LOADING`, the index has what Kiwi has. The worker records that as placements and removes
+//! the expiry times on Kiwi. A refill then writes strings and hash values over themselves, and evicts them.
+
+use std::sync::Arc;
+
+use adapter_api::keyspace::Kind;
+use adapter_api::{Adapter, RESERVED, failpoint};
+use adapter_commands::command::adoption::State;
+use bytes::Bytes;
+use redis_protocol::resp2::types::BytesFrame;
+use tokio::task::JoinSet;
+
+use super::error::FlushError;
+use super::plan::Planner;
+use super::worker::Worker;
+use crate::embedded::db::schema::version_start;
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::flush_batch::{FlushBatch, KeyState};
+use crate::embedded::offload::placement::Placement;
+use crate::embedded::offload::worker_state::Refill;
+use crate::kiwi::client::{Request, RequestError};
+use crate::kiwi::ownership;
+
+impl Worker {
+    /// Takes over the adopted data, unless clients may have changed the index by now: then Kiwi is emptied and
+    /// refilled. May be repeated after any failure.
+    pub(super) fn take_over(&self) -> Result<(), FlushError> {
+        let store = self.index.store();
+        if !self.is_fully_loaded() {
+            return Ok(());
+        }
+        // A clear logged before the adoption must not be flushed, because it would empty Kiwi.
+        if store.dirty_log().is_some_and(|log| log.queue().is_cleared()) {
+            store.set_tracking(false)?;
+            store.set_tracking(true)?;
+        }
+        let mut batch = store.take_flush_batch()?;
+        store.return_batch(&mut batch);
+        if !self.is_fully_loaded() {
+            return Ok(());
+        }
+        store.clear_placements()?;
+        let lists = self.place_keys(&batch)?;
+        failpoint::reached("adoption-placed");
+        let mut state = store.worker_state()?;
+        self.runtime.block_on(ownership::set(&self.client, &state))?;
+        failpoint::reached("adoption-marked");
+        state.refill = Some(Refill { emptied: true, from: Vec::new() });
+        state.extra.has_all_values = false;
+        store.set_worker_state(&state)?;
+        self.runtime.block_on(ownership::clear_adopted(&self.client))?;
+        self.evict_lists(&store, &batch, &lists)
+    }
+
+    /// Whether an adoption has loaded all data, and clients cannot use it yet.
+    fn is_fully_loaded(&self) -> bool {
+        let read = self.index.read(0, vec![Bytes::from_static(b"raft.adoption")], 0);
+        State::from_reply(&self.runtime.block_on(read).reply).is_some_and(|state| state.complete)
+    }
+
+    /// Records the placements of all keys. Returns the keys of the lists.
+    fn place_keys(&self, batch: &FlushBatch<'_>) -> Result<Vec<Vec<u8>>, FlushError> {
+        let (mut lists, mut from) = (Vec::new(), Some(Vec::new()));
+        while let Some(start) = from {
+            let (keys, next) = batch.keys_page(&start)?;
+            let (mut placements, mut expiring) = (Vec::new(), Vec::new());
+            for (_, key) in keys.into_iter().filter(|(_, key)| !key.starts_with(RESERVED)) {
+                let Some(placement) = placement_of(&batch.key_state(&key)?) else { continue };
+                let group = if batch.has_deadline(&key)? { &mut expiring } else { &mut placements };
+                group.push((key, Some(placement)));
+            }
+            placements.extend(self.runtime.block_on(self.persist(expiring))?);
+            batch.store().set_placements(&placements)?;
+            let is_list = |placement: &Placement| placement.kind == Kind::List;
+            lists.extend(
+                placements.into_iter().filter(|(_, at)| at.as_ref().is_some_and(is_list)).map(|(key, _)| key),
+            );
+            from = next;
+        }
+        Ok(lists)
+    }
+
+    /// Removes the expiry times of keys on Kiwi. Returns those that had not expired there yet.
+    async fn persist<T: Send + 'static>(
+        &self,
+        keys: Vec<(Vec<u8>, T)>,
+    ) -> Result<Vec<(Vec<u8>, T)>, RequestError> {
+        let mut asking = JoinSet::new();
+        for (key, with) in keys {
+            let client = Arc::clone(&self.client);
+            asking.spawn(async move {
+                let requests = vec![Request::new(&[b"PERSIST", &key]), Request::new(&[b"EXISTS", &key])];
+                let exists = client.call_all(requests).await?.pop() == Some(BytesFrame::Integer(1));
+                Ok(exists.then_some((key, with)))
+            });
+        }
+        asking.join_all().await.into_iter().filter_map(Result::transpose).collect()
+    }
+
+    /// Evicts list elements, which cannot be written over themselves in batches. Must precede the first flush.
+    fn evict_lists(
+        &self,
+        store: &Store,
+        batch: &FlushBatch<'_>,
+        lists: &[Vec<u8>],
+    ) -> Result<(), FlushError> {
+        for key in lists {
+            Planner::placed_elements(batch, self.inline, key, &mut |values| self.index.evict(store, values))?;
+        }
+        Ok(())
+    }
+}
+
+/// The placement of an adopted key. Short strings have no placement: writing one also removes its expiry time.
+fn placement_of(state: &KeyState) -> Option<Placement> {
+    let KeyState::Content { kind, version, head, len, .. } = *state else { return None };
+    let whole = Placement { version, kind, head: 0, len: 0, upto: None, pending_op: None };
+    match kind {
+        Kind::List => Some(Placement { head, len, ..whole }),
+        Kind::Set | Kind::SortedSet => Some(whole),
+        Kind::Hash | Kind::String => {
+            Some(Placement { upto: Some(version_start(version).into_vec()), ..whole })
+        }
+        Kind::Stream | Kind::Json => None,
+    }
+}

@@ -1,0 +1,289 @@
+//! The write-behind worker: the thread that flushes changes to Kiwi.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use adapter_api::error::StorageError;
+use adapter_api::{Adapter, Backoff};
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, watch};
+
+use super::cooldown::Cooldowns;
+use super::error::FlushError;
+use super::flush::{Cooling, Session};
+use super::restore::{RestorePass, has_evicted_values};
+use super::{Control, InlineLimits};
+use crate::embedded::EmbeddedAdapter;
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::worker_state::{Refill, WorkerState};
+use crate::kiwi::client::{Client, RequestError};
+use crate::kiwi::compatibility;
+use crate::kiwi::connection_state::{ConnectionState, LossReport};
+use crate::kiwi::fetcher::Fetcher;
+use crate::kiwi::list_locks::ListLocks;
+use crate::kiwi::ownership::{self, Ownership};
+use crate::kiwi::snapshot_gate::SnapshotGate;
+use crate::kiwi::value_cache::ValueCache;
+
+/// The first and the longest delay before reconnecting.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+/// How often a closed snapshot gate is checked.
+const GATE_CHECK: Duration = Duration::from_millis(50);
+/// How often ownership is verified while idle.
+const IDLE_CHECK: Duration = Duration::from_secs(1);
+/// After this long without a request, the worker records that none is in flight. That costs two syncs.
+const IDLE: Duration = Duration::from_millis(100);
+
+/// The state of the thread.
+pub(crate) struct Worker {
+    pub(crate) client: Arc<Client>,
+    pub(crate) index: Arc<EmbeddedAdapter>,
+    pub(crate) cache: Arc<ValueCache>,
+    pub(crate) connection: watch::Sender<ConnectionState>,
+    pub(crate) lists: Arc<ListLocks>,
+    pub(crate) fetcher: Fetcher,
+    /// Notified of every commit.
+    pub(crate) work: Arc<Notify>,
+    pub(crate) control: Arc<Control>,
+    pub(crate) gate: SnapshotGate,
+    pub(crate) losses: LossReport,
+    /// The time after which an unanswered request can no longer take effect on Kiwi.
+    pub(crate) settle_time: Duration,
+    pub(crate) inline: InlineLimits,
+    /// There is no Raft log to rebuild from.
+    pub(crate) is_standalone: bool,
+    pub(crate) runtime: Handle,
+}
+
+impl Worker {
+    /// Runs until told to stop.
+    pub(crate) fn run(self) {
+        let mut backoff = BACKOFF;
+        // An earlier process may have left requests in flight.
+        if !matches!(self.index.store().worker_state(), Ok(WorkerState { in_flight: false, .. })) {
+            self.control.pause(Some(self.settle_time));
+        }
+        while !self.is_stopping() {
+            let Err(error) = self.connect_and_flush() else { return };
+            match &error {
+                // Kiwi can still be read. Requests of the interrupted flush have all been answered.
+                FlushError::Store(StorageError::DiskFull(_))
+                    if self.connection.borrow().trouble().is_none() =>
+                {
+                    self.fail_detach(&error.to_string());
+                    while self.index.is_out_of_space() && !self.is_stopping() {
+                        std::thread::sleep(IDLE);
+                    }
+                    continue;
+                }
+                // Kiwi's process is gone, and its requests with it.
+                FlushError::Request(RequestError::NotListening { .. })
+                | FlushError::Check(RequestError::NotListening { .. }) => self.control.pause(None),
+                FlushError::Request(failure) if failure.is_unsettled() => {
+                    self.control.pause(Some(self.settle_time));
+                }
+                // A stalled Kiwi does not time out its requests either, so restart the wait.
+                FlushError::Check(failure) if failure.is_unsettled() && self.control.is_unsettled() => {
+                    self.control.pause(Some(self.settle_time));
+                }
+                _ => {}
+            }
+            self.report(&error);
+            self.fail_detach(&error.to_string());
+            self.client.reset();
+            if self.connection.borrow().trouble().is_some() {
+                self.sleep(backoff.next_delay());
+            } else {
+                backoff = BACKOFF;
+            }
+        }
+    }
+
+    pub(super) fn report(&self, error: &FlushError) {
+        let (next, message) = match error {
+            FlushError::Lost(reason) => (ConnectionState::Lost(reason.clone()), "the storage has lost data"),
+            FlushError::Refused(reason) => {
+                (ConnectionState::Refused(reason.clone()), "the storage must not be used")
+            }
+            error => (ConnectionState::Down(error.to_string()), "the storage cannot be used"),
+        };
+        let changed = self.connection.send_if_modified(|connection| {
+            let changed = std::mem::discriminant(connection) != std::mem::discriminant(&next);
+            *connection = next;
+            changed
+        });
+        if changed {
+            tracing::warn!(%error, message);
+        }
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.control.stopping.load(Ordering::Acquire)
+    }
+
+    /// Waits for a commit, at most this long. True if there was one.
+    fn sleep(&self, time: Duration) -> bool {
+        let notified = self.work.notified();
+        self.runtime.block_on(async { tokio::time::timeout(time, notified).await }).is_ok()
+    }
+
+    /// Connects and keeps flushing. Returns when told to stop, or with the error.
+    fn connect_and_flush(&self) -> Result<(), FlushError> {
+        let is_adopted = self.verify_ownership()?;
+        let capabilities = self.runtime.block_on(compatibility::probe(&self.client))?;
+        if is_adopted {
+            self.take_over()?;
+        }
+        let up = ConnectionState::Up(capabilities);
+        if self.connection.send_replace(up.clone()) != up {
+            tracing::info!(address = self.client.address(), "the storage is connected");
+        }
+        let mut session = Session { instances: capabilities.instances, cooldowns: Cooldowns::default() };
+        let has_evicted = !self.index.store().worker_state()?.extra.has_all_values;
+        let mut restoring = (self.is_standalone && has_evicted).then(RestorePass::default);
+        let mut verified_at = Instant::now();
+        let mut gated_at = None;
+        loop {
+            let store = self.index.store();
+            if self.is_stopping() {
+                return Ok(self.record_settled(&store)?);
+            }
+            if let Some(reason) = self.losses.take() {
+                return Err(self.record_loss(&store, reason));
+            }
+            if verified_at.elapsed() >= IDLE_CHECK {
+                self.verify_ownership()?;
+                verified_at = Instant::now();
+            }
+            if let Some(pass) = restoring.take() {
+                restoring = self.restore_some(&store, pass)?;
+            }
+            if self.is_detach_waiting() || self.control.draining.load(Ordering::Acquire) {
+                session.cooldowns.clear();
+            }
+            let longest_wait = if restoring.is_some() { Duration::ZERO } else { IDLE_CHECK };
+            // Reads go on meanwhile: a value that does not match its pointer is not used.
+            if let Some(left) = self.control.paused_for() {
+                self.sleep(left.min(longest_wait));
+                continue;
+            }
+            self.control.pause(None);
+            if gated_at.is_some() && gated_at == self.gate.open_below() {
+                // New commits do not open the gate.
+                std::thread::sleep(GATE_CHECK);
+            } else if store.has_dirty() || store.worker_state()?.refill.is_some() {
+                gated_at = self.gate.open_below();
+                match self.flush(&store, &mut session) {
+                    Err(FlushError::Gated) => {}
+                    flushed => {
+                        gated_at = None;
+                        if let Some(cooling) = flushed? {
+                            self.wait_out(&store, &cooling, longest_wait)?;
+                        }
+                    }
+                }
+            } else if self.is_detach_waiting() {
+                self.detach(&store)?;
+            } else {
+                self.idle(&store, longest_wait)?;
+            }
+        }
+    }
+
+    /// Waits for a cooldown to end, unless other changes are waiting.
+    fn wait_out(&self, store: &Store, cooling: &Cooling, longest: Duration) -> Result<(), StorageError> {
+        if store.dirty_names() > cooling.names {
+            return Ok(());
+        }
+        // Every further change of the same key wakes the worker too.
+        std::thread::sleep(GATE_CHECK);
+        self.idle(store, cooling.until.saturating_duration_since(Instant::now()).min(longest))
+    }
+
+    /// Waits for a commit. If none comes soon, a restart after a crash need not wait for requests to settle.
+    fn idle(&self, store: &Store, longest: Duration) -> Result<(), StorageError> {
+        if !store.worker_state()?.in_flight {
+            self.sleep(longest);
+        } else if !self.sleep(longest.min(IDLE)) {
+            self.record_settled(store)?;
+        }
+        Ok(())
+    }
+
+    /// Records that no request is in flight.
+    fn record_settled(&self, store: &Store) -> Result<(), StorageError> {
+        let state = store.worker_state()?;
+        if !self.control.is_unsettled() && state.in_flight {
+            store.set_worker_state(&WorkerState { in_flight: false, ..state })?;
+        }
+        Ok(())
+    }
+
+    /// Verifies that Kiwi is this node's and has lost nothing. True if it holds adopted data that is to be taken over.
+    fn verify_ownership(&self) -> Result<bool, FlushError> {
+        let store = self.index.store();
+        let mut state = store.worker_state()?;
+        if state.extra.is_detached {
+            return Err(self.detached(&store));
+        }
+        if state.owner == 0 {
+            state.owner = rand::random();
+            store.set_worker_state(&state)?;
+        }
+        self.runtime.block_on(compatibility::refuse_raft_mode(&self.client))?;
+        let will_be_emptied = state.awaits_refill();
+        let found =
+            self.runtime.block_on(ownership::read(&self.client, &state)).map_err(FlushError::Check)?;
+        let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted(_) | Ownership::HalfAdopted);
+        match found {
+            Ownership::Foreign(reason) | Ownership::Unmarked(reason) => {
+                return Err(self.refuse(&store, will_be_emptied, reason));
+            }
+            Ownership::Empty if will_be_emptied => {
+                self.runtime.block_on(ownership::claim(&self.client, &state))?;
+            }
+            _ if will_be_emptied => {}
+            Ownership::HalfAdopted => {
+                self.runtime.block_on(ownership::clear_adopted(&self.client))?;
+                return self.verify_ownership();
+            }
+            Ownership::Ahead(reason) | Ownership::Adopted(reason) => return Err(FlushError::Refused(reason)),
+            Ownership::Behind(reason) => return Err(self.record_loss(&store, reason)),
+            Ownership::Ours | Ownership::Empty if state.lost => {
+                return Err(self.record_loss(&store, self.emptied_reason()));
+            }
+            Ownership::Ours => {}
+            Ownership::Empty if state.sequence > 0 => {
+                return Err(self.record_loss(&store, self.emptied_reason()));
+            }
+            Ownership::Empty => self.runtime.block_on(ownership::set(&self.client, &state))?,
+        }
+        store.set_tracking(true)?;
+        Ok(is_adopted)
+    }
+
+    pub(super) fn emptied_reason(&self) -> String {
+        format!("{} was emptied, or no longer holds this node's data", self.client.address())
+    }
+
+    /// Records durably that Kiwi has lost data, until a snapshot is installed. A standalone node refills it instead.
+    pub(super) fn record_loss(&self, store: &Store, reason: String) -> FlushError {
+        let lost = store.worker_state().and_then(|state| {
+            let next = if self.is_standalone && (state.extra.has_all_values || !has_evicted_values(store)?) {
+                WorkerState { lost: false, refill: Some(Refill::default()), ..state.clone() }
+            } else {
+                WorkerState { lost: true, ..state.clone() }
+            };
+            if next == state { Ok(()) } else { store.set_worker_state(&next) }
+        });
+        lost.map_or_else(FlushError::from, |()| FlushError::Lost(reason))
+    }
+
+    /// Returns a `Refused` error. If a refill is pending anyway, disables the dirty log so that it does not grow until
+    /// an operator intervenes.
+    pub(super) fn refuse(&self, store: &Store, will_be_emptied: bool, reason: String) -> FlushError {
+        let noted = if will_be_emptied { store.set_tracking(false) } else { Ok(()) };
+        noted.map_or_else(FlushError::from, |()| FlushError::Refused(reason))
+    }
+}

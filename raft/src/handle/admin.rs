@@ -1,0 +1,68 @@
+//! The administration of a node and its cluster.
+
+use crate::health::HealthView;
+use crate::membership::change::{Change, ChangeError};
+use crate::report::status::{MemberStatus, NodeStatus};
+use crate::task::boxed::Boxed;
+use crate::types::NodeId;
+
+/// Reports status, and changes the membership, the leader and the cluster version.
+///
+/// The provided methods suit a standalone node. An implementation that forwards calls must override them.
+pub trait AdminService: Send + Sync + 'static {
+    /// The members and their addresses, without asking any of them. Only this node has a status.
+    fn roster(&self) -> Vec<MemberStatus> {
+        Vec::new()
+    }
+
+    /// Transfers leadership away, if this node leads, and keeps serving. The first step of a shutdown.
+    fn step_down(&self) -> Boxed<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
+    /// Starts to replace this node's content with that of the member `source`.
+    fn rebuild_from(&self, _source: NodeId) -> Boxed<'_, Result<(), ChangeError>> {
+        Box::pin(std::future::ready(Err(ChangeError::StandAlone)))
+    }
+
+    /// This node's status.
+    fn status(&self) -> NodeStatus;
+
+    /// The status of all members, each queried with a timeout of about a second.
+    fn members(&self) -> Boxed<'_, Vec<MemberStatus>>;
+
+    /// This node's latest view of the health of all links and members.
+    fn health_view(&self) -> HealthView;
+
+    /// Updates the metrics that are sampled rather than counted.
+    fn publish_metrics(&self);
+
+    /// The status of all members, queried with a short timeout, for the topology reported to clients. Cached for 100
+    /// ms.
+    fn glance(&self) -> Boxed<'_, Vec<MemberStatus>>;
+
+    /// Changes the membership and waits for completion; an addition completes when the node is a learner. Returns the
+    /// affected node's id. Works on any node.
+    fn change_membership(&self, change: Change) -> Boxed<'_, Result<NodeId, ChangeError>>;
+
+    /// Transfers leadership to `target`, or to the best successor. Returns the new leader. Works on any node.
+    fn transfer_leadership(&self, target: Option<NodeId>) -> Boxed<'_, Result<NodeId, ChangeError>>;
+
+    /// Creates a cluster with this unclustered node as its first member. Returns the cluster id.
+    fn init_cluster(&self, id: Option<String>) -> Boxed<'_, Result<String, ChangeError>>;
+
+    /// Joins this unclustered node to the cluster of the first seed that admits it. Seeds are `host:port` of Raft
+    /// listeners.
+    fn join_cluster(&self, seeds: Vec<String>) -> Boxed<'_, Result<(), ChangeError>>;
+
+    /// Raises the cluster version to the newest that this binary supports, if all members support it. Returns the
+    /// cluster version. Works on any node.
+    fn finalize_version(&self) -> Boxed<'_, Result<u16, ChangeError>>;
+
+    /// Immediately raises the version of a cluster that this node has just founded. Otherwise a new cluster does so
+    /// shortly after its first election.
+    fn finalize_new(&self) -> Boxed<'_, ()>;
+
+    /// Rejects new writes, transfers leadership if there is a successor, flushes and stops.
+    fn shutdown(&self) -> Boxed<'_, ()>;
+}
