@@ -4,6 +4,9 @@
 //! available if `KIWI_BIN` names its binary.
 
 use std::fmt::{self, Display};
+use std::path::PathBuf;
+
+use crate::cluster::binary;
 
 /// A node's storage engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +24,10 @@ use Engine::{Embedded, Kiwi, StandIn};
 /// Settings that disable local values and the cache, so that reads reach Kiwi.
 pub const ALL_ON_KIWI: [(&str, &str); 2] = [("storage.keep_values", "0"), ("storage.cache_size", "0")];
 
+/// How long a node waits before resending writes that its Kiwi may still execute. A live Kiwi needs longer to drop
+/// queued writes, but in the tests it only exits, which leaves none to wait for.
+const SETTLE_TIME: &str = "1s";
+
 impl Engine {
     /// Its name in `ENGINES`.
     pub fn name(self) -> &'static str {
@@ -33,7 +40,26 @@ impl Engine {
 
     /// Whether the node uses a real or emulated Kiwi.
     pub fn is_kiwi(self) -> bool {
-        self != Embedded
+        matches!(self, StandIn | Kiwi)
+    }
+
+    /// The program of a node on this engine.
+    pub fn program(self) -> PathBuf {
+        match self {
+            Embedded | StandIn | Kiwi => binary(),
+        }
+    }
+
+    /// The settings that select this engine. `kiwi` is the address of the node's Kiwi, if it has one.
+    pub(crate) fn settings(self, kiwi: Option<&str>) -> Vec<(&str, &str)> {
+        match self {
+            Embedded => Vec::new(),
+            StandIn | Kiwi => vec![
+                ("storage.kind", "kiwi"),
+                ("storage.address", kiwi.expect("the node has a Kiwi")),
+                ("storage.settle_time", SETTLE_TIME),
+            ],
+        }
     }
 
     /// Whether the engine is available on this machine.

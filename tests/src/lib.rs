@@ -18,7 +18,7 @@
 //! | [`netns`] | a network in which packets are lost in one direction |
 //! | [`ports`] | free ports |
 //! | [`power`] | power cuts: nodes lose their unsynced writes |
-//! | [`process`] | process exit and resource usage |
+//! | [`process`] | child processes and their resource usage |
 //! | [`consistency_workload`] | readers that check the guarantees of each consistency level |
 //! | [`raw`] | a minimal RESP client |
 //! | [`seed`] | the seed of random tests |
@@ -46,12 +46,12 @@ pub mod ledger;
 pub mod link;
 pub mod long_form;
 pub mod netns;
-pub mod node;
 pub mod ports;
 pub mod power;
 pub mod process;
 pub mod raw;
 pub mod seed;
+mod serve;
 mod shim;
 pub mod solo;
 pub mod stock;

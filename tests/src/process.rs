@@ -1,31 +1,130 @@
-//! Helpers that wait for, kill and inspect the processes that a test has started.
+//! Spawns, signals, kills and waits for the processes of a test.
 
+mod inspect;
+
+use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, ExitStatus};
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use checker::failure::Failure;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+pub use self::inspect::{hangs, memory, sleeps, waits_for_disk};
+
+/// A child process, killed on drop.
+pub struct Process {
+    child: Child,
+}
+
+impl Process {
+    /// Spawns a command and appends its output to `log`. Its standard input closes when this process exits.
+    pub fn start(command: &mut Command, log: &Path) -> Result<Self, Failure> {
+        let log = File::options().create(true).append(true).open(log)?;
+        command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
+        let child = command.spawn().map_err(|error| Failure::Machine(format!("{command:?}: {error}")))?;
+        Ok(Self { child })
+    }
+
+    /// The process id.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Sends a signal.
+    pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
+        send(&self.child, signal)
+            .map_err(|error| Failure::Machine(format!("{signal} to {}: {error}", self.id())))
+    }
+
+    /// Sends SIGKILL and returns a description of the exit. Fails if the process exited for another reason.
+    pub fn kill(&mut self) -> Result<String, Failure> {
+        match self.kill_running() {
+            Ok(()) => Ok(format!("process {} ended by signal 9", self.id())),
+            Err(status) => Err(Failure::NoFault(format!("the process had already exited: {status}"))),
+        }
+    }
+
+    /// Like [`kill_running`].
+    pub(crate) fn kill_running(&mut self) -> Result<(), ExitStatus> {
+        kill_and_reap(&mut self.child)
+    }
+
+    /// The exit status, if the process has exited.
+    pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().ok().flatten()
+    }
+
+    /// Waits up to `patience` for the exit status.
+    pub fn wait(&mut self, patience: Duration) -> Option<ExitStatus> {
+        poll_exit(&mut self.child, patience)
+    }
+
+    /// Like [`wait_for_end`].
+    pub(crate) fn wait_for_end(
+        mut self,
+        timeout: Duration,
+        diagnostics: impl FnOnce() -> String,
+    ) -> ExitStatus {
+        wait_for_end(&mut self.child, timeout, diagnostics)
+    }
+
+    /// Whether every thread of the process is stopped.
+    pub fn is_stopped(&self) -> bool {
+        hangs(self.id())
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both calls fail only if the process has already exited.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Runs a program to completion. Returns its standard output, or the reason for its failure.
+pub fn run(program: &str, args: &[&str]) -> Result<String, String> {
+    let output = Command::new(program).args(args).output().map_err(|error| format!("{program}: {error}"))?;
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    let said = String::from_utf8_lossy(&output.stderr);
+    Err(format!("{program} {}: {}", args.join(" "), said.trim()))
+}
+
 /// Waits for a process to exit. On timeout, kills it and panics with the diagnostics from `said`.
 pub fn wait_for_end(child: &mut Child, patience: Duration, said: impl FnOnce() -> String) -> ExitStatus {
-    let deadline = Instant::now() + patience;
+    poll_exit(child, patience).unwrap_or_else(|| {
+        let _ = kill_and_reap(child);
+        panic!("it did not end within {patience:?}: {}", said())
+    })
+}
+
+fn poll_exit(child: &mut Child, timeout: Duration) -> Option<ExitStatus> {
+    let deadline = Instant::now() + timeout;
     loop {
-        if let Some(status) = child.try_wait().unwrap() {
+        let status = child.try_wait().unwrap();
+        if status.is_some() || Instant::now() >= deadline {
             return status;
-        }
-        if Instant::now() >= deadline {
-            child.kill().unwrap();
-            child.wait().unwrap();
-            panic!("it did not end within {patience:?}: {}", said());
         }
         sleep(Duration::from_millis(10));
     }
 }
 
+fn send(child: &Child, signal: Signal) -> nix::Result<()> {
+    kill(Pid::from_raw(child.id() as i32), signal)
+}
+
 /// Kills a process that should still be running. Returns its status if it had already exited.
 pub fn kill_running(mut child: Child) -> Result<(), ExitStatus> {
+    kill_and_reap(&mut child)
+}
+
+fn kill_and_reap(child: &mut Child) -> Result<(), ExitStatus> {
     if let Some(status) = child.try_wait().unwrap() {
         return Err(status);
     }
@@ -41,48 +140,8 @@ pub struct Parent(pub Child);
 impl Drop for Parent {
     fn drop(&mut self) {
         if matches!(self.0.try_wait(), Ok(None)) {
-            let _ = kill(Pid::from_raw(self.0.id() as i32), Signal::SIGTERM);
+            let _ = send(&self.0, Signal::SIGTERM);
             let _ = self.0.wait();
         }
     }
-}
-
-/// Whether every thread of a process is stopped.
-pub fn hangs(pid: u32) -> bool {
-    thread_states(pid).is_some_and(|states| states.iter().all(|state| *state == Some('T')))
-}
-
-/// Whether a thread of a process is in uninterruptible sleep.
-pub fn waits_for_disk(pid: u32) -> bool {
-    thread_states(pid).is_some_and(|states| states.contains(&Some('D')))
-}
-
-/// The state of each thread, as in proc(5). None if the process is gone.
-fn thread_states(pid: u32) -> Option<Vec<Option<char>>> {
-    // The state follows the parenthesized name.
-    let state = |thread: std::fs::DirEntry| {
-        std::fs::read_to_string(thread.path().join("stat")).ok()?.rsplit_once(") ")?.1.chars().next()
-    };
-    Some(std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten().map(state).collect())
-}
-
-/// A memory field of `/proc/<pid>/status`, such as `VmRSS` or `VmHWM`, in bytes. `None` if the process is gone.
-pub fn memory(pid: u32, name: &str) -> Option<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find(|line| line.starts_with(name))?;
-    Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? * 1024)
-}
-
-/// The total `voluntary_ctxt_switches` (proc(5)) of a process's live threads whose names start with `name`.
-pub fn sleeps(pid: u32, name: &str) -> f64 {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
-    let of = |status: String| -> Option<f64> {
-        status.strip_prefix("Name:")?.trim_start().starts_with(name).then_some(())?;
-        let count = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
-        Some(count.trim().parse().unwrap())
-    };
-    // A thread that has just exited has no status file.
-    let statuses =
-        threads.filter_map(|thread| std::fs::read_to_string(thread.unwrap().path().join("status")).ok());
-    statuses.filter_map(of).sum()
 }

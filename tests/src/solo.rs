@@ -1,15 +1,16 @@
-//! A single node, started from a shell that can set resource limits.
+//! A single node, optionally with resource limits.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::cluster::{WAIT_TIMEOUT, binary};
+use crate::cluster::{Node, WAIT_TIMEOUT};
+use crate::engine::Engine;
 use crate::raw;
 use crate::{ports, process};
 
@@ -19,29 +20,27 @@ pub struct Solo {
     pub port: u16,
     /// Its HTTP port, as `host:port`.
     pub http: String,
-    settings: Vec<(String, String)>,
-    /// `ulimit -n`, if it is not the tests' own.
-    open_files: Option<u64>,
-    environment: Vec<(String, String)>,
-    dir: TempDir,
-    child: Option<Child>,
+    node: Node,
+    _dir: TempDir,
 }
 
 impl Solo {
     /// Configures a node with settings such as `limits.max_clients`. It is standalone unless they set
     /// `cluster.enabled`.
     pub fn prepare(settings: &[(&str, &str)]) -> Self {
-        let settings =
-            settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        Self {
-            port: ports::free(),
-            http: format!("127.0.0.1:{}", ports::free()),
-            settings,
-            open_files: None,
-            environment: Vec::new(),
-            dir: TempDir::with_prefix("raft-proxy-solo-").unwrap(),
-            child: None,
+        Self::prepare_on(Engine::Embedded, settings)
+    }
+
+    /// Like [`Self::prepare`], on any engine.
+    pub fn prepare_on(engine: Engine, settings: &[(&str, &str)]) -> Self {
+        let dir = TempDir::with_prefix("raft-proxy-solo-").unwrap();
+        let mut node = Node::prepare(engine, 1, dir.path());
+        fs::create_dir_all(&node.dir).unwrap();
+        node.set("cluster.enabled", "false");
+        for (name, value) in settings {
+            node.set(name, value);
         }
+        Self { port: node.port, http: format!("127.0.0.1:{}", ports::free()), node, _dir: dir }
     }
 
     /// Starts a node, and waits until it answers.
@@ -54,43 +53,28 @@ impl Solo {
 
     /// Sets the soft and hard open file limits that the node starts with.
     pub fn open_files(mut self, most: u64) -> Self {
-        self.open_files = Some(most);
+        self.node.open_files = Some(most);
         self
     }
 
     /// Sets an environment variable for the process.
     pub fn env(mut self, name: &str, value: &str) -> Self {
-        self.environment.push((name.to_owned(), value.to_owned()));
+        self.node.environment.push((name.to_owned(), value.to_owned()));
         self
     }
 
     /// Its data directory.
-    pub fn data_dir(&self) -> std::path::PathBuf {
-        self.dir.path().join("data")
+    pub fn data_dir(&self) -> PathBuf {
+        self.node.data_dir()
     }
 
     /// Starts the process.
     pub fn launch(&mut self) {
-        let log = File::options().create(true).append(true).open(self.log_path()).unwrap();
-        let limit = self.open_files.map(|most| format!("ulimit -n {most}; ")).unwrap_or_default();
-        let mut command = Command::new("sh");
-        command
-            .args(["-c", &format!("{limit}exec \"$@\""), "sh"])
-            .arg(binary())
-            .args(["serve", "--until-stdin-closes", "--node-data-dir"])
-            .arg(self.data_dir())
-            .args(["--listen-resp", &format!("127.0.0.1:{}", self.port)])
-            .args(["--listen-http", &self.http])
-            .envs(self.environment.iter().cloned())
-            .stdin(Stdio::piped());
-        if !self.settings.iter().any(|(name, _)| name == "cluster.enabled") {
-            command.args(["--cluster-enabled", "false"]);
-        }
-        for (name, value) in &self.settings {
-            command.arg(format!("--{}", name.replace(['.', '_'], "-"))).arg(value);
-        }
-        command.stdout(log.try_clone().unwrap()).stderr(log);
-        self.child = Some(command.spawn().unwrap());
+        self.node.launch_kiwi();
+        let command = self.node.command(|serve| {
+            serve.set("listen.http", &self.http);
+        });
+        self.node.launch(command);
     }
 
     /// Waits until the node accepts a write.
@@ -102,7 +86,7 @@ impl Solo {
             redis::cmd("SET").arg("ready").arg("1").query(&mut connection)
         };
         while ready(self.port).is_err() {
-            let ended = self.child.as_mut().unwrap().try_wait().unwrap();
+            let ended = self.node.process.as_mut().unwrap().ended();
             assert!(ended.is_none() && Instant::now() < deadline, "{ended:?}\n{}", self.log());
             sleep(Duration::from_millis(20));
         }
@@ -110,8 +94,7 @@ impl Solo {
 
     /// Waits for the process to exit.
     pub fn wait_for_exit(&mut self) -> ExitStatus {
-        let mut child = self.child.take().unwrap();
-        process::wait_for_end(&mut child, WAIT_TIMEOUT, || self.log())
+        self.node.wait_for_exit()
     }
 
     /// Opens a raw RESP connection.
@@ -121,7 +104,7 @@ impl Solo {
 
     /// Its process id.
     pub fn pid(&self) -> u32 {
-        self.child.as_ref().unwrap().id()
+        self.node.running().id()
     }
 
     /// Changes the soft limit of open files of the running process.
@@ -160,7 +143,7 @@ impl Solo {
 
     /// Its log so far.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.log_path()).unwrap_or_default()
+        self.node.log()
     }
 
     /// The value of an INFO field.
@@ -169,18 +152,14 @@ impl Solo {
         let found = info.split("\\r\\n").find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         found.unwrap_or_else(|| panic!("INFO has no {name}: {info}")).to_owned()
     }
-
-    fn log_path(&self) -> PathBuf {
-        self.dir.path().join("log")
-    }
 }
 
 impl Drop for Solo {
     fn drop(&mut self) {
-        let killed = self.child.take().map_or(Ok(()), process::kill_running);
+        let killed = self.node.kill();
         if std::thread::panicking() {
             eprintln!("--- log\n{}", self.log());
-        } else if let Err(status) = killed {
+        } else if let Some(Err(status)) = killed {
             panic!("the node exited unexpectedly: {status}\n{}", self.log());
         }
     }

@@ -17,14 +17,15 @@ use raft::status::{MemberStatus, NodeStatus, Role};
 use super::client::{Answer, Connection, Shared};
 use super::failure::{Failure, Result};
 use super::ground::{Disk, HostCapabilities};
-use super::process::Process;
 use crate::clock_shim::WallClock;
-use crate::cluster::{SECRET, beside_tests, binary};
+use crate::cluster::{SECRET, beside_tests};
 use crate::differential::resp::Frame;
 use crate::disk_fault;
 use crate::engine::Engine;
 use crate::netns::Network;
 use crate::ports;
+use crate::process::Process;
+use crate::serve::{Serve, in_namespace};
 
 /// The timeout for waits whose duration is not under test.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,15 +42,14 @@ const DISK_SIZE: &str = "512m";
 const KIWI_DISK_SIZE: &str = "768m";
 /// How much the log grows between two snapshots.
 pub(super) const SNAPSHOT_LOG_BYTES: &str = "1MiB";
-/// Makes replica comparisons, snapshots and log purges happen within seconds, and shortens Kiwi's settle time.
-const SETTINGS: [(&str, &str); 7] = [
+/// Makes replica comparisons, snapshots and log purges happen within seconds.
+const SETTINGS: [(&str, &str); 6] = [
     ("raft.compare_interval", "3s"),
     ("raft.lease_reads", "true"),
     ("raft.snapshot_log_bytes", SNAPSHOT_LOG_BYTES),
     ("raft.keep_entries", "50"),
     ("raft.follower_log_bytes", "4MiB"),
     ("log.performance_interval", "0s"),
-    ("storage.settle_time", "1s"),
 ];
 
 /// A simulated machine that can host a node.
@@ -226,39 +226,32 @@ impl Deployment {
         let place = &self.slots[slot];
         let node = place.node.as_ref();
         let node = node.ok_or_else(|| Failure::Machine(format!("nobody is in slot {}", slot + 1)))?;
-        let mut command = place.command(&binary());
-        command
-            .arg("serve")
-            .args(["--node-id", &node.configured_id.to_string()])
-            .args(["--cluster-rejoin", &node.rejoins.to_string()])
-            .arg("--node-data-dir")
-            .arg(place.disk.join("data"))
-            .args(["--listen-resp", &place.address().to_string()])
-            .args(["--listen-raft", &place.raft_address()])
-            .args(["--listen-http", &place.http_address()])
+        let kiwi = self.engine.is_kiwi().then(|| format!("127.0.0.1:{}", place.ports[2]));
+        let mut serve = Serve::new(&self.engine.program(), place.namespace.as_deref(), None);
+        serve
+            .set("node.id", node.configured_id.to_string())
+            .set("cluster.rejoin", node.rejoins.to_string())
+            .set("node.data_dir", place.disk.join("data"))
+            .set("listen.resp", place.address().to_string())
+            .set("listen.raft", place.raft_address())
+            .set("listen.http", place.http_address())
+            .set_all(&self.engine.settings(kiwi.as_deref()))
+            .set_all(&SETTINGS)
             .env("RAFT_PROXY_CLUSTER_SECRET", SECRET)
             .env("RAFT_PROXY_LISTEN_PASSWORD", SECRET)
-            .envs(place.environment.iter().map(|(name, value)| (name, value)))
-            .arg("--until-stdin-closes");
+            .envs(&place.environment);
         if node.founder {
             let members: Vec<String> = (0..self.founders)
                 .map(|slot| format!("{}={}", slot + 1, self.slots[slot].raft_address()))
                 .collect();
-            command.args(["--cluster-members", &members.join(",")]);
+            serve.set("cluster.members", members.join(","));
         }
         if node.rejoins && !node.founder {
             let others = self.members().into_iter().filter(|other| *other != slot);
             let seeds: Vec<String> = others.map(|other| self.slots[other].raft_address()).collect();
-            command.args(["--cluster-join", &seeds.join(",")]);
+            serve.set("cluster.join", seeds.join(","));
         }
-        if self.engine.is_kiwi() {
-            command.args(["--storage-kind", "kiwi"]);
-            command.args(["--storage-address", &format!("127.0.0.1:{}", place.ports[2])]);
-        }
-        for (name, value) in SETTINGS {
-            command.arg(format!("--{}", name.replace(['.', '_'], "-"))).arg(value);
-        }
-        Ok(command)
+        Ok(serve.into_command())
     }
 
     /// Sends a signal to a node.
@@ -434,14 +427,7 @@ impl Slot {
 
     /// A program in this slot's namespace.
     pub fn command(&self, program: &Path) -> Command {
-        match &self.namespace {
-            None => Command::new(program),
-            Some(name) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", name]).arg(program);
-                command
-            }
-        }
+        in_namespace(self.namespace.as_deref(), program)
     }
 }
 

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use super::failure::{Failure, Result};
 use super::plan::Kind;
-use super::process::run;
 use crate::clock_shim::ClockShim;
 use crate::engine::Engine;
 use crate::netns::Network;
+use crate::process::run;
 
 /// The available fault injection facilities.
 pub struct HostCapabilities {

@@ -22,7 +22,6 @@ pub mod client;
 pub mod deployment;
 pub mod ground;
 pub mod nemesis;
-pub mod process;
 mod progress;
 pub mod record;
 pub mod runner;

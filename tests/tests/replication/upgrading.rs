@@ -3,6 +3,8 @@
 //! The current binary emulates the older one: with `SPEAK_CLUSTER_VERSION`, it supports only the formats up to that
 //! version.
 
+mod diverged;
+
 use redis::Value;
 use tests::ask::{ask, text_of, wait_for, words};
 use tests::cluster::Cluster;

@@ -13,7 +13,7 @@ use super::Fault;
 use super::operator::replace;
 use crate::harness::deployment::{Deployment, remove_contents};
 use crate::harness::failure::{Failure, Result};
-use crate::harness::process::run;
+use crate::process::run;
 
 /// The timeout for probing a node.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);

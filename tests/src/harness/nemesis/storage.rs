@@ -5,7 +5,7 @@ use nix::sys::signal::Signal;
 use super::Fault;
 use crate::harness::deployment::Deployment;
 use crate::harness::failure::{Failure, Result};
-use crate::harness::process::Process;
+use crate::process::Process;
 
 /// `kill -9` of a Kiwi.
 pub(super) struct Kill {
