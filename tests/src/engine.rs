@@ -1,12 +1,12 @@
 //! The storage engines that tests run on. A test that names no engine runs on all of them.
 //!
 //! `ENGINES` (for example `embedded,stand-in`) selects engines; the default is all available ones. A real Kiwi is
-//! available if `KIWI_BIN` names its binary.
+//! available if `KIWI_BIN` names its binary. `redb` runs only if it is named.
 
 use std::fmt::{self, Display};
 use std::path::PathBuf;
 
-use crate::cluster::binary;
+use crate::cluster::{beside_tests, binary};
 
 /// A node's storage engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,9 +17,11 @@ pub enum Engine {
     StandIn,
     /// A real Kiwi.
     Kiwi,
+    /// The plug-in storage of `examples/custom-storage`.
+    Redb,
 }
 
-use Engine::{Embedded, Kiwi, StandIn};
+use Engine::{Embedded, Kiwi, Redb, StandIn};
 
 /// Settings that disable local values and the cache, so that reads reach Kiwi.
 pub const ALL_ON_KIWI: [(&str, &str); 2] = [("storage.keep_values", "0"), ("storage.cache_size", "0")];
@@ -35,6 +37,7 @@ impl Engine {
             Embedded => "embedded",
             StandIn => "stand-in",
             Kiwi => "kiwi",
+            Redb => "redb",
         }
     }
 
@@ -47,6 +50,7 @@ impl Engine {
     pub fn program(self) -> PathBuf {
         match self {
             Embedded | StandIn | Kiwi => binary(),
+            Redb => beside_tests("raft-proxy-redb"),
         }
     }
 
@@ -54,6 +58,7 @@ impl Engine {
     pub(crate) fn settings(self, kiwi: Option<&str>) -> Vec<(&str, &str)> {
         match self {
             Embedded => Vec::new(),
+            Redb => vec![("storage.kind", "redb")],
             StandIn | Kiwi => vec![
                 ("storage.kind", "kiwi"),
                 ("storage.address", kiwi.expect("the node has a Kiwi")),
@@ -80,6 +85,7 @@ pub fn all() -> Vec<Engine> {
     let wanted: Option<Vec<&str>> = wanted.as_deref().map(|names| names.split(',').collect());
     let mut rows = vec![Embedded, StandIn, Kiwi];
     if let Some(wanted) = &wanted {
+        rows.push(Redb);
         for name in wanted {
             let row = rows.iter().find(|row| row.name() == *name);
             let row = row.unwrap_or_else(|| panic!("ENGINES: there is no {name}"));

@@ -38,7 +38,8 @@ pub fn check_map<M: ByteMap>(open: impl Fn(&Path) -> Result<M, OpenError>) -> Re
             check_reads(&*map.view()?, &model, &mut random)?;
         }
     }
-    check_concurrent_views(&open(tempfile::tempdir()?.path())?)
+    let directory = tempfile::tempdir()?;
+    check_concurrent_views(&open(directory.path())?)
 }
 
 /// Short keys of few distinct bytes, so that many are prefixes of others, and signed comparison would misorder them.

@@ -14,6 +14,9 @@ mod overlay;
 mod schema;
 mod writer;
 
+#[cfg(test)]
+mod tests;
+
 pub use adapter::MapAdapter;
 
 type Result<T, E = adapter_api::StorageError> = std::result::Result<T, E>;

@@ -11,7 +11,7 @@ use crate::overlay::Overlay;
 use crate::schema::{PREFIX_BYTES, SYSTEM, Table, decode, owned_by, split};
 
 /// The rows that one batch of the sweeper deletes.
-const SWEEP_ROWS: usize = 1024;
+pub(crate) const SWEEP_ROWS: usize = 1024;
 /// A write is synced if the last sync is this old, which bounds the replay after a crash.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 

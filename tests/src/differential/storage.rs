@@ -1,16 +1,18 @@
 //! A synchronous command interface to storage adapters.
 
-use adapter::batch::{Batch, CommandBuffer};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use adapter::batch::{Batch, CommandBuffer};
 use adapter::embedded::EmbeddedAdapter;
 use adapter::keyspace::ORDERED_FROM_VERSION;
 use adapter::kiwi::KiwiAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::snapshot::Digest;
-use adapter::{Adapter, Position, Reply, Run};
+use adapter::{Adapter, MapAdapter, OpenContext, Position, Reply, Run};
 use bytes::Bytes;
+use custom_storage::Redb;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -52,7 +54,8 @@ struct AdapterFixture<A> {
 /// An empty instance of every storage. The first is the in-memory reference model.
 pub fn all() -> Vec<Box<dyn Storage>> {
     let memory = called("memory", |_| MemoryAdapter::new(), tempfile::tempdir().unwrap(), None);
-    let rows = engine::all().into_iter().map(on);
+    let rows =
+        engine::all().into_iter().filter(|engine| *engine != Engine::Redb).chain([Engine::Redb]).map(on);
     [Box::new(memory) as Box<dyn Storage>].into_iter().chain(rows).collect()
 }
 
@@ -60,6 +63,17 @@ pub fn all() -> Vec<Box<dyn Storage>> {
 pub fn on(engine: Engine) -> Box<dyn Storage> {
     if engine.is_kiwi() {
         return Box::new(on_kiwi(engine));
+    }
+    if engine == Engine::Redb {
+        let open = |directory: &Path| {
+            let map = Arc::new(Redb::open_in(directory, &Default::default()).unwrap());
+            MapAdapter::open(
+                map,
+                &OpenContext { directory, sync_every_run: false, options: &Default::default() },
+            )
+            .unwrap()
+        };
+        return Box::new(called(engine.name(), open, tempfile::tempdir().unwrap(), None));
     }
     let open =
         |dir: &Path| EmbeddedAdapter::open(&dir.join("data"), &conf::Storage::default(), false).unwrap();

@@ -18,5 +18,6 @@ mod refusals;
 mod released_paths;
 mod reload;
 mod slips;
+mod source_rules;
 mod strangers;
 mod tls;

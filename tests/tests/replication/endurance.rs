@@ -1,4 +1,4 @@
-//! Long-running checks of failover time and of leader stability under load. Only `make proof` runs them.
+//! Long-running checks of failover time and of leader stability under load. Only `make stress` runs them.
 //!
 //! `FAILOVERS` (50) and `MINUTES` (30) set their length. The load generators share the cores with the three nodes.
 
@@ -40,7 +40,7 @@ fn gap_after_kill(cluster: &mut Cluster, writers: &Writers, leader: usize) -> Du
 }
 
 #[test]
-#[ignore = "takes minutes; see `make proof`"]
+#[ignore = "takes minutes; see `make stress`"]
 fn writes_resume_soon_after_a_leader_is_killed() {
     let times = number("FAILOVERS", 50);
     let mut cluster = Cluster::start(&[Engine::Embedded; 3]);
@@ -116,7 +116,7 @@ impl Drop for Load {
 }
 
 #[test]
-#[ignore = "takes half an hour; see `make proof`"]
+#[ignore = "takes half an hour; see `make stress`"]
 fn full_load_causes_no_spurious_election() {
     let minutes = number("MINUTES", 30);
     // Take snapshots frequently.

@@ -1,7 +1,7 @@
 //! A hash and a stream of ten million elements go through snapshot transfer, restart, backup and restore, and no
 //! process ever holds either in memory in full.
 //!
-//! These tests take minutes, so only `make proof` runs them. `LARGE_FIELDS` overrides the number of elements.
+//! These tests take minutes, so only `make stress` runs them. `LARGE_FIELDS` overrides the number of elements.
 
 use std::fs;
 use std::path::Path;
@@ -267,13 +267,13 @@ fn restore(engine: Engine, huge: Huge, file: &Path, content: &str, count: u64) {
 }
 
 #[test]
-#[ignore = "it takes minutes: make proof"]
+#[ignore = "it takes minutes: make stress"]
 fn a_hash_of_ten_million_fields_is_never_fully_in_memory() {
     engine::on_each(|engine| move_huge(engine, Huge::Hash));
 }
 
 #[test]
-#[ignore = "it takes minutes: make proof"]
+#[ignore = "it takes minutes: make stress"]
 fn a_stream_of_ten_million_entries_is_never_fully_in_memory() {
     engine::on_each(|engine| move_huge(engine, Huge::Stream));
 }

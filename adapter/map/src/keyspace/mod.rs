@@ -20,7 +20,7 @@ use crate::overlay::Overlay;
 use crate::schema::{Catalog, Database, Record, SYSTEM, Table, encode, has_passed};
 
 /// A snapshot install writes its rows to the map whenever they reach this size.
-const SPILL_BYTES: usize = 4 << 20;
+pub(crate) const SPILL_BYTES: usize = 4 << 20;
 
 /// A consistent view of the map, and a transaction on it.
 pub(crate) struct MapKeyspace<'m> {

@@ -53,7 +53,7 @@ fn get(cluster: &Cluster, index: usize, key: &str) -> Option<String> {
 }
 
 /// Makes a node the leader.
-fn elect(cluster: &Cluster, index: usize) {
+pub(crate) fn elect(cluster: &Cluster, index: usize) {
     wait_for("the chosen leader", || {
         let transfer = format!("RAFT.TRANSFER_LEADER {}", cluster.nodes[index].id);
         ask::<()>(&mut cluster.connect(cluster.leader()), &transfer).is_ok() && cluster.leader() == index
@@ -61,7 +61,7 @@ fn elect(cluster: &Cluster, index: usize) {
 }
 
 /// The sum of a metric over its labels.
-fn metric(cluster: &Cluster, index: usize, name: &str) -> f64 {
+pub(crate) fn metric(cluster: &Cluster, index: usize, name: &str) -> f64 {
     let text = http::get(cluster.http(index), "/metrics").body;
     let lines = text.lines().filter(|line| line.starts_with(name));
     lines.map(|line| line.rsplit_once(' ').unwrap().1.parse::<f64>().unwrap()).sum()

@@ -125,6 +125,31 @@ fn the_stored_reply_of_a_read_only_script_does_not_depend_on_the_limits_of_each_
         client.call(&[b"EVAL_RO", b"for i = 1, 3e6 do end return 1", b"0"]);
         let replied = client.ask(&format!("RAFT.ONCE {session} 1 EXEC"));
         assert!(replied.contains(reply), "{replied}");
+        let script = b"for i = 1, 3e6 do end return {redis.status_reply('OK'), 1}";
+        let replied = client.call(&[
+            b"RAFT.ONCE",
+            session.as_bytes(),
+            b"2",
+            b"RAFT.IF",
+            b"none",
+            b"0",
+            b"EVAL_RO",
+            script,
+            b"0",
+        ]);
+        assert!(format!("{replied:?}").contains(reply), "{replied:?}");
+        // Only the proposing node may add limits.
+        let forged = client.call(&[
+            b"RAFT.IF",
+            b"none",
+            b"0",
+            b"raft.script",
+            b"16 9999 9999999",
+            b"EVAL_RO",
+            b"return 1",
+            b"0",
+        ]);
+        assert!(format!("{forged:?}").starts_with("-ERR"), "{forged:?}");
         nodes::assert_equal(&cluster);
     }
 }
