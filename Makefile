@@ -1,16 +1,14 @@
 # `make demo` and `make test` do everything on a bare Debian or Ubuntu machine with a Rust toolchain and a C compiler.
 #
-# Everything is built into one directory outside the checkout, so that RocksDB, which takes 15 to 25 minutes on two
-# cores, is compiled once if `make build` or `make demo` comes first. Set CARGO_TARGET_DIR to put it elsewhere.
+# Everything is built into one directory outside the checkout. Set CARGO_TARGET_DIR to put it elsewhere.
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/kiwi-raft/target
 PYTHON_ENV ?= $(HOME)/.cache/kiwi-raft/python
 NODE_ENV_DIR ?= $(HOME)/.cache/kiwi-raft/node
 CONSOLE_ENV ?= $(HOME)/.cache/kiwi-raft/console
 
-# The product links the RocksDB that ROCKSDB selects. Tests link a prebuilt one where one is available.
-CARGO = scripts/with-rocksdb cargo
-TEST_CARGO = scripts/test-env cargo
+# `make build` and the tests use the same settings, so that they share the compiled dependencies.
+CARGO = scripts/test-env cargo
 RUN_TESTS = PYTHON=$(PYTHON_ENV)/bin/python NODE_PATH=$(NODE_ENV_DIR)/node_modules scripts/test-env scripts/run-tests
 
 PREFIX ?= /usr/local
@@ -22,23 +20,25 @@ TESTS ?=
 FUZZ ?= 60
 FUZZ_TARGETS = request batch append frames snapshot rdb rdb-file aof manifest json json-path cbor pubsub handshake certificate
 
-.PHONY: help demo build test unit lint failover proof prove fuzz bench deny python node deps-build deps-test deps-bench
+.PHONY: help demo build test unit lint failover stress proof prove fuzz bench deny python node deps-build deps-test deps-bench
 
 help:
 	@echo 'make demo    a cluster of three nodes on this machine (DEMO="--nodes 5 --port 7000";'
 	@echo '             on Kiwis: DEMO="--backend kiwi --kiwi-bin PATH")'
 	@echo 'make test    format, lints, documentation, all tests'
+	@echo 'make test-commands  only the unit tests of the commands (TESTS=zset)'
 	@echo 'make test-console  the web console in Chromium, through a leader kill (SCREENSHOTS=DIR)'
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
 	@echo 'make drill   a Redis of 2 GB moves into a cluster under load and leader kills, and back (DRILL_MB=2048)'
 	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
 	@echo 'make prove   full disks, power loss, overload, unequal replicas, then an hour of histories under faults (PROVE="--help")'
+	@echo 'make stress  huge collections and values, failover times, and half an hour of full load'
 	@echo 'make simulate  a simulated cluster under faults, one run for each seed (SEEDS=1000 SIMULATE="--help")'
 	@echo 'make kubernetes  the Helm chart on a real API server, and the Compose example (needs micromamba)'
 	@echo 'make fuzz    any bytes for what takes bytes from outside, a minute each (FUZZ=3600)'
 	@echo 'make bench   performance targets, and a comparison with Redis, etcd and Kiwi (BENCH="--help", KIWI_BIN=PATH)'
 	@echo 'make build   the binary: $$CARGO_TARGET_DIR/release/raft-proxy'
-	@echo 'make install  the binary, man pages, completions and a systemd unit (PREFIX=~/.local, ROCKSDB=conda-forge)'
+	@echo 'make install  the binary, man pages, completions and a systemd unit (PREFIX=~/.local, ROCKSDB=bundled)'
 	@echo 'make dist    a tarball, a Debian package, a wheel and an OCI image in dist/; `make dist-test` tests them'
 	@echo 'make deny    licences and advisories of the dependencies (needs cargo-deny)'
 
@@ -51,27 +51,38 @@ deps-test:
 deps-bench:
 	@scripts/install-deps.sh bench
 
-# The second command compiles nothing. It records where RocksDB is, for scripts/test-env.
-build: deps-build
-	$(CARGO) build --release --locked --package raft-proxy
-	@$(CARGO) build --release --locked --package raft-proxy --quiet --message-format json | \
-	  sed -n '/"build-script-executed".*#librocksdb-sys@/s/.*"out_dir":"\([^"]*\)".*/\1/p' > $(CARGO_TARGET_DIR)/rocksdb-dir
+# `--workspace` gives the dependencies the same features as in the tests.
+build:
+	@echo '==> Step 1 of 3: installing missing build tools'
+	@scripts/install-deps.sh build
+	@echo '==> Step 2 of 3: finding a prebuilt RocksDB'
+	@scripts/test-env sh -c 'echo "RocksDB: $${ROCKSDB_LIB_DIR:-bundled}"'
+	@echo '==> Step 3 of 3: compiling raft-proxy'
+	$(CARGO) build --release --locked --workspace --bin raft-proxy
+
+# With whole-program optimization. Packages get no RocksDB from conda-forge unless ROCKSDB asks for it.
+.PHONY: build-dist
+OPTIMIZED = $(CARGO_TARGET_DIR)/dist/raft-proxy
+build-dist: deps-build
+	scripts/with-rocksdb cargo build --profile dist --locked --package raft-proxy
 
 demo: build
+	@echo '==> Starting the cluster'
 	@$(CARGO_TARGET_DIR)/release/raft-proxy demo $(DEMO)
 
 # With BINARY=PATH, these take that binary instead of building one.
 .PHONY: install uninstall dist dist-test lint-packaging
-PACKAGED = $(or $(BINARY),$(CARGO_TARGET_DIR)/release/raft-proxy)
+INSTALLED = $(or $(BINARY),$(CARGO_TARGET_DIR)/release/raft-proxy)
+PACKAGED = $(or $(BINARY),$(OPTIMIZED))
 
 install: $(if $(BINARY),,build)
 	@scripts/install-deps.sh install
-	@python3 -B packaging/install.py --binary "$(PACKAGED)" --prefix "$(PREFIX)" --destdir "$(DESTDIR)"
+	@python3 -B packaging/install.py --binary "$(INSTALLED)" --prefix "$(PREFIX)" --destdir "$(DESTDIR)"
 
 uninstall:
 	@python3 -B packaging/install.py --remove --prefix "$(PREFIX)" --destdir "$(DESTDIR)"
 
-dist: $(if $(BINARY),,build)
+dist: $(if $(BINARY),,build-dist)
 	@scripts/install-deps.sh dist
 	@python3 -B packaging/dist.py "$(PACKAGED)" "$(DIST)"
 
@@ -128,7 +139,7 @@ lint-console: console-tools
 
 test-console: console-tools
 	@scripts/install-deps.sh console
-	$(TEST_CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in
+	$(CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in
 	BIN_DIR=$(CARGO_TARGET_DIR)/release node --test tests/console/browser.test.mjs
 
 lint: python node
@@ -138,13 +149,18 @@ lint: python node
 	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues tests/tests/interop/commands tests/apps/redis_py_json.py
 	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues node_redis_json.cjs
 	rubocop --lint --disable-pending-cops --cache false tests/apps/queues
-	$(TEST_CARGO) clippy --profile bench --locked --workspace --all-targets -- --deny warnings
-	RUSTDOCFLAGS='--deny warnings' $(TEST_CARGO) doc --profile bench --locked --workspace --no-deps --document-private-items
+	$(CARGO) clippy --profile bench --locked --workspace --all-targets -- --deny warnings
+	RUSTDOCFLAGS='--deny warnings' $(CARGO) doc --profile bench --locked --workspace --no-deps --document-private-items
 
-# The tests start the product's own binary, with its assertions and openraft's on. `make build` makes it anew without.
+# The tests start the product's own binary, with its assertions and openraft's on. `make build` replaces it again.
 unit: python node servers
 	$(RUN_TESTS) $(TESTS)
-	$(TEST_CARGO) test --profile bench --locked --workspace --doc
+	$(CARGO) test --profile bench --locked --workspace --doc
+
+# The unit tests of the commands alone. They need neither RocksDB nor Raft, and are recompiled incrementally.
+.PHONY: test-commands
+test-commands: deps-test
+	CARGO_INCREMENTAL=1 $(CARGO) nextest run --cargo-profile bench --locked --package adapter-commands $(TESTS)
 
 # The walk-throughs use the binary that `unit` has built.
 test: lint unit
@@ -165,8 +181,8 @@ drill: export DRILL_MAX_PAUSE_MS ?= 2000
 drill: export ENGINES ?= embedded
 drill: build servers
 	@cp $(CARGO_TARGET_DIR)/release/raft-proxy $(CARGO_TARGET_DIR)/drill-raft-proxy
-	$(TEST_CARGO) build --profile bench --locked --workspace --bin kiwi-stand-in
-	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/drill-raft-proxy $(TEST_CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
+	$(CARGO) build --profile bench --locked --workspace --bin kiwi-stand-in
+	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/drill-raft-proxy $(CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
 
 # Scheduled backups against a SeaweedFS that the tests start on loopback. Installing it needs micromamba.
 SEAWEEDFS ?= $(HOME)/.cache/kiwi-raft/seaweedfs
@@ -177,14 +193,17 @@ test-s3: deps-test
 	$(RUN_TESTS) --run-ignored all -E 'test(/^backup::scheduled::s3::/)'
 
 # LARGE_FIELDS=1000000 ENGINES=embedded tries it out; with KIWI_BIN it goes through a real Kiwi too.
-proof: deps-test
-	$(TEST_CARGO) test --profile bench --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 \
+stress: deps-test
+	$(CARGO) test --profile bench --locked --workspace --test replication -- --ignored --nocapture --test-threads 1 \
 	  large:: large_values:: endurance:: hung_leader::
+
+# The name in release 0.2.0.
+proof: stress
 
 # Leaves seed, journal, histories and logs in a directory, and says how to run it again. As root it can do more.
 # Without PROVE, the long forms of four tests come first, for PROVE_SECONDS each.
 prove: $(if $(PROVE),,prove-faults) deps-test
-	$(TEST_CARGO) build --profile bench --locked --package raft-proxy --package tests --bin raft-proxy --bin kiwi-stand-in --bin prove
+	$(CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin raft-proxy-redb --bin kiwi-stand-in --bin prove
 	$(CARGO_TARGET_DIR)/release/prove $(PROVE)
 
 .PHONY: prove-faults
@@ -195,7 +214,7 @@ prove-faults: servers
 # Prints the command that replays each seed that fails.
 .PHONY: simulate
 simulate: deps-test
-	$(TEST_CARGO) build --profile bench --locked --workspace --bin simulate
+	$(CARGO) build --profile bench --locked --workspace --bin simulate
 	$(CARGO_TARGET_DIR)/release/simulate $(if $(SEEDS),--seeds $(SEEDS)) $(SIMULATE)
 
 # The crates of this repository are compiled once more, with counters; RocksDB is not. What was found is in the directory
@@ -212,10 +231,11 @@ fuzz: deps-build
 	done
 
 # Without BENCH, the engine's targets and then the comparison with other systems.
-bench: export RAFT_PROXY_BIN ?= $(CARGO_TARGET_DIR)/release/raft-proxy
+bench: export RAFT_PROXY_BIN ?= $(OPTIMIZED)
+bench: export ROCKSDB ?= auto
 bench: export NODE_PATH = $(NODE_ENV_DIR)/node_modules
-bench: build deps-bench node
-	$(CARGO) build --release --locked --package tests --bin bench --bin kiwi-stand-in
+bench: build-dist deps-bench node
+	$(CARGO) build --release --locked --workspace --bin bench --bin kiwi-stand-in
 	$(if $(BENCH),,$(CARGO_TARGET_DIR)/release/bench --targets all)
 	$(CARGO_TARGET_DIR)/release/bench $(BENCH)
 
@@ -227,7 +247,7 @@ kubernetes:
 	@scripts/install-deps.sh kubernetes
 	@[ -x $(KUBERNETES_TOOLS)/bin/helm ] || micromamba create --yes --quiet --prefix $(KUBERNETES_TOOLS) \
 	  --override-channels --channel conda-forge kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34 etcd docker-compose
-	$(if $(RAFT_PROXY_BIN),,$(TEST_CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in)
+	$(if $(RAFT_PROXY_BIN),,$(CARGO) build --profile bench --locked --workspace --bin raft-proxy --bin kiwi-stand-in)
 	$(if $(filter 0,$(shell id -u)),,sudo) env TOOLS=$(KUBERNETES_TOOLS)/bin \
 	  RAFT_PROXY_BIN=$(or $(RAFT_PROXY_BIN),$(CARGO_TARGET_DIR)/release/raft-proxy) \
 	  KIWI_BIN=$(or $(KIWI_BIN),$(CARGO_TARGET_DIR)/release/kiwi-stand-in) tests/kubernetes/run $(TESTS)

@@ -163,8 +163,9 @@ class FromSource(MachineTest):
         """Installs the last commit. `CARGO_INSTALL_FLAGS` can select a profile that is already compiled."""
         self.copy_host()
         source: list[str | Path] = ["--git", CHECKOUT.as_uri(), "--rev", run("git", "rev-parse", "HEAD")]
-        # With the checkout's compiler flags, Cargo reuses the dependencies of `make build`.
-        flags = ["--config", str(CHECKOUT / ".cargo/config.toml"), *shlex.split(os.getenv("CARGO_INSTALL_FLAGS", ""))]
+        # With the checkout's compiler flags, Cargo reuses the dependencies of `make dist`.
+        flags = ["--config", str(CHECKOUT / ".cargo/config.toml")]
+        flags += shlex.split(os.getenv("CARGO_INSTALL_FLAGS", "--profile dist"))
         root = self.path("/opt/cargo")
         install: list[str | Path] = ["cargo", "install", "--locked", *source, "--root", root, *flags, "raft-proxy"]
         run(CHECKOUT / "scripts/with-rocksdb", *install, cwd=self.scratch, timeout=None)

@@ -46,6 +46,21 @@ class RocksDb(unittest.TestCase):
         self.assertEqual(status, 0)
         self.assertRegex(output, f"is 7.8.3, but raft-proxy needs {REQUIRED}.*\nbundled$")
 
+    def test_auto_prefers_a_prebuilt_library_and_reports_the_fallback(self) -> None:
+        installer = self.scratch / "bin/micromamba"
+        installer.parent.mkdir()
+        installer.write_text("#!/bin/sh\nexit 1\n")
+        installer.chmod(0o755)
+        auto = {"ROCKSDB": "auto", "HOME": str(self.scratch), "PATH": f"{installer.parent}:{os.environ['PATH']}"}
+        self.assertEqual(self.select(**auto, PKG_CONFIG_PATH=self.matching / "pkgconfig"), (0, str(self.matching)))
+        status, output = self.select(**auto)
+        self.assertEqual(status, 0)
+        self.assertRegex(output, "could not be installed from conda-forge: using the bundled one.*\nbundled$")
+        cached = self.scratch / ".cache/kiwi-raft/rocksdb"
+        cached.parent.mkdir(parents=True)
+        cached.symlink_to(self.matching.parent)
+        self.assertEqual(self.select(**auto), (0, str(self.matching)))
+
     def test_a_named_library_must_match(self) -> None:
         for directory in [self.matching, self.matching.parent]:
             self.assertEqual(self.select(ROCKSDB=directory), (0, str(self.matching)))
