@@ -122,7 +122,13 @@ fn launch(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, usize) {
 
 /// Starts nodes on the embedded engine. The returned system targets the leader and counts the CPU of all nodes.
 pub(crate) fn nodes(count: usize, settings: &[(&str, &str)]) -> (Cluster, System) {
-    let (cluster, leader) = lead(Cluster::prepare_beside_others(&vec![Engine::Embedded; count], settings));
+    nodes_of(&Engine::Embedded.program(), count, settings)
+}
+
+fn nodes_of(program: &Path, count: usize, settings: &[(&str, &str)]) -> (Cluster, System) {
+    let mut cluster = Cluster::prepare_beside_others(&vec![Engine::Embedded; count], settings);
+    cluster.nodes.iter_mut().for_each(|node| node.program = Some(program.to_owned()));
+    let (cluster, leader) = lead(cluster);
     let name = format!("raft-proxy ×{count}, leader");
     let target = Target::Resp(cluster.nodes[leader].port);
     let pids = (0..count).map(|index| cluster.pid(index)).collect();
@@ -203,6 +209,14 @@ impl Systems {
         systems.systems.push(system);
         systems.clusters.push(cluster);
         systems.start_redis();
+        systems
+    }
+
+    /// Starts three nodes of another binary, and then three of this one.
+    pub(crate) fn beside_baseline(program: &Path, settings: &[(&str, &str)]) -> Self {
+        let mut systems = Self::default();
+        (systems.clusters, systems.systems) =
+            [nodes_of(program, 3, settings), nodes(3, settings)].into_iter().unzip();
         systems
     }
 

@@ -3,8 +3,8 @@
 
 mod bullmq;
 mod churn;
-mod effects;
 mod large;
+mod paired;
 mod probe;
 mod rates;
 mod scaling;
@@ -35,6 +35,8 @@ enum Part {
     Rates,
     /// CPU time per write with the comparison of effects, relative to without.
     Effects,
+    /// CPU time per command relative to the binary of --baseline.
+    Baseline,
     /// CPU time per BullMQ job relative to Redis.
     Bullmq,
     /// Disk, memory and latency with more data than memory.
@@ -56,6 +58,9 @@ pub(crate) struct Selection {
     /// Use shorter samples, fewer rounds and less data
     #[arg(long, requires = "targets")]
     short: bool,
+    /// baseline: the raft-proxy to compare with
+    #[arg(long, requires = "targets", required_if_eq("targets", "baseline"))]
+    baseline: Option<std::path::PathBuf>,
     /// scaling: the smaller number of elements; the larger is ten times as many
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(100..=10_000_000))]
     elements: u64,
@@ -140,7 +145,10 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
         rates::measure(&plan, &mut table, &mut others);
     }
     if is_selected(Part::Effects) {
-        effects::measure(&plan, &mut table);
+        paired::effects(&plan, &mut table);
+    }
+    if let Some(program) = &options.baseline {
+        paired::baseline(&plan, program, &mut table);
     }
     if is_selected(Part::Bullmq) {
         bullmq::measure(&plan, &mut table);
