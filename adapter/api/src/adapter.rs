@@ -253,6 +253,14 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
+    /// Verifies the files on disk, and returns [`StorageError::Corrupt`] if they are corrupt. Runs periodically beside
+    /// writes, and should pass the size of each read to `pace`, which sleeps to limit the rate. Blocking.
+    ///
+    /// A storage with checkpoints needs no scrub of its own: the node reads a checkpoint instead.
+    fn scrub(&self, _pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+        Ok(())
+    }
+
     /// Whether the storage has hit a full disk and has not yet resumed writing.
     fn is_out_of_space(&self) -> bool {
         false

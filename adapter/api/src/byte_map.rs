@@ -83,6 +83,12 @@ pub trait ByteMap: Send + Sync + 'static {
     fn disk_bytes(&self) -> Option<u64> {
         None
     }
+
+    /// Verifies the files on disk, and returns [`StorageError::Corrupt`] if they are corrupt. Runs periodically beside
+    /// writes, and should pass the size of each read to `pace`, which sleeps to limit the rate.
+    fn scrub(&self, _pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+        Ok(())
+    }
 }
 
 /// An immutable view of a [`ByteMap`]. It may live as long as a snapshot transfer takes.

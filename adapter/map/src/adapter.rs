@@ -276,6 +276,10 @@ impl Adapter for MapAdapter {
         lock(&self.corruption).clone()
     }
 
+    fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+        self.map.scrub(pace)
+    }
+
     fn health(&self) -> Health {
         let bytes = self.map.disk_bytes().unwrap_or_else(|| self.data_bytes());
         Health { ok: true, detail: format!("plug-in storage ({})", self.name), bytes }

@@ -290,6 +290,10 @@ impl Adapter for Guarded {
         self.storage.corruption()
     }
 
+    fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+        self.storage.scrub(pace)
+    }
+
     fn data_bytes(&self) -> u64 {
         self.storage.data_bytes()
     }

@@ -83,6 +83,11 @@ impl Snapshot for RecordedSnapshot {
 
 #[async_trait]
 impl Adapter for RecordingAdapter {
+    fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+        pace(4096);
+        Err(StorageError::Corrupt("page 7".to_owned()))
+    }
+
     fn applied(&self) -> Applied {
         Applied { position: self.position(), now_ms: 0 }
     }
@@ -484,4 +489,15 @@ async fn no_snapshot_is_taken_between_the_chunks_of_an_upload() {
     machine.apply([Entry { log_id: id(50), ..last }]).await.unwrap();
     let built = building.await.unwrap().unwrap();
     assert_eq!(built.meta.last_log_id, Some(id(50)));
+}
+
+#[tokio::test]
+async fn a_storage_without_checkpoints_scrubs_itself() {
+    let (directory, mut paced) = (tempfile::tempdir().unwrap(), 0);
+    let machine =
+        KiwiStateMachine::open(Arc::<RecordingAdapter>::default(), directory.path(), "ours", empty_log())
+            .await
+            .unwrap();
+    assert!(machine.keeper().verify_storage(|bytes| paced += bytes).unwrap().contains("page 7"));
+    assert_eq!(paced, 4096);
 }

@@ -26,14 +26,14 @@ impl SnapshotStore {
             .and_then(|stream| survey(Paced(stream, pace)));
         // A snapshot that was replaced during the read may have lost its files.
         let is_newest = self.shared.files.newest().is_some_and(|(_, newest)| newest.path == snapshot.path);
-        corrupt(read.err().filter(|_| is_newest)?, &snapshot.path)
+        corrupt(read.err().filter(|_| is_newest)?, Some(&snapshot.path))
     }
 
-    /// Reads the embedded engine's files and describes any corruption. Uses a checkpoint to bypass the engine's caches.
+    /// Reads the storage's files and describes any corruption. Prefers a checkpoint, which bypasses the storage's caches.
     /// Blocking.
-    pub(crate) fn verify_storage(&self, pace: impl FnMut(usize)) -> Option<String> {
+    pub(crate) fn verify_storage(&self, mut pace: impl FnMut(usize)) -> Option<String> {
         if !self.shared.can_checkpoint {
-            return None;
+            return corrupt(self.shared.adapter.scrub(&mut pace).err()?, None);
         }
         let copy = self.shared.files.unfinished_checkpoint();
         let read = self.shared.adapter.checkpoint(&copy.path).and_then(|_| {
@@ -41,15 +41,15 @@ impl SnapshotStore {
                 .and_then(|()| checkpoints::stream(&copy.path));
             survey(Paced(stream.map_err(StorageError::engine("open a checkpoint"))?, pace))
         });
-        corrupt(read.err()?, &copy.path)
+        corrupt(read.err()?, None)
     }
 }
 
 /// Returns the error's message if it indicates corruption rather than a transient read failure.
-fn corrupt(error: StorageError, path: &Path) -> Option<String> {
+fn corrupt(error: StorageError, snapshot: Option<&Path>) -> Option<String> {
     let text = error.to_string();
     // The stream of a checkpoint is generated, so only the engine can find it corrupt.
-    let is_file = !files::is_checkpoint(path) && path.is_file();
+    let is_file = snapshot.is_some_and(|path| !files::is_checkpoint(path) && path.is_file());
     if matches!(error, StorageError::Corrupt(_)) || is_file && matches!(error, StorageError::Malformed { .. })
     {
         return Some(text);

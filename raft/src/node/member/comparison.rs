@@ -39,7 +39,7 @@ use crate::state_machine::history::History;
 use crate::types::NodeId;
 
 /// The longest that an answer is waited for.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest pause between two comparisons, whatever the health interval is.
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
 const LAST_PASS: &str = "raft_proxy_last_comparison_time_seconds";
@@ -177,7 +177,8 @@ impl Comparison {
         members: impl IntoIterator<Item = NodeId>,
         query: Query,
     ) -> BTreeMap<NodeId, T> {
-        ask(&self.replica.leadership, members, &Request::Effects(SCHEME.to_owned(), query), PATIENCE).await
+        ask(&self.replica.leadership, members, &Request::Effects(SCHEME.to_owned(), query), REPLY_TIMEOUT)
+            .await
     }
 
     /// The verdicts on what scripts have written, and on the applied entries.
@@ -190,7 +191,7 @@ impl Comparison {
         }
         let (indices, entries) = (self.digests.to_compare(), self.history.to_compare());
         let voters: BTreeSet<NodeId> = self.replica.leadership.voters().iter().flatten().copied().collect();
-        let (body, deadline) = (wire::encode(&(&indices, &entries)), Instant::now() + PATIENCE);
+        let (body, deadline) = (wire::encode(&(&indices, &entries)), Instant::now() + REPLY_TIMEOUT);
         let mut asking = JoinSet::new();
         for id in voters.iter().copied().filter(|id| *id != self.replica.id) {
             let (pool, body) = (self.replica.leadership.peer(id), body.clone());
