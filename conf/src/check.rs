@@ -403,4 +403,44 @@ members = ["1=a:16400", "2=b:16400", "3=c:16400"]
         let loaded = load(Some((Path::new("c"), "[cluster]\nenabled = false\n")), |_| None, &[]).unwrap();
         assert!(!loaded.config.cluster.enabled);
     }
+
+    #[test]
+    fn member_lists_around_the_limit() {
+        use super::MAX_MEMBERS;
+        for count in MAX_MEMBERS - 1..=MAX_MEMBERS + 1 {
+            let members: Vec<_> = (1..=count).map(|id| format!("{id}=n{id}:1")).collect();
+            let seeds: Vec<_> = (1..=count).map(|id| format!("n{id}:1")).collect();
+            for lines in [
+                format!("members = {members:?}\n[node]\nid = 1"),
+                format!("join = {seeds:?}"),
+                format!("join = [\"nodes:1\"]\nsize = {count}"),
+            ] {
+                let text = format!("[cluster]\nsecret = \"0123456789abcdef\"\n{lines}");
+                let loaded = load(Some((Path::new("c"), &text)), |_| None, &[]);
+                assert_eq!(loaded.is_ok(), count <= MAX_MEMBERS, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn lengths_and_timeouts_around_their_limits() {
+        let text: fn(usize) -> String = |length| "x".repeat(length);
+        let millis: fn(usize) -> String = |ms| format!("{ms}ms");
+        let bounded: fn(usize) -> String = |ms| format!("bounded {ms}ms");
+        let raft = crate::Raft::default();
+        let [heartbeat, election, staleness] =
+            [raft.heartbeat_interval, raft.election_timeout_min, crate::consistency::MAX_STALENESS]
+                .map(|time| time.as_millis() as usize);
+        for (name, value, limit, expected) in [
+            ("cluster.id", text, 64, [true, true, false]),
+            ("cluster.secret", text, 16, [false, true, true]),
+            ("cluster.secret", text, 256, [true, true, false]),
+            ("raft.election_timeout_min", millis, 2 * heartbeat, [false, true, true]),
+            ("raft.election_timeout_max", millis, election, [false, false, true]),
+            ("raft.consistency", bounded, staleness, [true, true, false]),
+        ] {
+            let is_valid = |n| load(None, |_| None, &[(name.to_owned(), value(n))]).is_ok();
+            assert_eq!([limit - 1, limit, limit + 1].map(is_valid), expected, "{name}");
+        }
+    }
 }

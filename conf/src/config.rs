@@ -485,6 +485,9 @@ impl ClusterConfig {
     }
 }
 
+/// The highest node id. Higher ones are not exact in the JSON of many clients.
+pub const MAX_NODE_ID: u64 = 1 << 53;
+
 #[cfg(test)]
 mod tests {
     use super::*;

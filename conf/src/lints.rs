@@ -133,4 +133,12 @@ mod tests {
         }
         assert!(load("").change(by_name("raft.remove_dead_after").unwrap(), "3600").is_err());
     }
+
+    #[test]
+    fn unitless_removal_times_around_the_ambiguity_limit() {
+        let limit = UNAMBIGUOUS_REMOVAL.as_millis();
+        let read =
+            |ms| load(&format!("[raft]\nremove_dead_after = {ms}")).config.raft.remove_dead_after.as_millis();
+        assert_eq!([limit - 1, limit, limit + 1].map(read), [0, limit, limit + 1]);
+    }
 }

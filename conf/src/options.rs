@@ -174,7 +174,7 @@ pub static OPTIONS: &[ConfigOption] = &[
     option!("node" "id", "number", "1 to 2^53; 0 to be assigned one when joining a cluster", Bare,
         "The node's id. It is never reused, even after the node is removed.",
         |c| c.node.id.to_string(),
-        |c, t| put(&mut c.node.id, value::number(t, 0..=1 << 53))),
+        |c, t| put(&mut c.node.id, value::number(t, 0..=crate::MAX_NODE_ID))),
     option!("node" "data_dir", "path", "any directory", Text,
         "The directory of the Raft log, the snapshots, the identity and the embedded storage.",
         |c| c.node.data_dir.display().to_string(),

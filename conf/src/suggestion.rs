@@ -26,3 +26,18 @@ fn distance(a: &str, b: &str) -> usize {
     }
     row[b.len()]
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn suggestions_around_the_maximum_edit_distance() {
+        let suggests = |name, known| unknown("key", name, [known].into_iter()).contains("did you mean");
+        assert_eq!(
+            ["abcdefXX", "abcdeXXX", "abcdXXXX"].map(|name| suggests(name, "abcdefgh")),
+            [true, true, false]
+        );
+        assert_eq!(["abcX", "abXX", "aXXX"].map(|name| suggests(name, "abcd")), [true, true, false]);
+    }
+}

@@ -41,3 +41,20 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
         io::Error::new(ErrorKind::InvalidData, "the file is not valid UTF-16; save it as UTF-8")
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_sizes_around_the_limit() -> io::Result<()> {
+        let path = Path::new("Cargo.toml");
+        let size = path.metadata()?.len();
+        let length = |limit| read(path, limit).map(|bytes| bytes.len() as u64).map_err(|error| error.kind());
+        assert_eq!(
+            [size - 1, size, size + 1].map(length),
+            [Err(ErrorKind::FileTooLarge), Ok(size), Ok(size)]
+        );
+        Ok(())
+    }
+}

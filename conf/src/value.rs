@@ -295,4 +295,36 @@ mod tests {
         }
         assert_eq!(members("1=a:1, 2=[::1]:2").unwrap().len(), 2);
     }
+
+    #[test]
+    fn percentile_counts_around_the_limit() {
+        for count in MAX_PERCENTILES - 1..=MAX_PERCENTILES + 1 {
+            assert_eq!(percentiles(&"50 ".repeat(count)).is_ok(), count <= MAX_PERCENTILES);
+        }
+    }
+
+    #[test]
+    fn option_values_around_both_ends_of_their_documented_range() {
+        let mut checked = 0;
+        for option in crate::options::OPTIONS {
+            let (units, suffix) = match option.unit {
+                "duration" => (DURATIONS, "ms"),
+                "size" | "number" | "percent" => (SIZES, ""),
+                _ => continue,
+            };
+            let (min, max) = option.range.split(';').next().unwrap().split_once(" to ").unwrap();
+            // Skips the ranges that are written as powers of two.
+            let (Some(min), Some(max)) = (scaled(min, units), scaled(max, units)) else { continue };
+            let (min, max) = (i128::from(min), i128::from(max));
+            for n in [min - 1, min, min + 1, max - 1, max, max + 1] {
+                let mut config = crate::ClusterConfig::default();
+                let stored = (option.set)(&mut config, &format!("{n}{suffix}"))
+                    .ok()
+                    .map(|()| i128::from(scaled(&(option.get)(&config), units).unwrap()));
+                assert_eq!(stored, (min..=max).contains(&n).then_some(n), "{}", option.name());
+            }
+            checked += 1;
+        }
+        assert!(checked >= 60, "{checked}");
+    }
 }

@@ -213,4 +213,17 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn frame_lengths_around_the_minimum() {
+        let decode = |length: usize| {
+            let mut out = BytesMut::new();
+            frame(LogId::default(), BLANK, &vec![0; length.saturating_sub(HEADER + CRC)], &mut out);
+            out[..LENGTH].copy_from_slice(&(length as u32).to_le_bytes());
+            decode_entry(&mut out.freeze())
+        };
+        assert_eq!(decode(HEADER + CRC - 1), Err(CodecError::Length(HEADER + CRC - 1)));
+        assert!(decode(HEADER + CRC).is_ok());
+        assert!(matches!(decode(HEADER + CRC + 1), Err(CodecError::Body(_))));
+    }
 }

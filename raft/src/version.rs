@@ -50,3 +50,17 @@ pub fn check(found: u16) -> Result<(), TooNew> {
     let newest = newest();
     if found <= newest { Ok(()) } else { Err(TooNew { found, newest }) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cluster_versions_around_the_newest() {
+        let newest = newest();
+        assert_eq!(
+            [newest - 1, newest, newest + 1].map(check),
+            [Ok(()), Ok(()), Err(TooNew { found: newest + 1, newest })]
+        );
+    }
+}

@@ -40,3 +40,11 @@ fn reserve_block() -> Range<u16> {
     }
     panic!("no free port");
 }
+
+/// A loopback address that neither accepts nor refuses connections, because its backlog is full, and its sockets.
+pub fn black_hole() -> (String, impl Sized) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    socket2::SockRef::from(&listener).listen(0).unwrap();
+    let address = listener.local_addr().unwrap();
+    (address.to_string(), (std::net::TcpStream::connect(address).unwrap(), listener))
+}

@@ -151,3 +151,20 @@ fn malformed(path: &Path, error: &pem::Error) -> TlsError {
 fn wrong(path: &Path, reason: &str) -> TlsError {
     TlsError::Content { path: path.to_owned(), reason: reason.to_owned() }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_read_up_to_the_size_limit() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        // A DER prefix ends the parsing right after the read.
+        fs::write(file.path(), [0x30, 0x82]).unwrap();
+        for size in MAX_BYTES - 1..=MAX_BYTES + 1 {
+            file.as_file().set_len(size).unwrap();
+            let error = read(file.path()).unwrap_err().to_string();
+            assert!(error.contains(if size > MAX_BYTES { "is larger than" } else { "is DER" }), "{error}");
+        }
+    }
+}

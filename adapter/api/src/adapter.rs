@@ -50,7 +50,7 @@ pub struct ReadOutcome {
     /// The reply.
     pub reply: Reply,
     /// Keys that the read skipped because they have expired by the reader's clock, though the log has not removed
-    /// them yet. A linearizable read has them removed through the log before it answers.
+    /// them yet. A linearizable read has them removed through the log before it replies.
     pub expired: Vec<DatabaseKey>,
     /// The read's keyspace hits and misses.
     pub lookups: Lookups,

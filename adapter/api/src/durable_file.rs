@@ -120,3 +120,18 @@ impl Write for LargeFile {
 // Paths of earlier releases.
 #[doc(hidden)]
 pub use self::TEMP_EXTENSION as UNFINISHED;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writeback_starts_at_its_threshold() {
+        let (file, every) = (tempfile::tempfile().unwrap(), WriteBack::EVERY);
+        for (written, started) in [(every - 1, 0), (every, every), (every + 1, every + 1)] {
+            let mut write_back = WriteBack::behind(7);
+            write_back.reached(&file, 7 + written);
+            assert_eq!(write_back.begun, 7 + started);
+        }
+    }
+}

@@ -289,3 +289,33 @@ fn put_header(out: &mut Vec<u8>, kind: u8, length: usize) {
     out.extend_from_slice(itoa::Buffer::new().format(length).as_bytes());
     out.extend_from_slice(b"\r\n");
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn commands(effects: Effects) -> Vec<Vec<Bytes>> {
+        let encoded = effects.finish().unwrap();
+        // The first command is a `SELECT`.
+        adapter_formats::aof::Commands::new(&encoded.bytes()[..]).skip(1).map(Result::unwrap).collect()
+    }
+
+    #[test]
+    fn a_merged_command_is_split_above_the_argument_limit() {
+        for count in MAX_ARGUMENTS - 1..=MAX_ARGUMENTS + 1 {
+            let mut effects = Effects::without_transactions(usize::MAX);
+            (0..count).for_each(|_| effects.extend(0, "RPUSH", b"l", &[b"e"]));
+            let sizes: Vec<usize> = commands(effects).iter().map(|command| command.len() - 2).collect();
+            assert_eq!(sizes, if count > MAX_ARGUMENTS { vec![MAX_ARGUMENTS, 1] } else { vec![count] });
+        }
+    }
+
+    #[test]
+    fn a_field_deadline_is_clamped_to_the_latest_that_redis_accepts() {
+        for time in LATEST_FIELD_DEADLINE - 1..=LATEST_FIELD_DEADLINE + 1 {
+            let mut effects = Effects::without_transactions(usize::MAX);
+            effects.set_field_deadline(0, b"h", b"f", Some(time));
+            assert_eq!(commands(effects)[0][2], time.min(LATEST_FIELD_DEADLINE).to_string());
+        }
+    }
+}

@@ -11,7 +11,7 @@ use crate::{Reply, number};
 
 /// The maximum nesting of a script's reply. Redis allows a few thousand levels, until Lua's stack is full, but code
 /// that traverses a reply uses native stack for each level.
-const MAX_DEPTH: usize = 300;
+pub(crate) const MAX_DEPTH: usize = 300;
 /// The fixed cost of converting a value, and the extra cost of a table, which is probed for special fields.
 const VALUE: u64 = 20;
 const TABLE: u64 = 200;

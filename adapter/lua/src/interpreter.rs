@@ -488,3 +488,21 @@ impl Host for Silent {
 
     fn log(&mut self, _: LogLevel, _: &[u8]) {}
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_code_cache_evicts_above_its_byte_limit() {
+        for (total, cached) in [(MAX_SOURCES - 1, 2), (MAX_SOURCES, 2), (MAX_SOURCES + 1, 1)] {
+            let mut interpreter = Interpreter::new(Limits::default()).unwrap();
+            let sources = ["return 1", "return 2"];
+            interpreter.warm().unwrap().sources = total - sources.concat().len();
+            for source in sources {
+                interpreter.compile(&Script::parse(source.into()).unwrap()).unwrap();
+            }
+            assert_eq!(interpreter.warm().unwrap().chunks.len(), cached);
+        }
+    }
+}

@@ -13,9 +13,9 @@ type Results = mlua::Result<MultiValue>;
 /// The fixed cost of encoding a value, in instructions.
 const VALUE: u64 = 40;
 /// Input bytes escaped between checks of the output size. Escaping expands them at most sixfold.
-const PART: usize = 64 << 10;
+pub(crate) const PART: usize = 64 << 10;
 /// A hard nesting limit that settings cannot raise. Lua's stack would hold only a little more.
-const MAX_DEPTH: i32 = 1000;
+pub(crate) const MAX_DEPTH: i32 = 1000;
 
 pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
     ("encode", encode),

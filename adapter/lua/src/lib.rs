@@ -37,6 +37,8 @@ mod sandbox;
 mod script;
 mod tables;
 mod text;
+#[cfg(test)]
+mod thresholds;
 
 pub use adapter_api::Reply;
 pub use api::Api;

@@ -12,11 +12,11 @@ pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] =
     &[("pack", pack), ("unpack", unpack), ("unpack_one", unpack_one), ("unpack_limit", unpack_limit)];
 
 /// Tables nested deeper than this are packed as nil.
-const MAX_NESTING: usize = 16;
+pub(crate) const MAX_NESTING: usize = 16;
 /// The limit on return values of one call, set by the size of Lua's stack.
-const MAX_RESULTS: usize = 7900;
+pub(crate) const MAX_RESULTS: usize = 7900;
 /// The maximum nesting when unpacking, which recurses on the native stack.
-const MAX_DEPTH: usize = 200;
+pub(crate) const MAX_DEPTH: usize = 200;
 
 /// The module's constants.
 pub(crate) fn describe(module: &Table) -> mlua::Result<()> {

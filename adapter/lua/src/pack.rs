@@ -13,7 +13,7 @@ pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] =
 /// Bytes of the widest integer.
 const MAX_INTEGER: usize = 32;
 /// The limit on return values of one call, set by the size of Lua's stack.
-const MAX_RESULTS: usize = 7900;
+pub(crate) const MAX_RESULTS: usize = 7900;
 
 /// A format that is being read, and what its control characters have set.
 struct Format<'a> {

@@ -5,11 +5,11 @@ use crate::run::Run;
 /// Captures in one pattern.
 const MAX_CAPTURES: usize = 32;
 /// The maximum backtracking depth. Each level uses native stack.
-const MAX_DEPTH: usize = 400;
+pub(crate) const MAX_DEPTH: usize = 400;
 /// What a step costs, in instructions.
 const STEP: u64 = 3;
 /// Steps between two charges.
-const BATCH: u32 = 1024;
+pub(crate) const BATCH: u32 = 1024;
 
 /// Why a pattern cannot be matched.
 #[derive(Debug)]

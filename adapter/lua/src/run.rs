@@ -21,7 +21,7 @@ const BYTES_PER_INSTRUCTION: u64 = 16;
 const BYTES_CONCATENATED: u64 = 32;
 
 /// Comparisons are metered once a run has a string of this length.
-const LONG_STRING: usize = 1024;
+pub(crate) const LONG_STRING: usize = 1024;
 
 /// Legacy prices do not count the bytes that an instruction copies or compares. Instead, the cost of every instruction
 /// rises by one per this many bytes of the longest string.
@@ -37,14 +37,14 @@ const BYTES_COLLECTED: u64 = 4;
 const METATABLE: u64 = 100;
 
 /// The maximum preallocated capacity of a list.
-const MAX_RESERVED: usize = 1 << 14;
+pub(crate) const MAX_RESERVED: usize = 1 << 14;
 
 /// The limit on bytes passed to commands and `redis.log`, as a multiple of the memory limit.
-const MAX_SENT_FACTOR: usize = 4;
+pub(crate) const MAX_SENT_FACTOR: usize = 4;
 
 /// The limit on nested calls from native code into Lua. Lua's own limit neither spans coroutines nor accounts for the
 /// size of Rust's frames.
-const MAX_NESTING: u32 = 120;
+pub(crate) const MAX_NESTING: u32 = 120;
 
 /// Why a run was terminated. Scripts cannot catch this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -81,7 +81,7 @@ impl Sandbox {
 }
 
 /// The native stack weight of a library function that calls back into the script. A coroutine weighs 1.
-const GUARDED: u32 = 4;
+pub(crate) const GUARDED: u32 = 4;
 /// Lua's message for excessive nesting.
 const C_STACK_OVERFLOW: &str = "C stack overflow";
 

@@ -83,7 +83,7 @@ impl Script {
 const MAX_SOURCE: usize = 1 << 20;
 /// Keywords that compile to a jump. Lua takes quadratic time for a chain of them, and compilation is not metered.
 const JUMPS: &[&[u8]] = &[b"and", b"or", b"elseif", b"break"];
-const MAX_JUMPS: usize = 20_000;
+pub(crate) const MAX_JUMPS: usize = 20_000;
 
 /// Rejects a source that would take too long to compile.
 pub(crate) fn check_source(source: &[u8]) -> Result<(), Reply> {

@@ -3,8 +3,9 @@
 use adapter::Keyspace;
 use adapter::keyspace::KeyspaceMut;
 use adapter::memory::MemoryKeyspace;
-use adapter::snapshot::digest_keyspace;
-use adapter::snapshot::{MAX_SLICE_KEYS, MAX_SLICE_WEIGHT, Slice, SliceStart};
+use adapter::snapshot::{
+    MAX_NAME_BYTES, MAX_SLICE_KEYS, MAX_SLICE_WEIGHT, Slice, SliceStart, digest_keyspace,
+};
 
 /// The number of keys in each slice, after checking that the slices add up to the whole content.
 fn lengths(keys: usize, value_bytes: u64) -> Vec<usize> {
@@ -30,4 +31,16 @@ fn slices_cover_every_key_once_on_both_sides_of_their_limits() {
     assert_eq!(lengths(2, MAX_SLICE_WEIGHT - 1), [2]);
     assert_eq!(lengths(2, MAX_SLICE_WEIGHT), [1, 1]);
     assert_eq!(lengths(2, MAX_SLICE_WEIGHT + 1), [1, 1]);
+}
+
+#[test]
+fn names_are_truncated_beyond_the_limit() {
+    for len in MAX_NAME_BYTES - 1..=MAX_NAME_BYTES + 1 {
+        let mut keyspace = MemoryKeyspace::new(0);
+        keyspace.string_put(&vec![1; len], b"", None).unwrap();
+        assert_eq!(
+            Slice::of(&keyspace, SliceStart::default()).unwrap().keys[0].name,
+            vec![1; len.min(MAX_NAME_BYTES)]
+        );
+    }
 }

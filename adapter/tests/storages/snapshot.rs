@@ -4,7 +4,7 @@ use adapter::error::StorageError;
 use adapter::keyspace::{End, KeyspaceMut, Kind};
 use adapter::memory::MemoryKeyspace;
 use adapter::snapshot::{
-    ContentSink, Digest, Header, Item, KeyHead, SnapshotReader, SnapshotWriter, Trailer, Version,
+    self, ContentSink, Digest, Header, Item, KeyHead, SnapshotReader, SnapshotWriter, Trailer, Version,
     digest_keyspace, load_into, walk,
 };
 use adapter::{Applied, Position};
@@ -110,7 +110,7 @@ fn a_block_lost_or_moved_is_malformed() {
     keyspace.string_put(b"big", &noise, None).unwrap();
     let (stream, _) = dump(&keyspace);
     assert_eq!(digest_keyspace(&load(&stream).unwrap().0).unwrap(), digest_keyspace(&keyspace).unwrap());
-    let prefix = adapter::snapshot::PREFIX + 8 + 8 + 4 + 4 + 4 + 7 + 4;
+    let prefix = snapshot::PREFIX + 8 + 8 + 4 + 4 + 4 + 7 + 4;
     let packed = |at: usize| 12 + u32::from_le_bytes(stream[at + 4..at + 8].try_into().unwrap()) as usize;
     let second = prefix + packed(prefix);
     let third = second + packed(second);
@@ -136,10 +136,13 @@ fn malformed_records_inside_valid_blocks_are_rejected() {
     ];
     for (what, parts) in bad {
         let mut stream = Vec::new();
-        SnapshotWriter::new(&mut stream, &header()).unwrap();
-        let mut blocks = adapter::snapshot::BlockWriter::new(stream).unwrap();
+        // The records above have no revisions.
+        SnapshotWriter::new(&mut stream, &Header { version: Version::First, ..header() }).unwrap();
+        let mut blocks = snapshot::BlockWriter::new(stream).unwrap();
         blocks.put(&parts.concat()).unwrap();
-        assert_malformed(&blocks.finish().unwrap(), what);
+        let stream = blocks.finish().unwrap();
+        assert_malformed(&stream, what);
+        assert!(!load(&stream).unwrap_err().to_string().contains("before its trailer"), "{what}");
     }
 }
 
@@ -218,7 +221,7 @@ fn a_big_string_is_streamed_in_bounded_chunks() {
     loop {
         match reader.next_item().unwrap() {
             Item::Chunk(piece) => {
-                assert!(piece.len() <= adapter::snapshot::CHUNK_BYTES);
+                assert!(piece.len() <= snapshot::CHUNK_BYTES);
                 pieces += 1;
                 bytes += piece.len();
             }
@@ -240,7 +243,7 @@ proptest! {
         SnapshotWriter::new(&mut stream, &header()).unwrap();
         prop_assert!(load(&[&stream[..], &noise].concat()).is_err());
         prop_assert!(load(&noise).is_err());
-        let mut blocks = adapter::snapshot::BlockWriter::new(stream).unwrap();
+        let mut blocks = snapshot::BlockWriter::new(stream).unwrap();
         blocks.put(&noise).unwrap();
         prop_assert!(load(&blocks.finish().unwrap()).is_err());
     }
@@ -268,5 +271,51 @@ proptest! {
         let (loaded, _, _) = load(&stream).unwrap();
         prop_assert_eq!(digest_keyspace(&loaded).unwrap(), digest);
         prop_assert_eq!(dump(&loaded).0, stream);
+    }
+}
+
+#[test]
+fn the_writer_and_the_reader_agree_on_the_header_limit() {
+    for len in snapshot::MAX_HEADER - 1..=snapshot::MAX_HEADER + 1 {
+        // The index, the time and two lengths take 24 bytes.
+        let (header, mut stream) =
+            (Header { cluster_id: vec![1; len - 24].into(), ..Header::default() }, Vec::new());
+        assert_eq!(SnapshotWriter::new(&mut stream, &header).is_ok(), len <= snapshot::MAX_HEADER);
+        if len <= snapshot::MAX_HEADER {
+            assert!(snapshot::read_header(&mut &stream[..]).unwrap() == header);
+        } else {
+            let prefix = [&b"KIWISNAP"[..], &[1, 0], &(len as u32).to_le_bytes()].concat();
+            assert!(snapshot::read_header(&mut &prefix[..]).unwrap_err().to_string().contains("a header of"));
+        }
+    }
+}
+
+#[test]
+fn strings_round_trip_around_the_chunk_size() {
+    for len in snapshot::CHUNK_BYTES - 1..=snapshot::CHUNK_BYTES + 1 {
+        let mut keyspace = MemoryKeyspace::new(0);
+        keyspace.string_put(b"k", &(0..len).map(|n| (n % 251) as u8).collect::<Vec<_>>(), None).unwrap();
+        let (stream, digest) = dump(&keyspace);
+        assert_eq!(digest_keyspace(&load(&stream).unwrap().0).unwrap(), digest);
+    }
+}
+
+#[test]
+fn item_lengths_beyond_their_limits_are_rejected_before_reading() {
+    // The metadata of a string takes 18 bytes, and an empty key 4 more.
+    for (offset, limit) in [(18, snapshot::MAX_ITEM), (22, snapshot::CHUNK_BYTES)] {
+        for len in limit - 1..=limit + 1 {
+            let mut stream = Vec::new();
+            SnapshotWriter::new(&mut stream, &header()).unwrap();
+            let mut blocks = snapshot::BlockWriter::new(stream).unwrap();
+            blocks
+                .put(&[vec![1], vec![0; offset - 1], (len as u32).to_le_bytes().to_vec()].concat())
+                .unwrap();
+            let error = load(&blocks.finish().unwrap()).unwrap_err().to_string();
+            assert!(
+                error.contains(if len > limit { "the maximum is" } else { "before its trailer" }),
+                "{error}"
+            );
+        }
     }
 }

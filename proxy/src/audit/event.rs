@@ -196,4 +196,13 @@ mod tests {
         assert_eq!((&read["address"], &read["index"]), (&"10.0.0.1:5".into(), &3.into()));
         assert_eq!((&read["outcome"], &read["reason"]), (&"failed".into(), &"no\r\n".into()));
     }
+
+    #[test]
+    fn text_is_truncated_only_above_the_limit() {
+        for (length, mark) in [(MAX_TEXT - 1, ""), (MAX_TEXT, ""), (MAX_TEXT + 1, "…")] {
+            assert_eq!(truncate(&"x".repeat(length)), "x".repeat(length.min(MAX_TEXT)) + mark);
+        }
+        let start = "x".repeat(MAX_TEXT - 1);
+        assert_eq!(truncate(&format!("{start}ü")), format!("{start}…"));
+    }
 }

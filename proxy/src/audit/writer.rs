@@ -178,3 +178,31 @@ impl Thread {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::event::{Event, Kind, LogPosition, Outcome};
+
+    #[test]
+    fn records_are_written_or_reported_lost_around_the_batch_and_queue_limits() {
+        for count in (MAX_BATCH - 1..=MAX_BATCH + 2).chain(MAX_WAITING - 1..=MAX_WAITING + 1) {
+            let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+            let config = conf::Audit { max_file_bytes: 0, max_files: 1, fsync: false, file: None };
+            let file = AuditFile::open(&config, &path).unwrap();
+            let ((jobs, queue), state) = (channel(), Arc::<State>::default());
+            let writer = Writer { jobs, state: Arc::clone(&state) };
+            let event =
+                Event { kind: Kind::Change, user: "", address: None, what: "", outcome: Outcome::Done };
+            let record = Record::new(event, LogPosition::default());
+            let mut accepted: Vec<_> = (0..count).filter_map(|_| writer.add(record.clone())).collect();
+            assert_eq!(accepted.len(), count.min(MAX_WAITING));
+            drop(writer);
+            Thread { file, queue, state, repeats: Repeats::default(), complained: None }.run();
+            assert!(accepted.iter_mut().all(|written| written.try_recv().is_ok()));
+            let text = std::fs::read_to_string(&path).unwrap();
+            assert_eq!(text.matches("\"change\"").count(), accepted.len());
+            assert_eq!(text.contains("\"times\":1}"), count > MAX_WAITING);
+        }
+    }
+}

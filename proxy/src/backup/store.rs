@@ -242,3 +242,39 @@ impl Read for Download {
         Ok(count)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn store_in(directory: &tempfile::TempDir) -> Arc<Store> {
+        let destination = directory.path().display().to_string();
+        let config = Backup { destination, ..conf::ClusterConfig::default().backup };
+        Arc::new(Store::new(&config).unwrap().start().unwrap())
+    }
+
+    #[test]
+    fn an_upload_round_trips_around_the_part_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let (store, content) = (store_in(&directory), b"1234567".repeat(PART_BYTES / 7 + 1));
+        for length in PART_BYTES - 1..=PART_BYTES + 1 {
+            let mut upload = store.upload("file", length as u64).unwrap();
+            upload.write_all(&content[..length]).unwrap();
+            assert_eq!(upload.part.len(), if length > PART_BYTES { 1 } else { length });
+            upload.complete().unwrap();
+            let mut read = Vec::new();
+            store.download("file").unwrap().read_to_end(&mut read).unwrap();
+            assert!(read == content[..length], "{length}");
+        }
+    }
+
+    #[test]
+    fn parts_grow_only_above_the_part_count_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = store_in(&directory);
+        for parts in MAX_PARTS - 1..=MAX_PARTS + 1 {
+            let upload = store.upload("file", parts * PART_BYTES as u64).unwrap();
+            assert_eq!(upload.part_bytes > PART_BYTES, parts > MAX_PARTS);
+        }
+    }
+}

@@ -61,20 +61,33 @@ impl PushedElements {
     }
 }
 
+/// The blocked clients whose pops were appended to a write, each with the key that it pops from.
+#[must_use]
+pub(crate) struct AttachedPops(Vec<(DatabaseKey, Arc<Waiter>)>);
+
+impl AttachedPops {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 impl Blocked {
-    /// Has commands done, and right behind them the calls of those who wait for what they bring. `pop` is the
-    /// blocking pop among the commands, if there is one.
-    pub(crate) async fn propose(
+    /// Appends the pops of the local clients that are blocked on the keys that `commands` push to. If any clients are
+    /// returned, the caller must pass them to `propose_with_pops` without awaiting in between: they are reserved.
+    pub(crate) fn attach_pops(&self, commands: &mut CommandBuffer) -> AttachedPops {
+        let is_scanned = !self.queue.is_empty() && commands.bytes().len() <= MAX_SCANNED_BYTES;
+        AttachedPops(if is_scanned { self.join(commands) } else { Vec::new() })
+    }
+
+    /// Proposes `commands`, serves the attached clients, and returns the replies to the first `own` commands, which
+    /// are the caller's. `pop` is the blocking pop among those, if there is one.
+    pub(crate) async fn propose_with_pops(
         self: &Arc<Self>,
-        mut commands: CommandBuffer,
+        commands: CommandBuffer,
+        own: usize,
         pop: Option<Box<Pop>>,
+        AttachedPops(joined): AttachedPops,
     ) -> Result<Committed, ProposeError> {
-        let own = commands.count() as usize;
-        let is_looked_through = !self.queue.is_empty() && commands.bytes().len() <= MAX_SCANNED_BYTES;
-        let joined = if is_looked_through { self.join(&mut commands) } else { Vec::new() };
-        if joined.is_empty() && pop.is_none() {
-            return self.handle.propose(commands).await;
-        }
         let this = Arc::clone(self);
         // Spawned so that the blocked clients are served even if the writer disconnects.
         let done = self.in_flight.spawn(async move {
@@ -122,5 +135,44 @@ impl Blocked {
         let offer = Offer { node: None, process: self.process, ids: vec![id] };
         self.queue.settle(key, &offer, Some(&[turn]));
         self.queue.changed(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::blocked::Waiting;
+    use crate::connection::fixture::Fixture;
+
+    /// Returns a node on which `count` clients are blocked on the list `k`.
+    async fn blocked_clients(count: usize) -> (Fixture, Vec<Waiting>) {
+        let node = Fixture::start().await;
+        let blocked = &node.shared.blocked;
+        blocked.queue.reset(Some(Default::default()));
+        assert!(blocked.inform_queue(true));
+        let args: [&[u8]; 3] = [b"BLPOP", b"k", b"0"];
+        let wait = adapter::command::blocking::Wait::of(resolve(&args).unwrap(), &args).unwrap();
+        let clients = (0..count).map(|_| blocked.wait(&node.client, 0, wait.clone())).collect();
+        (node, clients)
+    }
+
+    #[tokio::test]
+    async fn one_write_serves_a_limited_number_of_clients() {
+        for n in MAX_ATTACHED_POPS - 1..=MAX_ATTACHED_POPS + 1 {
+            let (mut node, clients) = blocked_clients(n).await;
+            assert_eq!(node.run(&format!("RPUSH k{}", " e".repeat(n))).await, format!(":{n}\r\n"));
+            assert_eq!(clients.iter().filter_map(Waiting::answer).count(), n.min(MAX_ATTACHED_POPS));
+        }
+    }
+
+    #[tokio::test]
+    async fn pops_are_attached_only_to_small_writes() {
+        let mut empty = CommandBuffer::default();
+        empty.push(&[b"RPUSH", b"k", b""]);
+        for n in MAX_SCANNED_BYTES - 1..=MAX_SCANNED_BYTES + 1 {
+            let (mut node, clients) = blocked_clients(1).await;
+            assert_eq!(node.run(&format!("RPUSH k {}", "e".repeat(n - empty.bytes().len()))).await, ":1\r\n");
+            assert_eq!(clients[0].answer().is_some(), n <= MAX_SCANNED_BYTES, "{n}");
+        }
     }
 }

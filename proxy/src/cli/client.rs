@@ -1,7 +1,6 @@
-//! A small RESP2 client for `status`, `backup` and `demo`.
+//! Adapts the RESP client to the command line: login flags, one deadline per call, and errors worded for operators.
 
-use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -9,19 +8,12 @@ use bytes::BytesMut;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use redis_protocol::resp2::decode::decode_bytes_mut;
-use redis_protocol::resp2::encode::extend_encode;
 use redis_protocol::resp2::types::BytesFrame;
 
 use super::exposed;
 use super::failure::Failure;
-
-/// Credentials and TLS settings.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Login {
-    user: Option<String>,
-    password: Option<String>,
-    tls: Option<tls::client::Client>,
-}
+pub(super) use crate::resp::client::Login;
+use crate::resp::client::{Connection, Pipeline};
 
 impl Login {
     /// TLS with this CA, and no credentials.
@@ -47,84 +39,33 @@ impl Login {
     }
 }
 
-/// What is read and written.
-enum Stream {
-    Plain(TcpStream),
-    Encrypted(Box<tls::client::Encrypted>),
-}
-
-impl Stream {
-    fn socket(&self) -> &TcpStream {
-        match self {
-            Self::Plain(stream) => stream,
-            Self::Encrypted(stream) => &stream.sock,
-        }
-    }
-
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match self {
-            Self::Plain(stream) => stream.read(buffer),
-            Self::Encrypted(stream) => stream.read(buffer),
-        }
-    }
-
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        match self {
-            Self::Plain(stream) => stream.write_all(bytes),
-            Self::Encrypted(stream) => stream.write_all(bytes).and_then(|()| stream.flush()),
-        }
-    }
-}
-
 /// A connection to a node's client port.
 pub(super) struct Client {
-    stream: Stream,
+    connection: Connection,
     buffer: BytesMut,
     address: String,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Client {
-    /// Connects, and authenticates if there is a password. Every call may take as long as `patience`.
-    pub(super) fn connect(address: &str, login: &Login, patience: Duration) -> Result<Self, Failure> {
-        let cannot = || format!("cannot connect to {address}");
-        let targets = address.to_socket_addrs().map_err(Failure::because(cannot()))?;
-        let deadline = Instant::now() + patience;
-        let mut stream = Err(io::Error::new(ErrorKind::NotFound, "no such host"));
-        // A name may have several addresses, and the node listen on one of them.
-        for target in targets {
-            stream = left(deadline).and_then(|left| TcpStream::connect_timeout(&target, left));
-            if stream.is_ok() {
-                break;
-            }
-        }
-        let stream = stream.map_err(|error| failed(error, &cannot(), address, patience))?;
-        stream.set_nodelay(true).map_err(Failure::because(cannot()))?;
-        let stream = match &login.tls {
-            Some(tls) => {
-                let patient =
-                    stream.set_read_timeout(Some(patience)).and(stream.set_write_timeout(Some(patience)));
-                patient.map_err(Failure::because(cannot()))?;
-                Stream::Encrypted(Box::new(tls.encrypt(stream, address).map_err(Failure::because(cannot()))?))
-            }
-            None => Stream::Plain(stream),
-        };
-        let mut client = Self { stream, buffer: BytesMut::new(), address: address.to_owned(), patience };
-        if let Some(password) = &login.password {
-            let user = login.user.as_deref();
-            client.call(&[&["AUTH"][..], user.as_slice(), &[password]].concat())?;
+    /// Connects, and authenticates if there is a password. Every call may take as long as `timeout`.
+    pub(super) fn connect(address: &str, login: &Login, timeout: Duration) -> Result<Self, Failure> {
+        // The deadline starts after name resolution, and covers all of the name's addresses.
+        let mut deadline = None;
+        let connect_timeout = || left(*deadline.get_or_insert_with(|| Instant::now() + timeout));
+        let connection = Connection::connect(address, login.tls.as_ref(), timeout, connect_timeout)
+            .map_err(|error| failed(error, &format!("cannot connect to {address}"), address, timeout))?;
+        let mut client = Self { connection, buffer: BytesMut::new(), address: address.to_owned(), timeout };
+        if let Some(auth) = login.auth_command() {
+            client.call(&auth)?;
         }
         Ok(client)
     }
 
     /// Sends one command and reads its reply; an error reply is a failure.
     pub(super) fn call(&mut self, args: &[&str]) -> Result<BytesFrame, Failure> {
-        let args = args.iter().map(|arg| BytesFrame::BulkString((*arg).to_owned().into())).collect();
-        let mut request = BytesMut::new();
-        extend_encode(&mut request, &BytesFrame::Array(args), false)
-            .map_err(Failure::because("cannot encode"))?;
-        let deadline = Instant::now() + self.patience;
-        self.send(&request)?;
+        let deadline = Instant::now() + self.timeout;
+        self.send(&Pipeline::of_all(&[args]).bytes)?;
         match self.receive_by(deadline)? {
             BytesFrame::Error(text) => Err(Failure::Failed(text.to_string())),
             frame => Ok(frame),
@@ -133,14 +74,13 @@ impl Client {
 
     /// Sends encoded commands without waiting for their replies.
     pub(super) fn send(&mut self, request: &[u8]) -> Result<(), Failure> {
-        let sent = self.stream.socket().set_write_timeout(Some(self.patience));
-        let sent = sent.and_then(|()| self.stream.write_all(request));
-        sent.map_err(|error| failed(error, "cannot send", &self.address, self.patience))
+        let sent = self.connection.send_encoded(request);
+        sent.map_err(|error| failed(error, "cannot send", &self.address, self.timeout))
     }
 
     /// Reads the next reply, which may be an error reply.
     pub(super) fn receive(&mut self) -> Result<BytesFrame, Failure> {
-        self.receive_by(Instant::now() + self.patience)
+        self.receive_by(Instant::now() + self.timeout)
     }
 
     fn receive_by(&mut self, deadline: Instant) -> Result<BytesFrame, Failure> {
@@ -152,7 +92,7 @@ impl Client {
         }
     }
 
-    /// Sends one command whose reply is a text.
+    /// Sends one command whose reply is a string.
     pub(super) fn text(&mut self, args: &[&str]) -> Result<String, Failure> {
         match self.call(args)? {
             BytesFrame::BulkString(bytes) | BytesFrame::SimpleString(bytes) => {
@@ -165,12 +105,12 @@ impl Client {
     fn read_more(&mut self, deadline: Instant) -> Result<(), Failure> {
         let mut chunk = [0; 16 * 1024];
         let read = left(deadline)
-            .and_then(|left| self.stream.socket().set_read_timeout(Some(left)))
-            .and_then(|()| self.stream.read(&mut chunk));
+            .and_then(|left| self.connection.set_read_timeout(left))
+            .and_then(|()| self.connection.read(&mut chunk));
         match read {
-            // Whoever handles the signal sees to what comes of it.
+            // Retry the read: the signal handler decides whether the process exits.
             Err(error) if error.kind() == ErrorKind::Interrupted => Ok(()),
-            Err(error) => Err(failed(error, "no reply", &self.address, self.patience)),
+            Err(error) => Err(failed(error, "no reply", &self.address, self.timeout)),
             Ok(0) => Err(Failure::Failed("the node closed the connection".to_owned())),
             Ok(n) => {
                 self.buffer.extend_from_slice(&chunk[..n]);
@@ -180,19 +120,48 @@ impl Client {
     }
 }
 
-/// The time that is left; if none is, that is the error that a socket gives too.
+/// The time until `deadline`, or a timeout error if it has passed.
 fn left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
     if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
 }
 
-/// A socket that waits for too long says so in several ways, none of which tells an operator anything.
-fn failed(error: io::Error, what: &str, address: &str, patience: Duration) -> Failure {
+/// Words an I/O error. The system's messages for a timeout vary and mislead, so they are replaced.
+fn failed(error: io::Error, what: &str, address: &str, timeout: Duration) -> Failure {
     match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => {
-            let patience = conf::value::write_duration(patience);
-            Failure::Failed(format!("timed out after {patience}: {address} does not answer"))
+            let timeout = conf::value::write_duration(timeout);
+            Failure::Failed(format!("timed out after {timeout}: {address} does not answer"))
         }
         _ => Failure::because(what)(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::client::mock::{TIMEOUT, serve};
+
+    #[test]
+    fn a_call_returns_the_reply_or_names_the_failure() {
+        let ping = |reply: Option<&'static str>, timeout| {
+            let address = serve(move |_| reply.map(str::to_owned));
+            let text = Client::connect(&address, &Login::default(), timeout)
+                .and_then(|mut client| client.text(&["PING"]));
+            text.map_err(|error| error.to_string().replace(&address, "NODE"))
+        };
+        assert_eq!(ping(Some("+PONG\r\n"), TIMEOUT).unwrap(), "PONG");
+        assert_eq!(ping(Some("-ERR x\r\n"), TIMEOUT).unwrap_err(), "ERR x");
+        assert_eq!(ping(None, TIMEOUT).unwrap_err(), "the node closed the connection");
+        assert!(ping(Some("HTTP/1.1"), TIMEOUT).unwrap_err().starts_with("not a RESP reply: "));
+        let error = ping(Some("+PO"), Duration::from_millis(20)).unwrap_err();
+        assert_eq!(error, "timed out after 20ms: NODE does not answer");
+    }
+
+    #[test]
+    fn an_empty_password_is_sent() {
+        let address = serve(|command| Some(format!("-{command}.\r\n")));
+        let login = Login { user: Some("ann".into()), password: Some(String::new()), tls: None };
+        assert_eq!(Client::connect(&address, &login, TIMEOUT).err().unwrap().to_string(), "AUTH ann .");
     }
 }

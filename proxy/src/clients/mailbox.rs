@@ -59,3 +59,30 @@ impl Mailbox {
         self.bytes() == 0
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connection_is_woken_by_the_first_push_and_at_each_step() {
+        for n in STEP - 1..=STEP + 1 {
+            let mailbox = Mailbox::default();
+            assert!(mailbox.add(Arc::new(Reply::bulk(b""))));
+            let push = Reply::bulk(&vec![0; n - 2 * mailbox.bytes()]);
+            assert_eq!((mailbox.add(Arc::new(push)), mailbox.bytes()), (n >= STEP, n));
+        }
+    }
+
+    #[test]
+    fn large_queue_is_freed_when_it_is_drained() {
+        for n in MAX_IDLE_CAPACITY - 1..=MAX_IDLE_CAPACITY + 1 {
+            let mailbox = Mailbox::default();
+            for _ in 0..n {
+                mailbox.add(Arc::new(Reply::OK));
+            }
+            assert_eq!(std::iter::from_fn(|| mailbox.take()).count(), n);
+            assert_eq!(mailbox.pushes.lock().unwrap().capacity() == 0, n > MAX_IDLE_CAPACITY, "{n}");
+        }
+    }
+}

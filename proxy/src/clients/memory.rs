@@ -189,4 +189,11 @@ mod tests {
         assert_eq!(memory.bytes(MemoryBound::Bytes(7)), MIN_LIMIT);
         assert_eq!(memory.bytes(MemoryBound::Unbounded), usize::MAX);
     }
+
+    #[test]
+    fn limit_is_raised_to_the_minimum() {
+        for n in MIN_LIMIT - 1..=MIN_LIMIT + 1 {
+            assert_eq!(ClientMemory::default().bytes(MemoryBound::Bytes(n as u64)), n.max(MIN_LIMIT));
+        }
+    }
 }

@@ -175,4 +175,14 @@ mod tests {
         assert_eq!(clients.memory.total(), before);
         assert_eq!(client.usage.holdings(), holding(STEP + STEP / 2));
     }
+
+    #[test]
+    fn client_is_counted_from_one_step_and_throttled_once_it_is_large() {
+        for n in [STEP, LARGE].into_iter().flat_map(|limit| limit - 1..=limit + 1) {
+            let clients = Clients::default();
+            let client = client(&clients, n - holding(0).total(), false);
+            assert_eq!(clients.memory.total(), if n >= STEP { n } else { 0 });
+            assert_eq!(clients.memory.holds_back(&client, 0), n >= LARGE, "{n}");
+        }
+    }
 }

@@ -245,3 +245,29 @@ async fn state(handle: &Handle) -> Result<Option<State>, AdoptionError> {
         reply => Ok(State::from_reply(&reply)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test]
+    async fn load_is_proposed_when_it_reaches_the_size_limit() {
+        for n in LOAD_BYTES - 1..=LOAD_BYTES + 1 {
+            let node = Fixture::start().await;
+            let (handle, key) = (&node.shared.handle, Bytes::from_static(b"k"));
+            propose(handle, || adoption::begin(1, 1)).await.unwrap();
+            let (new, chunk) =
+                (Op::New(key.clone()), |size| Op::Elements(key.clone(), vec![vec![0; size].into()]));
+            let size = n - new.size() - chunk(0).size();
+            let (sender, chunks) = mpsc::channel(3);
+            for op in [new, chunk(size), chunk(1)] {
+                sender.send(op).await.unwrap();
+            }
+            drop(sender);
+            let loads = load(handle, 1, chunks).await.unwrap();
+            assert_eq!(loads, if n < LOAD_BYTES { 1 } else { 2 }, "{n}");
+            propose(handle, || adoption::end(1, loads)).await.unwrap();
+        }
+    }
+}

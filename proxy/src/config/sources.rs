@@ -62,3 +62,17 @@ pub(crate) fn read(path: &Path) -> Result<String, SourceError> {
     conf::text_file::read_to_string(path, MAX_BYTES)
         .map_err(|source| SourceError::File { path: path.to_owned(), source })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_size_is_limited() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for n in MAX_BYTES - 1..=MAX_BYTES + 1 {
+            file.as_file().set_len(n).unwrap();
+            assert_eq!(read(file.path()).is_ok(), n <= MAX_BYTES, "{n}");
+        }
+    }
+}

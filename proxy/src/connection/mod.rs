@@ -13,6 +13,7 @@
 //! | [`admission`], [`routing`], [`paused`] | whether a command is rejected, redirected or delayed |
 //! | [`classify`] | how an admitted command runs |
 //! | [`commands`] | runs it |
+//! | `write` | proposes writes to Raft and collects their replies |
 //! | [`replicating`] | serves a stock replica after `SYNC` or `PSYNC` |
 //!
 //! The parts that own the state:
@@ -31,6 +32,8 @@ mod classify;
 mod closed;
 mod commands;
 mod counts;
+#[cfg(test)]
+pub(crate) mod fixture;
 mod paused;
 mod pipeline;
 mod pushed_keys;
@@ -40,6 +43,7 @@ mod serve;
 mod socket;
 mod store;
 mod user;
+mod write;
 
 use std::sync::Arc;
 

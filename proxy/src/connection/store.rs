@@ -1,13 +1,12 @@
-//! A connection's access to the replicated data: proposals, read barriers, and the order between them.
+//! A connection's position in the log, and the read barriers that order its reads after its writes.
 
-use adapter::{CommandBuffer, DatabaseKey, ReadCall, Reply, command};
+use adapter::{DatabaseKey, ReadCall, Reply, command};
 use bytes::Bytes;
 use conf::Consistency;
 use raft::{Handle, ReadError};
 
 use super::caller::Caller;
 use super::counts::Counts;
-use crate::blocked::Pop;
 use crate::resp::errors::RespError;
 
 /// The state that orders a connection's reads and writes against the log.
@@ -36,28 +35,6 @@ impl Store {
         if std::mem::take(&mut self.has_resubscribed) {
             Box::pin(caller.shared.pubsub.in_log.flushed()).await;
         }
-    }
-
-    /// Proposes commands as one entry; one of them may be a blocking `pop`. Returns one reply for each command, or the
-    /// error that answers all of them.
-    pub(super) async fn propose(
-        &mut self,
-        caller: &mut Caller,
-        commands: CommandBuffer,
-        pop: Option<Box<Pop>>,
-    ) -> Result<Vec<Reply>, Reply> {
-        let count = commands.count() as usize;
-        self.await_subscriptions(caller).await;
-        let proposed = caller.shared.blocked.propose(commands, pop).await;
-        let committed = proposed.map_err(|error| error.reply())?;
-        let replies = committed.replies.len();
-        if replies != count {
-            tracing::error!(count, replies, "a group of commands got the wrong number of replies");
-            // The replies cannot be matched to the commands.
-            return Err(raft::ProposeError::Unknown.reply());
-        }
-        self.wrote(caller, committed.index);
-        Ok(committed.replies)
     }
 
     /// Waits until a read of the local storage satisfies the consistency level.

@@ -143,4 +143,19 @@ mod tests {
             assert_eq!(evictor.judge(size, limit), expected, "{size} of {limit}");
         }
     }
+
+    #[test]
+    fn quota_of_a_round_is_rounded_up() {
+        for n in SAMPLED_PER_VICTIM - 1..=SAMPLED_PER_VICTIM + 1 {
+            let candidate = |_| Candidate {
+                key: adapter::DatabaseKey::of_first("k"),
+                revision: 1,
+                deadline: 0,
+                bytes: 1,
+            };
+            let mut sample: Vec<_> = (0..n).map(candidate).collect();
+            let expected = if n > SAMPLED_PER_VICTIM { (true, 2) } else { (false, 1) };
+            assert_eq!((keep_first(&mut sample, 2), sample.len()), expected, "{n}");
+        }
+    }
 }

@@ -125,4 +125,26 @@ mod tests {
         let entry = Entry { index: 0, count: 100, period: 3 };
         assert_eq!([3, 4, 6, 99].map(|period| entry.count_in(period)), [100, 50, 12, 0]);
     }
+
+    #[test]
+    fn full_ring_buffer_overwrites_the_oldest_access() {
+        for n in RECENT - 1..=RECENT + 1 {
+            let recent = Recent::default();
+            (1..=n as u64).for_each(|hash| recent.push(hash));
+            let report = recent.take();
+            assert_eq!(report.len(), 8 * n.min(RECENT));
+            assert_eq!(report.starts_with(&1_u64.to_le_bytes()), n <= RECENT, "{n}");
+        }
+    }
+
+    #[test]
+    fn full_generation_is_rotated_without_losing_keys() {
+        let mut usage = Usage::default();
+        usage.record(&(1..GENERATION as u64 - 1).flat_map(u64::to_le_bytes).collect::<Vec<_>>(), 7);
+        for n in GENERATION - 1..=GENERATION + 1 {
+            usage.record(&(n as u64).to_le_bytes(), 7);
+            assert_eq!((usage.entries(), usage.older.is_empty()), (n, n <= GENERATION));
+            assert_eq!((usage.of(1).0, usage.of(n as u64).0), (7, 7));
+        }
+    }
 }

@@ -9,9 +9,9 @@ use adapter::{Reply, aof, rdb};
 use bytes::Bytes;
 use tokio::sync::mpsc::Sender;
 
-use super::connection::{closed, read_line};
 use super::receiver::PsyncReply;
 use super::spool;
+use crate::resp::client::{closed, read_line};
 
 /// A batch is closed at this size or this number of commands, and when no more input is waiting.
 const BATCH_BYTES: usize = 768 * 1024;
@@ -205,4 +205,62 @@ fn check_size(args: usize, bytes: usize) -> Result<(), Link> {
         return Err(Link::Stopped("a command or transaction is too large for one log entry".to_owned()));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::client::Pipeline;
+
+    /// Decodes a stream that is available all at once, and returns the number of commands in each batch.
+    fn batches(commands: &[Vec<&str>]) -> Vec<usize> {
+        let stream = Pipeline::of_all(commands).bytes;
+        let (mut writer, reader) = spool::new(Default::default(), 0);
+        writer.push(&stream).unwrap();
+        drop(writer);
+        let (pieces, mut received) = tokio::sync::mpsc::channel(8);
+        let decoder = Decoder {
+            pieces,
+            database: 0,
+            databases: 1,
+            cluster_version: u16::MAX,
+            shard: None,
+            batch: Steps::default(),
+        };
+        decoder.run(reader, &PsyncReply { is_full: false, replication_id: String::new(), offset: 0 });
+        let (mut counts, mut end) = (Vec::new(), 0);
+        while let Ok(Decoded::Steps(steps)) = received.try_recv() {
+            counts.push(steps.count());
+            end = steps.end();
+        }
+        assert_eq!(end, stream.len() as u64);
+        counts
+    }
+
+    #[test]
+    fn a_batch_ends_at_its_limits_but_not_inside_a_transaction() {
+        for count in BATCH_COMMANDS - 1..=BATCH_COMMANDS + 1 {
+            let mut commands = vec![vec!["INCR", "k"]; count];
+            assert_eq!(
+                batches(&commands),
+                commands.chunks(BATCH_COMMANDS).map(<[_]>::len).collect::<Vec<_>>()
+            );
+            (commands[0], commands[count - 1]) = (vec!["MULTI"], vec!["EXEC"]);
+            assert_eq!(batches(&commands), [count]);
+        }
+        for bytes in BATCH_BYTES - 1..=BATCH_BYTES + 1 {
+            // Each argument counts 4 bytes of framing.
+            let value = "x".repeat(bytes - "SETk".len() - 3 * 4);
+            let expected = if bytes < BATCH_BYTES { vec![2] } else { vec![1, 1] };
+            assert_eq!(batches(&[vec!["SET", "k", &value], vec!["DEL", "k"]]), expected);
+        }
+    }
+
+    #[test]
+    fn a_unit_is_rejected_only_above_its_limits() {
+        for (step, fits) in [(0, true), (1, true), (2, false)] {
+            assert_eq!(check_size(MAX_UNIT_ARGS - 1 + step, 0).is_ok(), fits);
+            assert_eq!(check_size(0, MAX_UNIT_BYTES - 1 + step).is_ok(), fits);
+        }
+    }
 }

@@ -16,10 +16,10 @@ use nix::sys::statvfs::statvfs;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{interval, sleep};
 
-use super::connection::{Connection, Login};
 use super::decoder::{Decoded, Decoder};
 use super::receiver::{self, PsyncReply};
 use super::{password, spool};
+use crate::resp::client::{Connection, Login};
 use crate::shared::Shared;
 
 /// Batches in flight.
@@ -287,5 +287,5 @@ fn login(config: &ClusterConfig, setup: &Setup) -> io::Result<Login> {
         let own = [(&*source.cert_file, &*source.key_file), (&*port.cert_file, &*port.key_file)];
         tls::client::Client::new(ca, own.into_iter().find(|(cert, _)| is_set(cert))).map_err(io::Error::other)
     });
-    Ok(Login { user: setup.user.clone(), password, tls: tls.transpose()? })
+    Ok(Login::new(setup.user.clone(), password, tls.transpose()?))
 }

@@ -8,13 +8,11 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`link`] | connects, proposes, and reports failures |
-//! | [`connection`] | a blocking client, which `raft-proxy migrate` uses too |
 //! | [`receiver`] | the handshake; then reads the socket and acknowledges offsets |
 //! | [`spool`] | buffers the stream, so that the source's output buffer does not overflow |
 //! | [`decoder`] | turns the snapshot and the stream into batches |
 //! | [`password`] | encrypts the password for the replicated state |
 
-pub(crate) mod connection;
 mod decoder;
 mod link;
 pub(crate) mod password;

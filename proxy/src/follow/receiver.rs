@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use adapter::command::follow::Source;
 
-use super::connection::{Connection, Login, Value, closed};
 use super::spool;
+use crate::resp::client::{Connection, Login, Value, closed};
 
 /// A source pings every 10 seconds. This is Redis's `repl-timeout`.
 const SILENCE: Duration = Duration::from_secs(60);
@@ -116,4 +116,23 @@ fn receive(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_psync_reply_needs_an_id_of_the_exact_length_and_an_offset_below_the_limit() {
+        let accepts = |length, offset: u64| {
+            agreement(&format!("FULLRESYNC {} {offset}", "a".repeat(length)), &Source::default()).is_some()
+        };
+        for length in REPLICATION_ID_BYTES - 1..=REPLICATION_ID_BYTES + 1 {
+            assert_eq!(accepts(length, 0), length == REPLICATION_ID_BYTES);
+        }
+        let limit = 1 << 52;
+        for offset in limit - 1..=limit + 1 {
+            assert_eq!(accepts(REPLICATION_ID_BYTES, offset), offset < limit);
+        }
+    }
 }

@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use bytes::{Buf, Bytes};
 
-use super::connection::closed;
+use crate::resp::client::closed;
 
 /// Once this many bytes are queued, further bytes go to disk.
 const MEMORY_BYTES: u64 = 8 << 20;
@@ -156,5 +156,40 @@ mod tests {
         writer.fail(io::Error::other("the end"));
         assert_eq!(reader.read_to_end(&mut read).unwrap_err().to_string(), "the end");
         assert!(read == written && reader.is_idle());
+    }
+
+    #[test]
+    fn bytes_spill_to_disk_from_the_memory_and_chunk_limits_on() {
+        let directory = tempfile::tempdir().unwrap();
+        for queued in MEMORY_BYTES - 1..=MEMORY_BYTES + 1 {
+            for length in CHUNK_BYTES - 1..=CHUNK_BYTES + 1 {
+                let (mut writer, mut reader) = new(directory.path().to_owned(), 1);
+                writer.push(&vec![0; queued as usize]).unwrap();
+                assert_eq!(writer.has_room(), queued <= MEMORY_BYTES);
+                let chunk = vec![1; length];
+                writer.push(&chunk).unwrap();
+                assert_eq!(writer.file.is_some(), queued >= MEMORY_BYTES && length >= CHUNK_BYTES);
+                assert_eq!(reader.fill_buf().unwrap().len() as u64, queued);
+                reader.consume(queued as usize);
+                writer.push(&[]).unwrap();
+                drop(writer);
+                assert!(reader.fill_buf().unwrap() == chunk);
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_file_starts_at_the_file_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        for length in FILE_BYTES - 1..=FILE_BYTES + 1 {
+            let (mut writer, mut reader) = new(directory.path().to_owned(), 2 * FILE_BYTES);
+            // A sparse file stands in for the earlier chunks.
+            writer.file = Some((Arc::new(tempfile::tempfile_in(&directory).unwrap()), length));
+            writer.queued.store(MEMORY_BYTES, Relaxed);
+            let chunk = vec![1; CHUNK_BYTES];
+            writer.push(&chunk).unwrap();
+            assert_eq!(writer.file.unwrap().1 == CHUNK_BYTES as u64, length >= FILE_BYTES);
+            assert!(reader.fill_buf().unwrap() == chunk);
+        }
     }
 }

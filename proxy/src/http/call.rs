@@ -185,4 +185,26 @@ mod tests {
             assert!(arguments(bad).is_err(), "{bad}");
         }
     }
+
+    #[tokio::test]
+    async fn a_body_is_rejected_only_above_the_limit() {
+        use hyper::server::conn::http1::Builder;
+        use tokio::io::AsyncWriteExt;
+
+        for length in MAX_BODY_BYTES - 1..=MAX_BODY_BYTES + 1 {
+            let (mut client, server) = tokio::io::duplex(2 * MAX_BODY_BYTES);
+            let head = format!("PUT / HTTP/1.1\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n");
+            client.write_all((head + &"x".repeat(length)).as_bytes()).await.unwrap();
+            let outcome = std::cell::Cell::new(None);
+            let service = hyper::service::service_fn(|request| async {
+                let read = HttpRequest::read(HttpRequest::with_body(&[], "").peer, request).await;
+                outcome.set(Some(read.map(|call| call.body.len()).map_err(|failure| failure.why().0)));
+                hyper::Response::builder().body(String::new())
+            });
+            Builder::new().serve_connection(hyper_util::rt::TokioIo::new(server), service).await.unwrap();
+            let expected =
+                if length <= MAX_BODY_BYTES { Ok(length) } else { Err(StatusCode::PAYLOAD_TOO_LARGE) };
+            assert_eq!(outcome.get(), Some(expected));
+        }
+    }
 }

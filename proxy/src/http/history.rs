@@ -121,3 +121,16 @@ fn seconds(text: &str) -> Option<u64> {
     let seconds = text.parse::<f64>().ok().filter(|seconds| (0.0..=LAST_SECOND).contains(seconds))?;
     Some((seconds * 1000.0).round() as u64)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_rejected_only_above_the_limit() {
+        let last = LAST_SECOND as u64;
+        for time in last - 1..=last + 1 {
+            assert_eq!(seconds(&time.to_string()), (time <= last).then_some(time * 1000));
+        }
+    }
+}

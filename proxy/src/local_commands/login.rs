@@ -46,10 +46,41 @@ fn user<'a>(args: &[&'a [u8]]) -> Option<&'a [u8]> {
     match args {
         [name, _] if arg::is(name, "auth") => Some(DEFAULT),
         [name, user, _] if arg::is(name, "auth") => Some(user),
-        [_, _, options @ ..] => {
-            let auth = options.iter().position(|option| arg::is(option, "auth"))?;
-            options.get(auth + 1).copied()
+        [name, _, options @ ..] if arg::is(name, "hello") => {
+            // Parse as `HELLO` does: the last `AUTH` applies, and the value of another option may be "auth".
+            let (mut last, mut rest) = (None, options);
+            loop {
+                rest = match rest {
+                    [option, user, _, rest @ ..] if arg::is(option, "auth") => {
+                        last = Some(*user);
+                        rest
+                    }
+                    [option, _, rest @ ..] if arg::is(option, "setname") => rest,
+                    _ => return last,
+                };
+            }
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn audited_user_is_the_one_that_authenticates() {
+        for (line, expected) in [
+            ("AUTH pw", Some("default")),
+            ("AUTH ann pw", Some("ann")),
+            ("HELLO 3", None),
+            ("HELLO 3 AUTH ann pw SETNAME app", Some("ann")),
+            ("HELLO 3 SETNAME auth AUTH ann pw", Some("ann")),
+            ("HELLO 3 AUTH bob pw AUTH ann pw", Some("ann")),
+            ("HELLO 3 SETNAME auth SETNAME app", None),
+        ] {
+            let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+            assert_eq!(user(&args), expected.map(str::as_bytes), "{line}");
+        }
     }
 }

@@ -18,6 +18,7 @@ use adapter::command::{arg, text};
 use adapter::error::Outcome;
 use adapter::{Reply, Stop};
 use conf::Consistency;
+use conf::MAX_NODE_ID;
 use raft::handle::{Change, ChangeError};
 use raft::health::HealthView;
 use raft::status::MemberStatus;
@@ -129,7 +130,7 @@ pub(super) fn failed(error: ChangeError) -> Stop {
 fn node_id(given: &[u8]) -> Outcome<u64> {
     const INVALID: Stop = Stop::text("ERR invalid node id");
     let id = arg::int(given).map_err(|_| INVALID)?;
-    u64::try_from(id).ok().filter(|id| *id <= 1 << 53).ok_or(INVALID)
+    u64::try_from(id).ok().filter(|id| *id <= MAX_NODE_ID).ok_or(INVALID)
 }
 
 fn listed(member: &MemberStatus, health: &HealthView) -> Reply {
@@ -149,4 +150,16 @@ fn listed(member: &MemberStatus, health: &HealthView) -> Reply {
         (text("health"), text(known.map_or("unknown", |known| known.state.name()))),
         (text("links"), Reply::Map(links)),
     ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_id_is_limited() {
+        for n in MAX_NODE_ID - 1..=MAX_NODE_ID + 1 {
+            assert_eq!(node_id(n.to_string().as_bytes()).ok(), (n <= MAX_NODE_ID).then_some(n));
+        }
+    }
 }

@@ -152,4 +152,14 @@ mod tests {
         assert_eq!((latency.reset(|name| name == "command"), latency.all().len()), (1, 1));
         assert_eq!((latency.reset(|_| true), latency.all().len()), (1, 0));
     }
+
+    #[test]
+    fn a_sample_is_dropped_only_above_the_limit() {
+        for count in MAX_SAMPLES - 1..=MAX_SAMPLES + 1 {
+            let latency = Latency::default();
+            let added: Vec<_> = (0..count as u64).map(|at| Sample { at, ms: 1 }).collect();
+            added.iter().for_each(|sample| latency.add(0, *sample));
+            assert_eq!(latency.samples(0).recent, &added[usize::from(count > MAX_SAMPLES)..]);
+        }
+    }
 }

@@ -178,3 +178,24 @@ async fn carry(queue: Arc<Queue>, handle: Handle, member: NodeId, process: u64) 
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_queue_drops_messages_but_an_empty_one_accepts_any_size() {
+        let call = |size: usize| Call::Publish {
+            channel: "".into(),
+            message: vec![0; size - size_of::<Call>()].into(),
+            sharded: false,
+        };
+        for n in MAX_QUEUE_BYTES - 1..=MAX_QUEUE_BYTES + 1 {
+            let queue = Queue { waiting: Mutex::default(), added: Notify::new(), lost: Counter::noop() };
+            assert!(queue.add(call(n - 1000), 0).is_some());
+            assert_eq!(queue.add(call(1000), 0).is_some(), n <= MAX_QUEUE_BYTES, "{n}");
+            assert_eq!(queue.take_now().unwrap().calls.len(), if n <= MAX_QUEUE_BYTES { 2 } else { 1 });
+            assert!(queue.add(call(n), 0).is_some());
+        }
+    }
+}

@@ -161,3 +161,21 @@ impl Write for Output {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_is_split_only_above_the_chunk_limit() {
+        let content = b"1234567".repeat(CHUNK / 7 + 1);
+        for length in CHUNK - 1..=CHUNK + 1 {
+            let (sender, mut parts) = mpsc::channel(4);
+            Output(sender).write_all(&content[..length]).unwrap();
+            for chunk in content[..length].chunks(CHUNK) {
+                assert!(matches!(parts.try_recv(), Ok(Part::File(bytes)) if bytes == chunk));
+            }
+            assert!(parts.is_empty());
+        }
+    }
+}

@@ -150,4 +150,31 @@ mod tests {
         }
         assert_eq!(divide(100, StorageKind::Embedded), Err(TooFew { limit: 100 }));
     }
+
+    #[test]
+    fn node_needs_room_for_a_minimum_of_clients() {
+        let mut config = ClusterConfig::default();
+        (config.cluster.enabled, config.listen.http, config.storage.kind) =
+            (false, None, StorageKind::Embedded);
+        for n in MIN_CLIENTS - 1..=MIN_CLIENTS + 1 {
+            let clients = Descriptors::divide(OTHERS + MIN_FILES + ROCKSDB_EXTRA_FILES + n, &config)
+                .map(|budget| budget.clients as u64);
+            assert_eq!(clients.ok(), (n >= MIN_CLIENTS).then_some(n));
+        }
+    }
+
+    #[test]
+    fn shares_are_clamped() {
+        for n in PEERS - 1..=PEERS + 1 {
+            assert_eq!(divide(8 * n, StorageKind::Embedded).unwrap().peers as u64, n.min(PEERS));
+        }
+        for n in HTTP - 1..=HTTP + 1 {
+            assert_eq!(divide(16 * n, StorageKind::Embedded).unwrap().http as u64, n.min(HTTP));
+        }
+        let mut config = ClusterConfig::default();
+        (config.cluster.enabled, config.storage.kind) = (false, StorageKind::Embedded);
+        for n in MIN_FILES - 1..=MIN_FILES + 1 {
+            assert_eq!(Descriptors::divide(8 * n, &config).unwrap().files as u64, n.max(MIN_FILES));
+        }
+    }
 }

@@ -1,8 +1,9 @@
-//! The Redis protocol as clients speak it: requests in, replies out.
+//! The Redis protocol: request parsing, reply encoding, and a blocking client.
 //!
-//! Requests come from strangers, so they have a parser of their own that is incremental and checks every limit
-//! before it believes a length; replies go through redis-protocol's encoders.
+//! Requests are untrusted, so they have a dedicated incremental parser that checks every declared length against the
+//! limits. Replies use redis-protocol's encoders.
 
+pub(crate) mod client;
 pub(crate) mod errors;
 pub mod inline;
 pub(crate) mod lookup;

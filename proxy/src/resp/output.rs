@@ -95,3 +95,31 @@ impl Output {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn open_buffer_is_sealed_at_the_chunk_size() {
+        for n in CHUNK - 1..=CHUNK + 1 {
+            let mut output = Output::default();
+            output.open().resize(n, 0);
+            output.open().extend_from_slice(b"x");
+            assert_eq!((output.len(), output.pieces().0), (n + 1, usize::from(n >= CHUNK)));
+            output.advance(n);
+            assert_eq!((output.len(), &output.open[..]), (1, &b"x"[..]));
+        }
+    }
+
+    #[test]
+    fn one_write_takes_a_limited_number_of_chunks() {
+        for n in SLICES - 1..=SLICES + 1 {
+            let mut output = Output::default();
+            (0..n).for_each(|_| output.push(Bytes::from_static(b"x")));
+            let count = output.slices(&mut [IoSlice::new(&[]); SLICES]);
+            output.advance(count);
+            assert_eq!((count, output.len()), (n.min(SLICES), n.saturating_sub(SLICES)));
+        }
+    }
+}

@@ -434,3 +434,53 @@ fn number(digits: &[u8]) -> Option<i64> {
         _ => adapter::command::arg::parse_i64(digits),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::{UNLIMITED, request};
+
+    #[test]
+    fn requests_around_each_buffer_threshold_are_parsed_along_with_the_next() {
+        let limits = [READ_BYTES / 2, READ_BYTES, 2 * READ_BYTES, KEEP_BYTES, GROWN, 2 * GROWN];
+        for n in limits.into_iter().flat_map(|limit| limit - 1..=limit + 1) {
+            let value = "v".repeat(n - format!("*1\r\n${n}\r\n\r\n").len());
+            let input = [request(&value), request("PING")].concat();
+            assert_eq!(input.len(), n + request("PING").len());
+            let (mut parser, mut requests) = (RequestParser::default(), Requests::default());
+            let (mut rest, mut names) = (&input[..], Vec::new());
+            while !rest.is_empty() {
+                let buffer = parser.buffer();
+                let count = rest.len().min(buffer.capacity() - buffer.len());
+                assert!(count > 0, "no room to read at {n}");
+                buffer.extend_from_slice(&rest[..count]);
+                rest = &rest[count..];
+                parser.parse(&UNLIMITED, usize::MAX, &mut requests).unwrap();
+                names.extend((0..requests.len()).flat_map(|index| requests.shared_args(index)));
+                parser.rest();
+            }
+            assert!(names == [&value[..], "PING"] && parser.needs_input(), "{n}");
+        }
+    }
+
+    #[test]
+    fn unterminated_length_line_is_limited() {
+        for n in MAX_LINE - 1..=MAX_LINE + 1 {
+            for (start, error) in
+                [("*", ProtocolError::BigCountLine), ("*1\r\n$", ProtocolError::BigBulkLine)]
+            {
+                let mut parser = RequestParser::default();
+                parser.buffer().extend_from_slice(format!("{start}{}", "1".repeat(n - 1)).as_bytes());
+                let result = parser.parse(&UNLIMITED, 1, &mut Requests::default());
+                assert_eq!(result.err(), (n > MAX_LINE).then_some(error), "{n}");
+            }
+        }
+    }
+
+    #[test]
+    fn lengths_around_the_nine_digit_fast_path_are_parsed() {
+        for n in 999_999_998..=1_000_000_000_i64 {
+            assert_eq!(number(n.to_string().as_bytes()), Some(n));
+        }
+    }
+}

@@ -110,4 +110,13 @@ mod tests {
         errors.reset();
         assert!(errors.seen().is_empty());
     }
+
+    #[test]
+    fn number_of_custom_codes_is_limited() {
+        for n in MAX_CUSTOM_CODES - 1..=MAX_CUSTOM_CODES + 1 {
+            let errors = ErrorStats::new();
+            (0..n).chain([0]).for_each(|code| errors.add(&format!("E{code} text")));
+            assert_eq!((errors.seen().len(), errors.seen()["E0"]), (n.min(MAX_CUSTOM_CODES), 2));
+        }
+    }
 }

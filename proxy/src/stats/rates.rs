@@ -72,4 +72,14 @@ mod tests {
         assert!(output.abs() < f64::EPSILON);
         assert!(rates.now(after(9000), [3000, 6000, 0])[0].abs() < f64::EPSILON);
     }
+
+    #[test]
+    fn number_of_samples_is_limited() {
+        for n in MAX_SAMPLES - 1..=MAX_SAMPLES + 1 {
+            let rates = Rates::new();
+            (0..n as u32).for_each(|step| rates.note(rates.began + EVERY * step, || [step.into(); 3]));
+            let samples = rates.samples.into_inner().unwrap();
+            assert_eq!((samples.len(), samples[0].1), (n.min(MAX_SAMPLES), [u64::from(n > MAX_SAMPLES); 3]));
+        }
+    }
 }

@@ -129,4 +129,21 @@ mod tests {
         config.log.slow_command_us = 0;
         assert!(is_slow(&config, Duration::ZERO));
     }
+
+    #[test]
+    fn arguments_beyond_the_limit_are_summarized() {
+        for n in MAX_ARGS - 1..=MAX_ARGS + 1 {
+            let short = shortened(&vec![&b"x"[..]; n], 0);
+            assert_eq!(short.len(), n.min(MAX_ARGS));
+            assert_eq!(short[short.len() - 1], if n > MAX_ARGS { "... (2 more arguments)" } else { "x" });
+        }
+    }
+
+    #[test]
+    fn bytes_beyond_the_limit_are_summarized() {
+        for n in MAX_ARG_BYTES - 1..=MAX_ARG_BYTES + 1 {
+            let suffix = if n > MAX_ARG_BYTES { "... (1 more bytes)" } else { "" };
+            assert_eq!(shortened_arg(&vec![b'x'; n]), "x".repeat(n.min(MAX_ARG_BYTES)) + suffix);
+        }
+    }
 }

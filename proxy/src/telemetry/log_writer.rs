@@ -240,4 +240,15 @@ mod tests {
         assert_eq!(writer.shared.lost.load(Ordering::Relaxed), 3);
         assert_eq!(queue.try_iter().count(), 2);
     }
+
+    #[test]
+    fn a_line_is_dropped_only_above_the_queue_limit() {
+        for bytes in MAX_WAITING_BYTES - 1..=MAX_WAITING_BYTES + 1 {
+            let (jobs, queue) = channel();
+            let writer = LogWriter { jobs, shared: Arc::default() };
+            writer.add(&vec![0; bytes - 1]);
+            writer.add(b"\n");
+            assert_eq!(queue.try_iter().count(), if bytes <= MAX_WAITING_BYTES { 2 } else { 1 });
+        }
+    }
 }

@@ -39,10 +39,10 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
     if arg::is(name, "auth") {
         return hide(args, 1..args.len());
     }
-    if (arg::is(name, "hello") || arg::is(name, "raft.follow"))
-        && let Some(auth) = args.iter().position(|word| arg::is(word, "auth"))
-    {
-        return hide(args, auth + 1..auth + 3);
+    if arg::is(name, "hello") || arg::is(name, "raft.follow") {
+        // AUTH may be repeated, and a client name may also be `auth`.
+        let options = (1..args.len()).filter(|index| arg::is(args[*index], "auth"));
+        return hide(args, options.flat_map(|auth| auth + 1..auth + 3));
     }
     if arg::is(name, "config") && args.get(1).is_some_and(|sub| arg::is(sub, "set")) {
         let names = args.iter().enumerate().skip(2).step_by(2);
@@ -58,14 +58,14 @@ pub(crate) fn redacted<'c, 'a>(args: &'c [&'a [u8]]) -> Cow<'c, [&'a [u8]]> {
         return hide(args, secrets.chain(name));
     }
     if arg::is(name, "migrate") {
-        let keys = args.iter().position(|word| arg::is(word, "keys")).unwrap_or(args.len());
         // Options follow the host, port, key, database and timeout.
-        let options = args.iter().enumerate().take(keys).skip(6);
-        if let Some((auth, _)) =
-            options.into_iter().find(|(_, word)| arg::is(word, "auth") || arg::is(word, "auth2"))
-        {
-            return hide(args, auth + 1..auth + 1 + if arg::is(args[auth], "auth2") { 2 } else { 1 });
+        let (mut next, mut secrets) = (6, Vec::new());
+        while let Some(option) = args.get(next).filter(|option| !arg::is(option, "keys")) {
+            let values = if arg::is(option, "auth2") { 2 } else { usize::from(arg::is(option, "auth")) };
+            secrets.extend(next + 1..=next + values);
+            next += 1 + values;
         }
+        return hide(args, secrets);
     }
     Cow::Borrowed(args)
 }
@@ -87,10 +87,8 @@ pub(crate) fn line(args: &[&[u8]]) -> String {
     let shown = redacted(args);
     // Truncate, because an authenticated client may send a million arguments.
     let words = shown.iter().take(MAX_WORDS).map(|word| {
-        word.get(..MAX_WORD_BYTES).map_or_else(
-            || word.escape_ascii().to_string(),
-            |beginning| format!("{}...", beginning.escape_ascii()),
-        )
+        let more = if word.len() > MAX_WORD_BYTES { "..." } else { "" };
+        format!("{}{more}", word[..word.len().min(MAX_WORD_BYTES)].escape_ascii())
     });
     let more = if shown.len() > MAX_WORDS { " ..." } else { "" };
     words.collect::<Vec<_>>().join(" ") + more
@@ -177,6 +175,29 @@ mod tests {
         ] {
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             assert_eq!(String::from_utf8_lossy(&redacted(&args).join(&b' ')), shown);
+        }
+    }
+
+    #[test]
+    fn a_line_is_marked_as_truncated_only_above_the_limits() {
+        for (length, mark) in [(MAX_WORD_BYTES - 1, ""), (MAX_WORD_BYTES, ""), (MAX_WORD_BYTES + 1, "...")] {
+            assert_eq!(line(&[&vec![b'x'; length]]), "x".repeat(length.min(MAX_WORD_BYTES)) + mark);
+        }
+        for (count, mark) in [(MAX_WORDS - 1, ""), (MAX_WORDS, ""), (MAX_WORDS + 1, " ...")] {
+            assert_eq!(line(&vec![&b"x"[..]; count]), vec!["x"; count.min(MAX_WORDS)].join(" ") + mark);
+        }
+    }
+
+    #[test]
+    fn a_password_is_hidden_when_another_argument_looks_like_an_option() {
+        for command in [
+            "HELLO 3 SETNAME auth AUTH ann hunter2",
+            "HELLO 3 AUTH ann x AUTH ann hunter2",
+            "MIGRATE h 1 keys 0 9 AUTH hunter2",
+            "MIGRATE h 1 k 0 9 AUTH keys AUTH2 ann hunter2",
+        ] {
+            let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+            assert!(!line(&args).contains("hunter2"), "{command}");
         }
     }
 }

@@ -196,4 +196,13 @@ mod tests {
         assert!(table.leave(4) && table.sweep(usize::MAX, 100).is_none());
         assert_eq!(table.size(), (0, 0));
     }
+
+    #[test]
+    fn one_call_evicts_a_limited_number_of_keys() {
+        for n in MAX_EVICTED - 1..=MAX_EVICTED + 1 {
+            let (mut table, mut evicted) = (Table::default(), Vec::new());
+            (0..=n).for_each(|key| table.add(&key.to_be_bytes(), 1, 0, &mut evicted));
+            assert_eq!((table.evict(1, &mut evicted), evicted.len()), (n > MAX_EVICTED, n.min(MAX_EVICTED)));
+        }
+    }
 }

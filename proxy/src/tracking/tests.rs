@@ -175,3 +175,23 @@ async fn tracking_enabled_during_an_apply_misses_no_change() {
     assert!(adapter.apply(run()).await.is_ok());
     assert_eq!(told(&late), Some(vec![]), "it has read nothing");
 }
+
+#[tokio::test]
+async fn flush_and_sweep_empty_a_table_around_the_step_size() {
+    for n in SWEPT_AT_ONCE - 1..=SWEPT_AT_ONCE + 1 {
+        let told = Told::new();
+        let mut peer = told.peer(Some(PLAIN), &[]);
+        let keys: Vec<_> = (0..n).map(usize::to_be_bytes).collect();
+        let read = || told.tracking.remember(peer.0.number, keys.iter().map(|key| &key[..]));
+        read();
+        told.tracking.hear(&[Event::ChangedAll(None)]);
+        assert_eq!((peer.told().len(), told.tracking.totals().keys), (1, 0));
+        read();
+        assert_eq!(told.tracking.totals().keys, n);
+        told.tracking.leave(&peer.0, &mut peer.1);
+        for _ in 0..10 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(told.tracking.totals().keys, 0, "{n}");
+    }
+}

@@ -185,3 +185,29 @@ impl Entry {
         Reply::Map(fields.into_iter().map(|(name, value)| (text(name), value)).collect())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The length of the log after denials of these keys.
+    fn entries(keys: impl Iterator<Item = usize>) -> usize {
+        let denials = Denials::new(Live::new(conf::ClusterConfig::default()));
+        keys.for_each(|key| denials.note(Reason::Key, Place::TopLevel, &key.to_be_bytes(), b"ann", None));
+        denials.entries.into_inner().unwrap().len()
+    }
+
+    #[test]
+    fn log_length_is_limited() {
+        for n in DEFAULT_MAX_ENTRIES - 1..=DEFAULT_MAX_ENTRIES + 1 {
+            assert_eq!(entries(0..n), n.min(DEFAULT_MAX_ENTRIES));
+        }
+    }
+
+    #[test]
+    fn only_recent_duplicates_are_merged() {
+        for n in MERGE_SEARCH_DEPTH - 1..=MERGE_SEARCH_DEPTH + 1 {
+            assert_eq!(entries((0..n).chain([0])), n + usize::from(n > MERGE_SEARCH_DEPTH));
+        }
+    }
+}

@@ -94,4 +94,26 @@ mod tests {
             assert!(text.contains(part), "{part}: {text}");
         }
     }
+
+    #[test]
+    fn file_size_is_limited() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        // Parsing stops after these lines, which keeps the test fast.
+        std::fs::write(file.path(), "invalid\n".repeat(MAX_ERRORS)).unwrap();
+        for n in MAX_BYTES - 1..=MAX_BYTES + 1 {
+            file.as_file().set_len(n).unwrap();
+            assert_eq!(matches!(read(file.path()), Err(FileError::Read(..))), n > MAX_BYTES, "{n}");
+        }
+    }
+
+    #[test]
+    fn number_of_reported_errors_is_limited() {
+        for n in MAX_ERRORS - 1..=MAX_ERRORS + 1 {
+            let result = parse(Path::new("users.acl"), &b"invalid\n".repeat(n));
+            assert!(
+                matches!(result, Err(FileError::Invalid(errors)) if errors.len() == n.min(MAX_ERRORS)),
+                "{n}"
+            );
+        }
+    }
 }

@@ -151,3 +151,22 @@ impl Checkpointer {
 // Paths of earlier releases.
 #[doc(hidden)]
 pub use self::{Checkpointer as Freezer, MAX_PENDING_DIGESTS as MOST_AWAITED};
+
+#[cfg(test)]
+mod tests {
+    use adapter::memory::MemoryAdapter;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn digest_requests_are_accepted_up_to_the_limit() {
+        let checkpointer = Checkpointer::new(Arc::new(MemoryAdapter::new()), Arc::default());
+        let mut pending = Vec::new();
+        for index in 1..=MAX_PENDING_DIGESTS as u64 {
+            pending.push(checkpointer.pin(index).await.unwrap());
+        }
+        assert!(matches!(checkpointer.pin(99).await, Err(DigestError::Busy)));
+        pending.pop();
+        assert!(checkpointer.pin(99).await.is_ok());
+    }
+}

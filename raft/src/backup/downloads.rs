@@ -296,3 +296,60 @@ impl Write for ProgressWriter<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter::Applied;
+    use adapter::snapshot::{Digest, SnapshotWriter};
+
+    use super::*;
+
+    /// A snapshot whose stream is the given bytes.
+    struct Fixed(Applied, Vec<u8>);
+
+    impl Snapshot for Fixed {
+        fn applied(&self) -> &Applied {
+            &self.0
+        }
+
+        fn write(
+            self: Box<Self>,
+            origin: Origin,
+            out: &mut (dyn Write + Send),
+        ) -> Result<Digest, StorageError> {
+            out.write_all(&self.1).map_err(StorageError::engine("write a snapshot"))?;
+            Ok(SnapshotWriter::new(io::sink(), &origin.header(self.0))?.finish()?.1)
+        }
+    }
+
+    fn begin(backups: &Backups, bytes: u64) -> Result<StartedBackup, TakeError> {
+        backups.begin(Box::new(Fixed(Applied::default(), vec![7; bytes as usize])), Origin::anywhere())
+    }
+
+    #[tokio::test]
+    async fn downloads_are_accepted_up_to_the_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let backups = Backups::new(directory.path());
+        let mut open: Vec<_> = (0..MAX_DOWNLOADS).map(|_| begin(&backups, 1).unwrap()).collect();
+        assert!(matches!(begin(&backups, 1), Err(TakeError::Busy)));
+        open.pop();
+        assert!(begin(&backups, 1).is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_snapshot_around_the_chunk_limit_is_read_completely() {
+        let directory = tempfile::tempdir().unwrap();
+        let backups = Backups::new(directory.path());
+        for size in MAX_BACKUP_CHUNK_BYTES - 1..=MAX_BACKUP_CHUNK_BYTES + 1 {
+            let backup = begin(&backups, size).unwrap();
+            let mut written = backups.taken()[&backup.name].written.subscribe();
+            written.wait_for(|written| written.end.is_some()).await.unwrap();
+            let first = size.min(MAX_BACKUP_CHUNK_BYTES);
+            for (offset, expected) in [(0, first), (first, size - first), (size, 0)] {
+                let chunk = backups.read(&backup.name, offset, size).await.unwrap();
+                assert_eq!((chunk.bytes.len() as u64, chunk.length), (expected, Some(size)));
+            }
+            assert!(matches!(backups.read(&backup.name, size + 1, 1).await, Err(TakeError::Beyond)));
+        }
+    }
+}

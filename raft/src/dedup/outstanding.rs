@@ -152,3 +152,27 @@ impl Drop for Claim {
         self.outstanding.lock().release(self.ticket.sequence);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::*;
+
+    #[test]
+    fn late_replies_are_delivered_up_to_the_limit() {
+        let outstanding = Arc::<Outstanding>::default();
+        outstanding.reached(1, WITH_TICKETS);
+        let abandon = |count| {
+            let (claim, (late, replies)) = (outstanding.issue().unwrap(), tokio::sync::oneshot::channel());
+            let ticket = claim.ticket;
+            claim.abandon(late);
+            (count, ticket, replies)
+        };
+        let mut abandoned: Vec<_> = (1..=MAX_LATE + 1).map(abandon).collect();
+        for (count, ticket, replies) in &mut abandoned[MAX_LATE - 2..] {
+            outstanding.deliver(*ticket, Committed::default());
+            assert_eq!(replies.try_recv().err(), (*count > MAX_LATE).then_some(TryRecvError::Closed));
+        }
+    }
+}

@@ -130,4 +130,22 @@ mod tests {
         assert_eq!(table.windows.len(), 1);
         assert!(restarts.chain(gaps).all(|ticket| !table.admit(ticket, 100_001)));
     }
+
+    #[test]
+    fn an_old_ticket_is_admitted_up_to_each_limit_and_a_duplicate_never() {
+        type Fill = fn(&mut Table, u64) -> bool;
+        let cases: [(u64, Fill); 3] = [
+            (MAX_ORIGINS as u64, |table, origins| (1..origins).all(|n| table.admit(ticket(n, 0), 1))),
+            (MAX_RANGES as u64, |table, ranges| (2..=ranges).all(|n| table.admit(ticket(0, 2 * n), 1))),
+            (MAX_IDLE_ENTRIES, |table, idle| table.admit(ticket(1, 0), 1 + idle)),
+        ];
+        for (limit, fill) in cases {
+            for count in limit - 1..=limit + 1 {
+                let mut table = Table::default();
+                assert!(table.admit(ticket(0, 2), 1) && fill(&mut table, count));
+                assert_eq!(table.admit(ticket(0, 1), count + 2), count <= limit, "{count} of {limit}");
+                assert!(!table.admit(ticket(0, 2), count + 3), "{count} of {limit}");
+            }
+        }
+    }
 }

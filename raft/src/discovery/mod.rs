@@ -179,15 +179,21 @@ mod tests {
 
     const WITHIN: Duration = Duration::from_secs(1);
 
-    /// An address reserved for documentation, which neither accepts nor refuses connections.
-    const NOWHERE: &str = "192.0.2.1:9";
+    /// A loopback address that neither accepts nor refuses connections, because its backlog is full, and its sockets.
+    fn black_hole() -> (String, impl Sized) {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        socket2::SockRef::from(&listener).listen(0).unwrap();
+        let address = listener.local_addr().unwrap();
+        (address.to_string(), (std::net::TcpStream::connect(address).unwrap(), listener))
+    }
 
     #[tokio::test]
     async fn the_configured_address_is_used_when_the_membership_address_fails() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let here = listener.local_addr().unwrap();
         let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
-        for elsewhere in [closed.as_str(), NOWHERE, "no-such-host.invalid:1"] {
+        let (silent, _sockets) = black_hole();
+        for elsewhere in [closed.as_str(), &silent, "no..such..host:1"] {
             let found = NodeDiscovery::new(elsewhere.to_owned(), Some(here.to_string()));
             assert_eq!(found.connect(WITHIN).await.unwrap().peer_addr().unwrap(), here, "{elsewhere}");
         }
@@ -217,11 +223,12 @@ mod tests {
 
     #[tokio::test]
     async fn an_unreachable_member_fails_within_the_timeout() {
-        let nowhere = NodeDiscovery::new(NOWHERE.to_owned(), None);
+        let (silent, _sockets) = black_hole();
+        let nowhere = NodeDiscovery::new(silent, None);
         let began = std::time::Instant::now();
         assert!(nowhere.connect(Duration::from_millis(100)).await.is_err());
         assert!(began.elapsed() < Duration::from_secs(1));
-        let unnamed = NodeDiscovery::new("no-such-host.invalid:1".to_owned(), None);
+        let unnamed = NodeDiscovery::new("no..such..host:1".to_owned(), None);
         assert!(unnamed.connect(WITHIN).await.is_err());
     }
 }

@@ -179,3 +179,18 @@ pub(crate) mod in_json_only {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alarm_details_around_the_length_limit() {
+        for chars in MAX_DETAIL_CHARS - 1..=MAX_DETAIL_CHARS + 1 {
+            assert_eq!(
+                Kind::Corrupt.alarm(&"é".repeat(chars)).detail,
+                "é".repeat(chars.min(MAX_DETAIL_CHARS))
+            );
+        }
+    }
+}

@@ -171,4 +171,24 @@ mod tests {
     fn the_report_of_the_largest_cluster_fits_in_one_packet() {
         assert!(key_of("c", "secret").seal(&beat(14)).len() <= MAX_BYTES);
     }
+
+    #[tokio::test]
+    async fn datagrams_around_the_size_limit() {
+        let datagrams = Datagrams::bind(([127, 0, 0, 1], 0).into(), key_of("c", "secret")).await.unwrap();
+        let address = datagrams.socket.local_addr().unwrap();
+        datagrams.socket.writable().await.unwrap();
+        for size in MAX_BYTES - 1..=MAX_BYTES + 1 {
+            // Each fault that is removed shortens the encoding by one byte.
+            let mut sized = beat(130);
+            let excess = datagrams.key.seal(&sized).len() - size;
+            sized.report.links[..excess].iter_mut().for_each(|link| link.fault = None);
+            assert_eq!(datagrams.key.seal(&sized).len(), size);
+            datagrams.send(&sized, address);
+            if size <= MAX_BYTES {
+                assert_eq!(datagrams.receive().await, sized);
+            }
+        }
+        datagrams.send(&beat(1), address);
+        assert_eq!(datagrams.receive().await, beat(1));
+    }
 }

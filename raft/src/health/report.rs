@@ -175,4 +175,14 @@ mod tests {
         reports.keep(&BTreeSet::from([1]));
         assert_eq!(reports.age(2, now), None);
     }
+
+    #[test]
+    fn reports_around_the_link_limit() {
+        let link =
+            LinkReport { to: 1, measured: Measured::Up, fault: None, round_trip_us: None, hears: true };
+        for count in MAX_LINKS - 1..=MAX_LINKS + 1 {
+            let report = Report { links: vec![link.clone(); count], ..report(1, 1) };
+            assert_eq!(Reports::default().take(report, Moment::ZERO), count <= MAX_LINKS);
+        }
+    }
 }

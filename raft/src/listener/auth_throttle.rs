@@ -112,4 +112,16 @@ mod tests {
         assert_eq!(guesses.failures().len(), MAX_REMEMBERED);
         assert_eq!(guesses.delay_at(address(0), start), DELAY.0 * 5);
     }
+
+    #[test]
+    fn the_oldest_address_is_evicted_only_above_the_limit() {
+        let (throttle, start) = (AuthThrottle::default(), Instant::now());
+        let address = |number: usize| std::net::Ipv4Addr::from_bits(number as u32).into();
+        for count in 1..=MAX_REMEMBERED + 1 {
+            let now = start + Duration::from_micros(count as u64);
+            throttle.failed_at(address(count), now);
+            assert_eq!(throttle.delay_at(address(count), now), DELAY.0);
+            assert_eq!(throttle.delay_at(address(1), now).is_zero(), count > MAX_REMEMBERED);
+        }
+    }
 }

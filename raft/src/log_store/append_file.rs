@@ -141,3 +141,40 @@ pub(super) fn with_open<T>(
     }
     attempt(flags)
 }
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn records_around_each_buffer_and_preallocation_limit_are_stored_intact() {
+        // The first record contributes an eighth of its size to the moving average.
+        for limit in [BLOCK, 8 * LARGE_RECORD, STEP, KEEP_BYTES + BLOCK] {
+            for size in [limit - ALIGNMENT, limit - 1, limit, limit + 1] {
+                let directory = tempfile::tempdir().unwrap();
+                let path = directory.path().join("file");
+                let mut file = AppendFile::start(&path, Blocks::zeros(BLOCK), STEP, true).unwrap();
+                let mut expected = vec![0; BLOCK];
+                for record in [vec![1; size], vec![2; 5], vec![3; size]] {
+                    file.append(&[&record]).unwrap();
+                    expected.extend(record);
+                    expected.resize(expected.len().next_multiple_of(ALIGNMENT), 0);
+                }
+                assert_eq!(file.end(), expected.len() as u64);
+                assert!(std::fs::read(&path).unwrap().starts_with(&expected), "{size} bytes");
+            }
+        }
+    }
+
+    #[test]
+    fn a_reused_file_is_truncated_only_above_the_limit_of_twice_its_size() {
+        let (directory, size) = (tempfile::tempdir().unwrap(), 4 * BLOCK);
+        let path = directory.path().join("file");
+        for length in 2 * size - 1..=2 * size + 1 {
+            std::fs::write(&path, vec![1; length]).unwrap();
+            AppendFile::start(&path, Blocks::zeros(BLOCK), size, false).unwrap();
+            assert_eq!(std::fs::read(&path).unwrap().len(), if length > 2 * size { BLOCK } else { length });
+        }
+    }
+}

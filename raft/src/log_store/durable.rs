@@ -139,4 +139,14 @@ mod tests {
         });
         assert!(hung.await && !durable.hangs(patience));
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn write_latency_is_reported_from_the_sample_limit_on() {
+        let durable = Durable::default();
+        for count in 1..=SAMPLES as u64 + 1 {
+            durable.during(tokio::time::advance(Duration::from_secs(count))).await;
+            let fastest = durable.recent_writes().map(|writes| writes.fastest.as_secs());
+            assert_eq!(fastest, count.checked_sub(SAMPLES as u64).map(|dropped| dropped + 1));
+        }
+    }
 }

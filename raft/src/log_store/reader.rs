@@ -17,9 +17,9 @@ use crate::types::{Entry, LogId, NodeId, Peer, StorageError, StoredMembership};
 
 const UNBOUNDED: usize = usize::MAX;
 /// The number of entries per read when searching for a membership.
-const ENTRIES_AT_ONCE: u64 = 1024;
+pub(super) const ENTRIES_AT_ONCE: u64 = 1024;
 /// The maximum number of entries per read when verifying the log.
-const VERIFIED_ENTRIES: u64 = 1 << 16;
+pub(super) const VERIFIED_ENTRIES: u64 = 1 << 16;
 
 type Membership = openraft::Membership<NodeId, Peer>;
 

@@ -16,6 +16,7 @@ use rocksdb::WriteBatch;
 use super::*;
 use crate::codec::encode_entry;
 
+mod limits;
 mod losses;
 mod segments;
 

@@ -62,3 +62,18 @@ impl Timing {
         self.fsync.record(took);
     }
 }
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn the_oldest_append_is_dropped_only_above_the_limit() {
+        let (timing, limit) = (Timing::new(), MAX_WAITING as u64);
+        for index in 1..=limit + 1 {
+            timing.appending(index);
+            assert_eq!(timing.waiting.lock().unwrap()[0].0, if index > limit { 2 } else { 1 });
+        }
+    }
+}

@@ -24,7 +24,7 @@ use crate::types::{Entry, LogId, Vote};
 use crate::{TypeConfig, failure};
 
 /// A batch is closed once its entries reach this size. Remaining jobs go into the next batch.
-const MAX_BATCH_BYTES: usize = 32 * 1024 * 1024;
+pub(super) const MAX_BATCH_BYTES: usize = 32 * 1024 * 1024;
 
 /// The committed log ID is written on its own if no other write has carried it within this time.
 const COMMITTED_ALONE_AFTER: Duration = Duration::from_millis(10);

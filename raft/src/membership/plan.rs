@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use conf::MAX_NODE_ID;
 use openraft::{ChangeMembers, Membership};
 
 use super::change::{Change, ChangeError};
@@ -105,6 +106,15 @@ pub(super) fn accept(
         }
     };
     if accepted.commit.is_some() {
+        let is_full = match change {
+            Change::Add { .. } => members.nodes().count() >= MAX_MEMBERS,
+            // A replacement is an extra member only until the old one is dropped.
+            Change::Replace { .. } => members.nodes().count() > MAX_MEMBERS,
+            Change::Remove { .. } | Change::Promote { .. } | Change::Demote { .. } => false,
+        };
+        if is_full {
+            return refused(format!("the cluster already has the maximum of {MAX_MEMBERS} members"));
+        }
         busy_with_others(accepted.id, members)?;
     }
     Ok(accepted)
@@ -141,11 +151,11 @@ fn enter(
     if used.contains(&id) || members.get_node(&id).is_some() {
         return Err(ChangeError::IdUsed);
     }
-    if members.nodes().count() >= MAX_MEMBERS {
-        return refused(format!("the cluster already has the maximum of {MAX_MEMBERS} members"));
-    }
     let highest = used.last().copied().max(members.nodes().map(|(id, _)| *id).max()).unwrap_or(0);
-    let id = if id == 0 { highest + 1 } else { id };
+    let id = if id == 0 { highest.saturating_add(1) } else { id };
+    if id > MAX_NODE_ID {
+        return Err(ChangeError::Refused(format!("a node id must be at most {MAX_NODE_ID}")));
+    }
     let peer = Peer { raft: raft.to_owned(), ..Peer::default() };
     let commit = Some(ChangeMembers::AddNodes(BTreeMap::from([(id, peer)])));
     Ok(Accepted { commit, ..Accepted::already(id) })
@@ -305,6 +315,10 @@ mod tests {
         let three = members(&[&[1, 2, 3]], &[]);
         assert_eq!(ask(add(7, 7), &three, &[1, 2, 3, 7]), Err(ChangeError::IdUsed));
         assert_eq!(ask(add(2, 9), &three, &[1, 2, 3]), Err(ChangeError::IdUsed));
+        for id in [MAX_NODE_ID - 1, MAX_NODE_ID, MAX_NODE_ID + 1, u64::MAX] {
+            assert_eq!(ask(add(id, 9), &three, &[1, 2, 3]).is_ok(), id <= MAX_NODE_ID);
+            assert_eq!(ask(add(0, 9), &three, &[1, 2, 3, id]).is_ok(), id < MAX_NODE_ID);
+        }
         assert_eq!(ask(add(0, 9), &three, &[1, 2, 3, 7]).unwrap().id, 8);
         assert_eq!(ask(add(4, 9), &three, &[1, 2, 3, 7]).unwrap().id, 4);
     }
@@ -382,5 +396,24 @@ mod tests {
         assert_eq!(next(1, &replacing, |_| true), Some(Action::Voters(BTreeSet::from([1, 2, 4]))));
         assert_eq!(next(3, &replacing, |_| true), Some(Action::HandOver));
         assert_eq!(next(1, &members(&[&[1, 2, 4]], &nodes), |_| true), Some(Action::Drop(3)));
+    }
+
+    #[test]
+    fn additions_around_the_member_limit() {
+        for total in MAX_MEMBERS - 1..=MAX_MEMBERS + 1 {
+            let ids: Vec<NodeId> = (1..total as NodeId).collect();
+            assert_eq!(ask(add(0, 99), &members(&[&ids], &[]), &ids).is_ok(), total <= MAX_MEMBERS);
+        }
+    }
+
+    #[test]
+    fn replacements_around_the_member_limit() {
+        for total in MAX_MEMBERS - 1..=MAX_MEMBERS + 1 {
+            let ids: Vec<NodeId> = (1..=total as NodeId).collect();
+            for raft in ["node2:1", "node99:1"] {
+                let change = Change::Replace { old: 2, new: 0, raft: raft.to_owned(), force: false };
+                assert_eq!(ask(change, &members(&[&ids], &[]), &ids).is_ok(), total <= MAX_MEMBERS);
+            }
+        }
     }
 }

@@ -42,6 +42,8 @@ pub(crate) mod gate;
 pub(crate) mod handshake;
 pub(crate) mod matched;
 pub(crate) mod message;
+#[cfg(test)]
+pub(crate) mod mock;
 pub(crate) mod pool;
 pub(crate) mod secret;
 pub(crate) mod secrets;

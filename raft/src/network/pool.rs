@@ -41,7 +41,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of idle connections kept.
 const MAX_IDLE: usize = 8;
 /// An upper bound on the header that precedes an append's entries.
-const MAX_HEAD_BYTES: usize = 256;
+pub(crate) const MAX_HEAD_BYTES: usize = 256;
 /// The maximum size of a response.
 const MAX_ANSWER_BYTES: usize = 1 << 30;
 
@@ -508,4 +508,20 @@ pub(crate) async fn read_body(mut body: Incoming, limit: usize) -> Result<Bytes,
         whole.extend_from_slice(&data);
     }
     Ok(if whole.is_empty() { first } else { whole.freeze() })
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[tokio::test]
+    async fn idle_connections_are_kept_up_to_the_limit() {
+        let (peers, address, _requests) = crate::network::mock::start().await;
+        let pool = peers.at(1, &address);
+        for count in 1..=MAX_IDLE + 1 {
+            pool.open_ahead(Instant::now() + Duration::from_secs(20)).await.unwrap();
+            assert_eq!(pool.idle.lock().unwrap().len(), count.min(MAX_IDLE));
+        }
+    }
 }

@@ -57,4 +57,19 @@ mod tests {
         let limits = [0, 10, 66, 67, 100].map(|applied| backlog.limit(id(applied), 100 << 20));
         assert_eq!(limits, [id(33), id(43), id(99), None, None]);
     }
+
+    #[test]
+    fn backlogs_around_the_byte_limit_and_the_sampling_distance() {
+        let id = |index| LogId::new(CommittedLeaderId::new(1, 1), index);
+        let limit = |second, total| {
+            let backlog = Backlog::default();
+            backlog.note(id(1), 0);
+            backlog.note(id(2), second);
+            backlog.limit(None, total).map(|entry| entry.index)
+        };
+        let around = |n: u64| [n - 1, n, n + 1];
+        assert_eq!(around(MAX_QUEUED_BYTES).map(|total| limit(MARK_BYTES, total)), [None, None, Some(2)]);
+        assert_eq!(around(MAX_QUEUED_BYTES).map(|second| limit(second, u64::MAX)), [2, 2, 1].map(Some));
+        assert_eq!(around(MARK_BYTES).map(|second| limit(second, u64::MAX)), [1, 2, 2].map(Some));
+    }
 }

@@ -167,4 +167,13 @@ mod tests {
         };
         assert_eq!([Some(2), Some(200), None].map(faster), [true, false, false]);
     }
+
+    #[test]
+    fn slowness_around_the_factor_and_the_stall_time() {
+        let around = |time: Duration| [time - Duration::from_nanos(1), time, time + Duration::from_nanos(1)];
+        let pace = Pace { log_write: Some(SECOND), long_run: None };
+        assert_eq!(around(SECOND * FACTOR).map(|own| writes_faster(own, pace)), [false, true, true]);
+        let is_stalled = |lasted| Wait { lasted, ..waited(0) }.is_outrun_by(12, pace);
+        assert_eq!(around(STALLED_AFTER).map(is_stalled), [false, true, true]);
+    }
 }

@@ -265,4 +265,28 @@ mod tests {
         sizes.forget(505);
         assert_eq!(sizes.before(510, 200 * MB), 0);
     }
+
+    #[test]
+    fn pinned_bytes_around_each_renewal_limit() {
+        let large = 2 * MIN_PINNED_BYTES;
+        for (limit, log_limit, bytes) in
+            [(MIN_PINNED_BYTES, 1, large), (large, large, 2 * large), (large, 1, large * PINNED_DIVISOR)]
+        {
+            let reason = |exclusive| {
+                let footprint = Footprint { newest: Usage { bytes, exclusive }, next_is_checkpoint: true };
+                due(0, log_limit, footprint, u64::MAX)
+            };
+            assert_eq!([limit - 1, limit, limit + 1].map(reason), [None, None, Some(Reason::Renewal)]);
+        }
+    }
+
+    #[test]
+    fn log_growth_around_the_sampling_distance() {
+        for growth in Sizes::APART - 1..=Sizes::APART + 1 {
+            let mut sizes = Sizes::default();
+            sizes.note(1, 0);
+            sizes.note(2, growth);
+            assert_eq!(sizes.before(2, 1), u64::from(growth >= Sizes::APART));
+        }
+    }
 }

@@ -190,4 +190,24 @@ mod tests {
         assert!(under_way.enough(writers(8), now) > 0);
         assert_eq!(under_way.enough(writers(8), now + STALL_TIMEOUT), 0);
     }
+
+    #[test]
+    fn minimum_batch_sizes_around_each_limit() {
+        // The minimum while a batch is in flight, and just after it completes.
+        let minimums = |bytes, pending| {
+            let (tracker, now) = (InFlight::default(), Instant::now());
+            tracker.begin(bytes, now);
+            let during = tracker.enough(pending, now);
+            tracker.end(bytes, pending, now);
+            (during, tracker.enough(pending, now))
+        };
+        for groups in MIN_LINGER_GROUPS - 1..=MIN_LINGER_GROUPS + 1 {
+            let expected = if groups < MIN_LINGER_GROUPS { (100, 0) } else { (LARGE_ENOUGH, groups * 75) };
+            assert_eq!(minimums(100, writers(groups)), expected);
+        }
+        for bytes in [LARGE_ENOUGH, LARGE].into_iter().flat_map(|n| n - 1..=n + 1) {
+            let expected = if bytes > LARGE { (0, 0) } else { (bytes.max(LARGE_ENOUGH), LARGE_ENOUGH) };
+            assert_eq!(minimums(bytes, Pending { groups: MIN_LINGER_GROUPS, bytes: 2 * bytes }), expected);
+        }
+    }
 }

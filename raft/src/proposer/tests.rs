@@ -339,3 +339,54 @@ async fn a_closed_proposer_refuses_and_drains() {
     assert!(bench.proposer.is_idle());
     first.await.unwrap().unwrap();
 }
+
+/// Queues groups of `(commands, value bytes)` before a leader is known. Returns the command count of each batch, and the
+/// errors.
+async fn batches_of(groups: &[(u32, usize)]) -> (Vec<u32>, Vec<ProposeError>) {
+    let bench = Bench::new(Route::Nowhere, Vec::new());
+    let (mut handles, mut errors) = (Vec::new(), Vec::new());
+    for (commands, bytes) in groups {
+        handles.push(bench.propose(*commands, *bytes).await);
+    }
+    bench.let_through(groups.len());
+    bench.lead_to(Route::Here);
+    for handle in handles {
+        errors.extend(handle.await.unwrap().err());
+    }
+    (bench.batches(), errors)
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_around_the_batch_and_in_flight_limits() {
+    let limits = (Bench::new(Route::Nowhere, Vec::new()).proposer.limits)();
+    let mut empty = CommandBuffer::default();
+    empty.push(&[b"SET", b""]);
+    let overhead = empty.bytes().len();
+    let around = |n: usize| [(n - 1, true), (n, true), (n + 1, false)];
+    for (total, fits) in around(limits.max_batch_commands) {
+        let rest = total as u32 - 1;
+        let batches = if fits { vec![rest + 1] } else { vec![1, rest] };
+        assert_eq!(batches_of(&[(1, 0), (rest, 0)]).await, (batches, vec![]));
+    }
+    for (total, fits) in around(limits.max_batch_bytes) {
+        let batches = if fits { vec![2] } else { vec![1, 1] };
+        assert_eq!(batches_of(&[(1, 0), (1, total - 2 * overhead)]).await, (batches, vec![]));
+    }
+    for (total, fits) in around(limits.max_inflight_bytes) {
+        let expected = if fits { (vec![1, 1], vec![]) } else { (vec![1], vec![ProposeError::Busy]) };
+        assert_eq!(batches_of(&[(1, 0), (1, total - 2 * overhead)]).await, expected);
+        assert_eq!(batches_of(&[(1, total - overhead)]).await, (vec![1], vec![]), "a lone group always fits");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hung_forwards_around_the_concurrency_limit() {
+    for count in MAX_FORWARDS - 1..=MAX_FORWARDS + 1 {
+        let bench = Bench::with(Route::To(2), Vec::new(), count, SLOT_TIMEOUT * 2);
+        for _ in 0..count {
+            drop(bench.propose(1, 1).await);
+            sleep(in_flight::STALL_TIMEOUT).await;
+        }
+        assert_eq!(count - bench.proposer.consensus.lost.load(SeqCst), count.min(MAX_FORWARDS));
+    }
+}

@@ -31,7 +31,10 @@ use crate::state_machine::StoreSnapshotError;
 use crate::task::boxed::Boxed;
 use crate::types::{LogId, NodeId, Raft, SnapshotFile, Vote};
 
+mod limits;
+
 const SECRET: &str = "a secret of the tests";
+const BODY_LIMIT: usize = 1 << 20;
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A stub node that implements only what these tests call.
@@ -145,7 +148,7 @@ impl Inbound for StubNode {
 /// Starts a server for node 1 of cluster `c` with this vote.
 async fn serve(vote: Vote) -> (SocketAddr, Arc<Elections>) {
     let elections = Elections::new((Duration::from_millis(20), Duration::from_millis(40)));
-    let server = Server::new(of(1, "c"), 1 << 20, Arc::clone(&elections));
+    let server = Server::new(of(1, "c"), BODY_LIMIT, Arc::clone(&elections));
     server.open(Arc::new(StubNode { vote }));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

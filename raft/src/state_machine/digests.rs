@@ -126,4 +126,16 @@ mod tests {
         assert_eq!(compared, [8977, 9728, 9873, 9969, 9984, 9993, 9999, 10_000]);
         assert!(compared.into_iter().all(|index| digests.behind(index) == Some(index)));
     }
+
+    #[test]
+    fn the_oldest_digest_is_dropped_only_above_the_limit() {
+        let (digests, limit) = (Digests::default(), MAX_SPANS as u64);
+        for index in 1..=limit + 1 {
+            changed(&digests, index, Some(index));
+            assert_eq!(
+                (digests.behind(1), digests.behind(index)),
+                ((index <= limit).then_some(1), Some(index))
+            );
+        }
+    }
 }

@@ -91,4 +91,16 @@ mod tests {
         history.note(50, &[500]);
         assert_eq!([12, 49, 50].map(|index| history.after(index)), [None, None, Some(500)]);
     }
+
+    #[test]
+    fn the_oldest_hash_is_dropped_only_above_the_limit() {
+        let (history, limit) = (History::default(), MAX_HASHES as u64);
+        for index in 1..=limit + 1 {
+            history.note(index, &[index]);
+            assert_eq!(
+                (history.after(1), history.after(index)),
+                ((index <= limit).then_some(1), Some(index))
+            );
+        }
+    }
 }

@@ -501,3 +501,20 @@ async fn a_storage_without_checkpoints_scrubs_itself() {
     assert!(machine.keeper().verify_storage(|bytes| paced += bytes).unwrap().contains("page 7"));
     assert_eq!(paced, 4096);
 }
+
+#[tokio::test]
+async fn a_run_is_split_only_above_its_byte_and_index_limits() {
+    let (half, last) = (MAX_RUN_BYTES / 2, DIGEST_INTERVAL);
+    let overhead = bytes(&write(1, half)) - half;
+    for (step, runs) in [(0, 1), (1, 1), (2, 2)] {
+        let by_bytes = vec![write(1, half - overhead), write(2, half - overhead - 1 + step)];
+        let by_index = (1..last + step as u64).map(|index| write(index, 1)).collect();
+        for entries in [by_bytes, by_index] {
+            let (directory, book) = (tempfile::tempdir().unwrap(), Arc::default());
+            let expected: Vec<_> =
+                (1..=entries.len() as i64).map(|n| Replies(vec![Reply::Integer(n)])).collect();
+            assert_eq!(open(&book, directory.path()).await.apply(entries).await.unwrap(), expected);
+            assert_eq!(book.runs.load(Ordering::SeqCst), runs);
+        }
+    }
+}

@@ -46,7 +46,7 @@ const CALLS: &[&str] = &[
     "MIGRATE target z 0 1000 REPLACE AUTH2 nobody pw",
     "MIGRATE 127.0.0.1 1 z 0 1000",
     "MIGRATE 127.0.0.1 port z 0 1000",
-    "MIGRATE nobody.invalid 1 z 0 1000",
+    "MIGRATE no..such..host 1 z 0 1000",
     "MIGRATE target z 0 x",
     "MIGRATE target z x 1000",
     "MIGRATE target z 0 1000 KEYS z",

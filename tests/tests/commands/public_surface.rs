@@ -90,8 +90,10 @@ fn admin_commands_create_inspect_change_and_leave_a_cluster() {
         ],
     );
     // This address never responds, so the join stays in progress.
+    let (silent, _sockets) = tests::ports::black_hole();
+    let join = format!("RAFT.CLUSTER JOIN {silent}");
     let mut joining = cluster.connect(3);
-    let joining = std::thread::spawn(move || ask(&mut joining, "RAFT.CLUSTER JOIN 192.0.2.1:7"));
+    let joining = std::thread::spawn(move || ask(&mut joining, &join));
     until(&cluster, 3, "GET k", "-NOCLUSTER No Raft Cluster (joining now)");
     assert_eq!(ask(&mut cluster.connect(3), "SET k v"), "-NOCLUSTER No Raft Cluster (joining now)");
 
@@ -119,7 +121,10 @@ fn admin_commands_create_inspect_change_and_leave_a_cluster() {
         &[("GET k", "$v"), (&format!("RAFT.CLUSTER JOIN {third}"), "-ERR Already cluster member")],
     );
     let refused = joining.join().unwrap();
-    assert!(refused.starts_with("-ERR this node has not joined: cannot reach 192.0.2.1:7: "), "{refused}");
+    assert!(
+        refused.starts_with(&format!("-ERR this node has not joined: cannot reach {silent}: ")),
+        "{refused}"
+    );
     check(&cluster, 3, &[("GET k", no_cluster)]);
 
     let fourth = raft(3);

@@ -20,7 +20,7 @@ fn lines(paths: &[&str], with_tests: bool) -> Vec<(PathBuf, String)> {
         assert!(!files.is_empty(), "{path} has no source");
         for file in files {
             let is_test = |part: &Path| {
-                ["tests", "thresholds", "silent_peers"]
+                ["tests", "thresholds", "silent_peers", "fixture", "mock"]
                     .iter()
                     .any(|name| part.file_stem().is_some_and(|stem| stem == *name))
             };

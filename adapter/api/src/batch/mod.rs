@@ -514,4 +514,17 @@ mod tests {
             assert!(batch.commands().next_into(&mut Vec::new()).is_err(), "cut at {length}");
         }
     }
+
+    #[test]
+    fn each_kind_of_batch_is_checked_around_its_header_size() {
+        for (tag, size, has_body) in [
+            (COMMANDS, HEADER, true),
+            (PIECE, PIECE_HEADER, true),
+            (LAST, LAST_SIZE, false),
+            (RAISE, HEADER, false),
+        ] {
+            let decodes = |size: usize| Batch::decode([vec![tag], vec![0; size - 1]].concat().into()).is_ok();
+            assert_eq!([size - 1, size, size + 1].map(decodes), [false, true, has_body], "{tag}");
+        }
+    }
 }

@@ -92,3 +92,28 @@ pub fn parse_i64(bytes: &[u8]) -> Option<i64> {
     }
     std::str::from_utf8(bytes).ok()?.parse().ok()
 }
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn a_collection_keeps_its_order_up_to_each_redis_limit() {
+        for (kind, name, limit, kept) in [
+            (Kind::Hash, b"f", HASH_LISTPACK_ENTRIES, Order::Insertion),
+            (Kind::Set, b"m", SET_LISTPACK_ENTRIES, Order::Insertion),
+            (Kind::Set, b"1", INTSET_ENTRIES, Order::Natural),
+        ] {
+            assert_eq!(
+                [limit - 1, limit, limit + 1].map(|len| Order::Natural.after(kind, len, name, b"")),
+                [kept, kept, Order::Hash]
+            );
+        }
+        for long in [LISTPACK_VALUE - 1, LISTPACK_VALUE, LISTPACK_VALUE + 1].map(|len| vec![b'x'; len]) {
+            let order = if long.len() <= LISTPACK_VALUE { Order::Insertion } else { Order::Hash };
+            assert_eq!(Order::Natural.after(Kind::Set, 1, &long, b""), order);
+            assert_eq!(Order::Natural.after(Kind::Hash, 1, b"f", &long), order);
+        }
+    }
+}

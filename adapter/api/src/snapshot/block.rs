@@ -209,3 +209,38 @@ fn read_some(input: &mut impl Read, buffer: &mut [u8]) -> Result<usize, StorageE
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn incompressible_data_round_trips_around_the_block_size() {
+        let noise = (0_u64..).flat_map(|n| xxhash_rust::xxh3::xxh3_128(&n.to_le_bytes()).to_le_bytes());
+        let noise: Vec<u8> = noise.take(BLOCK + 1).collect();
+        for len in BLOCK - 1..=BLOCK + 1 {
+            let mut writer = BlockWriter::new(Vec::new()).unwrap();
+            writer.put(&noise[..len]).unwrap();
+            let stream = writer.finish().unwrap();
+            let (mut reader, mut read) = (BlockReader::new(&stream[..]).unwrap(), Vec::new());
+            reader.take(len, &mut read).unwrap();
+            assert!(read == noise[..len] && reader.sequence == len.div_ceil(BLOCK) as u64, "{len}");
+            reader.finish().unwrap();
+        }
+    }
+
+    #[test]
+    fn block_lengths_beyond_their_limits_are_rejected_before_reading() {
+        let is_invalid = |raw: usize, packed: usize| {
+            let frame = [raw as u32, packed as u32, 0].map(u32::to_le_bytes);
+            let error = BlockReader::new(frame.as_flattened()).unwrap().read_block().unwrap_err();
+            error.to_string().contains("invalid length")
+        };
+        assert_eq!([BLOCK - 1, BLOCK, BLOCK + 1].map(|raw| is_invalid(raw, 1)), [false, false, true]);
+        assert_eq!(
+            [MAX_PACKED - 1, MAX_PACKED, MAX_PACKED + 1].map(|packed| is_invalid(1, packed)),
+            [false, false, true]
+        );
+    }
+}

@@ -40,7 +40,7 @@ pub use block::BlockWriter;
 pub use digest::DigestBuilder;
 pub use keyspace::KeyspaceSnapshot;
 pub use reader::{Item, SnapshotReader, read_header};
-pub use slice::{KeyDigest, MAX_SLICE_KEYS, MAX_SLICE_WEIGHT, Slice, SliceStart};
+pub use slice::{KeyDigest, MAX_NAME_BYTES, MAX_SLICE_KEYS, MAX_SLICE_WEIGHT, Slice, SliceStart};
 pub use survey::{Survey, survey};
 pub use transfer::{digest_keyspace, load_into, walk};
 pub use writer::{SnapshotWriter, with_header};
@@ -165,11 +165,11 @@ const MAGIC: &[u8; 8] = b"KIWISNAP";
 /// Bytes in front of the header: magic, version, length.
 pub const PREFIX: usize = MAGIC.len() + 2 + 4;
 /// The maximum header length in bytes.
-const MAX_HEADER: usize = 1 << 20;
+pub const MAX_HEADER: usize = 1 << 20;
 /// The maximum length of a string chunk in bytes.
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// The longest key, field, member or element, bytes.
-const MAX_ITEM: usize = MAX_STRING as usize;
+pub const MAX_ITEM: usize = MAX_STRING as usize;
 /// The tag of a collection item.
 const ITEM: u8 = 1;
 /// The tag of a hash field with a deadline.

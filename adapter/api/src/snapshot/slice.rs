@@ -15,7 +15,7 @@ pub const MAX_SLICE_KEYS: usize = 1 << 15;
 /// A slice also ends once its content has about this many bytes. A key is never split.
 pub const MAX_SLICE_WEIGHT: u64 = 16 << 20;
 /// Longer keys are reported truncated.
-const MAX_NAME_BYTES: usize = 100;
+pub const MAX_NAME_BYTES: usize = 100;
 
 /// A position in the order of all keys. The default is the beginning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

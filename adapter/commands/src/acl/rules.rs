@@ -6,7 +6,7 @@ use super::selector::Selector;
 use super::{User, hash};
 
 /// Hexadecimal digits in a password hash.
-const HASH_DIGITS: usize = 64;
+pub(super) const HASH_DIGITS: usize = 64;
 
 /// Applies a permission rule to a selector.
 type Apply = fn(&mut Selector, &[u8]) -> Result<(), RuleError>;
@@ -85,13 +85,27 @@ impl User {
     pub fn set(&mut self, rules: &[&[u8]]) -> Outcome<()> {
         let mut changed = self.clone();
         for rule in merged(rules)? {
-            changed.set_one(&rule, Selector::set).map_err(|refused| {
-                let (rule, why) = (String::from_utf8_lossy(&rule), refused.text());
-                Stop::say(format!("ERR Error in ACL SETUSER modifier '{rule}': {why}"))
-            })?;
+            changed.set_one(&rule, Selector::set).and_then(|()| changed.check_storable(&rule)).map_err(
+                |refused| {
+                    let (rule, why) = (String::from_utf8_lossy(&rule), refused.text());
+                    Stop::say(format!("ERR Error in ACL SETUSER modifier '{rule}': {why}"))
+                },
+            )?;
         }
+        changed.selectors.iter_mut().for_each(Selector::collapse_all_keys);
         *self = changed;
         Ok(())
+    }
+
+    /// Rejects the rule just applied if the stored description would not parse back to the same user: a space splits a
+    /// first argument, and a word that ends in `)` closes a selector early.
+    fn check_storable(&self, rule: &[u8]) -> Result<(), RuleError> {
+        let is_ambiguous = match (rule, self.selectors.last()) {
+            ([b'+', ..], _) => rule.contains(&b' '),
+            ([b'(', ..], Some(added)) => added.describe().windows(2).any(|pair| pair == b") "),
+            _ => false,
+        };
+        if is_ambiguous { Err(RuleError::Syntax) } else { Ok(()) }
     }
 
     /// Applies stored rules, as produced by [`User::description`].

@@ -183,6 +183,13 @@ impl Selector {
         Ok(())
     }
 
+    /// Turns a read-write `*` pattern into `allkeys`. Both are stored as `~*`, which no other pattern may follow.
+    pub(super) fn collapse_all_keys(&mut self) {
+        if self.keys.iter().any(|known| known.access == Access::BOTH && known.pattern == "*") {
+            (self.has_all_keys, self.keys) = (true, Vec::new());
+        }
+    }
+
     /// `+command`, `+command|subcommand`, `+command|first-argument`
     fn allow(&mut self, name: &[u8]) -> Result<(), RuleError> {
         let Some(bar) = name.iter().rposition(|byte| *byte == b'|') else {

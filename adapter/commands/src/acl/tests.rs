@@ -131,3 +131,30 @@ fn any_password_of_an_enabled_user_authenticates() {
     assert!(ann.is(b"one") && ann.is(b"two") && !ann.is(b"three") && !ann.is(b""));
     assert!(!user("off >one").is(b"one") && !user("on").is(b"") && user("on nopass").is(b"any"));
 }
+
+#[test]
+fn a_password_hash_must_have_the_exact_length() {
+    for digits in rules::HASH_DIGITS - 1..=rules::HASH_DIGITS + 1 {
+        let result = User::new(b"ann").set(&[format!("#{}", "a".repeat(digits)).as_bytes()]);
+        assert_eq!(result.is_ok(), digits == rules::HASH_DIGITS, "{digits}");
+    }
+}
+
+#[test]
+fn a_read_write_star_among_other_key_patterns_can_be_read_back() {
+    for rules in ["%R~* %W~app:* %W~* +set", "%RW~* ~a +set", "~a %RW~* +set", "(%RW~* ~a +set)"] {
+        let ann = user(rules);
+        assert_eq!(User::parse(b"ann", &ann.description()).unwrap(), ann, "{rules}");
+        assert!(may(&ann, "SET other v"), "{rules}");
+    }
+}
+
+#[test]
+fn a_rule_that_could_not_be_read_back_is_rejected() {
+    for rule in ["+select|0 1", "(~f(*) +@all -set)", "(+get &c))"] {
+        let error = User::new(b"ann").set(&[rule.as_bytes()]).unwrap_err();
+        assert!(matches!(&error, Stop::Error(text) if text.ends_with("Syntax error")), "{rule}: {error:?}");
+    }
+    let ann = user("~f(*) +get|x) (~f(*)x +get|x))");
+    assert_eq!(User::parse(b"ann", &ann.description()).unwrap(), ann);
+}

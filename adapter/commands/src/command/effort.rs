@@ -21,3 +21,24 @@ pub fn computes_long(spec: &Spec, args: &[&[u8]]) -> bool {
         _ => spec.group == Group::Scripting,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::resolve;
+
+    #[test]
+    fn a_read_is_long_only_above_each_limit() {
+        let check = |limit: usize, line: fn(usize) -> String| {
+            for n in limit - 1..=limit + 1 {
+                let line = line(n);
+                let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+                assert_eq!(computes_long(resolve(&args).unwrap(), &args), n > limit, "{line}");
+            }
+        };
+        check(FEW_PICKS as usize, |n| format!("HRANDFIELD k {n}"));
+        check(FEW_PICKS as usize, |n| format!("ZRANDMEMBER k -{n}"));
+        check(FEW_SKETCHES, |n| format!("PFCOUNT{}", " k".repeat(n)));
+        check(json::MAX_SHORT_READ_ARGS, |n| format!("JSON.GET{}", " k".repeat(n - 1)));
+    }
+}

@@ -261,4 +261,30 @@ mod tests {
         assert_eq!(run(&mut keyspace, "raft.evict a 7 b 7 c 7"), ":1");
         assert_eq!(run(&mut keyspace, "KEYS *"), "*['b']");
     }
+
+    #[test]
+    fn a_sample_stops_at_its_byte_limit() {
+        for len in MAX_SAMPLE_BYTES - 1..=MAX_SAMPLE_BYTES + 1 {
+            let mut keyspace = MemoryKeyspace::new(1000);
+            keyspace.string_put(&vec![b'k'; len], b"v", Some(2000)).unwrap();
+            keyspace.string_put(b"later", b"v", Some(3000)).unwrap();
+            let sample = Sample::first_to_expire(&keyspace, 2).unwrap();
+            assert_eq!(sample.keys.len(), if len < MAX_SAMPLE_BYTES { 2 } else { 1 });
+        }
+    }
+
+    #[test]
+    fn a_volatile_key_is_found_on_either_side_of_the_scan_budget() {
+        for count in SCANNED_PER_KEY - 1..=SCANNED_PER_KEY + 1 {
+            let mut keyspace = MemoryKeyspace::new(1000);
+            let keys: Vec<_> = (0..count).map(|n| n.to_string()).collect();
+            run(&mut keyspace, &format!("MSET {} v", keys.join(" v ")));
+            let last = keys.iter().max_by_key(|key| Point::of(key.as_bytes())).unwrap();
+            run(&mut keyspace, &format!("EXPIRE {last} 100"));
+            let mut scan = Sample::default();
+            scan.scan(&keyspace, Pool::Volatile, Point(0), 1).unwrap();
+            assert_eq!(scan.keys.is_empty(), count > SCANNED_PER_KEY);
+            assert_eq!(sampled(&keyspace, Pool::Volatile, 1, 0), [format!("0:{last}")]);
+        }
+    }
 }

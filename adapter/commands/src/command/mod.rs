@@ -373,3 +373,23 @@ fn run(
 // Paths of earlier releases.
 #[doc(hidden)]
 pub use self::{Handler as Run, ReadBudget as ReadRoom, attribution as by};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replies_are_accepted_up_to_the_read_limit() {
+        for total in MAX_READ_BYTES - 1..=MAX_READ_BYTES + 1 {
+            let mut room = ReadBudget::default();
+            room.fill(total - Reply::OK.size()).unwrap();
+            assert_eq!(room.take(Reply::OK).is_ok(), total <= MAX_READ_BYTES);
+        }
+    }
+
+    #[test]
+    fn every_command_fits_the_name_limit_and_names_around_it_are_unknown() {
+        assert!(all().all(|spec| lookup(spec.name.as_bytes()).is_some()));
+        assert!((MAX_NAME_LEN - 1..=MAX_NAME_LEN + 1).all(|len| lookup(&vec![b'X'; len]).is_none()));
+    }
+}

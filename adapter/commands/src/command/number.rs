@@ -150,4 +150,10 @@ mod tests {
             assert_eq!(parse_f64(text.as_bytes()), None, "{text}");
         }
     }
+
+    #[test]
+    fn integers_are_written_exactly_up_to_the_limit() {
+        let texts = [INTEGER_LIMIT.next_down(), INTEGER_LIMIT, INTEGER_LIMIT.next_up()].map(format_f64);
+        assert_eq!(texts, ["4611686018427387392", "4611686018427387904", "4611686018427389000"]);
+    }
 }

@@ -338,4 +338,16 @@ mod tests {
         let keys = |line: &str| keys_of_once(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         assert_eq!(keys("RAFT.ONCE s 1 MSET x 1 y 2"), [4, 6]);
     }
+
+    #[test]
+    fn a_reply_is_stored_up_to_exactly_the_size_limit() {
+        for size in MAX_REPLY_BYTES - 1..=MAX_REPLY_BYTES + 1 {
+            let (mut keyspace, id) = opened("60");
+            keyspace.string_put(b"k", &vec![b'v'; size - Reply::bulk(b"").size()], None).unwrap();
+            let line = format!("RAFT.ONCE {id} 1 GETDEL k");
+            let first = run(&mut keyspace, &line).unwrap();
+            assert_eq!(first.size(), size);
+            assert!(run(&mut keyspace, &line).ok() == (size <= MAX_REPLY_BYTES).then_some(first), "{size}");
+        }
+    }
 }

@@ -280,4 +280,42 @@ mod tests {
         assert!(matches!(stopped, Err(Stop::Pending)));
         assert_eq!(needs, starts[..3]);
     }
+
+    #[test]
+    fn picks_seek_only_above_the_walk_ratio() {
+        let (count, limit) = (20, 20 * WALK_RATIO);
+        for len in limit - 1..=limit + 1 {
+            let names = collection(len as u32);
+            for pick in [pick_distinct, pick_with_repeats] {
+                let mut visits = 0;
+                let picked = pick(&mut SeededRng::new(1), len, count, &mut |from, each| {
+                    visits += 1;
+                    visiting(&names)(from, each)
+                });
+                assert_eq!((picked.unwrap().len() as u64, visits > 1), (count, len > limit));
+            }
+        }
+    }
+
+    #[test]
+    fn distinct_picks_fall_back_to_a_scan_when_the_seeks_run_out() {
+        let (names, limit) = (collection(100), 2 * MAX_SEEKS_PER_PICK);
+        for needed in limit - 1..=limit + 1 {
+            let (mut seeks, mut has_scanned) = (0, false);
+            // Every seek before number `needed` finds the same member.
+            let picked = pick_distinct(&mut SeededRng::new(1), 100, 2, &mut |from, each| {
+                if from == Point(0) {
+                    has_scanned = true;
+                    return visiting(&names)(from, each);
+                }
+                seeks += 1;
+                while each(from, &names[usize::from(seeks == needed)].1).is_continue() {}
+                Ok(())
+            });
+            assert_eq!(
+                (picked.unwrap().iter().collect::<HashSet<_>>().len(), has_scanned),
+                (2, needed > limit)
+            );
+        }
+    }
 }

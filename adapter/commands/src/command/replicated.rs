@@ -43,11 +43,14 @@ fn keep_last_expiry(args: &mut Vec<Bytes>) {
     if is(&args[last], "pxat") {
         clamp(&mut args[last + 1]);
     }
+    // Each removal shifts the option that is kept.
+    let mut kept = last;
     for at in (2..last).rev() {
         if is_timed(&args[at]) {
-            args.drain(at..(at + 2).min(last));
+            kept -= args.drain(at..(at + 2).min(kept)).len();
         } else if is(&args[at], "keepttl") {
             args.remove(at);
+            kept -= 1;
         }
     }
 }
@@ -80,5 +83,18 @@ mod tests {
         ] {
             assert_eq!(translate(split(line)), Some(split(expected)));
         }
+    }
+
+    #[test]
+    fn a_field_expiry_time_is_clamped_above_the_maximum() {
+        let command = |time| vec!["HPEXPIREAT".into(), "h".into(), format_u64(time)];
+        for time in MAX_FIELD_DEADLINE - 1..=MAX_FIELD_DEADLINE + 1 {
+            assert_eq!(translate(command(time)), Some(command(time.min(MAX_FIELD_DEADLINE))));
+        }
+    }
+
+    #[test]
+    fn repeated_expiry_options_without_values_do_not_panic() {
+        assert_eq!(translate(split("hsetex h ex ex ex ex ex fields")), Some(split("hsetex h ex fields")));
     }
 }

@@ -4,12 +4,13 @@
 //! stateless and stay valid on every replica and after any change: every element that is present throughout the scan is
 //! returned. Elements that share a point are always on the same page.
 
-use crate::command::arg::{self, is, meta_of};
-use crate::command::{Call, glob, recent, text};
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{Flow, Keyspace, Kind, Order, Point};
 pub(super) use adapter_api::version::WITH_NO_VALUES;
+
+use crate::command::arg::{self, is, meta_of};
+use crate::command::{Call, glob, recent, text};
 
 /// The default `COUNT`.
 const DEFAULT_COUNT: usize = 10;
@@ -263,5 +264,14 @@ mod tests {
         assert!(pager.offer(Point(3), b"xc", |_| panic!("page is full")).is_break());
         let expected = Reply::Array(vec![Reply::bulk(b"3"), Reply::Array(vec![Reply::Null])]);
         assert_eq!(pager.reply(), expected);
+    }
+
+    #[test]
+    fn a_page_without_count_ends_after_the_default_count() {
+        for len in DEFAULT_COUNT - 1..=DEFAULT_COUNT + 1 {
+            let elements: Vec<_> = (0..len as u64).map(|point| (point, "e")).collect();
+            let pages = pages(&elements, parse(&[b"0"], None).unwrap().count);
+            assert_eq!((pages.len(), pages.concat().len()), (len.div_ceil(DEFAULT_COUNT), len));
+        }
     }
 }

@@ -80,3 +80,18 @@ fn beginning(bytes: &[u8], most: usize) -> String {
 fn one_line(text: String) -> String {
     text.replace(['\r', '\n'], " ")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_repeat_arguments_up_to_the_limit() {
+        for len in MAX_QUOTED_BYTES - 1..=MAX_QUOTED_BYTES + 1 {
+            assert_eq!(shown(&vec![b'a'; len]).len(), len.min(MAX_QUOTED_BYTES));
+            // Two quotes and a space count towards the limit.
+            let error = format!("{:?}", unknown_command(&[b"x", &vec![b'a'; len - 3], b"ZZ"]));
+            assert_eq!(error.matches('Z').count(), usize::from(len < MAX_QUOTED_BYTES), "{error}");
+        }
+    }
+}

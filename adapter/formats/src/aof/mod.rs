@@ -135,3 +135,24 @@ impl<R: BufRead> Iterator for Commands<R> {
         command.transpose()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_command_is_truncated_within_each_limit_and_corrupt_above_it() {
+        let check = |limit: u64, text: fn(u64) -> String| {
+            for n in limit - 1..=limit + 1 {
+                let error = Commands::new(text(n).as_bytes()).next().unwrap().unwrap_err();
+                assert!(
+                    matches!((&error, n > limit), (Error::Truncated(0), false) | (Error::Corrupt(0), true)),
+                    "{n}: {error}"
+                );
+            }
+        };
+        check(MAX_LINE_BYTES - 1, |n| format!("*{}", "1".repeat(n as usize - 1)));
+        check(u32::MAX.into(), |n| format!("*{n}\r\n"));
+        check(MAX_STRING, |n| format!("*1\r\n${n}\r\n"));
+    }
+}

@@ -214,3 +214,6 @@ impl Plan {
 fn is_live(deadline: Option<u64>, now_ms: u64) -> bool {
     deadline.is_none_or(|deadline| deadline > now_ms)
 }
+
+#[cfg(test)]
+mod tests;

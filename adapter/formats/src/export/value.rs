@@ -16,7 +16,7 @@ use adapter_commands::command::generic::rdb::{json, types};
 use super::{Plan, Summary, Target};
 
 /// A value whose encoding exceeds this many bytes is streamed instead of buffered.
-const BUFFER: usize = 1 << 20;
+pub(super) const BUFFER: usize = 1 << 20;
 /// Valkey's type of a hash with field deadlines.
 const VALKEY_HASH_TIMED: u8 = 22;
 /// Precedes a length of 64 bits.

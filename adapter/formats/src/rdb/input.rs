@@ -9,10 +9,10 @@ use adapter_commands::command::generic::rdb::reader::Source;
 use adapter_commands::command::generic::rdb::{BAD_FORMAT, Element, crc64};
 
 /// Small reads are checksummed together, this many bytes at a time.
-const CHECKSUM_STEP: usize = 4096;
+pub(super) const CHECKSUM_STEP: usize = 4096;
 /// The initial limit of a string's buffer. It doubles as data arrives, so a corrupt length cannot force a large
 /// allocation.
-const FIRST_ALLOCATION: usize = 64 << 10;
+pub(super) const FIRST_ALLOCATION: usize = 64 << 10;
 
 /// A checksumming reader that never reads ahead.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use adapter_commands::command::generic::rdb::reader::Source;
 use super::output::COMMAND_BYTES;
 
 /// Compressed bytes that are read at a time. They expand to 88 times as many at most.
-const COMPRESSED_STEP: u64 = 1024;
+pub(super) const COMPRESSED_STEP: u64 = 1024;
 
 /// The unread part of a string.
 #[derive(Debug)]

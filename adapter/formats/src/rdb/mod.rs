@@ -400,3 +400,6 @@ pub fn shown(key: &[u8]) -> String {
     let more = if key.len() > SHOWN_KEY { "..." } else { "" };
     format!("\"{}\"{more}", key[..key.len().min(SHOWN_KEY)].escape_ascii())
 }
+
+#[cfg(test)]
+mod tests;

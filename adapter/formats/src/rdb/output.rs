@@ -14,7 +14,7 @@ use bytes::Bytes;
 /// A command takes no further element once its arguments have this many bytes.
 pub(super) const COMMAND_BYTES: usize = 256 << 10;
 /// A command also takes no further element once it has this many arguments.
-const COMMAND_ARGS: usize = 4096;
+pub(super) const COMMAND_ARGS: usize = 4096;
 
 const XRESTORE: &str = "RAFT.XRESTORE";
 

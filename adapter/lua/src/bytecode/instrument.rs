@@ -113,3 +113,27 @@ impl Rewritten {
         (function.code, function.lines) = (self.code, self.lines);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_function_is_instrumented_only_within_the_register_and_constant_limits() {
+        let lua = mlua::Lua::new();
+        let dump = lua.load("local a = 'a' return a .. a").into_function().unwrap().dump(false);
+        lua.globals().set(CONCAT, lua.load("metered = true").into_function().unwrap()).unwrap();
+        let is_metered = |registers: u8, constants: usize| {
+            let mut chunk = Chunk::read(&dump).unwrap();
+            chunk.main.registers = registers;
+            chunk.main.constants.resize(constants, (0, b""));
+            lua.globals().set("metered", false).unwrap();
+            assert_eq!(crate::meters::instrumented(&lua, chunk).unwrap().call::<String>(()).unwrap(), "aa");
+            lua.globals().get::<bool>("metered").unwrap()
+        };
+        for (step, fits) in [(0, true), (1, true), (2, false)] {
+            assert_eq!(is_metered(MAX_REGISTERS - EXTRA_REGISTERS - 1 + step, 1), fits);
+            assert_eq!(is_metered(9, MAX_BX as usize - NAMES.len() - 1 + usize::from(step)), fits);
+        }
+    }
+}

@@ -34,7 +34,10 @@ impl DataDir {
         let current = data_dir.current()?;
         // After a crash, `CURRENT` may not be durable yet, and the generation that it replaced is about to be removed.
         data_dir.sync_root()?;
-        data_dir.remove_leftovers(current)?;
+        // If `CURRENT` names no RocksDB database, opening fails below, and another generation may be the only copy.
+        if current == 0 || data_dir.path(current).join("CURRENT").exists() {
+            data_dir.remove_leftovers(current)?;
+        }
         if current > 0 {
             let store = Store::open(&data_dir.path(current), &data_dir.setup);
             let store = store.map_err(|error| error.for_data_dir(&data_dir.root))?;

@@ -46,7 +46,7 @@ mod upkeep;
 mod writer;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use adapter::{EmbeddedAdapter, blocking};
 pub use checkpoint::open_checkpoint;

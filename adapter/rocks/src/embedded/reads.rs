@@ -139,3 +139,24 @@ fn outcome(view: &View<'_>, result: Result<Reply, Stop>) -> ReadOutcome {
     let reply = result.unwrap_or_else(Reply::from);
     ReadOutcome { reply, expired: view.take_expired(), lookups: view.take_lookups() }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::slow_reads;
+
+    use super::*;
+    use crate::embedded::tests::{around, new_store, put_list, wait};
+
+    #[test]
+    fn grouped_reads_take_a_snapshot_beyond_the_limit() {
+        let (_dir, store) = new_store();
+        put_list(&store, 3, 0);
+        for count in around(MAX_PINNED_READS) {
+            let calls = vec![ReadCall { database: 0, args: vec!["LLEN".into(), "k".into()] }; count];
+            let outcomes =
+                wait(slow_reads::read(|attempt| run_reads(&store, &calls, 0, None, attempt))).unwrap();
+            assert!(outcomes.into_iter().map(|outcome| outcome.reply).eq(vec![Reply::Integer(3); count]));
+            assert_eq!(store.has_buffered(), count <= MAX_PINNED_READS);
+        }
+    }
+}

@@ -237,3 +237,20 @@ impl Write for Pipe<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn the_pipe_sends_a_block_once_it_is_full() {
+        for len in around(BLOCK) {
+            let (messages, received) = mpsc::sync_channel(BLOCKS);
+            let mut pipe = Pipe { block: Vec::new(), messages: &messages };
+            pipe.write_all(&vec![1; len]).unwrap();
+            let is_sent = matches!(received.try_recv(), Ok(Message::Block(block)) if block.len() == len);
+            assert_eq!((is_sent, pipe.block.len()), if len < BLOCK { (false, len) } else { (true, 0) });
+        }
+    }
+}

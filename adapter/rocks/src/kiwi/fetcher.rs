@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-use super::client::{Client, Request, RequestError, SAFE_ARGS, bulk};
+use super::client::{Client, Request, RequestError, SAFE_ARGS, SAFE_BYTES, bulk};
 use super::connection_state::ConnectionState;
 use super::list_locks::ListLocks;
 use super::value_cache::ValueCache;
@@ -231,7 +231,7 @@ impl FetchLoop {
         lists.dedup();
         let _locks = self.lists.read(&lists).await;
         let placements = self.placements(&lists).await?;
-        let queries = self.queries(needs, &placements);
+        let queries = queries(needs, &placements, self.client.safe_reply());
         let fillers = if self.hurry { KIWI_BATCH.saturating_sub(queries.len()) } else { 0 };
         let mut in_flight = JoinSet::new();
         for query in queries {
@@ -285,54 +285,65 @@ impl FetchLoop {
         }
         Ok(placements)
     }
+}
 
-    /// The requests for values sorted by [`sort_key`].
-    fn queries(&self, needs: Vec<RemoteValue>, placements: &HashMap<Vec<u8>, Placement>) -> Vec<Query> {
-        let mut queries: Vec<Query> = Vec::new();
-        let mut group: Vec<(u64, RemoteValue)> = Vec::new();
-        let mut close = |group: &mut Vec<(u64, RemoteValue)>| {
-            if !group.is_empty() {
-                queries.extend(query(std::mem::take(group)));
+/// The requests for values sorted by [`sort_key`], within the size limits for both requests and replies.
+fn queries(
+    needs: Vec<RemoteValue>,
+    placements: &HashMap<Vec<u8>, Placement>,
+    max_reply: usize,
+) -> Vec<Query> {
+    let mut queries: Vec<Query> = Vec::new();
+    let mut group: Vec<(u64, RemoteValue)> = Vec::new();
+    let mut close = |group: &mut Vec<(u64, RemoteValue)>| {
+        if !group.is_empty() {
+            queries.extend(query(std::mem::take(group)));
+        }
+    };
+    let (mut bytes, mut name_bytes) = (0, 0);
+    for need in needs {
+        let index = match &need.0.part {
+            Part::String | Part::Field(..) => 0,
+            Part::Piece(_, number) => *number,
+            Part::Element(version, place) => {
+                let placement =
+                    placements.get(&need.0.key[..]).filter(|placement| placement.version == *version);
+                // Not flushed yet, or no longer there: counts as not found.
+                let Some(placement) = placement.filter(|placement| *place >= placement.head) else {
+                    continue;
+                };
+                place - placement.head
             }
         };
-        let (mut bytes, most) = (0, self.client.safe_reply());
-        for need in needs {
-            let index = match &need.0.part {
-                Part::String | Part::Field(..) => 0,
-                Part::Piece(_, number) => *number,
-                Part::Element(version, place) => {
-                    let placement =
-                        placements.get(&need.0.key[..]).filter(|placement| placement.version == *version);
-                    // Not flushed yet, or no longer there: counts as not found.
-                    let Some(placement) = placement.filter(|placement| *place >= placement.head) else {
-                        continue;
-                    };
-                    place - placement.head
-                }
-            };
-            let fits = group.last().is_none_or(|(last, (before, _))| {
-                let same = before.key == need.0.key;
-                bytes + need.1.len as usize <= most
-                    && group.len() < SAFE_ARGS
-                    && match (&before.part, &need.0.part) {
-                        (Part::String, Part::String) => true,
-                        (Part::Field(..), Part::Field(..)) => same,
-                        (Part::Piece(..), Part::Piece(..)) | (Part::Element(..), Part::Element(..)) => {
-                            same && *last + 1 == index
-                        }
-                        _ => false,
+        let name_len = match &need.0.part {
+            Part::String => need.0.key.len(),
+            Part::Field(_, field) => field.len(),
+            Part::Piece(..) | Part::Element(..) => 0,
+        };
+        let fits = group.last().is_none_or(|(last, (before, _))| {
+            let same = before.key == need.0.key;
+            bytes + need.1.len as usize <= max_reply
+                && name_bytes + name_len <= SAFE_BYTES
+                && group.len() < SAFE_ARGS
+                && match (&before.part, &need.0.part) {
+                    (Part::String, Part::String) => true,
+                    (Part::Field(..), Part::Field(..)) => same,
+                    (Part::Piece(..), Part::Piece(..)) | (Part::Element(..), Part::Element(..)) => {
+                        same && *last + 1 == index
                     }
-            });
-            if !fits {
-                close(&mut group);
-                bytes = 0;
-            }
-            bytes += need.1.len as usize;
-            group.push((index, need));
+                    _ => false,
+                }
+        });
+        if !fits {
+            close(&mut group);
+            (bytes, name_bytes) = (0, 0);
         }
-        close(&mut group);
-        queries
+        bytes += need.1.len as usize;
+        name_bytes += name_len;
+        group.push((index, need));
     }
+    close(&mut group);
+    queries
 }
 
 /// Builds the single request that fetches a group of values.
@@ -401,5 +412,32 @@ fn sort_key(id: &ValueId) -> SortKey {
         Part::Field(version, field) => (1, key, *version, 0, field.clone()),
         Part::Piece(version, number) => (2, key, *version, *number, Bytes::new()),
         Part::Element(version, place) => (3, key, *version, *place, Bytes::new()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn a_fetch_is_split_beyond_the_count_reply_and_request_limits() {
+        let ids: [fn(Bytes) -> ValueId; 2] = [
+            |key| ValueId { key, part: Part::String },
+            |field| ValueId { key: "k".into(), part: Part::Field(1, field) },
+        ];
+        for id in ids {
+            // Takes the lengths of each name and value.
+            let requests = |lengths: &[(usize, u64)]| {
+                let needs = lengths
+                    .iter()
+                    .map(|&(name, len)| (id(vec![0; name].into()), ValuePointer { len, hash: 0 }));
+                queries(needs.collect(), &HashMap::new(), 10_000).len()
+            };
+            assert_eq!(around(SAFE_ARGS).map(|count| requests(&vec![(1, 1); count])), [1, 1, 2]);
+            assert_eq!(around(10_000).map(|bytes: u64| requests(&[(1, bytes - 1), (1, 1)])), [1, 1, 2]);
+            assert_eq!(around(SAFE_BYTES).map(|bytes| requests(&[(bytes - 1, 1), (1, 1)])), [1, 1, 2]);
+            assert_eq!(requests(&[(SAFE_BYTES + 1, 1), (1, 1), (1, 1)]), 2);
+        }
     }
 }

@@ -33,3 +33,25 @@ pub(super) fn large_sources(store: &Store, mut commands: Commands<'_>) -> Vec<Co
     }
     sources
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::batch::CommandBuffer;
+
+    use super::*;
+    use crate::embedded::tests::{around, commit, new_store, put_list};
+
+    #[test]
+    fn a_source_is_prefetched_beyond_the_size_of_one_request() {
+        let ((_dir, store), mut rename) = (new_store(), CommandBuffer::default());
+        rename.push(&[b"RENAME", b"k", b"to"]);
+        for len in around(SAFE_BYTES) {
+            commit(&store, |txn| txn.put_string(b"k", &vec![0; len], None));
+            assert_eq!(large_sources(&store, rename.commands()).len(), usize::from(len > SAFE_BYTES));
+        }
+        for count in around(SAFE_ARGS) {
+            put_list(&store, count, 1);
+            assert_eq!(large_sources(&store, rename.commands()).len(), usize::from(count > SAFE_ARGS));
+        }
+    }
+}

@@ -132,3 +132,50 @@ pub(super) fn named_in(store: &Store, run: &Run) -> Result<Vec<RemoteValue>, Sto
     names.dedup();
     store.first_remote_values(&names, FIRST_WINDOW, MAX_BYTES)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use adapter_api::batch::{Batch, CommandBuffer};
+
+    use super::*;
+    use crate::embedded::db::schema::Record;
+    use crate::embedded::offload::value_ref::{Value, ValuePointer};
+    use crate::embedded::tests::{around, commit, new_store, put_remote_list};
+
+    #[test]
+    fn the_first_window_is_limited_by_count_and_bytes() {
+        let (_dir, store) = new_store();
+        let ahead = |following: u64, len| {
+            let content = put_remote_list(&store, 1 + following as usize, len);
+            let first = store.remote_values_in(&content, None).unwrap().remove(0).need;
+            let found = ReadAhead::default().around(&store, std::slice::from_ref(&first)).unwrap();
+            // At a list's head the two windows overlap. The fetcher removes duplicates.
+            found.iter().filter(|value| **value != first).collect::<HashSet<_>>().len() as u64
+        };
+        assert_eq!(
+            around(FIRST_WINDOW).map(|count| ahead(count, 1)),
+            [FIRST_WINDOW - 1, FIRST_WINDOW, FIRST_WINDOW]
+        );
+        assert_eq!(around(MAX_BYTES).map(|len| ahead(2, len)), [1, 1, 0]);
+    }
+
+    #[test]
+    fn arguments_count_as_keys_up_to_the_length_limit() {
+        let (_dir, store) = new_store();
+        for key in around(MAX_KEY).map(|len| vec![1; len]) {
+            commit(&store, |txn| {
+                txn.save(&key, None, Some(Record::inline(1)), Value::Remote(ValuePointer::of(b"v")))
+            });
+            store.lock_and_drain().unwrap();
+            let mut commands = CommandBuffer::default();
+            commands.push(&[b"GET", &key]);
+            let run = Run {
+                batches: vec![Batch::new(0, 0, [&commands])],
+                position: store.state().applied.position,
+            };
+            assert_eq!(named_in(&store, &run).unwrap().len(), usize::from(key.len() <= MAX_KEY));
+        }
+    }
+}

@@ -104,3 +104,28 @@ impl RemoteValues for ReadContext<'_> {
             && self.needs.borrow().len() < self.max_needs
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::offload::remote::Part;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn an_attempt_stops_collecting_misses_at_each_limit() {
+        let cache = ValueCache::new(0);
+        let continues = |attempt: usize, misses: usize, len, steps: usize| {
+            let mut context = ReadContext::new(&cache);
+            (1..attempt).for_each(|_| drop(context.take_needs()));
+            for _ in 0..misses {
+                let id = ValueId { key: Bytes::new(), part: Part::String };
+                assert!(context.value(id, ValuePointer { len, hash: 0 }, &|_| Ok(Vec::new())).is_err());
+            }
+            (0..steps).all(|_| context.keep_looking())
+        };
+        assert_eq!(around(FIRST_MAX_NEEDS).map(|misses| continues(1, misses, 1, 1)), [true, false, false]);
+        assert_eq!(around(MAX_NEEDS).map(|misses| continues(10, misses, 1, 1)), [true, false, false]);
+        assert_eq!(around(MAX_BYTES).map(|len| continues(1, 1, len, 1)), [true, false, false]);
+        assert_eq!(around(MAX_STEPS).map(|steps| continues(1, 1, 1, steps)), [true, false, false]);
+    }
+}

@@ -131,3 +131,23 @@ fn costly_endless_and_foreign_headers_are_rejected() {
         assert!(read(endless, &passphrase).unwrap_err().contains("header"));
     }
 }
+
+#[test]
+fn a_passphrase_file_is_rejected_only_above_the_limit() {
+    let (file, max) = (tempfile::NamedTempFile::new().unwrap(), passphrase::MAX_BYTES as usize);
+    for length in max - 1..=max + 1 {
+        std::fs::write(&file, "x".repeat(length)).unwrap();
+        assert_eq!(Passphrase::read(file.path()).is_ok(), length <= max);
+    }
+}
+
+#[test]
+fn a_header_is_parsed_only_up_to_the_limit() {
+    let max = MAX_HEADER as usize;
+    for (length, error) in [(max - 1, "with a key"), (max, "with a key"), (max + 1, "header")] {
+        let mut file = [VERSION, b"-> "].concat();
+        file.resize(length - HEADER_END.len() - 1, b'a');
+        file.extend(format!("\n\n--- {}\n{}", "A".repeat(43), "n".repeat(32)).bytes());
+        assert!(opened(&file, &passphrase(RIGHT)).unwrap_err().contains(error), "{length}");
+    }
+}

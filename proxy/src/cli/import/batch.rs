@@ -7,10 +7,10 @@ use adapter::command::{self, arg::is};
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::connection::{Pipeline, put_argument};
 use super::deadlines::has_hidden_keys;
 use super::source::borrowed;
 use super::survey::describe;
+use crate::resp::client::{Pipeline, put_argument};
 
 /// A batch is full at this many commands, so that a session can keep their replies.
 const COMMANDS: usize = 768;
@@ -120,5 +120,51 @@ impl Builder {
             put_argument(&mut self.pipeline.bytes, b"MSET");
             self.pipeline.bytes.append(encoded);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks that a batch which `fill` brings to a given size ends at `limit`, or at twice that within one key.
+    fn assert_splits_at(limit: usize, fill: impl Fn(&mut Builder, usize)) {
+        for (next_key, limit) in [(b"b", limit), (b"a", 2 * limit)] {
+            for size in limit - 1..=limit + 1 {
+                let mut builder = Builder::default();
+                fill(&mut builder, size);
+                let before = builder.pipeline.count;
+                let full = builder.push(0, &[b"INCR", next_key]);
+                assert_eq!(full.is_some(), size >= limit, "{size}");
+                // A second batch repeats MULTI and SELECT.
+                let expected = if size >= limit { vec![before, 3] } else { vec![before + 1] };
+                let count = |(batch, _): (Batch, _)| {
+                    aof::Commands::new(&batch.pipeline.bytes[..]).map_while(Result::ok).count()
+                };
+                assert_eq!(full.into_iter().chain(builder.finish()).map(count).collect::<Vec<_>>(), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn a_batch_ends_at_each_limit() {
+        assert_splits_at(COMMANDS, |builder, size| {
+            // The last command changes the database, which adds a SELECT and so can overshoot the limit.
+            while builder.pipeline.count < size - 2 {
+                assert!(builder.push(1, &[b"INCR", b"a"]).is_none());
+            }
+            builder.push(0, &[b"INCR", b"a"]);
+        });
+        assert_splits_at(ARGUMENTS, |builder, size| {
+            let mut args: Vec<&[u8]> = vec![b"RPUSH"];
+            args.resize(size, b"a");
+            builder.push(0, &args);
+        });
+        assert_splits_at(BYTES, |builder, size| {
+            let mut probe = Builder::default();
+            probe.push(0, &[b"APPEND", b"a", &vec![0; size]]);
+            let overhead = probe.pipeline.bytes.len() - size;
+            builder.push(0, &[b"APPEND", b"a", &vec![0; size - overhead]]);
+        });
     }
 }

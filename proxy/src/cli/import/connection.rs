@@ -1,62 +1,19 @@
 //! A connection that outlives the failure of a node: requests are retried, on other members if need be.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft::status::MemberStatus;
 use redis_protocol::resp2::types::BytesFrame;
 
 use super::super::client::{Client, Login};
 use super::super::failure::Failure;
+use crate::resp::client::{Endpoints, Pipeline, Reconnecting, RetryError};
 
 /// A node may be silent for this fraction of the timeout before another is tried.
 const ATTEMPTS: u32 = 3;
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The error codes after which the same request may succeed later or elsewhere.
 const TRANSIENT: &[&str] =
     &["BUSY", "CLUSTERDOWN", "LOADING", "MOVED", "NOCLUSTER", "STALE", "TIMEOUT", "TRYAGAIN"];
-
-/// Encoded commands.
-#[derive(Debug, Default)]
-pub(super) struct Pipeline {
-    pub(super) bytes: Vec<u8>,
-    pub(super) count: usize,
-}
-
-impl Pipeline {
-    pub(super) fn of(args: &[&[u8]]) -> Self {
-        let mut pipeline = Self::default();
-        pipeline.push(args);
-        pipeline
-    }
-
-    pub(super) fn push(&mut self, args: &[&[u8]]) {
-        self.start(args.len());
-        args.iter().for_each(|arg| put_argument(&mut self.bytes, arg));
-    }
-
-    /// Starts a command whose arguments the caller appends.
-    pub(super) fn start(&mut self, args: usize) {
-        put_length(&mut self.bytes, b'*', args);
-        self.count += 1;
-    }
-
-    pub(super) fn select(&mut self, database: u8) {
-        self.push(&[b"SELECT", itoa::Buffer::new().format(database).as_bytes()]);
-    }
-}
-
-fn put_length(out: &mut Vec<u8>, mark: u8, len: usize) {
-    out.push(mark);
-    out.extend_from_slice(itoa::Buffer::new().format(len).as_bytes());
-    out.extend_from_slice(b"\r\n");
-}
-
-pub(super) fn put_argument(out: &mut Vec<u8>, arg: &[u8]) {
-    put_length(out, b'$', arg.len());
-    out.extend_from_slice(arg);
-    out.extend_from_slice(b"\r\n");
-}
 
 /// The failure for a reply that is an error, or has the wrong shape.
 pub(super) fn unexpected(reply: &BytesFrame) -> Failure {
@@ -113,20 +70,41 @@ fn id(members: &[MemberStatus]) -> Option<String> {
     ids.find(|id| !id.is_empty()).cloned()
 }
 
-/// A connection to the cluster that fails over between members.
-pub(super) struct Connection<'a> {
+/// Tries the members in turn, and follows redirects.
+struct Members<'a> {
     cluster: &'a Cluster,
-    client: Option<Client>,
     /// The index of the address in use.
     current: usize,
     /// The leader's address, after a redirect.
     moved_to: Option<String>,
 }
 
+impl Endpoints for Members<'_> {
+    type Connection = Client;
+    type Error = Failure;
+
+    fn connect(&self) -> Result<Client, Failure> {
+        self.cluster.connect(self.moved_to.as_ref().unwrap_or(&self.cluster.addresses[self.current]))
+    }
+
+    fn is_fatal(error: &Failure) -> bool {
+        let text = error.to_string();
+        ["NOPERM", "WRONGPASS", "NOAUTH"].iter().any(|code| text.starts_with(code))
+    }
+
+    fn advance(&mut self, error: Option<&Failure>) {
+        self.moved_to = error.and_then(|error| redirect(error.to_string().strip_prefix("MOVED ")?));
+        self.current = (self.current + 1) % self.cluster.addresses.len();
+    }
+}
+
+/// A connection to the cluster that fails over between members.
+pub(super) struct Connection<'a>(Reconnecting<Members<'a>>);
+
 impl<'a> Connection<'a> {
     /// Connects when it is first used.
     pub(super) fn new(cluster: &'a Cluster) -> Self {
-        Self { cluster, client: None, current: 0, moved_to: None }
+        Self(Reconnecting::new(Members { cluster, current: 0, moved_to: None }, None))
     }
 
     /// The replies to commands that are safe to repeat. An error reply is a failure.
@@ -149,50 +127,28 @@ impl<'a> Connection<'a> {
         replies: usize,
         mut send: impl FnMut(&mut Client) -> Result<(), Failure>,
     ) -> Result<Vec<BytesFrame>, Failure> {
-        let mut first_failure = None;
-        loop {
-            let failure = match self.attempt(replies, &mut send) {
-                Ok(replies) => return Ok(replies),
-                Err(failure) => failure,
-            };
-            let text = failure.to_string();
-            if ["NOPERM", "WRONGPASS", "NOAUTH"].iter().any(|code| text.starts_with(code)) {
-                return Err(failure);
-            }
-            if first_failure.get_or_insert_with(Instant::now).elapsed() >= self.cluster.timeout {
-                let timeout = conf::value::write_duration(self.cluster.timeout);
-                return Err(Failure::because(format!("the cluster was unavailable for {timeout}"))(failure));
-            }
-            self.moved_to = text.strip_prefix("MOVED ").and_then(redirect);
-            self.current = (self.current + 1) % self.cluster.addresses.len();
-            sleep(RETRY_PAUSE);
-        }
-    }
-
-    /// A connection is kept only after a complete exchange.
-    fn attempt(
-        &mut self,
-        replies: usize,
-        send: &mut impl FnMut(&mut Client) -> Result<(), Failure>,
-    ) -> Result<Vec<BytesFrame>, Failure> {
-        let mut client = match self.client.take() {
-            Some(client) => client,
-            None => self
-                .cluster
-                .connect(self.moved_to.as_ref().unwrap_or(&self.cluster.addresses[self.current]))?,
-        };
-        send(&mut client)?;
-        let replies = (0..replies).map(|_| match client.receive()? {
-            BytesFrame::Error(text)
-                if text.split(' ').next().is_some_and(|code| TRANSIENT.contains(&code)) =>
-            {
-                Err(Failure::Failed(text.to_string()))
-            }
-            reply => Ok(reply),
+        let timeout = self.0.endpoints.cluster.timeout;
+        let result = self.0.retry(timeout, None, |client, _| {
+            send(client)?;
+            (0..replies).map(|_| receive(client)).collect()
         });
-        let replies = replies.collect::<Result<_, _>>()?;
-        self.client = Some(client);
-        Ok(replies)
+        result.map_err(|error| match error {
+            RetryError::Fatal(failure) => failure,
+            RetryError::TimedOut(failure) => {
+                let timeout = conf::value::write_duration(timeout);
+                Failure::because(format!("the cluster was unavailable for {timeout}"))(failure)
+            }
+        })
+    }
+}
+
+/// Reads a reply, and turns a transient error reply into a failure.
+fn receive(client: &mut Client) -> Result<BytesFrame, Failure> {
+    match client.receive()? {
+        BytesFrame::Error(text) if text.split(' ').next().is_some_and(|code| TRANSIENT.contains(&code)) => {
+            Err(Failure::Failed(text.to_string()))
+        }
+        reply => Ok(reply),
     }
 }
 
@@ -200,4 +156,36 @@ impl<'a> Connection<'a> {
 fn redirect(text: &str) -> Option<String> {
     let (host, port) = text.split_once(' ')?.1.rsplit_once(':')?;
     Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::client::mock::{TIMEOUT, serve};
+
+    fn node(reply: &str) -> String {
+        let reply = format!("{reply}\r\n");
+        serve(move |command| Some(if command == "GET k" { reply.clone() } else { "+OK\r\n".into() }))
+    }
+
+    fn get(addresses: Vec<String>, timeout: Duration) -> Result<Vec<BytesFrame>, String> {
+        let cluster = Cluster { addresses, login: Login::default(), timeout, id: None };
+        Connection::new(&cluster).ask(&Pipeline::of(&[b"GET", b"k"])).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_retry_fails_over_and_follows_a_redirect() {
+        let follower = node(&format!("-MOVED 1 {}", node(":7")));
+        let addresses = vec![serve(|_| None), node("-CLUSTERDOWN x"), follower];
+        assert_eq!(get(addresses, TIMEOUT).unwrap(), [BytesFrame::Integer(7)]);
+    }
+
+    #[test]
+    fn retries_stop_at_a_permanent_error_or_the_timeout() {
+        let locked = serve(|_| Some("-NOAUTH x\r\n".into()));
+        assert_eq!(get(vec![locked, node(":7")], TIMEOUT).unwrap_err(), "NOAUTH x");
+        assert_eq!(get(vec![node("-ERR x"), node(":7")], TIMEOUT).unwrap_err(), "ERR x");
+        let error = get(vec![node("-BUSY x")], Duration::from_millis(90)).unwrap_err();
+        assert!(error.starts_with("the cluster was unavailable for 90ms: "), "{error}");
+    }
 }

@@ -14,10 +14,11 @@ use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::failure::Failure;
-use super::connection::{Connection, Pipeline, unexpected};
+use super::connection::{Connection, unexpected};
 use super::sender::Sender;
 use super::source::borrowed;
 use super::target::Target;
+use crate::resp::client::Pipeline;
 
 /// How far deadlines are moved, in milliseconds: 279 years.
 const SHIFT: i64 = 8_800_000_000_000;
@@ -362,6 +363,19 @@ mod tests {
                 let moved = owner.shift(deadline, 1);
                 assert!(moved > SHIFT);
                 assert_eq!(owner.unshift(moved).unwrap_or(moved), deadline);
+            }
+        }
+    }
+
+    #[test]
+    fn only_deadlines_within_one_shift_of_the_limit_are_raised_to_it() {
+        for owner in [Owner::Key, Owner::Field] {
+            let ceiling = owner.ceiling();
+            for deadline in [ceiling - SHIFT, ceiling].into_iter().flat_map(|edge| edge - 1..=edge + 1) {
+                let moved = owner.shift(deadline, 1);
+                let expected =
+                    if (ceiling - SHIFT..ceiling).contains(&deadline) { ceiling } else { deadline };
+                assert_eq!(owner.unshift(moved).unwrap_or(moved), expected);
             }
         }
     }

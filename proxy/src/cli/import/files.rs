@@ -175,3 +175,27 @@ fn why_no_aof(sample: &[u8]) -> Option<&'static str> {
         "its format is unknown"
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_manifest_is_rejected_from_the_size_limit_on() {
+        let (file, limit) = (tempfile::NamedTempFile::new().unwrap(), MANIFEST_BYTES_LIMIT as usize);
+        let entry = "\nfile a seq 1 type b\n";
+        for length in limit - 1..=limit + 1 {
+            fs::write(&file, "#".repeat(length - entry.len()) + entry).unwrap();
+            assert_eq!(listed(file.path()).is_ok(), length < limit, "{length}");
+        }
+    }
+
+    #[test]
+    fn an_aof_is_recognized_only_if_its_first_annotation_fits_the_sample_limit() {
+        let (file, limit) = (tempfile::NamedTempFile::new().unwrap(), SAMPLE as usize);
+        for length in limit - 1..=limit + 1 {
+            fs::write(&file, "#".repeat(length - 2) + "\r\n*1\r\n$8\r\nFLUSHALL\r\n").unwrap();
+            assert_eq!(open_part(file.path()).is_ok(), length <= limit, "{length}");
+        }
+    }
+}

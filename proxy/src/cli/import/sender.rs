@@ -14,7 +14,8 @@ use redis_protocol::resp2::types::BytesFrame;
 
 use super::super::failure::Failure;
 use super::batch::{Batch, Builder, Footprint};
-use super::connection::{Cluster, Connection, Pipeline, unexpected};
+use super::connection::{Cluster, Connection, unexpected};
+use crate::resp::client::Pipeline;
 
 const CONNECTIONS: usize = 4;
 /// How long a session outlives an import that was killed, in seconds.

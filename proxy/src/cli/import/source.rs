@@ -211,3 +211,19 @@ fn visit_aof(
             .failure(format!("the AOF is truncated: the transaction at byte {start} has no EXEC; {REPAIR}")))
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_transfer_mark_of_the_exact_length_may_follow_rdb_data() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("dump.rdb");
+        for length in TRANSFER_MARK - 1..=TRANSFER_MARK + 1 {
+            std::fs::write(&path, [b"REDIS0003\xff".to_vec(), vec![b'a'; length as usize]].concat()).unwrap();
+            let read = Source::open(&path).unwrap().read("", &mut |_| Ok(()));
+            assert_eq!(read.is_ok(), length == TRANSFER_MARK);
+        }
+    }
+}

@@ -6,7 +6,8 @@ use indicatif::HumanBytes;
 use redis_protocol::resp2::types::BytesFrame;
 
 use super::super::failure::Failure;
-use super::connection::{Cluster, Connection, Pipeline, unexpected};
+use super::connection::{Cluster, Connection, unexpected};
+use crate::resp::client::Pipeline;
 
 /// What a cluster accepts. The default is what any cluster could be configured to accept.
 #[derive(Clone, Copy, Debug)]

@@ -9,7 +9,7 @@ use super::fence::Fence;
 use super::server::{Info, Server};
 use super::{Migration, replication, sources};
 use crate::cli::Failure;
-use crate::follow::connection::Value;
+use crate::resp::client::Value;
 
 /// Modules that are built in, or whose type exists here.
 const HARMLESS_MODULES: [&str; 3] = ["ReJSON", "json", "lua"];

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::fingerprint::{self, Fingerprint};
 use super::{Migration, replication};
 use crate::cli::Failure;
-use crate::follow::connection::Value;
+use crate::resp::client::Value;
 
 /// The rounds after which a key that changes is left to the cut-over, and one that does not is different.
 const BUSY_ROUNDS: usize = 3;

@@ -2,7 +2,7 @@
 
 use super::sources::Sources;
 use crate::cli::Failure;
-use crate::follow::connection::Value;
+use crate::resp::client::Value;
 
 const REPLICAS: &str = "min-replicas-to-write";
 /// The parameter above has no effect while this one is 0.

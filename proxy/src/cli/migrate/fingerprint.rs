@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::server::{Call, Server, keyed};
 use crate::cli::Failure;
-use crate::follow::connection::Value;
+use crate::resp::client::Value;
 
 const PAGE_ELEMENTS: usize = 256;
 const PAGE_BYTES: usize = 128 * 1024;
@@ -207,6 +207,58 @@ impl Reading<'_> {
         element.hash(&mut hasher);
         if self.elements.insert(hasher.finish()) {
             self.print.sum = self.print.sum.wrapping_add(hasher.finish());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter::memory::MemoryKeyspace;
+    use adapter::{Reply, command};
+
+    use super::*;
+
+    fn value(reply: Reply) -> Value {
+        match reply {
+            Reply::Status(text) => Value::Text(text.into_owned().into()),
+            Reply::Bulk(bytes) => Value::Text(bytes),
+            Reply::Array(items) => Value::Array(items.into_iter().map(value).collect()),
+            _ => Value::Null,
+        }
+    }
+
+    /// The fingerprint of the key `k` after these commands.
+    fn after(commands: &[String]) -> Fingerprint {
+        let (mut keyspace, key) = (MemoryKeyspace::new(1), &Bytes::from("k"));
+        for line in commands {
+            command::write(&mut keyspace, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), 0)
+                .unwrap();
+        }
+        let read = |call: &Call| {
+            let args: Vec<&[u8]> = call.iter().map(|arg| &arg[..]).collect();
+            value(command::read(&keyspace, &args, 0).unwrap())
+        };
+        let mut reading =
+            Reading { key, print: Fingerprint::default(), elements: HashSet::new(), next: Some(Page::Head) };
+        loop {
+            let replies: Vec<Value> = reading.calls().iter().map(read).collect();
+            let Some(page) = reading.next.take() else { return reading.print };
+            reading.next = reading.absorb(page, &replies, false);
+        }
+    }
+
+    #[test]
+    fn the_last_element_counts_around_the_page_limits() {
+        for length in PAGE_BYTES - 1..=PAGE_BYTES + 1 {
+            let [a, b] = ["a", "b"].map(|last| after(&[format!("SETRANGE k {} {last}", length - 1)]));
+            assert_ne!(a, b, "{length}");
+        }
+        for add in ["RPUSH k", "SADD k", "ZADD k 1", "XADD k * f"] {
+            for length in PAGE_ELEMENTS - 1..=PAGE_ELEMENTS + 1 {
+                let start: Vec<String> = (1..length).map(|number| format!("{add} {number}")).collect();
+                let [a, b] = ["a", "b"].map(|last| after(&[&start[..], &[format!("{add} {last}")]].concat()));
+                assert_ne!(a, b, "{add}: {length}");
+            }
         }
     }
 }

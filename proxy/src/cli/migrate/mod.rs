@@ -29,7 +29,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
 use super::failure::Failure;
 use super::{exposed, flags};
-use crate::follow::connection::Login;
+use crate::resp::client::Login;
 use server::Server;
 use sources::Sources;
 
@@ -171,5 +171,5 @@ fn login(args: &ArgMatches, prefix: &str, variable: &str) -> Result<Login, Failu
     let tls =
         file("cacert").map(|ca| tls::client::Client::new(ca, file("cert").zip(file("key")))).transpose();
     let tls = tls.map_err(|error| Failure::Usage(error.to_string()))?;
-    Ok(Login { user: text("user"), password: text("password"), tls })
+    Ok(Login::new(text("user"), text("password"), tls))
 }

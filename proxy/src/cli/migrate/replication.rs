@@ -25,8 +25,9 @@ pub(super) fn follows(target: &Info, sources: &Sources) -> bool {
 /// Starts following. A link that is up is not disturbed.
 pub(super) fn start(migration: &mut Migration) -> Result<(), Failure> {
     let servers = &migration.sources.servers;
-    let login = &servers[0].login;
-    let mut call = vec!["RAFT.FOLLOW", "AUTH", &login.user, &login.password];
+    let login = servers[0].login();
+    let [user, password] = [&login.user, &login.password].map(|text| text.as_deref().unwrap_or_default());
+    let mut call = vec!["RAFT.FOLLOW", "AUTH", user, password];
     call.extend(login.tls.as_ref().map(|_| "TLS"));
     call.push("SOURCES");
     call.extend(servers.iter().flat_map(|source| <[&str; 2]>::from(sources::split(source.address()))));

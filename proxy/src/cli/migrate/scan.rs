@@ -9,7 +9,7 @@ use super::checks::Plan;
 use super::server::{Call, Server, keyed};
 use super::{Migration, compare, confirm, sources};
 use crate::cli::Failure;
-use crate::follow::connection::Value;
+use crate::resp::client::Value;
 
 pub(super) const CAVEAT: &str = "This is not a snapshot: writes and deletions during the copy may be lost, keys are read \
                                  at different times, and a transaction may be copied in part. The copy is exact only if \

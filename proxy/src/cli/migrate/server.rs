@@ -7,13 +7,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use crate::cli::Failure;
-use crate::follow::connection::{Connection, Login, Value};
+use crate::resp::client::{Connection, Endpoints, Login, Reconnecting, RetryError, Value};
 
 /// The codes of transient errors.
 const TRANSIENT: [&str; 5] = ["CLUSTERDOWN ", "TIMEOUT ", "TRYAGAIN ", "BUSY ", "LOADING "];
 /// Bytes of commands that are sent before their replies are read. More could fill the buffers in both directions.
 const ROUND_BYTES: usize = 128 * 1024;
-const RETRY: Duration = Duration::from_millis(100);
 
 /// A command.
 pub(super) type Call = Vec<Bytes>;
@@ -24,16 +23,38 @@ pub(super) fn keyed(name: &'static str, key: &Bytes, rest: &[&str]) -> Call {
     [Bytes::from(name), key.clone()].into_iter().chain(rest).collect()
 }
 
-pub(super) struct Server {
+/// Rotates through a server's addresses.
+struct Addresses {
     /// The first is in use.
-    addresses: Vec<String>,
-    pub(super) login: Login,
+    list: Vec<String>,
+    login: Login,
     timeout: Duration,
+    follows_redirects: bool,
+}
+
+impl Endpoints for Addresses {
     /// The connection, and the database that it has selected.
-    connection: Option<(Connection, u64)>,
+    type Connection = (Connection, u64);
+    type Error = io::Error;
+
+    fn connect(&self) -> io::Result<Self::Connection> {
+        Ok((Connection::open(&self.list[0], &self.login, self.timeout)?, 0))
+    }
+
+    fn is_fatal(error: &io::Error) -> bool {
+        error.kind() == ErrorKind::PermissionDenied
+    }
+
+    fn advance(&mut self, _: Option<&io::Error>) {
+        self.list.rotate_left(1);
+    }
+}
+
+/// A source or the target of a migration.
+pub(super) struct Server {
+    connection: Reconnecting<Addresses>,
     /// The database of the next commands.
     pub(super) database: u64,
-    follows_redirects: bool,
 }
 
 /// The fields of `INFO`.
@@ -41,107 +62,60 @@ pub(super) struct Info(BTreeMap<String, String>);
 
 impl Server {
     /// Connects to the first address that answers.
-    pub(super) fn connect(
-        mut addresses: Vec<String>,
-        login: Login,
-        timeout: Duration,
-    ) -> Result<Self, Failure> {
+    pub(super) fn connect(list: Vec<String>, login: Login, timeout: Duration) -> Result<Self, Failure> {
+        let mut addresses = Addresses { list, login, timeout, follows_redirects: false };
         let mut reasons = Vec::new();
-        for _ in 0..addresses.len() {
-            match Connection::open(&addresses[0], &login, timeout) {
-                Ok(connection) => {
-                    let connection = Some((connection, 0));
-                    return Ok(Self {
-                        addresses,
-                        login,
-                        timeout,
-                        connection,
-                        database: 0,
-                        follows_redirects: false,
-                    });
+        for _ in 0..addresses.list.len() {
+            match addresses.connect() {
+                Ok(open) => {
+                    return Ok(Self { connection: Reconnecting::new(addresses, Some(open)), database: 0 });
                 }
-                Err(error) => reasons.push(format!("cannot connect to {}: {error}", addresses[0])),
+                Err(error) => reasons.push(format!("cannot connect to {}: {error}", addresses.list[0])),
             }
-            addresses.rotate_left(1);
+            addresses.advance(None);
         }
         Err(Failure::Failed(reasons.join("; ")))
     }
 
     /// Another server with the same login.
     pub(super) fn sibling(&self, address: &str) -> Result<Self, Failure> {
-        Self::connect(vec![address.to_owned()], self.login.clone(), self.timeout)
+        Self::connect(vec![address.to_owned()], self.login().clone(), self.connection.endpoints.timeout)
     }
 
     /// For a target whose followers redirect to the leader.
-    pub(super) fn following_redirects(self) -> Self {
-        Self { follows_redirects: true, ..self }
+    pub(super) fn following_redirects(mut self) -> Self {
+        self.connection.endpoints.follows_redirects = true;
+        self
     }
 
     pub(super) fn address(&self) -> &str {
-        &self.addresses[0]
+        &self.connection.endpoints.list[0]
+    }
+
+    pub(super) fn login(&self) -> &Login {
+        &self.connection.endpoints.login
     }
 
     /// Uses the next address from now on.
     pub(super) fn fail_over(&mut self) {
-        self.connection = None;
-        self.addresses.rotate_left(1);
+        self.connection.fail_over();
     }
 
     /// The replies to commands, errors included.
     pub(super) fn pipeline(&mut self, calls: &[Call]) -> Result<Vec<Value>, Failure> {
-        let deadline = Instant::now() + self.timeout;
-        loop {
-            let error = match self.attempt(calls) {
-                Ok(replies) => return Ok(replies),
-                Err(error) => error,
-            };
-            if error.kind() == ErrorKind::PermissionDenied || Instant::now() >= deadline {
-                self.connection = None;
-                return Err(Failure::Failed(format!("{}: {error}", self.address())));
-            }
-            self.fail_over();
-            std::thread::sleep(RETRY);
-        }
-    }
-
-    fn attempt(&mut self, mut calls: &[Call]) -> io::Result<Vec<Value>> {
-        let (connection, selected) = match &mut self.connection {
-            Some(connection) => connection,
-            none => none.insert((Connection::open(&self.addresses[0], &self.login, self.timeout)?, 0)),
-        };
-        if *selected != self.database {
-            if let Value::Error(error) = connection.call(&["SELECT", &self.database.to_string()])? {
-                return Err(io::Error::other(error));
-            }
-            *selected = self.database;
-        }
-        let mut replies = Vec::with_capacity(calls.len());
-        while !calls.is_empty() {
-            let mut bytes = 0;
-            let fits = |call: &&Call| {
-                let before = bytes;
-                bytes += call.iter().map(|arg| arg.len() + 8).sum::<usize>();
-                before < ROUND_BYTES
-            };
-            let (round, rest) = calls.split_at(calls.iter().take_while(fits).count());
-            connection.send(round)?;
-            for _ in round {
-                let reply = connection.receive()?;
-                if let Value::Error(error) = &reply {
-                    let moved = error.strip_prefix("MOVED ").filter(|_| self.follows_redirects);
-                    if let Some((_, leader)) = moved.and_then(|moved| moved.split_once(' ')) {
-                        self.addresses.retain(|address| address != leader);
-                        self.addresses.insert(self.addresses.len().min(1), leader.to_owned());
-                    }
-                    if moved.is_some() || TRANSIENT.iter().any(|code| error.starts_with(code)) {
-                        return Err(io::Error::other(error.clone()));
-                    }
+        let (timeout, started) = (self.connection.endpoints.timeout, Some(Instant::now()));
+        let result = self.connection.retry(timeout, started, |(connection, selected), addresses| {
+            if *selected != self.database {
+                if let Value::Error(error) = connection.call(&["SELECT", &self.database.to_string()])? {
+                    return Err(io::Error::other(error));
                 }
-                replies.push(reply);
+                *selected = self.database;
             }
-            calls = rest;
-        }
-        Ok(replies)
+            exchange(connection, addresses, calls)
+        });
+        result.map_err(|(RetryError::Fatal(error) | RetryError::TimedOut(error))| {
+            Failure::because(self.address())(error)
+        })
     }
 
     /// The reply to a command, which may be an error.
@@ -197,6 +171,42 @@ impl Server {
     }
 }
 
+/// Sends commands in rounds, and reads their replies. Fails on a transient error or a followed redirect, whose target
+/// becomes the next address.
+fn exchange(
+    connection: &mut Connection,
+    addresses: &mut Addresses,
+    mut calls: &[Call],
+) -> io::Result<Vec<Value>> {
+    let mut replies = Vec::with_capacity(calls.len());
+    while !calls.is_empty() {
+        let mut bytes = 0;
+        let fits = |call: &&Call| {
+            let before = bytes;
+            bytes += call.iter().map(|arg| arg.len() + 8).sum::<usize>();
+            before < ROUND_BYTES
+        };
+        let (round, rest) = calls.split_at(calls.iter().take_while(fits).count());
+        connection.send(round)?;
+        for _ in round {
+            let reply = connection.receive()?;
+            if let Value::Error(error) = &reply {
+                let moved = error.strip_prefix("MOVED ").filter(|_| addresses.follows_redirects);
+                if let Some((_, leader)) = moved.and_then(|moved| moved.split_once(' ')) {
+                    addresses.list.retain(|address| address != leader);
+                    addresses.list.insert(addresses.list.len().min(1), leader.to_owned());
+                }
+                if moved.is_some() || TRANSIENT.iter().any(|code| error.starts_with(code)) {
+                    return Err(io::Error::other(error.clone()));
+                }
+            }
+            replies.push(reply);
+        }
+        calls = rest;
+    }
+    Ok(replies)
+}
+
 impl Info {
     /// Empty if it is missing.
     pub(super) fn text(&self, name: &str) -> &str {
@@ -220,5 +230,55 @@ impl Info {
             Some((name.strip_prefix("db")?.parse().ok()?, self.part(name, part).parse().ok()?))
         };
         self.0.keys().filter_map(count).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resp::client::mock::{TIMEOUT, serve};
+
+    #[test]
+    fn every_command_gets_its_reply_around_the_round_limit() {
+        let address = serve(|command| Some(format!(":{}\r\n", command.len())));
+        let mut server = Server::connect(vec![address], Login::default(), TIMEOUT).unwrap();
+        for size in ROUND_BYTES - 1..=ROUND_BYTES + 1 {
+            // Each argument counts 8 bytes of framing.
+            let lengths = [size - 8, 1, size - 8];
+            let replies = server.pipeline(&lengths.map(|length| vec!["x".repeat(length).into()])).unwrap();
+            assert_eq!(replies, lengths.map(|length| Value::Integer(length as i64)));
+        }
+    }
+
+    #[test]
+    fn a_retry_fails_over_follows_a_redirect_and_selects_the_database_again() {
+        let mut seen = String::new();
+        let leader = serve(move |command| {
+            seen += &format!("{command};");
+            Some(format!("+{seen}\r\n"))
+        });
+        let failing = |error: String| {
+            serve(move |command| {
+                Some(if command == "GET k" { format!("-{error}\r\n") } else { "+OK\r\n".into() })
+            })
+        };
+        let addresses =
+            vec![failing("LOADING x".into()), serve(|_| None), failing(format!("MOVED 1 {leader}"))];
+        let login = Login::new(String::new(), "pw".into(), None);
+        let mut server = Server::connect(addresses, login, TIMEOUT).unwrap().following_redirects();
+        server.database = 3;
+        assert_eq!(server.call(&["GET", "k"]).unwrap().text(), "AUTH pw;SELECT 3;GET k;");
+        assert_eq!(server.call(&["PING"]).unwrap().text(), "AUTH pw;SELECT 3;GET k;PING;");
+        assert_eq!(server.address(), leader);
+    }
+
+    #[test]
+    fn a_rejected_login_is_not_retried_and_does_not_quote_the_password() {
+        let first = serve(|command| (command == "AUTH ann pw").then(|| "+OK\r\n".into()));
+        let second = serve(|_| Some("-ERR unknown command, with args beginning with: pw\r\n".into()));
+        let login = Login::new("ann".into(), "pw".into(), None);
+        let mut server = Server::connect(vec![first, second.clone()], login, TIMEOUT).unwrap();
+        let error = server.call(&["PING"]).unwrap_err();
+        assert_eq!(error.to_string(), format!("{second}: AUTH failed: ERR unknown command"));
     }
 }

@@ -222,31 +222,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         Ok(())
     }
 
-    async fn run_entry(
-        &mut self,
-        entry: CommandBuffer,
-        first: usize,
-        requests: &Requests,
-    ) -> Result<(), Closed> {
-        let (count, began) = (entry.count() as usize, Instant::now());
-        // Inlined reads share the error of the proposal, even for an unknown outcome. Running them locally afterwards
-        // could expose later writes of the pipeline.
-        let replies = self
-            .store
-            .propose(&mut self.caller, entry, None)
-            .await
-            .unwrap_or_else(|reply| vec![reply; count]);
-        let took = began.elapsed();
-        self.caller.shared.stats.wrote(took);
-        self.counts.add_failures(&self.caller, &replies);
-        self.counts.end_group(&self.caller, took);
-        self.caller.note_if_slow(took, || requests.args(first).collect(), count.saturating_sub(1));
-        for reply in replies {
-            self.put(&reply).await?;
-        }
-        Ok(())
-    }
-
     async fn run_reads(
         &mut self,
         consistency: Consistency,
@@ -334,6 +309,35 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Connection<S> {
         match adapter.read_now(database, &call.borrowed_args(requests), now_ms) {
             Some(outcome) => outcome,
             None => adapter.read(database, call.args(requests), now_ms).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test]
+    async fn reads_are_inlined_up_to_the_count_limit() {
+        let mut node = Fixture::start().await;
+        for n in MAX_INLINE_READS - 1..=MAX_INLINE_READS + 1 {
+            let replies = node.run(&format!("SET k 1;{}SET k 2", "GET k;".repeat(n))).await;
+            assert_eq!(replies, format!("+OK\r\n{}+OK\r\n", "$1\r\n1\r\n".repeat(n)));
+            assert_eq!(node.batches(), if n <= MAX_INLINE_READS { 1 } else { 3 }, "{n}");
+        }
+    }
+
+    #[tokio::test]
+    async fn entry_is_proposed_when_it_reaches_the_size_limit() {
+        let mut node = Fixture::start().await;
+        let mut empty = CommandBuffer::default();
+        empty.push(&[b"SET", b"k", b""]);
+        for n in ENTRY_BYTES - 1..=ENTRY_BYTES + 1 {
+            let length = n - empty.bytes().len();
+            let replies = node.run(&format!("SET k {};APPEND k x", "v".repeat(length))).await;
+            assert_eq!(replies, format!("+OK\r\n:{}\r\n", length + 1));
+            assert_eq!(node.batches(), if n < ENTRY_BYTES { 1 } else { 2 }, "{n}");
         }
     }
 }

@@ -109,6 +109,7 @@ mod tests {
     use adapter::command;
 
     use super::*;
+    use crate::connection::fixture::Fixture;
 
     #[test]
     fn only_fast_reads_are_inlined_and_growing_commands_are_writes() {
@@ -136,6 +137,20 @@ mod tests {
         for name in GROWING {
             let spec = command::lookup(name.as_bytes()).unwrap_or_else(|| panic!("{name}"));
             assert!(spec.handler.may_write(), "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn reads_are_inlined_up_to_the_reply_size_limit() {
+        let mut node = Fixture::start().await;
+        for n in MAX_REPLY_BYTES - 1..=MAX_REPLY_BYTES + 1 {
+            for (write, read) in [("SET k", "GET k"), ("HSET h f", "HGET h f")] {
+                let value = "v".repeat(n - SMALL_REPLY * read.split(' ').count());
+                node.run(&format!("{write} {value}")).await;
+                let replies = node.run(&format!("SET a 1;{read};SET a 2")).await;
+                assert_eq!(replies, format!("+OK\r\n${}\r\n{value}\r\n+OK\r\n", value.len()));
+                assert_eq!(node.batches(), if n <= MAX_REPLY_BYTES { 1 } else { 3 }, "{read}: {n}");
+            }
         }
     }
 }

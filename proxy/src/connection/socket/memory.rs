@@ -102,3 +102,20 @@ pub(super) fn is_held_back(caller: &Caller) -> bool {
 fn memory_bound(caller: &Caller) -> usize {
     caller.shared.clients.memory.bytes(caller.shared.config.load().limits.max_client_memory)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test]
+    async fn output_is_counted_after_each_step() {
+        for n in OUTPUT_STEP - 1..=OUTPUT_STEP + 1 {
+            let mut node = Fixture::start().await;
+            let (socket, caller) = (&mut node.connection.socket, &node.connection.caller);
+            socket.count_memory(caller, false);
+            socket.add_raw(caller, vec![0; n].into());
+            assert_eq!(socket.is_due_for_count(), n >= OUTPUT_STEP, "{n}");
+        }
+    }
+}

@@ -194,3 +194,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket<S> {
         self.written.bytes += (self.output.len() - before) as u64;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn array_is_encoded_identically_on_and_off_the_worker() {
+        let mut node = Fixture::start().await;
+        for n in SLOW_REPLY_BYTES - 1..=SLOW_REPLY_BYTES + 1 {
+            let value = "v".repeat(n - Reply::bulks([Bytes::new()]).size());
+            let replies = node.run(&format!("SET k {value};MGET k")).await;
+            assert!(replies == format!("+OK\r\n*1\r\n${}\r\n{value}\r\n", value.len()), "{n}");
+        }
+    }
+
+    #[tokio::test]
+    async fn pushes_stay_in_the_mailbox_while_the_output_is_large() {
+        for n in LARGE - 1..=LARGE + 1 {
+            let mut node = Fixture::start().await;
+            let (socket, caller) = (&mut node.connection.socket, &node.connection.caller);
+            socket.add_raw(caller, vec![0; n].into());
+            node.client.push(Reply::OK.into());
+            socket.deliver(caller);
+            assert_eq!(node.client.mailbox.is_empty(), n <= LARGE, "{n}");
+        }
+    }
+}

@@ -155,4 +155,14 @@ mod tests {
         std::fs::write(&path, damaged).unwrap();
         assert_eq!(events(&file::read(directory.path())), written);
     }
+
+    #[test]
+    fn an_entry_is_dropped_only_above_the_limit() {
+        for count in MAX_ENTRIES - 1..=MAX_ENTRIES + 1 {
+            let timeline = Timeline::default();
+            let added: Vec<_> = (0..count as u64).map(|term| Event::Leader { member: 1, term }).collect();
+            timeline.add(added.clone(), Duration::ZERO);
+            assert_eq!(events(&timeline.0.borrow()), added[usize::from(count > MAX_ENTRIES)..]);
+        }
+    }
 }

@@ -180,3 +180,25 @@ fn protocol(context: &Context<'_>, kind: &[u8]) -> Outcome<Reply> {
         _ => return Err(BAD_PROTOCOL),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::Fixture;
+
+    #[tokio::test]
+    async fn populate_creates_every_key_around_the_batch_size() {
+        for n in KEYS_AT_ONCE - 1..=KEYS_AT_ONCE + 1 {
+            let replies = Fixture::start().await.run(&format!("DEBUG POPULATE {n};DBSIZE")).await;
+            assert_eq!(replies, format!("+OK\r\n:{n}\r\n"));
+        }
+    }
+
+    #[tokio::test]
+    async fn populate_caps_the_value_size() {
+        for n in MAX_VALUE_BYTES - 1..=MAX_VALUE_BYTES + 1 {
+            let replies = Fixture::start().await.run(&format!("DEBUG POPULATE 1 k {n};STRLEN k:0")).await;
+            assert_eq!(replies, format!("+OK\r\n:{}\r\n", n.min(MAX_VALUE_BYTES)));
+        }
+    }
+}

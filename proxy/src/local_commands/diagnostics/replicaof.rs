@@ -120,3 +120,24 @@ async fn commit(shared: &Shared, op: Op) -> Outcome<()> {
     shared.sources_changed.notify_one();
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn number_of_sources_is_limited() {
+        for n in MAX_SOURCES - 1..=MAX_SOURCES + 1 {
+            let ports: Vec<_> = (1..=n).map(|port| port.to_string()).collect();
+            let args: Vec<&[u8]> = ports.iter().flat_map(|port| [b"host", port.as_bytes()]).collect();
+            assert_eq!(addresses(&args).ok().map(|found| found.len()), (n <= MAX_SOURCES).then_some(n));
+        }
+    }
+
+    #[test]
+    fn host_length_is_limited() {
+        for n in MAX_HOST_BYTES - 1..=MAX_HOST_BYTES + 1 {
+            assert_eq!(addresses(&[&vec![b'h'; n], b"1"]).is_ok(), n <= MAX_HOST_BYTES, "{n}");
+        }
+    }
+}

@@ -208,3 +208,59 @@ impl Migration<'_, '_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::fixture::{Fixture, UNLIMITED};
+    use crate::resp::{RequestParser, Requests};
+
+    /// Migrates the keys `0..count` to a mock target. Returns whether an earlier batch was deleted before the last key was
+    /// acknowledged.
+    async fn needs_two_batches(node: &mut Fixture, count: usize) -> bool {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (port, handle) = (listener.local_addr().unwrap().port(), node.shared.handle.clone());
+        let target = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let (mut parser, mut requests, mut left) =
+                (RequestParser::default(), Requests::default(), Reply::Null);
+            // `SELECT`, then one `RESTORE` per key.
+            for _ in 0..=count {
+                parser.parse(&UNLIMITED, 1, &mut requests).unwrap();
+                while requests.is_empty() {
+                    assert!(stream.read_buf(parser.buffer()).await.unwrap() > 0);
+                    parser.parse(&UNLIMITED, 1, &mut requests).unwrap();
+                }
+                left = handle.adapter().read(0, vec!["DBSIZE".into()], 0).await.reply;
+                stream.write_all(b"+OK\r\n").await.unwrap();
+            }
+            left != Reply::count(count as u64)
+        });
+        let keys = (0..count).map(|key| key.to_string()).collect::<Vec<_>>().join(" ");
+        let replies = node.run(&format!("MIGRATE 127.0.0.1 {port}  0 60000 KEYS {keys};DBSIZE")).await;
+        assert_eq!(replies, "+OK\r\n:0\r\n");
+        target.await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn batch_ends_at_the_key_limit() {
+        let mut node = Fixture::start().await;
+        for n in BATCH_KEYS - 1..=BATCH_KEYS + 1 {
+            node.run(&(0..n).map(|key| format!("SET {key} v")).collect::<Vec<_>>().join(";")).await;
+            assert_eq!(needs_two_batches(&mut node, n).await, n > BATCH_KEYS, "{n}");
+        }
+    }
+
+    #[tokio::test]
+    async fn batch_ends_at_the_size_limit() {
+        let mut node = Fixture::start().await;
+        for n in BATCH_BYTES - 1..=BATCH_BYTES + 1 {
+            // The type, length, version and checksum take 16 bytes.
+            node.run(&format!("MSET 0 {} 1 v", "v".repeat(n - 16))).await;
+            assert!(node.run("DUMP 0").await.starts_with(&format!("${n}\r\n")));
+            assert_eq!(needs_two_batches(&mut node, 2).await, n >= BATCH_BYTES, "{n}");
+        }
+    }
+}

@@ -104,3 +104,20 @@ impl Target {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn reply_length_is_limited() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        for n in MAX_REPLY_BYTES - 1..=MAX_REPLY_BYTES + 1 {
+            let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+            let mut target = Target { stream: BufReader::new(stream), patience: Duration::from_secs(60) };
+            let (mut server, _) = listener.accept().await.unwrap();
+            server.write_all(format!("+{}\r\n", "x".repeat(n as usize - 3)).as_bytes()).await.unwrap();
+            assert_eq!(target.answer().await.is_ok(), n <= MAX_REPLY_BYTES, "{n}");
+        }
+    }
+}

@@ -63,7 +63,7 @@ fn bus_address(args: &[&[u8]]) -> Outcome<String> {
         |what: &str, given: &[u8]| Stop::say(format!("ERR Invalid {what} specified: {}", text::shown(given)));
     let port = arg::parse_i64(rest[0]).ok_or_else(|| invalid("TCP base port", rest[0]))?;
     let bus = match rest {
-        [_] => port + BUS_PORT_OFFSET,
+        [_] => port.saturating_add(BUS_PORT_OFFSET),
         [_, bus] => arg::parse_i64(bus).ok_or_else(|| invalid("TCP bus port", bus))?,
         _ => return Err(wrong_number(args[1])),
     };
@@ -169,5 +169,13 @@ mod tests {
         wrong(&["a b", "1"], "ERR Invalid node address specified: a b:1");
         let many = "ERR unknown subcommand or wrong number of arguments for 'meet'. Try CLUSTER HELP.";
         wrong(&["1.1.1.1", "1", "2", "3"], many);
+    }
+
+    #[test]
+    fn default_bus_port_must_be_a_valid_port() {
+        let last = i64::from(u16::MAX) - BUS_PORT_OFFSET;
+        for port in [last - 1, last, last + 1, i64::MAX] {
+            assert_eq!(met(&["127.0.0.1", &port.to_string()]).is_ok(), port <= last, "{port}");
+        }
     }
 }

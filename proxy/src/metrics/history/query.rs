@@ -91,3 +91,30 @@ impl Query {
         Ok(slots.into_iter().map(found).filter(|found| !found.values.is_empty()).collect())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_result_is_rejected_only_above_the_limit() {
+        const SERIES: usize = 2000;
+        let (directory, mut config) = (tempfile::tempdir().unwrap(), ClusterConfig::default());
+        config.node.data_dir = directory.path().to_owned();
+        let mut store = store::Store::new(super::super::directory(&config), config.metrics.clone());
+        let series =
+            |n: usize| segment::Series { name: "a".into(), labels: [("n".into(), n.to_string())].into() };
+        let sample: Vec<_> = (0..SERIES).map(|n| (series(n), 1.0)).collect();
+        let (mut stored, mut to) = (0, 0);
+        for count in MAX_VALUES - 1..=MAX_VALUES + 1 {
+            while stored < count {
+                let more = SERIES.min(count - stored);
+                (stored, to) = (stored + more, to + 1);
+                store.append(to, &sample[..more]).unwrap();
+            }
+            let query = Query { name: "a".into(), from: 0, to, step: Duration::from_millis(1) };
+            let found = query.run(&config, to).ok().map(|all| all.iter().map(|one| one.values.len()).sum());
+            assert_eq!(found, (count <= MAX_VALUES).then_some(count));
+        }
+    }
+}

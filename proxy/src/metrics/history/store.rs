@@ -185,4 +185,17 @@ mod tests {
         }
         assert_eq!(read(&config, "7", 200_000, 1000).last(), Some(&(199.0, 199.0)));
     }
+
+    #[test]
+    fn a_new_file_starts_at_the_span_limit_and_is_queried() {
+        for at in SPAN - 1..=SPAN + 1 {
+            let directory = tempfile::tempdir().unwrap();
+            let (config, mut store) = open(directory.path());
+            store.append(0, &[(series("a"), 1.0)]).unwrap();
+            store.append(at, &[(series("a"), 1.0)]).unwrap();
+            assert_eq!(files(&store.directory).unwrap().len(), if at < SPAN { 1 } else { 2 });
+            let query = Query { name: "a".to_owned(), from: at, to: at, step: Duration::from_millis(1) };
+            assert_eq!(query.run(&config, at).unwrap()[0].values, [(at as f64 / 1000.0, 1.0)]);
+        }
+    }
 }

@@ -47,7 +47,7 @@ use conf::Durability;
 
 const PREFIX: &str = "segment-";
 /// A larger buffer for frames is not kept between writes.
-const KEEP_BYTES: usize = 4 * 1024 * 1024;
+pub(super) const KEEP_BYTES: usize = 4 * 1024 * 1024;
 
 /// The segment files in a directory.
 fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {

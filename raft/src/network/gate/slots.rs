@@ -68,4 +68,14 @@ mod tests {
         drop((held, joining));
         assert!(slots.counts().is_empty());
     }
+
+    #[test]
+    fn connections_are_accepted_up_to_the_total_limit() {
+        let slots = Slots::default();
+        let take = |number| slots.take(Some((number / MAX_PER_MEMBER) as u64));
+        let mut held: Vec<Slot> = (0..=MAX_ALL).map_while(take).collect();
+        assert_eq!(held.len(), MAX_ALL);
+        held.pop();
+        assert!(take(MAX_ALL).is_some());
+    }
 }

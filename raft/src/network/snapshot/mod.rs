@@ -23,4 +23,6 @@
 pub(crate) mod protocol;
 mod send;
 
+#[cfg(test)]
+pub(crate) use send::PART_BYTES;
 pub(crate) use send::send;

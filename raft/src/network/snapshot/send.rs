@@ -31,7 +31,7 @@ const OFFSET_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes at either end of a file that its seal covers.
 const SEALED_END: u64 = 64 * 1024;
 /// Bytes of a generated stream in one request. One part is sent while the next is generated.
-const PART_BYTES: usize = 8 * 1024 * 1024;
+pub(crate) const PART_BYTES: usize = 8 * 1024 * 1024;
 
 /// The time at which a transfer last made progress.
 #[derive(Clone)]
@@ -263,4 +263,27 @@ async fn read_answer(mut body: Incoming, progress: &Progress) -> Result<Bytes, h
         answer.advance(1);
     }
     Ok(answer.freeze())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn files_around_the_seal_and_chunk_limits_are_covered_to_their_last_byte() {
+        for size in [SEALED_END as usize, CHUNK_BYTES].into_iter().flat_map(|limit| limit - 1..=limit + 1) {
+            let (mut file, mut content) = (tempfile::tempfile().unwrap(), vec![7; size]);
+            let seals = [1, 2].map(|last| {
+                content[size - 1] = last;
+                file.write_all_at(&content, 0).unwrap();
+                file.rewind().unwrap();
+                seal(&mut file, size as u64).unwrap()
+            });
+            assert_ne!(seals[0], seals[1]);
+            let chunks: Vec<Bytes> = read_chunks(file, 0).try_collect().await.unwrap();
+            assert!(chunks.len() == size.div_ceil(CHUNK_BYTES) && chunks.concat() == content, "{size} bytes");
+        }
+    }
 }

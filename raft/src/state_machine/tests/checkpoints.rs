@@ -3,9 +3,14 @@
 use adapter::embedded::EmbeddedAdapter;
 use adapter::memory::MemoryAdapter;
 use adapter::snapshot::survey;
+use rand::{RngCore, SeedableRng};
 
 use super::*;
+use crate::network::snapshot::protocol::{DONE, Head, UNKNOWN_LENGTH};
+use crate::network::snapshot::{PART_BYTES, send};
+use crate::network::{mock, wire};
 use crate::state_machine::checkpoints::{set_cluster_id, stream};
+use crate::types::Vote;
 
 async fn embedded(directory: &Path) -> (Arc<dyn Adapter>, KiwiStateMachine) {
     let engine = EmbeddedAdapter::open(&directory.join("data"), &conf::Storage::default(), false);
@@ -146,5 +151,51 @@ async fn a_checkpoint_taken_during_writes_holds_exactly_one_position() {
         let start = [members(1, [1]), normal(2, Batch::raise(version::WITH_CHECKPOINTS))];
         replay.apply(start.into_iter().chain((3..=index).map(mixed))).await.unwrap();
         assert_eq!(found.trailer.digest, memory.digest().await.unwrap().1);
+    }
+}
+
+/// Receives the rest of a snapshot of which `received` has already arrived.
+async fn receive(requests: &mut mock::Requests, mut received: Vec<u8>) -> Vec<u8> {
+    requests.recv().await.unwrap().1.send(wire::encode(&received.len())).unwrap();
+    loop {
+        let (body, respond) = requests.recv().await.unwrap();
+        let (head, content): (Head, _) = wire::decode_first(&body[4..]).unwrap();
+        assert_eq!(head.from, received.len() as u64);
+        received.extend_from_slice(content);
+        respond.send(wire::encode(&(DONE, openraft::raft::SnapshotResponse::new(head.vote)))).unwrap();
+        if head.bytes != UNKNOWN_LENGTH {
+            assert_eq!(head.bytes, received.len() as u64);
+            return received;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_checkpoint_around_the_limit_of_one_request_is_sent_and_resumed() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_, mut machine) = embedded(directory.path()).await;
+    let raise = normal(2, Batch::raise(version::WITH_CHECKPOINTS));
+    let mut large = CommandBuffer::default();
+    let mut noise = vec![0; PART_BYTES - 8000];
+    rand::rngs::StdRng::seed_from_u64(1).fill_bytes(&mut noise);
+    large.push(&[b"SET", b"large", &noise]);
+    machine.apply([members(1, [1]), raise, normal(3, Batch::new(3, 0, [&large]))]).await.unwrap();
+    let (peers, address, mut requests) = mock::start().await;
+    let (pool, checkpoint) = (peers.at(1, &address), build(&mut machine).await);
+    // The header is not compressed, so the cluster ID can pad the stream to an exact size.
+    let padded = |padding| {
+        set_cluster_id(&checkpoint, &vec![b'c'; padding]).unwrap();
+        read_all(stream(&checkpoint).unwrap())
+    };
+    let unpadded = padded(0).len();
+    for size in PART_BYTES - 1..=PART_BYTES + 1 {
+        let expected = padded(size - unpadded);
+        assert_eq!(expected.len(), size);
+        for offset in [0, size - 1, size] {
+            let snapshot = machine.get_current_snapshot().await.unwrap().unwrap();
+            let sent = async { send(&pool, Vote::default(), snapshot).await.unwrap() };
+            let (_, received) = tokio::join!(sent, receive(&mut requests, expected[..offset].to_vec()));
+            assert!(received == expected, "{size} bytes from {offset}");
+        }
     }
 }

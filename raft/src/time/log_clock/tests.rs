@@ -215,3 +215,15 @@ fn only_a_leader_with_the_clocks_of_a_majority_chooses_the_time() {
         assert_eq!((clock.may_propose(), clock.report().log.is_some()), (is_chosen, is_chosen));
     }
 }
+
+#[test]
+fn clock_steps_around_the_warning_and_offset_limits() {
+    for step in [SKEW, STEP, -SKEW, -STEP].into_iter().flat_map(|n| n - 1..=n + 1) {
+        let mut state = State::default();
+        state.next(right(secs(0)));
+        let now = Now { monotonic: secs(0), wall: shifted(START, step) };
+        state.warn(1, now);
+        assert_eq!(state.warned.contains_key(&None), step.abs() >= SKEW, "{step}");
+        assert_eq!(state.better_offset(now), (step.abs() >= STEP).then_some(-step));
+    }
+}

@@ -183,3 +183,22 @@ fn run(operation: &Operation, bytes: &mut Bytemap) -> Reply {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn widths_and_offsets_are_accepted_up_to_their_limits() {
+        let bits = 8 * MAX_STRING;
+        for (limit, template) in
+            [(64, "GET i? 0"), (63, "GET u? 0"), (bits - 1, "GET u8 ?"), (bits - 8, "SET u8 ? 1")]
+        {
+            for n in limit - 1..=limit + 1 {
+                let line = template.replace('?', &n.to_string());
+                let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+                assert_eq!(parse(&args).is_ok(), n <= limit, "{line}");
+            }
+        }
+    }
+}

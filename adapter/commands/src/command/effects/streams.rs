@@ -220,3 +220,36 @@ fn set_head(out: &mut Output<'_>, key: &[u8], head: &Head) {
 fn count(count: u64) -> Vec<u8> {
     digits(count.min(i64::MAX.unsigned_abs()))
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::effects::Effects;
+    use adapter_memory::MemoryKeyspace;
+
+    use super::*;
+    use crate::command::write;
+    use crate::transcript::run;
+
+    #[test]
+    fn a_stream_around_the_size_of_a_page_is_sent_in_full() {
+        let by_count = (PAGE.0 - 1..=PAGE.0 + 1).map(|count| (count, 1));
+        // A stored entry also holds the field name and two 4-byte lengths.
+        let by_bytes = (PAGE.1 - 1..=PAGE.1 + 1).map(|size| (2, size - 9));
+        for (count, len) in by_count.chain(by_bytes) {
+            let (mut primary, mut replica) = (MemoryKeyspace::new(1), MemoryKeyspace::new(1));
+            write(&mut primary, &[b"XADD", b"s", b"*", b"f", &vec![b'v'; len]], 0).unwrap();
+            for _ in 1..count {
+                run(&mut primary, "XADD s * f v");
+            }
+            let mut effects = Effects::without_transactions(usize::MAX);
+            let mut out = Output { keyspace: &primary, effects: &mut effects, database: 0, clock_offset: 0 };
+            send_stream(&mut out, b"s", b"0").unwrap();
+            let encoded = effects.finish().unwrap();
+            let commands = adapter_formats::aof::Commands::new(&encoded.bytes()[..]).map(Result::unwrap);
+            for args in commands.filter(|args| args[0] != "SELECT") {
+                write(&mut replica, &args.iter().map(|arg| &arg[..]).collect::<Vec<_>>(), 0).unwrap();
+            }
+            assert!(run(&mut replica, "XRANGE s - +") == run(&mut primary, "XRANGE s - +"), "{count} {len}");
+        }
+    }
+}

@@ -163,3 +163,16 @@ fn quoted(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
     text.chars().take(QUOTED).map(|it| if it.is_control() { ' ' } else { it }).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quoted_command_name_is_truncated_above_the_limit() {
+        for len in QUOTED - 1..=QUOTED + 1 {
+            let reason = format!("unknown command '{}'", "é".repeat(len.min(QUOTED)));
+            assert_eq!(check(&["é".repeat(len).as_bytes()]).err(), Some(reason));
+        }
+    }
+}

@@ -232,3 +232,31 @@ impl Contents {
         Ok(self.next)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_memory::MemoryKeyspace;
+
+    use super::*;
+    use crate::transcript::run;
+
+    #[test]
+    fn elements_around_the_byte_limit_of_a_page_are_all_copied() {
+        for len in PAGE_BYTES - 1..=PAGE_BYTES + 1 {
+            let mut keyspace = MemoryKeyspace::new(1);
+            for element in [b'a', b'b'].map(|byte| vec![byte; len]) {
+                keyspace.list_push(b"list", End::Tail, &element).unwrap();
+                keyspace.set_put(b"set", &element).unwrap();
+                keyspace.zset_put(b"zset", &element, 1.0).unwrap();
+                keyspace.hash_put(b"hash", &element[..1], &element[1..]).unwrap();
+            }
+            for kind in [Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash] {
+                let key = kind.name();
+                let page = Contents::read(&keyspace, key.as_bytes(), kind, PageStart::default()).unwrap();
+                assert_eq!(page.next.is_some(), len >= PAGE_BYTES, "{key} {len}");
+                assert_eq!(run(&mut keyspace, &format!("COPY {key} copy REPLACE")), ":1");
+                assert_eq!(keyspace.meta(b"copy").unwrap().unwrap().len, 2, "{key} {len}");
+            }
+        }
+    }
+}

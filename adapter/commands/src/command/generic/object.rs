@@ -148,3 +148,32 @@ fn hash(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<&'static st
 fn go_on_if(condition: bool) -> Flow {
     if condition { Flow::Continue(()) } else { Flow::Break(()) }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_memory::MemoryKeyspace;
+
+    use super::*;
+    use crate::transcript::run;
+
+    #[test]
+    fn the_encoding_changes_above_each_length_limit() {
+        // A long listpack entry has a 5-byte header and a 2-byte back length.
+        let element = LIST_LISTPACK_BYTES - listpack::EMPTY_SIZE - 7;
+        for (limit, command, small, large) in [
+            (MAX_INTEGER_LEN as usize, "SET k #", "'int'", "'embstr'"),
+            (MAX_EMBSTR_LEN as usize, "SET k #", "'embstr'", "'raw'"),
+            (element, "RPUSH k #", "'listpack'", "'quicklist'"),
+            (LISTPACK_VALUE, "SADD k #", "'listpack'", "'hashtable'"),
+            (LISTPACK_VALUE, "ZADD k 1 #", "'listpack'", "'skiplist'"),
+            (LISTPACK_VALUE, "HSET k # v", "'listpack'", "'hashtable'"),
+        ] {
+            for len in limit - 1..=limit + 1 {
+                let mut keyspace = MemoryKeyspace::new(1);
+                run(&mut keyspace, &command.replace('#', &format!("-{}", "1".repeat(len - 1))));
+                let expected = if len > limit { large } else { small };
+                assert_eq!(run(&mut keyspace, "OBJECT ENCODING k"), expected, "{command} {len}");
+            }
+        }
+    }
+}

@@ -143,3 +143,35 @@ fn join(body: &mut Vec<u8>, mut at: usize) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decoded(body: &[u8]) -> Vec<(usize, u8)> {
+        runs(body).flatten().map(|run| (run.len, run.value)).collect()
+    }
+
+    #[test]
+    fn values_and_runs_around_each_opcode_limit_are_encoded() {
+        for value in MAX_VALUE - 1..=MAX_VALUE + 1 {
+            let mut body = zeros(1);
+            let (raised, stored) =
+                if value > MAX_VALUE { (Raised::TooMuch, 0) } else { (Raised::Yes, value) };
+            assert_eq!(raise(&mut body, 0, value, usize::MAX), Some(raised));
+            assert_eq!(decoded(&body), [(1, stored)]);
+        }
+        for len in MAX_SHORT_ZERO_RUN - 1..=MAX_SHORT_ZERO_RUN + 1 {
+            assert_eq!(zeros(len).len(), 1 + usize::from(len > MAX_SHORT_ZERO_RUN));
+            assert_eq!(decoded(&zeros(len)), [(len, 0)]);
+        }
+        for len in MAX_VALUE_RUN - 1..=MAX_VALUE_RUN + 1 {
+            let mut body = zeros(len);
+            assert!((0..len).all(|register| raise(&mut body, register, 7, usize::MAX) == Some(Raised::Yes)));
+            assert_eq!(
+                decoded(&body),
+                if len > MAX_VALUE_RUN { vec![(MAX_VALUE_RUN, 7), (1, 7)] } else { vec![(len, 7)] }
+            );
+        }
+    }
+}

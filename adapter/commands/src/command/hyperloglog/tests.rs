@@ -5,7 +5,7 @@ use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_memory::MemoryKeyspace;
 use proptest::prelude::*;
 
-use super::sketch::{MAX_SPARSE_BYTES, Sketch};
+use super::sketch::{MAX_BYTES, MAX_SPARSE_BYTES, Sketch};
 use super::{REGISTERS, counts, dense};
 use crate::transcript::{replay, run};
 
@@ -112,5 +112,34 @@ proptest! {
             keyspace.string_put(b"k", &value, None).unwrap();
             run(&mut keyspace, call);
         }
+    }
+}
+
+#[test]
+fn a_sketch_stays_sparse_up_to_exactly_the_size_limit() {
+    for size in MAX_SPARSE_BYTES - 1..=MAX_SPARSE_BYTES + 1 {
+        let mut sketch = Sketch::new();
+        // Alternating values never merge, so each register adds one byte.
+        let count = size - sketch.to_bytes().len();
+        for register in 0..count {
+            sketch.raise(register, 1 + register as u8 % 2).unwrap();
+        }
+        assert_eq!(sketch.to_bytes().len(), if size > MAX_SPARSE_BYTES { 16 + dense::SIZE } else { size });
+        assert_eq!(sketch.registers().unwrap().iter().filter(|value| **value > 0).count(), count);
+    }
+}
+
+#[test]
+fn the_largest_valid_sketch_is_read_and_a_longer_one_is_corrupt() {
+    let start = [&b"HYLL\x01"[..], &[0; 10], b"\x80", &b"\x40\0".repeat(REGISTERS - 1)].concat();
+    for (size, end) in (MAX_BYTES - 1..).zip([&b"\0"[..], b"\x40\0", b"\x40\0\0"]) {
+        let mut keyspace = MemoryKeyspace::new(0);
+        assert_eq!(start.len() + end.len(), size);
+        keyspace.string_put(b"k", &[&start, end].concat(), None).unwrap();
+        assert!(run(&mut keyspace, "PFCOUNT k").starts_with(if size > MAX_BYTES {
+            "-INVALIDOBJ"
+        } else {
+            ":0"
+        }));
     }
 }

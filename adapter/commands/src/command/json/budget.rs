@@ -43,3 +43,18 @@ impl Budget {
         (self.steps.min(MAX_STEPS) * STEP_BYTES) as u64
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn work_is_accepted_up_to_the_step_limit() {
+        for steps in MAX_STEPS - 1..=MAX_STEPS + 1 {
+            assert_eq!(Budget::default().spend(steps).is_ok(), steps <= MAX_STEPS);
+        }
+        for bytes in STEP_BYTES - 1..=STEP_BYTES + 1 {
+            assert_eq!(Budget { steps: MAX_STEPS - 1 }.spend_bytes(bytes).is_ok(), bytes < STEP_BYTES);
+        }
+    }
+}

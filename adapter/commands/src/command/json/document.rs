@@ -151,3 +151,45 @@ impl Change {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_memory::MemoryKeyspace;
+
+    use super::*;
+    use crate::transcript::run;
+
+    #[test]
+    fn documents_grow_and_shrink_across_chunk_boundaries() {
+        let sizes = || [CHUNK, 2 * CHUNK].into_iter().flat_map(|size| size - 1..=size + 1);
+        let mut keyspace = MemoryKeyspace::new(1);
+        run(&mut keyspace, "JSON.SET d $ [0]");
+        for size in sizes().chain(sizes().rev()) {
+            let string = format!("\"{}\"", "x".repeat(size - 4));
+            assert_eq!(run(&mut keyspace, &format!("JSON.SET d $[0] {string}")), "+OK");
+            assert!(run(&mut keyspace, "JSON.GET d") == format!("'[{string}]'"), "{size}");
+            assert_eq!(stored_len(&keyspace, b"d").unwrap(), size as u64);
+        }
+    }
+
+    #[test]
+    fn the_parser_and_the_writer_agree_on_the_value_limit() {
+        for values in MAX_VALUES - 1..=MAX_VALUES + 1 {
+            let text = format!("[{}0]", "0,".repeat(values - 2));
+            assert_eq!(Parsed::new(text.as_bytes(), &mut Budget::default()).is_ok(), values <= MAX_VALUES);
+            let typed_array =
+                [&b"\xd8\x40\x5a"[..], &(values as u32 - 1).to_be_bytes(), &vec![0; values - 1]];
+            assert_eq!(cbor::decode(&typed_array.concat()).is_ok(), values <= MAX_VALUES);
+            let array = Value::Array(vec![Value::Null; values - 1]);
+            assert_eq!(Text::of(&array, &mut Budget::default()).is_ok(), values <= MAX_VALUES);
+        }
+    }
+
+    #[test]
+    fn a_document_is_accepted_up_to_the_byte_limit() {
+        for size in MAX_BYTES - 1..=MAX_BYTES + 1 {
+            let text = Text::of(&"x".repeat(size - 2).into(), &mut Budget::default());
+            assert_eq!(text.ok().map(|text| text.0.len()), (size <= MAX_BYTES).then_some(size));
+        }
+    }
+}

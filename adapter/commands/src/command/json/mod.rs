@@ -34,6 +34,9 @@ pub use table::COMMANDS;
 use adapter_api::error::Stop;
 pub(crate) use adapter_api::version::WITH_JSON as VERSION;
 
+/// A read with more arguments than this is treated as long, whatever its paths.
+pub(super) const MAX_SHORT_READ_ARGS: usize = 16;
+
 const NO_KEY: Stop = Stop::text("ERR could not perform this operation on a key that doesn't exist");
 
 /// Whether a read may search a document, which can be slow even for a small one.
@@ -41,5 +44,5 @@ pub(super) fn may_search(args: &[&[u8]]) -> bool {
     let searches = |path: &&[u8]| {
         path.iter().any(|byte| b"?*,".contains(byte)) || path.windows(2).any(|pair| pair == b"..")
     };
-    args.len() > 16 || args.iter().skip(2).any(searches)
+    args.len() > MAX_SHORT_READ_ARGS || args.iter().skip(2).any(searches)
 }

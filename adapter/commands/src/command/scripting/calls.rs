@@ -178,3 +178,37 @@ impl Calls {
 // Paths of earlier releases.
 #[doc(hidden)]
 pub use self::CallStats as Tally;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::lookup;
+
+    #[test]
+    fn error_codes_and_denials_are_recorded_up_to_the_limit() {
+        let (get, user) = (lookup(b"get").unwrap(), User::new(b"ann"));
+        for count in MAX_ERRORS - 1..=MAX_ERRORS + 1 {
+            let mut calls = Calls::default();
+            for code in 0..count {
+                calls.deny(&user, Denied::Command, (get, None, &[]));
+                calls.refuse(get, &format!("E{code} text"));
+            }
+            calls.refuse(get, "E0 again");
+            calls.end(false);
+            assert_eq!([calls.errors.len(), calls.denials.len()], [count.min(MAX_ERRORS); 2]);
+            assert_eq!((calls.errors["E0"], calls.counted[0].refused), (2, count as u64 + 1));
+        }
+    }
+
+    #[test]
+    fn calls_after_the_byte_limit_are_only_counted() {
+        for (bytes, shown) in [(MAX_MONITOR_BYTES - 1, 2), (MAX_MONITOR_BYTES, 1), (MAX_MONITOR_BYTES + 1, 1)]
+        {
+            let mut calls = Calls { shows: true, ..Calls::default() };
+            for len in [bytes - size_of::<Bytes>(), 1] {
+                calls.add(lookup(b"get").unwrap(), 0, &[&vec![0; len]], Instant::now(), None);
+            }
+            assert_eq!((calls.shown.len(), calls.counted[0].times), (shown, 2));
+        }
+    }
+}

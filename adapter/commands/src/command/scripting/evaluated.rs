@@ -143,4 +143,16 @@ mod tests {
             assert_eq!(keyspace.database_sizes().unwrap(), []);
         }
     }
+
+    #[test]
+    fn eviction_starts_one_byte_above_the_size_limit() {
+        for (total, cached) in [(MAX_BYTES - 1, 2), (MAX_BYTES, 2), (MAX_BYTES + 1, 1)] {
+            let (mut keyspace, scripts) = (MemoryKeyspace::new(1), [script("a", 0), script("b", 0)]);
+            let others = Totals { bytes: total - 2 * scripts[0].body().len() as u64, ..Totals::default() };
+            in_database_mut(&mut keyspace, SHARED_STATE, |keyspace| others.write(keyspace)).unwrap();
+            scripts.iter().for_each(|script| used(&mut keyspace, script).unwrap());
+            assert_eq!(count(&keyspace).unwrap(), cached);
+            assert!(contains(&keyspace, scripts[1].sha()).unwrap());
+        }
+    }
 }

@@ -415,4 +415,27 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn padding_is_charged_above_the_offset_threshold() {
+        for (offset, padding) in
+            [(BULK_THRESHOLD - 1, 0), (BULK_THRESHOLD, 0), (BULK_THRESHOLD + 1, BULK_THRESHOLD / BYTES)]
+        {
+            let mut keyspace = MemoryKeyspace::new(1);
+            let mut metered = Metered::new(&mut keyspace, u16::MAX);
+            metered.string_write(b"s", offset, b"x").unwrap();
+            assert_eq!(metered.work(), STEP + padding);
+        }
+    }
+
+    #[test]
+    fn the_cost_of_a_range_removal_is_capped() {
+        let (mut keyspace, cap) = (MemoryKeyspace::new(1), BULK_THRESHOLD / ITEM);
+        write(&mut keyspace, &[b"XADD", b"s", b"1", b"f", b"v"], 1).unwrap();
+        for count in cap - 1..=cap + 1 {
+            let mut metered = Metered::new(&mut keyspace, u16::MAX);
+            metered.stream_remove_range(b"s", &[2], &[3], count).unwrap();
+            assert_eq!(metered.work(), STEP + ITEM * count.min(cap));
+        }
+    }
 }

@@ -139,3 +139,45 @@ pub(super) fn kill(_: &dyn Keyspace, _: &Call<'_>) -> Outcome<Reply> {
 pub(super) fn help(_: &dyn Keyspace, _: &Call<'_>) -> Outcome<Reply> {
     Ok(Reply::Array(HELP.iter().copied().map(Reply::status).collect()))
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_memory::MemoryKeyspace;
+
+    use super::*;
+    use crate::transcript::run;
+
+    fn with_scripts(count: u64) -> MemoryKeyspace {
+        let mut keyspace = MemoryKeyspace::new(1);
+        in_database_mut(&mut keyspace, SCRIPTS, |keyspace| {
+            (0..count).try_for_each(|name| keyspace.string_put(&name.to_be_bytes(), b"", None))
+        })
+        .unwrap();
+        keyspace
+    }
+
+    #[test]
+    fn the_legacy_eval_cache_stops_at_its_count_and_size_limits() {
+        let is_cached = |count: u64, bytes: usize| {
+            let (mut keyspace, script) =
+                (with_scripts(count - 1), Script::parse(vec![b' '; bytes].into()).unwrap());
+            add_evaluated(&mut keyspace, &script).unwrap();
+            in_database(&keyspace, SCRIPTS, || keyspace.meta(script.sha())).unwrap().is_some()
+        };
+        for (step, fits) in [(0, true), (1, true), (2, false)] {
+            assert_eq!(is_cached(MAX_EVALUATED - 1 + step as u64, 1), fits);
+            assert_eq!(is_cached(1, MAX_EVALUATED_BYTES - 1 + step), fits);
+        }
+    }
+
+    #[test]
+    fn script_load_stops_at_its_limit_which_excludes_evictable_scripts() {
+        let mut keyspace = with_scripts(MAX_LOADED - 2);
+        assert_eq!(run(&mut keyspace, "EVAL return(0) 0"), ":0");
+        for (number, fits) in [(1, true), (2, true), (3, false), (0, false), (2, true)] {
+            let reply = run(&mut keyspace, &format!("SCRIPT LOAD return({number})"));
+            assert!(reply.starts_with(if fits { "'" } else { "-ERR too many scripts" }), "{number}: {reply}");
+        }
+        assert_eq!(run(&mut keyspace, "EVAL return(3) 0"), ":3");
+    }
+}

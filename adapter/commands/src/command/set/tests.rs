@@ -2,10 +2,12 @@
 
 use std::collections::HashSet;
 
-use adapter_api::keyspace::{Keyspace, KeyspaceMut};
+use adapter_api::Reply;
+use adapter_api::keyspace::order::INTSET_ENTRIES;
+use adapter_api::keyspace::{Keyspace, KeyspaceMut, Order};
 use adapter_memory::MemoryKeyspace;
 
-use super::pages::PAGE;
+use crate::command::read;
 use crate::transcript::{replay, run};
 
 #[test]
@@ -83,4 +85,19 @@ fn a_scan_goes_through_a_set_page_by_page() {
         }
     }
     assert_eq!(seen.len(), 100);
+}
+
+#[test]
+fn a_union_of_integers_is_sorted_up_to_the_intset_limit() {
+    for len in INTSET_ENTRIES - 1..=INTSET_ENTRIES + 1 {
+        let mut keyspace = MemoryKeyspace::new(0);
+        keyspace.set_order(Order::Natural);
+        fill(&mut keyspace, "high", 9..len);
+        fill(&mut keyspace, "low", 0..10);
+        let Ok(Reply::Set(union)) = read(&keyspace, &[b"SUNION", b"high", b"low"], 0) else {
+            panic!("no set")
+        };
+        let sorted: Vec<_> = (0..len).map(|number| Reply::Bulk(number.to_string().into())).collect();
+        assert_eq!((union.len(), union == sorted), (sorted.len(), len <= INTSET_ENTRIES));
+    }
 }

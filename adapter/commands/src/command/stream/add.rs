@@ -32,7 +32,7 @@ const TOO_LARGE: Stop = Stop::text("ERR Elements are too large to be stored");
 /// The maximum total size of an entry's fields and values.
 const MAX_ENTRY_BYTES: usize = 1 << 30;
 /// The default `LIMIT` of approximate (`~`) trimming.
-const DEFAULT_TRIM_LIMIT: u64 = 10_000;
+pub(super) const DEFAULT_TRIM_LIMIT: u64 = 10_000;
 
 /// The options of XADD and XTRIM.
 #[derive(Default)]

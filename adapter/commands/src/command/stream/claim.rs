@@ -13,11 +13,11 @@ use crate::command::arg::{self, is};
 use crate::command::{Call, text};
 
 /// The default `COUNT` of XAUTOCLAIM.
-const AUTO_COUNT: u64 = 100;
+pub(super) const AUTO_COUNT: u64 = 100;
 /// XAUTOCLAIM scans at most this many times `COUNT` pending entries.
-const ATTEMPTS: u64 = 10;
+pub(super) const ATTEMPTS: u64 = 10;
 /// The cap on XAUTOCLAIM's `COUNT`, because every node holds all claimed entries in memory at once.
-const MAX_CLAIMED: u64 = 16 * 1024;
+pub(super) const MAX_CLAIMED: u64 = 16 * 1024;
 
 fn number(text: &[u8], error: &'static str) -> Outcome<i64> {
     arg::parse_i64(text).ok_or(Stop::text(error))

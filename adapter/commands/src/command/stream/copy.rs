@@ -8,7 +8,7 @@ use super::records::successor;
 
 /// A page ends at this many records or at `PAGE_BYTES`, whichever comes first.
 const PAGE_RECORDS: usize = 1024;
-const PAGE_BYTES: usize = 1 << 20;
+pub(super) const PAGE_BYTES: usize = 1 << 20;
 
 /// Copies a stream or JSON document to a key that does not exist. Each key is paired with its database.
 pub(in crate::command) fn copy(

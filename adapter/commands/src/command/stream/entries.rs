@@ -217,7 +217,7 @@ pub(super) enum TrimStrategy {
 }
 
 /// The granularity of approximate trimming: Redis's default `stream-node-max-entries`.
-const NODE_ENTRIES: u64 = 100;
+pub(super) const NODE_ENTRIES: u64 = 100;
 
 impl Trim {
     /// The most entries that one call removes.

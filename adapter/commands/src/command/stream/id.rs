@@ -9,7 +9,7 @@ const INVALID: Stop = Stop::text("ERR Invalid stream ID specified as stream comm
 const INVALID_START: Stop = Stop::text("ERR invalid start ID for the interval");
 const INVALID_END: Stop = Stop::text("ERR invalid end ID for the interval");
 /// The maximum length of an id argument, as in Redis.
-const MAX_ID_BYTES: usize = 127;
+pub(super) const MAX_ID_BYTES: usize = 127;
 
 /// The id of an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -14,7 +14,7 @@ use super::{Id, entries, group};
 use crate::command::Call;
 
 /// Pending entries per page of the scan.
-const PAGE: u64 = 1024;
+pub(super) const PAGE: u64 = 1024;
 
 /// Up to `count` entries that are still in the stream and have been idle for `least_idle` milliseconds: the released ones
 /// in the order of their release, then the others by delivery time and id.

@@ -13,9 +13,9 @@ use crate::command::arg::{self, is};
 use crate::command::{Call, recent, text};
 
 /// Entries per radix tree node in Redis. Used only to emulate the `radix-tree-*` fields.
-const NODE: u64 = 100;
+pub(super) const NODE: u64 = 100;
 /// The default `COUNT` of `XINFO STREAM … FULL`.
-const DEFAULT_FULL_COUNT: u64 = 10;
+pub(super) const DEFAULT_FULL_COUNT: u64 = 10;
 
 const HELP: &[&str] = &[
     "XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

@@ -46,6 +46,8 @@ mod table;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::panic, reason = "a test's panic is its failure")]
 mod tests;
+#[cfg(test)]
+mod thresholds;
 
 pub(super) use add::{has_recent_options, is_unapplied_duplicate};
 pub(super) use copy::copy;

@@ -33,10 +33,10 @@ const NO_NEW: Stop = Stop::text(
     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
 );
 /// The caps on entries and bytes that one XREADGROUP delivers per stream, because every node holds them in memory.
-const MAX_DELIVERED: (u64, usize) = (16 * 1024, 64 << 20);
+pub(super) const MAX_DELIVERED: (u64, usize) = (16 * 1024, 64 << 20);
 
 /// The cap on a group's unread count, which limits how many blocked consumers are woken at once.
-const MAX_UNREAD: u64 = 128;
+pub(super) const MAX_UNREAD: u64 = 128;
 
 /// The arguments of XREAD and XREADGROUP.
 #[derive(Clone, Copy, Debug)]

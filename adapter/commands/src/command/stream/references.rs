@@ -11,7 +11,7 @@ use super::{Head, Id};
 use crate::command::arg::is;
 
 /// Entries per page of a trimming scan.
-const PAGE: u64 = 256;
+pub(super) const PAGE: u64 = 256;
 
 /// `KEEPREF`, `DELREF` or `ACKED`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use crate::command::arg::is;
 use crate::command::{Call, text};
 
 /// The length of a digest in hexadecimal digits.
-const DIGEST_DIGITS: usize = 16;
+pub(super) const DIGEST_DIGITS: usize = 16;
 
 const BAD_DIGEST: Stop = Stop::text("ERR must be exactly 16 hexadecimal characters");
 const BAD_CONDITION: Stop = Stop::text("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");

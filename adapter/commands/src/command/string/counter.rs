@@ -9,7 +9,7 @@ use crate::command::number::{Extended, format_i64};
 use crate::command::{Call, text};
 
 /// A value with more bytes cannot be a number, so it is rejected without being read.
-const MAX_NUMBER_BYTES: u64 = 5 * 1024;
+pub(super) const MAX_NUMBER_BYTES: u64 = 5 * 1024;
 
 pub(super) fn incr(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     add(keyspace, call.key(), 1)

@@ -6,6 +6,8 @@ use adapter_api::Reply;
 use adapter_api::keyspace::Keyspace;
 use adapter_memory::MemoryKeyspace;
 
+use super::compare::DIGEST_DIGITS;
+use super::counter::MAX_NUMBER_BYTES;
 use crate::command;
 
 const NOW: u64 = 1_700_000_000_000;
@@ -191,4 +193,20 @@ fn the_longest_common_subsequence_is_the_one_that_redis_finds() {
         LCS a list FOO -> ERR The specified keys must contain string values
         LCS a b FOO -> ERR syntax error",
     );
+}
+
+#[test]
+fn a_stored_float_must_be_shorter_than_the_length_limit() {
+    for len in MAX_NUMBER_BYTES - 1..=MAX_NUMBER_BYTES + 1 {
+        let reply = if len < MAX_NUMBER_BYTES { "1" } else { "ERR value is not a valid float" };
+        script(&format!("SET f {} -> OK\nINCRBYFLOAT f 1 -> {reply}", "0".repeat(len as usize)));
+    }
+}
+
+#[test]
+fn a_digest_operand_must_have_the_exact_length() {
+    for len in DIGEST_DIGITS - 1..=DIGEST_DIGITS + 1 {
+        let reply = if len == DIGEST_DIGITS { "1" } else { "ERR must be exactly 16 hexadecimal characters" };
+        script(&format!("DELEX string IFDNE {} -> {reply}", "0".repeat(len)));
+    }
 }

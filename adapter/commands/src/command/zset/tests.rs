@@ -1,6 +1,7 @@
 //! Tests of the sorted set commands: a transcript of a real Redis, and properties that it cannot show.
 
 use adapter_api::Reply;
+use adapter_api::keyspace::order::{LISTPACK_VALUE, SET_LISTPACK_ENTRIES};
 use adapter_api::keyspace::{Keyspace, KeyspaceMut};
 use adapter_memory::MemoryKeyspace;
 
@@ -119,4 +120,17 @@ fn a_small_set_is_scanned_whole_and_by_score_as_redis_does() {
     run(&mut keyspace, &format!("ZADD z 4 {}", "x".repeat(65)));
     assert!(!run(&mut keyspace, "ZSCAN z 0 COUNT 1").starts_with("*['0'"));
     assert!(!run(&mut filled(129), "ZSCAN z 0 COUNT 100").starts_with("*['0'"));
+}
+
+#[test]
+fn zscan_returns_one_page_up_to_the_listpack_limits() {
+    let is_one_page = |count: u64, bytes: usize| {
+        let mut keyspace = filled(count - 1);
+        keyspace.zset_put(b"z", &vec![b'x'; bytes], 1.0).unwrap();
+        run(&mut keyspace, "ZSCAN z 0 COUNT 1").starts_with("*['0'")
+    };
+    for (step, is_small) in [(0, true), (1, true), (2, false)] {
+        assert_eq!(is_one_page(SET_LISTPACK_ENTRIES - 1 + step as u64, 1), is_small);
+        assert_eq!(is_one_page(3, LISTPACK_VALUE - 1 + step), is_small);
+    }
 }

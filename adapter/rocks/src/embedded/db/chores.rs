@@ -159,3 +159,47 @@ impl MaintenanceQueue {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, effects};
+
+    #[test]
+    fn skipped_tombstones_trigger_a_compaction_from_their_thresholds() {
+        let compacts = |earlier, steps| {
+            let chores = MaintenanceQueue { waste: AtomicU64::new(earlier), ..MaintenanceQueue::default() };
+            chores.note_waste(steps, || (Family::Meta, KeyRange::from(KeyBuf::new())));
+            chores.compaction().is_some()
+        };
+        assert_eq!(
+            around(TOLERATED).map(|steps| compacts(MIN_SKIPPED_TOMBSTONES, steps)),
+            [false, false, true]
+        );
+        assert_eq!(around(MIN_SKIPPED_TOMBSTONES).map(|steps| compacts(0, steps)), [false, true, true]);
+    }
+
+    #[test]
+    fn a_burst_of_deletes_starts_and_ends_at_its_thresholds() {
+        let ended = |first: u64, second: u64| {
+            let chores = MaintenanceQueue::default();
+            chores.note_deletes(&effects(Family::Meta, first as usize, None));
+            assert_eq!(chores.has_burst(), first >= BURST);
+            assert!(chores.take_ended_bursts().is_empty());
+            chores.note_deletes(&effects(Family::Meta, second as usize, None));
+            chores.take_ended_bursts().len()
+        };
+        assert_eq!(around(BURST).map(|count| ended(count, 0)), [0, 1, 1]);
+        assert_eq!(around(TRICKLE).map(|count| ended(BURST, count)), [1, 0, 0]);
+    }
+
+    #[test]
+    fn conversions_beyond_the_queue_limit_are_dropped() {
+        for count in around(MAX_CONVERSIONS) {
+            let chores = MaintenanceQueue::default();
+            (0..count).for_each(|name| chores.request_conversion(&name.to_be_bytes()));
+            let queued = std::iter::from_fn(|| chores.conversion().inspect(|name| chores.converted(name)));
+            assert_eq!(queued.count(), count.min(MAX_CONVERSIONS));
+        }
+    }
+}

@@ -18,7 +18,7 @@ use crate::embedded::offload::dirty_log::{DirtyLog, DirtySet};
 /// From this many buffered bytes on, the buffer is written before the commit lock is taken, so that readers are not
 /// blocked.
 const LARGE_BUFFER_BYTES: usize = 64 * 1024;
-/// The buffer holds at most this many times the size at which it should be sealed.
+/// The buffer is written synchronously once its size, in whole multiples of the seal size, exceeds this.
 const MAX_FILL: usize = 4;
 
 /// Everything that a run changes.
@@ -344,5 +344,53 @@ impl Store {
     /// Like `pin_commits`, but returns `None` if a commit is in progress.
     pub(crate) fn try_pin_commits(&self) -> Option<CommitPin<'_>> {
         self.commits.try_pin()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, effects, new_store};
+
+    /// Leaves one record or row in the buffer, accounted as exactly `bytes`.
+    fn fill(store: &Store, family: Family, bytes: usize) {
+        let buffer = |len| {
+            store.lock_and_drain().unwrap();
+            let (effects, dirty) = (effects(family, 1, Some(len)), DirtySet::default());
+            store
+                .buffer(Commit {
+                    is_cleared: false,
+                    ranges: Vec::new(),
+                    effects,
+                    dirty,
+                    state: store.state(),
+                })
+                .unwrap();
+        };
+        buffer(100);
+        let len = bytes + 100 - store.buffered_bytes();
+        buffer(len);
+        assert_eq!(store.row(&store.layers(), family, RowKey::of(&[0; 8]), <[u8]>::len).unwrap(), Some(len));
+    }
+
+    #[test]
+    fn the_buffer_is_sealed_and_written_from_its_thresholds() {
+        let (_dir, mut store) = new_store();
+        for bytes in around(LARGE_BUFFER_BYTES) {
+            fill(&store, Family::Meta, bytes);
+            store.write_ahead().unwrap();
+            assert_eq!(store.has_buffered(), bytes < LARGE_BUFFER_BYTES);
+        }
+        store.seal_rows_at = 1000;
+        for bytes in around(1000) {
+            fill(&store, Family::Fields, bytes);
+            assert_eq!((store.may_buffer(bytes), store.should_seal()), (bytes <= 1000, bytes >= 1000));
+        }
+        store.seal_at(1000);
+        let limit = (MAX_FILL + 1) * 1000;
+        for bytes in around(limit) {
+            fill(&store, Family::Meta, bytes);
+            assert_eq!(store.has_buffered(), bytes < limit);
+        }
     }
 }

@@ -184,6 +184,7 @@ impl Change {
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use super::*;
+    use crate::embedded::tests::around;
 
     const ADDED: Change = Change { before: false, after: true };
     const SAME: Change = Change { before: false, after: false };
@@ -218,5 +219,18 @@ mod tests {
         databases.forget_dropped(0);
         databases.drop_content(0);
         assert_eq!((databases.id(0), databases.dropped()), (0, &[3][..]));
+    }
+
+    #[test]
+    fn a_table_decodes_with_up_to_256_databases() {
+        for count in around(256_u64) {
+            let entries = (0..count).flat_map(|number| [number % 256, number, 1, 0]);
+            let encoded: Vec<u8> =
+                [count].into_iter().chain(entries).chain([0]).flat_map(u64::to_be_bytes).collect();
+            assert_eq!(
+                Databases::decode(&mut &encoded[..]).map(|all| all.keys()),
+                (count <= 256).then_some(count)
+            );
+        }
     }
 }

@@ -178,3 +178,20 @@ pub(crate) fn take_varint(rest: &mut &[u8]) -> Option<u64> {
     }
     None
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn varints_round_trip_around_every_length_boundary() {
+        for len in 1..=9_usize {
+            for (number, len) in around(1_u64 << (7 * len)).into_iter().zip([len, len + 1, len + 1]) {
+                let mut bytes = Vec::new();
+                put_varint(&mut bytes, number);
+                assert_eq!((bytes.len(), take_varint(&mut &bytes[..])), (len, Some(number)));
+            }
+        }
+    }
+}

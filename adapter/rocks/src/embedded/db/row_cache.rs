@@ -63,3 +63,22 @@ impl RowCache {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn a_row_beyond_a_length_limit_is_neither_cached_nor_stale() {
+        let key = RowKey::of(b"k");
+        for len in [LONGEST_WRITTEN, LONGEST].into_iter().flat_map(around) {
+            let cache = RowCache::new(64 << 20);
+            let cached = || cache.get(Family::Fields, &key).map(|value| value[0]);
+            cache.insert(Family::Fields, key.clone(), &vec![1; len]);
+            assert_eq!(cached(), (len <= LONGEST).then_some(1));
+            cache.written(Family::Fields, key.clone(), Some(&vec![2; len]));
+            assert_eq!(cached(), (len <= LONGEST_WRITTEN).then_some(2));
+        }
+    }
+}

@@ -144,3 +144,24 @@ impl Layers {
         self.active.bytes + self.sealed.as_ref().map_or(0, |sealed| sealed.bytes)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, effects};
+
+    #[test]
+    fn later_effects_win_around_the_bulk_merge_threshold() {
+        for count in around(BULK_MERGE_THRESHOLD) {
+            let (mut generation, mut earlier) =
+                (Generation::default(), effects(Family::Fields, 10, Some(100)));
+            earlier[Family::Fields as usize].values_mut().take(3).for_each(|effect| effect.is_new = true);
+            generation.add(Vec::new(), earlier, DirtySet::default());
+            generation.add(Vec::new(), effects(Family::Fields, count, None), DirtySet::default());
+            let merged = &generation.effects[Family::Fields as usize];
+            assert_eq!(merged.len(), count - 3, "new rows need no tombstones");
+            assert!(merged.values().all(|effect| effect.value.is_none()));
+            assert_eq!(generation.bytes, merged.iter().map(|(key, effect)| effect.size(key)).sum::<usize>());
+        }
+    }
+}

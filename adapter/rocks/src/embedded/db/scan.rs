@@ -192,3 +192,27 @@ impl Merge<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, effects, new_store};
+
+    #[test]
+    fn a_brief_scan_aborts_beyond_the_tombstone_limit() {
+        for count in around(BRIEF_TOMBSTONES) {
+            let ((_dir, store), family, mut batch) =
+                (new_store(), Family::Fields, rocksdb::WriteBatch::default());
+            store.put_effects(&mut batch, &[], &effects(family, count as usize, None)).unwrap();
+            store.put(&mut batch, family, b"live", b"").unwrap();
+            store.write(batch).unwrap();
+            let scan = Scan { family, range: &KeyRange::from(KeyBuf::new()), direction: Direction::Forward };
+            match store
+                .scan(&scan, std::iter::empty(), ScanBase::StoredBriefly, &mut |_, _| Ok(Flow::Break(())))
+            {
+                Ok(flow) => assert!(flow.is_break() && count <= BRIEF_TOMBSTONES, "{count}"),
+                Err(stop) => assert!(matches!(stop, Stop::Pending) && count > BRIEF_TOMBSTONES, "{count}"),
+            }
+        }
+    }
+}

@@ -270,6 +270,7 @@ pub(crate) fn split_deadline_key(key: &[u8]) -> Outcome<&[u8]> {
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use super::*;
+    use crate::embedded::tests::around;
 
     #[test]
     fn scores_sort_as_numbers_do() {
@@ -282,5 +283,13 @@ mod tests {
             assert_eq!(split_score_entry(&score_entry(score, b"m")).unwrap(), (score, &b"m"[..]));
         }
         assert_eq!(score_order(-0.0), score_order(0.0));
+    }
+
+    #[test]
+    fn keys_are_joined_around_the_inline_capacity() {
+        for len in around(SHORT) {
+            let key: Vec<u8> = (1..=len as u8).collect();
+            assert_eq!(join(&[&key[..8], &key[8..]]).as_slice(), key);
+        }
     }
 }

@@ -104,6 +104,7 @@ impl Tombstones {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::embedded::tests::around;
 
     #[test]
     fn a_new_deadline_lowers_the_bound_that_a_scan_raised() {
@@ -132,5 +133,18 @@ mod tests {
         assert!(!tombstones.vacate(Family::Fields));
         tombstones.occupy(Family::Fields);
         assert!(tombstones.vacate(Family::Fields));
+    }
+
+    #[test]
+    fn range_tombstones_trigger_a_flush_from_their_thresholds() {
+        let is_due = |ranges: u64, covered| {
+            let tombstones = Tombstones::default();
+            (0..ranges).for_each(|_| tombstones.add_range(Family::Meta, covered));
+            tombstones.is_due()
+        };
+        assert_eq!(around(MAX_RANGE_TOMBSTONES).map(|ranges| is_due(ranges, 0)), [false, true, true]);
+        // The tombstone itself has the weight of one range.
+        let covered = MAX_COVERED_ENTRIES - MAX_COVERED_ENTRIES / MAX_RANGE_TOMBSTONES;
+        assert_eq!(around(covered).map(|covered| is_due(1, covered)), [false, true, true]);
     }
 }

@@ -152,3 +152,27 @@ impl<'s> Txn<'s> {
         Ok(new.has_score_rows())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::Keyspace;
+
+    use super::*;
+    use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn a_conversion_slice_ends_at_its_member_or_byte_limit() {
+        let (_dir, store) = new_store();
+        let has_more = |count: u8, row_bytes: usize| {
+            let mut txn = Txn::begin(&store, None);
+            let member = |n| vec![n; row_bytes - record_key(0, &score_entry(0.0, b"")).len()];
+            assert!((0..count).all(|n| txn.put_score(b"k", &member(n), 0.0).is_ok()));
+            txn.source.extend_format();
+            let has_more = txn.convert(b"k", 200).unwrap();
+            assert!((0..count).all(|n| txn.zset_rank(b"k", 0.0, &member(n)).unwrap() == u64::from(n)));
+            has_more
+        };
+        assert_eq!(around(200).map(|count| has_more(count, 20)), [false, false, true]);
+        assert_eq!(around(SLICE_BYTES).map(|bytes| has_more(2, bytes)), [false, true, true]);
+    }
+}

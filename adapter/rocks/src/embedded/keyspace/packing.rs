@@ -229,3 +229,27 @@ impl Txn<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::Keyspace;
+
+    use super::*;
+    use crate::embedded::db::record::ELEMENT_OVERHEAD;
+    use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn a_collection_is_packed_and_repacked_up_to_the_byte_limits() {
+        let (_dir, store) = new_store();
+        for bytes in [MAX_BYTES / 2, MAX_BYTES].into_iter().flat_map(around) {
+            let (mut txn, member) = (Txn::begin(&store, None), vec![1; (bytes - ELEMENT_OVERHEAD) as usize]);
+            txn.source.extend_format();
+            txn.put_member(b"k", &member).unwrap();
+            assert_eq!(txn.record(b"k").unwrap().unwrap().is_packed, bytes <= MAX_BYTES);
+            txn.put_member(b"k", &[2; MAX_BYTES as usize]).unwrap();
+            txn.remove_member(b"k", &[2; MAX_BYTES as usize]).unwrap();
+            assert_eq!(txn.record(b"k").unwrap().unwrap().is_packed, bytes <= MAX_BYTES / 2);
+            assert!(txn.set_has(b"k", &member).unwrap());
+        }
+    }
+}

@@ -382,3 +382,18 @@ impl<S: Reader> ValueScan<'_, S> {
         if self.is_missing { Err(Stop::Pending) } else { Ok(()) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    #[test]
+    fn expired_keys_are_reported_up_to_the_limit() {
+        for count in around(MAX_EXPIRED) {
+            let keyspace = TypedKeyspace::over((), 0);
+            (0..count).for_each(|key| keyspace.note_expired(&key.to_be_bytes()));
+            assert_eq!(keyspace.take_expired().len(), count.min(MAX_EXPIRED));
+        }
+    }
+}

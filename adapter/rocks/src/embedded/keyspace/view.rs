@@ -339,3 +339,41 @@ impl Reader for StoreReader<'_> {
         self.spend(bytes / BYTES)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::KeyspaceMut;
+
+    use super::*;
+    use crate::embedded::tests::{around, commit, new_store, put_list};
+
+    #[test]
+    fn a_brief_view_stops_beyond_its_limits() {
+        let (_dir, store) = new_store();
+        for len in around(LONG_STRING) {
+            commit(&store, |txn| txn.string_write(b"s", len - 1, b"x"));
+            assert_eq!(View::light(&store, 0).string_len(b"s").ok(), (len <= LONG_STRING).then_some(len));
+        }
+        for count in around(BUDGET) {
+            put_list(&store, count as usize, 0);
+            let read = View::light(&store, 0)
+                .list_visit(b"k", 0, Direction::Forward, &mut |_, _| Flow::Continue(()));
+            assert_eq!((read.is_ok(), matches!(read, Err(Stop::Pending))), (count <= BUDGET, count > BUDGET));
+        }
+    }
+
+    #[test]
+    fn a_detached_view_copies_up_to_its_limit() {
+        let (_dir, store) = new_store();
+        put_list(&store, 1, 100);
+        let value = store.get(None, Family::Meta, &meta_key(b"k"), |record| record.to_vec().into()).unwrap();
+        let record = Effect { value, is_new: false, mark: 0 }.size(&RowKey::of(&meta_key(b"k")));
+        let overhead = record + store.layers().bytes() - 100;
+        for bytes in around(MAX_COPIED_BYTES) {
+            put_list(&store, 1, bytes - overhead);
+            let view = View::detached(&store, 0, 0, &[b"k"]).unwrap();
+            let len = view.map(|view| view.list_get(b"k", 0).unwrap().unwrap().len());
+            assert_eq!(len, (bytes <= MAX_COPIED_BYTES).then_some(bytes - overhead));
+        }
+    }
+}

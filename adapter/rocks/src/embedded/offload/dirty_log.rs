@@ -251,6 +251,7 @@ impl DirtyLog {
 #[allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 mod tests {
     use super::*;
+    use crate::embedded::tests::around;
 
     fn dirty(cleared: bool, keys: &[(&str, &[u8])]) -> DirtySet {
         let mut dirty = DirtySet { cleared, ..DirtySet::default() };
@@ -354,5 +355,17 @@ mod tests {
         assert!(!queue.has_moved(b"b"));
         queue.return_segment(segment, taken);
         assert!(queue.has_moved(b"b"));
+    }
+
+    #[test]
+    fn a_segment_accepts_entries_until_it_is_full() {
+        for count in around(SEGMENT_NAMES) {
+            let keys = (0..count).map(|name| (name.to_be_bytes().to_vec(), DirtyParts::new())).collect();
+            let mut queue = SegmentQueue::default();
+            queue.add(DirtySet { cleared: false, keys }, 0);
+            queue.add(dirty(false, &[("a", &[])]), 1);
+            assert_eq!(queue.names(), count + 1);
+            assert_eq!(take(&mut queue).unwrap().1, if count < SEGMENT_NAMES { 0..2 } else { 0..1 });
+        }
     }
 }

@@ -259,3 +259,23 @@ impl Store {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, commit, new_store};
+
+    #[test]
+    fn key_pages_cover_every_key_around_the_page_size() {
+        let (_dir, store) = new_store();
+        for count in around(PAGE_KEYS) {
+            commit(&store, |txn| {
+                (0..count).try_for_each(|key| txn.put_string(&key.to_be_bytes(), b"", None))
+            });
+            let batch = store.take_flush_batch().unwrap();
+            let (keys, next) = batch.keys_page(b"").unwrap();
+            let rest = next.map(|from| batch.keys_page(&from).unwrap().0.len());
+            assert_eq!((keys.len(), rest), (count.min(PAGE_KEYS), (count > PAGE_KEYS).then_some(1)));
+        }
+    }
+}

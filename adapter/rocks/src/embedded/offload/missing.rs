@@ -14,6 +14,12 @@ use crate::embedded::offload::edits::ValueEdits;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::Value;
 
+/// The limits on the values of one key that are restored per fetch round.
+const ROUND_VALUES: usize = 16 * 1024;
+const ROUND_BYTES: u64 = 4 << 20;
+/// Records examined per page of remote keys.
+const PAGE_KEYS: usize = 1024;
+
 /// A pointer found in the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RemoteEntry {
@@ -81,7 +87,7 @@ impl Store {
         content: &ContentId,
         after: Option<&[u8]>,
     ) -> Result<Vec<RemoteEntry>, StorageError> {
-        let mut found = Search::new(16 * 1024, 4 << 20, usize::MAX);
+        let mut found = Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX);
         self.search(&self.snapshot()?.0, content, after, &mut found)?;
         Ok(found.entries)
     }
@@ -121,12 +127,12 @@ impl Store {
         Ok(found.entries.into_iter().map(|entry| entry.need).collect())
     }
 
-    /// The keys with remote values among the 1,024 records that start at the meta key `from`.
+    /// The keys with remote values among the `PAGE_KEYS` records that start at the meta key `from`.
     pub(crate) fn remote_keys(&self, from: &[u8]) -> Result<RemoteKeys, StorageError> {
         let (snapshot, range) = (self.snapshot()?.0, KeyRange::from(KeyBuf::from_slice(from)));
         let mut cursor = self.cursor(Some(&snapshot), Family::Meta, &range, Direction::Forward)?;
         let mut page = RemoteKeys::default();
-        for _ in 0..1024 {
+        for _ in 0..PAGE_KEYS {
             let Some((at, record)) = cursor.item() else { break };
             let mut first = Search::new(1, u64::MAX, usize::MAX);
             self.search_key(&snapshot, at, record, &mut first)?;
@@ -242,5 +248,42 @@ impl Store {
             edits.replace(&id.key, family, &place, is_it, Value::Inline(value)).map_err(storage_error)?;
         }
         edits.write(&commits)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::offload::value_ref::ValuePointer;
+    use crate::embedded::tests::{around, commit, new_store, put_remote_list};
+
+    #[test]
+    fn fetch_rounds_cover_every_value_around_their_limits() {
+        let (_dir, store) = new_store();
+        let second_round = |count, len| {
+            let content = put_remote_list(&store, count, len);
+            let first = store.remote_values_in(&content, None).unwrap();
+            let second = store.remote_values_in(&content, Some(&first.last().unwrap().at)).unwrap();
+            assert_eq!(first.len() + second.len(), count);
+            second.len()
+        };
+        assert_eq!(around(ROUND_VALUES).map(|count| second_round(count, 1)), [0, 0, 1]);
+        assert_eq!(around(ROUND_BYTES).map(|len| second_round(2, len)), [0, 1, 1]);
+    }
+
+    #[test]
+    fn key_pages_cover_every_remote_string_around_the_page_size() {
+        let ((_dir, store), value) = (new_store(), Value::Remote(ValuePointer::of(b"v")));
+        for count in around(PAGE_KEYS) {
+            let record = Record::inline(1).encode(value);
+            commit(&store, |txn| {
+                (0..count).try_for_each(|key| {
+                    txn.source.put(Family::Meta, meta_key(&key.to_be_bytes()), record.clone())
+                })
+            });
+            let page = store.remote_keys(b"").unwrap();
+            let rest = page.next.map(|from| store.remote_keys(&from).unwrap().strings.len());
+            assert_eq!((page.strings.len(), rest), (count.min(PAGE_KEYS), (count > PAGE_KEYS).then_some(1)));
+        }
     }
 }

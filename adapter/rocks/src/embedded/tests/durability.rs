@@ -268,7 +268,8 @@ fn a_corrupt_directory_is_reported_and_keeps_its_data() {
         std::fs::write(copy.path().join(file), bad).unwrap();
         let error = open(copy.path()).err().unwrap();
         assert!(matches!(error, OpenError::Damaged { .. }), "{error}");
-        assert!(copy.path().join("1").exists() || bad == b"9\n");
+        assert!(open(copy.path()).is_err(), "a second attempt");
+        assert!(copy.path().join("1/CURRENT").exists());
     }
     assert_eq!(current, b"1\n");
 

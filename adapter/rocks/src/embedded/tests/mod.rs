@@ -16,13 +16,22 @@ mod staging;
 mod streams;
 mod throughput;
 
+use std::ops::{Add, Sub};
 use std::path::Path;
 
 use adapter_api::Position;
+use adapter_api::error::Outcome;
+use adapter_api::keyspace::{KeyspaceMut, Kind};
 use conf::Storage;
 use tempfile::TempDir;
 
+use crate::embedded::db::row::RowKey;
+use crate::embedded::db::rows::{AllEffects, Effect};
+use crate::embedded::db::schema::{Family, Record, place_key};
 use crate::embedded::db::store::{Log, Setup, Store};
+use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::offload::remote::ContentId;
+use crate::embedded::offload::value_ref::{NO_VALUE, Value, ValuePointer};
 
 const MIB: usize = 1024 * 1024;
 
@@ -32,14 +41,57 @@ fn setup() -> Setup {
     Setup { storage, log: Log::Off, dirty_log: false }
 }
 
-fn wait<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn wait<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(future)
 }
 
-fn new_store() -> (TempDir, Store) {
+pub(crate) fn new_store() -> (TempDir, Store) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::create(&dir.path().join("1"), &setup()).unwrap();
     (dir, store)
+}
+
+/// The values one below, at and one above a threshold.
+pub(crate) fn around<T: Copy + From<u8> + Add<Output = T> + Sub<Output = T>>(threshold: T) -> [T; 3] {
+    [threshold - T::from(1), threshold, threshold + T::from(1)]
+}
+
+pub(crate) fn commit<T>(store: &Store, work: impl FnOnce(&mut Txn<'_>) -> Outcome<T>) {
+    let mut txn = Txn::begin(store, None);
+    work(&mut txn).unwrap();
+    txn.commit(position(store.state().applied.position.index + 1)).unwrap();
+}
+
+/// Puts of `len` bytes, or deletes, under the keys `0..count`.
+pub(crate) fn effects(family: Family, count: usize, len: Option<usize>) -> AllEffects {
+    let effect = Effect { value: len.map(|len| vec![0; len].into()), is_new: false, mark: 0 };
+    let mut all = AllEffects::default();
+    all[family as usize] =
+        (0..count as u64).map(|key| (RowKey::of(&key.to_be_bytes()), effect.clone())).collect();
+    all
+}
+
+/// Replaces the key `k` with a list of `count` elements of `len` bytes.
+pub(crate) fn put_list(store: &Store, count: usize, len: usize) {
+    put_elements(store, count, Value::Inline(&vec![b'e'; len]));
+}
+
+/// Like `put_list`, with evicted elements.
+pub(crate) fn put_remote_list(store: &Store, count: usize, len: u64) -> ContentId {
+    put_elements(store, count, Value::Remote(ValuePointer { len, hash: 0 }));
+    store.content_of(b"k").unwrap().unwrap().0
+}
+
+fn put_elements(store: &Store, count: usize, value: Value<'_>) {
+    commit(store, |txn| {
+        txn.remove(b"k")?;
+        let version = txn.source.new_version();
+        let list = Record { len: count as u64, ..Record::stored(Kind::List, version) };
+        for at in list.head..list.head + list.len {
+            txn.source.insert(Family::Elements, place_key(version, at), value.encode())?;
+        }
+        txn.save(b"k", None, Some(list), NO_VALUE)
+    });
 }
 
 fn position(index: u64) -> Position {

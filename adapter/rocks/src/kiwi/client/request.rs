@@ -97,6 +97,7 @@ impl RequestPacker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::embedded::tests::around;
 
     #[test]
     fn a_request_is_an_array_of_bulk_strings() {
@@ -112,5 +113,18 @@ mod tests {
         let requests = filling.finish();
         assert_eq!(requests.iter().map(|request| request.args - 2).sum::<usize>(), 10_000);
         assert!(requests.iter().all(|request| request.args <= SAFE_ARGS));
+    }
+
+    #[test]
+    fn a_request_is_split_beyond_either_limit() {
+        let requests = |lengths: &[usize]| {
+            let mut packer = RequestPacker::new(&[b"DEL"]);
+            lengths.iter().for_each(|len| packer.push(&[&vec![0; *len]]));
+            let requests = packer.finish();
+            assert_eq!(requests.iter().map(|request| request.args - 1).sum::<usize>(), lengths.len());
+            requests.len()
+        };
+        assert_eq!(around(SAFE_ARGS).map(|args| requests(&vec![1; args - 1])), [1, 1, 2]);
+        assert_eq!(around(SAFE_BYTES).map(|bytes| requests(&[bytes - 4, 1])), [1, 1, 2]);
     }
 }

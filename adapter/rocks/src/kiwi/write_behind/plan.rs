@@ -252,3 +252,67 @@ impl Content<'_> {
 fn storage_error(stop: adapter_api::Stop) -> StorageError {
     crate::embedded::storage_error(stop)
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::KeyspaceMut;
+
+    use super::*;
+    use crate::embedded::db::store::Store;
+    use crate::embedded::tests::{around, commit, new_store, put_list};
+
+    const LIMITS: InlineLimits = InlineLimits { keep: 8, reply: 100 };
+
+    fn plan(store: &Store, add: impl FnOnce(&mut Planner<'_, '_>)) -> Plan {
+        let (batch, cooldowns) = (store.take_flush_batch().unwrap(), Cooldowns::default());
+        let mut planner = Planner::new(&batch, LIMITS, &cooldowns, &|_| Ok(Vec::new()));
+        add(&mut planner);
+        planner.finish()
+    }
+
+    /// Plans flushes of the key `k` until nothing is deferred.
+    pub(super) fn plans(store: &Store, mut placement: Option<Placement>, parts: DirtyParts) -> Vec<Plan> {
+        let (mut plans, mut remaining) = (Vec::new(), Some(parts));
+        while let Some(parts) = remaining {
+            let mut next = plan(store, |planner| planner.add(b"k", placement.clone(), parts).unwrap());
+            placement = next.placements.last().map_or(placement, |(_, after)| after.clone());
+            remaining = next.remaining.keys.remove(&b"k"[..]);
+            plans.push(next);
+            assert!(plans.len() < 10, "the flush makes no progress");
+        }
+        plans
+    }
+
+    #[test]
+    fn only_values_between_the_inline_limits_are_evicted() {
+        let (_dir, store) = new_store();
+        let is_evicted = || !plans(&store, None, DirtyParts::new())[0].flushed.is_empty();
+        for (len, expected) in [LIMITS.keep, LIMITS.reply]
+            .into_iter()
+            .flat_map(around)
+            .zip([false, false, true, true, true, false])
+        {
+            put_list(&store, 1, len);
+            assert_eq!([is_evicted(), LIMITS.evicts(len)], [expected; 2], "{len}");
+            commit(&store, |txn| txn.remove(b"k").and_then(|_| txn.hash_put(b"k", b"f", &vec![b'v'; len])));
+            assert_eq!(is_evicted(), expected, "{len}");
+        }
+    }
+
+    #[test]
+    fn a_plan_is_full_from_its_byte_or_name_limit() {
+        let (_dir, store) = new_store();
+        commit(&store, |txn| txn.put_string(b"k", b"v", None));
+        for (bytes, names) in around(BATCH_BYTES)
+            .map(|bytes| (bytes, 1))
+            .into_iter()
+            .chain(around(SEGMENT_NAMES).map(|names| (2, names)))
+        {
+            plan(&store, |planner| {
+                (planner.plan.bytes, planner.plan.names) = (bytes - 2, names - 1);
+                planner.add(b"k", None, DirtyParts::new()).unwrap();
+                assert_eq!(planner.is_full(), bytes >= BATCH_BYTES || names >= SEGMENT_NAMES);
+            });
+        }
+    }
+}

@@ -178,3 +178,38 @@ impl Listpack {
         self.bytes
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Asserts that the elements round-trip, and returns the size of their listpack.
+    fn round_trip(elements: &[&[u8]], has_short_back_lengths: bool) -> usize {
+        let mut packed = Listpack::new(has_short_back_lengths);
+        elements.iter().for_each(|element| packed.push(element));
+        let blob = packed.finish();
+        assert!(open(&blob, Dialect::Redis).unwrap().map(Result::unwrap).eq(elements.iter().copied()));
+        blob.len()
+    }
+
+    #[test]
+    fn elements_around_each_encoding_limit_round_trip() {
+        let bounds = [7, 12, 15, 23, 31, 63].into_iter().flat_map(|bits| [1_i128 << bits, -1 << bits]);
+        let integers = bounds.chain([0]).flat_map(|n| n - 1..=n + 1).map(|n| n.to_string().into_bytes());
+        // The limits of the length header, then of the back length, which also counts that header.
+        let lengths = [63, 4095, 127 - 2, 16_383 - 5, 2_097_151 - 5].into_iter().flat_map(|n| n - 1..=n + 1);
+        for element in integers.chain(lengths.map(|len| vec![b'x'; len])) {
+            let size = EMPTY_SIZE + 2 * entry_size(&element);
+            assert_eq!(round_trip(&[&element, &element], false), size);
+            let saved = 2 * usize::from(has_two_back_lengths(5 + element.len()));
+            assert_eq!(round_trip(&[&element, &element], true), size - saved);
+        }
+    }
+
+    #[test]
+    fn counts_around_the_unknown_marker_round_trip() {
+        for count in 0xfffe..=0x1_0000 {
+            round_trip(&vec![&b"x"[..]; count], false);
+        }
+    }
+}

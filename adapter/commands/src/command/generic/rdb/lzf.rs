@@ -96,7 +96,7 @@ fn copy_back<'a>(control: u8, tail: &'a [u8], output: &mut Vec<u8>) -> Option<&'
 
 #[cfg(test)]
 mod tests {
-    use super::decompress;
+    use super::*;
 
     #[test]
     fn literals_and_references_decompress() {
@@ -116,6 +116,17 @@ mod tests {
             (b"", 1),
         ] {
             assert_eq!(decompress(input, len), None, "{input:?}");
+        }
+    }
+
+    #[test]
+    fn the_farthest_reference_needs_a_full_window_of_earlier_chunks() {
+        for len in WINDOW - 1..=WINDOW + 1 {
+            let literals: Vec<u8> = (0..len).flat_map(|n| [0, (n % 251) as u8]).collect();
+            let (mut decompressor, mut text, mut copied) = (Decompressor::default(), Vec::new(), Vec::new());
+            assert!(decompressor.push(&literals, &mut text).is_some());
+            let copied = decompressor.push(b"\x3f\xff", &mut copied).map(|()| copied);
+            assert_eq!(copied, len.checked_sub(WINDOW).map(|at| text[at..at + 3].to_vec()));
         }
     }
 }

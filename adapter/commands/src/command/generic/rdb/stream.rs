@@ -242,3 +242,39 @@ pub(super) fn pack_node(page: &[Entry], mut packed: Listpack) -> Outcome<Vec<u8>
     }
     Ok(packed.finish())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a payload is accepted in which `count` entries share a field name of `name_len` bytes.
+    fn accepts(count: usize, name_len: usize) -> bool {
+        let mut node = Listpack::default();
+        [count as i64, 0, 1].into_iter().for_each(|number| node.push_integer(number));
+        node.push(&vec![b'f'; name_len]);
+        node.push_integer(0);
+        let entries = (1..=count as i64).flat_map(|ms| [SAME_FIELDS, ms, 0, 0, 1 + FIXED]);
+        entries.for_each(|number| node.push_integer(number));
+        let mut body = vec![types::STREAM, 1];
+        put_string(&mut body, &Id::MIN.to_bytes());
+        put_string(&mut body, &node.finish());
+        put_length(&mut body, count as u64);
+        put_id(&mut body, Id { ms: count as u64, seq: 0 });
+        put_length(&mut body, 0);
+        Payload::open(&body, Dialect::Redis).is_ok()
+    }
+
+    #[test]
+    fn shared_names_are_rejected_only_above_both_expansion_limits() {
+        let limit = EXPANSION_ALLOWANCE / 64;
+        for name_len in limit - 1..=limit + 1 {
+            assert_eq!(accepts(64, name_len), name_len <= limit);
+        }
+        for count in MAX_EXPANSION_RATIO - 1..=MAX_EXPANSION_RATIO + 1 {
+            assert_eq!(
+                accepts(count, 2 * EXPANSION_ALLOWANCE / MAX_EXPANSION_RATIO),
+                count <= MAX_EXPANSION_RATIO
+            );
+        }
+    }
+}

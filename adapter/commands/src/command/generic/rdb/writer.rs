@@ -31,3 +31,21 @@ pub fn put_time(out: &mut Vec<u8>, ms: u64) {
 pub fn put_score(out: &mut Vec<u8>, score: f64) {
     out.extend_from_slice(&score.to_le_bytes());
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::reader::{Reader, Source};
+    use super::*;
+
+    #[test]
+    fn lengths_around_each_width_round_trip() {
+        for (limit, short, long) in [(0x3f, 1, 2), (0x3fff, 2, 5), (0xffff_ffff, 5, 9)] {
+            for len in limit - 1..=limit + 1 {
+                let mut out = Vec::new();
+                put_length(&mut out, len);
+                assert_eq!(out.len(), if len > limit { long } else { short });
+                assert_eq!(Reader::new(&out).count().unwrap(), len);
+            }
+        }
+    }
+}

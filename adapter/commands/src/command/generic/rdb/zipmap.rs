@@ -37,3 +37,23 @@ fn length(reader: &mut Reader<'_>) -> Outcome<u64> {
         len => Ok(len.into()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_and_lengths_around_the_one_byte_limit_are_read() {
+        for n in LONG - 1..=LONG + 1 {
+            let (length, text) =
+                (if n < LONG { vec![n] } else { vec![LONG, n, 0, 0, 0] }, vec![b'x'; n.into()]);
+            let pairs = [&length[..], &text, &length, &[0], &text].concat().repeat(n.into());
+            let mut found = 0;
+            let visited = visit(&[&[n.min(LONG)], &pairs[..], &[TERMINATOR]].concat(), |field, value| {
+                found += u8::from(field == text && value == text);
+                Ok(())
+            });
+            assert_eq!((visited.is_ok(), found), (true, n));
+        }
+    }
+}

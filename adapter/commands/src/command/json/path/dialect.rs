@@ -16,9 +16,9 @@ use adapter_api::error::{Outcome, Stop};
 use serde_json::Value;
 
 /// The maximum nesting depth of brackets and parentheses.
-const MAX_NESTING: usize = 16;
+pub(super) const MAX_NESTING: usize = 16;
 /// The maximum nesting depth of function calls.
-const MAX_CALL_NESTING: usize = 3;
+pub(super) const MAX_CALL_NESTING: usize = 3;
 /// The parser may read the arguments of a call this many times.
 const READS_PER_CALL: usize = 6;
 

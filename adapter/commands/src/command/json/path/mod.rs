@@ -92,3 +92,40 @@ fn shown(text: &str) -> String {
 fn position(index: i64, len: usize) -> usize {
     if index < 0 { len.saturating_sub(index.unsigned_abs() as usize) } else { index as usize }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_and_patterns_are_accepted_up_to_each_limit() {
+        let check = |limit: usize, error: &str, filter: fn(usize) -> String| {
+            for n in limit - 1..=limit + 1 {
+                let (text, root, budget) =
+                    (format!("$[?{}]", filter(n)), vec!["a"].into(), &mut Budget::default());
+                match Path::parse(Some(text.as_bytes()), budget).and_then(|path| path.select(&root, budget)) {
+                    Ok(selected) => assert!(n <= limit && selected.len() == 1, "{text}"),
+                    Err(stop) => {
+                        assert!(n > limit && format!("{stop:?}").contains(error), "{text}: {stop:?}")
+                    }
+                }
+            }
+        };
+        check(dialect::MAX_NESTING, "nests", |n| format!("{}@{}", "(".repeat(n - 1), ")".repeat(n - 1)));
+        check(dialect::MAX_CALL_NESTING, "nests", |n| {
+            format!("{}@{}!=0", "length(".repeat(n), ")".repeat(n))
+        });
+        check(pattern::MAX_LEN, "too large", |n| format!("@=~'[{}]'", "a".repeat(n - 2)));
+        check(pattern::MAX_POSITIONS, "too large", |n| format!("@=~'a{{1,{n}}}'"));
+        check(pattern::MAX_NESTING as usize, "too large", |n| {
+            format!("match(@,'{}a{}')", "(".repeat(n), ")".repeat(n))
+        });
+    }
+
+    #[test]
+    fn a_quoted_path_is_truncated_above_the_limit() {
+        for len in SHOWN - 1..=SHOWN + 1 {
+            assert_eq!(shown(&"é".repeat(len)), "é".repeat(len.min(SHOWN)));
+        }
+    }
+}

@@ -9,11 +9,11 @@ use regex_syntax::hir::{Hir, HirKind};
 use crate::command::json::budget::Budget;
 
 /// The maximum length of a pattern in bytes.
-const MAX_LEN: usize = 512;
+pub(super) const MAX_LEN: usize = 512;
 /// The maximum number of characters and classes in a pattern, with repetitions expanded.
-const MAX_POSITIONS: usize = 1024;
+pub(super) const MAX_POSITIONS: usize = 1024;
 /// The maximum nesting depth of groups and repetitions.
-const MAX_NESTING: u32 = 32;
+pub(super) const MAX_NESTING: u32 = 32;
 /// The maximum size of a compiled pattern in bytes.
 const MAX_COMPILED: usize = 8 << 20;
 /// Steps for each byte and each position that is compiled. One Unicode class has thousands of states.

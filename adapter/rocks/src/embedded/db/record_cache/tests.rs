@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use adapter_commands::command::random::SeededRng;
 
 use super::*;
+use crate::embedded::tests::around;
 
 /// A model of RocksDB's content.
 type Database = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -100,4 +101,46 @@ fn a_few_records_that_were_sealed_take_no_page_of_their_own() {
     }
     assert!(records.pages.size <= 2 * PAGE, "{}", records.pages.size);
     assert!((0..1000_u32).all(|n| records.get(&n.to_be_bytes()) == Some(Some(b"record"))));
+}
+
+/// A record whose entry under a one-byte key takes `bytes`.
+fn record_of(bytes: usize) -> Vec<u8> {
+    vec![7; bytes - Page::room(b"k", None)]
+}
+
+#[test]
+fn entries_around_the_page_and_seal_sizes_are_written_and_stay_cached() {
+    for bytes in [PAGE / 2, PAGE - Page::room(b"l", Some(b"")), PAGE, SEAL_BYTES].into_iter().flat_map(around)
+    {
+        let (mut records, mut database, record) =
+            (RecordCache::new(5 * SEAL_BYTES), Database::new(), record_of(bytes));
+        records.buffer(b"k", Some(&record), true);
+        assert_eq!(records.should_seal(), bytes >= SEAL_BYTES);
+        if bytes > PAGE / 2 + 1 {
+            records.buffer(b"l", Some(b""), true);
+        }
+        records.end_run();
+        records.seal(State::default());
+        write_sealed(&mut records, &mut database);
+        assert!(database[&b"k"[..]] == record, "{bytes}");
+        assert!(database.iter().all(|(key, record)| records.get(key) == Some(Some(record))), "{bytes}");
+    }
+}
+
+#[test]
+fn a_read_is_cached_up_to_the_length_limit() {
+    for bytes in around(MAX_CACHED_ENTRY_BYTES) {
+        let mut records = RecordCache::new(4 * PAGE);
+        records.keep(b"k", Some(&record_of(bytes)));
+        assert_eq!(records.get(b"k").is_some(), bytes <= MAX_CACHED_ENTRY_BYTES);
+    }
+}
+
+#[test]
+fn overwrites_trigger_a_flush_from_the_threshold() {
+    for count in around(2 * FLUSH_AFTER) {
+        let mut records = RecordCache::new(4 * PAGE);
+        (0..count).for_each(|_| records.buffer(b"k", Some(&record_of(PAGE / 2)), false));
+        assert_eq!(records.should_seal(), count >= 2 * FLUSH_AFTER);
+    }
 }

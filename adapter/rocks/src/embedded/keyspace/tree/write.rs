@@ -219,3 +219,47 @@ impl TreeMut<'_, '_> {
         self.overlay.delete(Family::Chunks, place_key(self.version, id))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::{Direction, Flow, Kind};
+
+    use super::*;
+    use crate::embedded::keyspace::txn::Txn;
+    use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn pages_need_a_merge_or_split_beyond_their_size_limits() {
+        for (level, limit) in [(0, LEAF_BYTES), (1, INNER_BYTES)] {
+            let fill_at = |bytes: usize| {
+                let mut page = vec![level];
+                (0..3).for_each(|key| codec::push(&mut page, &[key], &[]));
+                let last = vec![9; bytes - page.len() - 3];
+                codec::push(&mut page, &last, &[]);
+                assert_eq!(page.len(), bytes);
+                fill(&page)
+            };
+            assert_eq!(around(limit / 4).map(fill_at), [Fill::Under, Fill::Fine, Fill::Fine]);
+            assert_eq!(around(limit).map(fill_at), [Fill::Fine, Fill::Fine, Fill::Over]);
+        }
+    }
+
+    #[test]
+    fn all_operations_share_one_depth_limit() {
+        let (_dir, store) = new_store();
+        for levels in around(MAX_LEVELS) {
+            let mut txn = Txn::begin(&store, None);
+            let mut record = Record { ranked: 1, ..Record::stored(Kind::SortedSet, 1) };
+            let mut tree = TreeMut { overlay: &mut txn.source, version: 1, record: &mut record };
+            for (id, level) in (ROOT..).zip((0..levels as u8).rev()) {
+                let mut page = vec![level];
+                codec::push(&mut page, b"a", &Child { id: id + 1, count: 1 }.encode());
+                tree.put(id, page).unwrap();
+            }
+            let inserts = tree.insert(b"b").is_ok();
+            let tree = Tree { source: &txn.source, version: 1 };
+            let scans = tree.scan(None, Direction::Forward, &mut |_| Ok(Flow::Continue(()))).is_ok();
+            assert_eq!([inserts, scans, tree.select(0).is_ok()], [levels <= MAX_LEVELS; 3]);
+        }
+    }
+}

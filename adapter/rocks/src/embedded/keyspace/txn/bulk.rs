@@ -42,3 +42,31 @@ impl Overlay<'_> {
         Ok(to)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::db::schema::Family;
+    use crate::embedded::keyspace::txn::Txn;
+    use crate::embedded::tests::{around, new_store, put_list};
+
+    #[test]
+    fn rows_around_the_batch_size_are_copied() {
+        let ((_dir, store), mut batch) = (new_store(), WriteBatch::default());
+        store.put(&mut batch, Family::Elements, &place_key(0, 0), &vec![0; BATCH_BYTES]).unwrap();
+        for len in around(2 * BATCH_BYTES - batch.size_in_bytes()) {
+            // A stored element has a one-byte tag.
+            put_list(&store, 2, len - 1);
+            let mut txn = Txn::begin(&store, None);
+            let (record, version) = txn.existing(b"k").unwrap().unwrap();
+            let copy = txn.source.copy_rows(&record, version).unwrap();
+            for position in [record.head, record.head + 1] {
+                assert_eq!(
+                    txn.source.get(Family::Elements, &place_key(copy, position), <[u8]>::len).unwrap(),
+                    Some(len)
+                );
+            }
+            txn.commit(store.state().applied.position).unwrap();
+        }
+    }
+}

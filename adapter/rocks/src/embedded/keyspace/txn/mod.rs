@@ -392,3 +392,23 @@ impl<'s> Txn<'s> {
         self.source.commit()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::{around, new_store};
+
+    #[test]
+    fn effects_are_spilled_from_the_threshold_and_stay_readable() {
+        let (_dir, store) = new_store();
+        for bytes in around(SPILL_BYTES) {
+            let mut overlay = Txn::begin(&store, None).source;
+            let key = version_start(overlay.new_version());
+            overlay.insert(Family::Fields, key.clone(), Vec::new()).unwrap();
+            let len = bytes - overlay.bytes;
+            overlay.put(Family::Fields, key.clone(), vec![0; len]).unwrap();
+            assert_eq!(overlay.has_spilled, bytes >= SPILL_BYTES);
+            assert_eq!(overlay.get(Family::Fields, &key, <[u8]>::len).unwrap(), Some(len));
+        }
+    }
+}

@@ -72,3 +72,29 @@ impl Overlay<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::db::record::ELEMENT_OVERHEAD;
+    use crate::embedded::tests::{around, commit, new_store};
+
+    #[test]
+    fn pops_return_every_element_around_the_byte_limits() {
+        let (_dir, store) = new_store();
+        // The old format tracks no sizes, so only the scan's own limit applies there.
+        for (is_extended, limit) in [(false, MAX_BYTES - 1), (true, MAX_BYTES / STREAK - ELEMENT_OVERHEAD)] {
+            for len in around(limit as usize) {
+                commit(&store, |txn| {
+                    txn.source.state.is_extended = is_extended;
+                    (0..12).try_for_each(|n| txn.push(b"k", End::Tail, &vec![n; len]))
+                });
+                commit(&store, |txn| {
+                    assert!((0..12).all(|n| txn.pop(b"k", End::Head).unwrap().unwrap() == vec![n; len]));
+                    assert_eq!(txn.source.readahead.rows.is_empty(), is_extended && len as u64 > limit);
+                    Ok(())
+                });
+            }
+        }
+    }
+}

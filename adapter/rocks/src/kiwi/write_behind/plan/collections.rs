@@ -165,3 +165,26 @@ impl Planner<'_, '_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use adapter_api::keyspace::KeyspaceMut;
+
+    use super::super::tests::plans;
+    use super::*;
+    use crate::embedded::db::schema::member_key;
+    use crate::embedded::tests::{around, commit, new_store};
+
+    #[test]
+    fn new_content_around_the_batch_limit_is_sent_once_and_completed() {
+        let (_dir, store) = new_store();
+        for bytes in around(NEW_CONTENT_BYTES) {
+            let value = vec![0; bytes - member_key(0, b"f").len() - 1];
+            commit(&store, |txn| txn.hash_put(b"k", b"f", &value));
+            let plans = plans(&store, None, DirtyParts::new());
+            let sent: Vec<_> = plans.iter().map(|plan| plan.bytes).collect();
+            assert_eq!(sent, if bytes < NEW_CONTENT_BYTES { vec![bytes] } else { vec![bytes, 0] });
+            assert!(matches!(plans.last().unwrap().placements[0].1, Some(Placement { upto: None, .. })));
+        }
+    }
+}

@@ -277,7 +277,11 @@ pub(crate) fn resolve_pending_op(placement: Placement, found: u64) -> Option<Pla
 
 #[cfg(test)]
 mod tests {
+    use super::super::tests::plans;
     use super::*;
+    use crate::embedded::db::schema::MIDDLE;
+    use crate::embedded::tests::{around, new_store, put_list};
+    use crate::kiwi::client::SAFE_ARGS;
 
     #[test]
     fn the_list_length_resolves_a_pending_operation() {
@@ -299,5 +303,35 @@ mod tests {
         assert_eq!(resolve_pending_op(push.clone(), 12), settled(98, 12));
         assert_eq!(resolve_pending_op(push.clone(), 15), settled(98, 15));
         assert_eq!(resolve_pending_op(push, 11), None);
+    }
+
+    #[test]
+    fn every_element_is_sent_once_around_the_request_and_flush_limits() {
+        let (_dir, store) = new_store();
+        // The command name and the key take two arguments, so the two limits differ.
+        for count in [SAFE_ARGS as u64 - 2, MAX_ELEMENTS].into_iter().flat_map(around) {
+            put_list(&store, count as usize + 1, 9);
+            let version = store.content_of(b"k").unwrap().unwrap().0.version;
+            let rows = |first: u64| {
+                (first..first + count).map(|at| (Family::Elements, place_key(version, at).into_vec()))
+            };
+            // RPUSH, LPUSH and LSET.
+            for (head, len, first) in
+                [(MIDDLE, 1, MIDDLE + 1), (MIDDLE + count, 1, MIDDLE), (MIDDLE, count + 1, MIDDLE)]
+            {
+                let placement =
+                    Placement { version, kind: Kind::List, head, len, upto: None, pending_op: None };
+                let plans = plans(&store, Some(placement), rows(first).collect());
+                let limit = if len == 1 { SAFE_ARGS as u64 - 2 } else { MAX_ELEMENTS };
+                assert_eq!(plans.len() as u64, count.div_ceil(limit));
+                let mut sent: Vec<_> = plans
+                    .into_iter()
+                    .flat_map(|plan| plan.flushed)
+                    .map(|value| (value.family, value.place))
+                    .collect();
+                sent.sort();
+                assert!(sent.into_iter().eq(rows(first)), "{count}");
+            }
+        }
     }
 }

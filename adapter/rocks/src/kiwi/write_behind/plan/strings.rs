@@ -118,3 +118,19 @@ fn ranges_to_write(dirty: &BTreeSet<u64>, string_len: u64) -> Vec<RangeInclusive
         _ => runs,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::plans;
+    use super::*;
+    use crate::embedded::tests::{around, commit, new_store};
+
+    #[test]
+    fn strings_are_evicted_up_to_the_length_limit() {
+        let (_dir, store) = new_store();
+        for len in around(LONG_STRING) {
+            commit(&store, |txn| txn.write_string(b"k", len - 1, b"x"));
+            assert_eq!(plans(&store, None, DirtyParts::new())[0].flushed.is_empty(), len > LONG_STRING);
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! RDB files around each size limit of the reader.
+
+use adapter_commands::command::generic::rdb::crc64;
+use adapter_commands::command::generic::rdb::writer::{put_length, put_string};
+
+use super::input::{CHECKSUM_STEP, FIRST_ALLOCATION};
+use super::long_string::COMPRESSED_STEP;
+use super::output::COMMAND_ARGS;
+use super::*;
+
+fn file(records: &[u8]) -> Vec<u8> {
+    let body = [b"REDIS0011", records, &[END]].concat();
+    [&body[..], &crc64::checksum(&body).to_le_bytes()].concat()
+}
+
+/// The arguments after the key, for each command that recreates a value.
+fn arguments(kind: u8, value: &[u8]) -> Vec<Vec<Bytes>> {
+    let file = file(&[&[kind, 1, b'k'], value].concat());
+    Commands::new(&file[..]).map(|command| command.unwrap().1.split_off(2)).collect()
+}
+
+/// Encodes a string as LZF literals.
+fn compressed(text: &[u8]) -> Vec<u8> {
+    let literals: Vec<u8> = text.chunks(32).flat_map(|run| [&[run.len() as u8 - 1], run].concat()).collect();
+    let mut value = vec![0xc3];
+    put_length(&mut value, literals.len() as u64);
+    put_length(&mut value, text.len() as u64);
+    value.extend_from_slice(&literals);
+    value
+}
+
+#[test]
+fn strings_around_each_read_size_are_read_exactly() {
+    // The header, type, key and length precede the string.
+    let first_checksum = CHECKSUM_STEP - 14;
+    // 32 bytes take 33 as LZF literals, so this string ends exactly at a read of compressed input.
+    let whole_steps = COMPRESSED_STEP as usize * 32 * 9;
+    assert!(whole_steps > COMMAND_BYTES);
+    for limit in [first_checksum, FIRST_ALLOCATION, COMMAND_BYTES, whole_steps] {
+        for len in limit - 1..=limit + 1 {
+            let (text, mut plain): (Vec<u8>, _) = ((0..len).map(|n| (n % 251) as u8).collect(), Vec::new());
+            put_string(&mut plain, &text);
+            let chunks = arguments(types::STRING, &plain).concat();
+            assert!(chunks.iter().eq(text.chunks(COMMAND_BYTES)), "{len}");
+            assert!(arguments(types::STRING, &compressed(&text)).concat().concat() == text, "{len}");
+        }
+    }
+}
+
+#[test]
+fn a_collection_is_split_at_the_limits_of_a_command() {
+    let check = |elements: Vec<Vec<u8>>, is_split: bool| {
+        let mut value = Vec::new();
+        put_length(&mut value, elements.len() as u64);
+        elements.iter().for_each(|element| put_string(&mut value, element));
+        let commands = arguments(types::LIST, &value);
+        assert_eq!(commands.len(), 1 + usize::from(is_split));
+        assert!(commands.concat() == elements);
+    };
+    for args in COMMAND_ARGS - 1..=COMMAND_ARGS + 1 {
+        check((2..args).map(|n| n.to_string().into_bytes()).collect(), args > COMMAND_ARGS);
+    }
+    for len in COMMAND_BYTES - 1..=COMMAND_BYTES + 1 {
+        check(vec![vec![b'a'; len], vec![b'b']], len >= COMMAND_BYTES);
+    }
+}
+
+#[test]
+fn aux_fields_and_warnings_are_kept_up_to_the_limit() {
+    let kept = |records: &[u8]| {
+        let file = file(records);
+        let mut commands = Commands::new(&file[..]);
+        assert!(commands.next().is_none());
+        [commands.aux.len(), commands.ignored().len()]
+    };
+    for n in MAX_KEPT - 1..=MAX_KEPT + 1 {
+        let mut large = vec![AUX, 1, b'a'];
+        put_string(&mut large, &vec![b'v'; n - 1]);
+        assert_eq!(kept(&large), [usize::from(n <= MAX_KEPT), 0]);
+        let mut records = Vec::new();
+        for number in 0..n as u64 {
+            records.push(AUX);
+            put_string(&mut records, number.to_string().as_bytes());
+            records.extend([0, MODULE_AUX]);
+            put_length(&mut records, number << 10);
+            put_length(&mut records, module::END);
+        }
+        assert_eq!(kept(&records), [n.min(MAX_KEPT); 2]);
+    }
+}
+
+#[test]
+fn databases_and_strings_above_their_limits_are_unsupported() {
+    for (limit, start) in [(u64::from(MAX_DATABASES) - 1, &[SELECT][..]), (MAX_STRING, &[types::STRING, 0])] {
+        for n in limit - 1..=limit + 1 {
+            let mut records = start.to_vec();
+            put_length(&mut records, n);
+            let error = Commands::new(&file(&records)[..]).find_map(Result::err);
+            assert_eq!(matches!(error, Some(Error::Unsupported(_))), n > limit, "{n}: {error:?}");
+        }
+    }
+}
+
+#[test]
+fn a_quoted_key_is_truncated_above_the_limit() {
+    for len in SHOWN_KEY - 1..=SHOWN_KEY + 1 {
+        let text = shown(&vec![b'k'; len]);
+        assert_eq!((text.matches('k').count(), text.ends_with("...")), (len.min(SHOWN_KEY), len > SHOWN_KEY));
+    }
+}

@@ -1,0 +1,20 @@
+//! The blocking RESP2 client, used by the command line and by the replication link to a source.
+//!
+//! | module | subject |
+//! |---|---|
+//! | [`connection`] | connecting, TLS, authentication and timeouts |
+//! | [`pipeline`] | encoding commands |
+//! | [`value`] | parsing replies |
+//! | [`reconnect`] | retries with failover between addresses |
+
+mod connection;
+#[cfg(test)]
+pub(crate) mod mock;
+mod pipeline;
+mod reconnect;
+mod value;
+
+pub(crate) use connection::{Connection, Login};
+pub(crate) use pipeline::{Pipeline, put_argument};
+pub(crate) use reconnect::{Endpoints, Reconnecting, RetryError};
+pub(crate) use value::{Value, closed, read_line};

@@ -1,0 +1,47 @@
+//! A mock peer on a loopback port, for testing the client side.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpListener;
+use tokio::sync::{mpsc, oneshot};
+
+use super::body::Outgoing;
+use super::credentials::Credentials;
+use super::gate;
+use super::peers::Peers;
+use super::pool::read_body;
+use super::version::Versions;
+
+/// The body of each request, with the sender for its response.
+pub(crate) type Requests = mpsc::UnboundedReceiver<(Bytes, oneshot::Sender<Vec<u8>>)>;
+
+/// Starts node 1 with protocol version 1, which has no frames. Returns node 2's peers and node 1's address.
+pub(crate) async fn start() -> (Peers, String, Requests) {
+    let credentials = |node| Credentials::new(node, "c", "a secret of the tests").unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let (received, requests) = mpsc::unbounded_channel();
+    let service = service_fn(move |request: Request<Incoming>| {
+        let (received, (respond, response)) = (received.clone(), oneshot::channel());
+        async move {
+            if let Ok(body) = read_body(request.into_body(), usize::MAX).await {
+                drop(received.send((body, respond)));
+            } else {
+                drop(respond);
+            }
+            response.await.map(|body: Vec<u8>| Response::new(Outgoing::from(body)))
+        }
+    });
+    let own = Credentials { versions: Versions { oldest: 1, newest: 1 }, ..credentials(1) };
+    tokio::spawn(gate::run(own, listener.into(), move |stream, _| {
+        let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone());
+        async move { drop(connection.await) }
+    }));
+    (Peers::new(credentials(2), Default::default()), address, requests)
+}
