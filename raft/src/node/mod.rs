@@ -2,7 +2,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | [`unclustered`] | a node's lifecycle until it is a running member |
+//! | [`lifecycle`] | a node's lifecycle until it is a running member |
 //! | [`enrollment`] | the node's id and cluster at startup |
 //! | [`assembly`] | forms a cluster from nodes with identical configurations |
 //! | [`opening`] | opens the log and the storage, and checks that they match |
@@ -26,7 +26,7 @@
 //! | [`measures`] | event counters |
 //! | [`error`] | startup errors |
 //!
-//! [`Node::begin`] reads the node's [`enrollment`]. An [`unclustered`] node then opens its data, checks it with its
+//! [`Node::begin`] reads the node's [`enrollment`]. Its [`lifecycle`] then opens its data, checks it with its
 //! peers, and becomes a [`member`] until it exits. The parts of a member interact only through the handles that
 //! [`member`] gives them.
 
@@ -42,6 +42,7 @@ pub(crate) mod error;
 mod events;
 mod fitness;
 mod founding;
+mod lifecycle;
 mod measures;
 mod member;
 mod opening;
@@ -51,7 +52,6 @@ pub(crate) mod refusal;
 mod rejoin;
 mod replacement;
 pub(crate) mod retention;
-mod unclustered;
 pub(crate) mod upkeep;
 
 use std::sync::Arc;
@@ -65,8 +65,8 @@ pub use self::assembly::survey::finds_cluster;
 pub use self::corruption::{note_if_corrupt, repair, repair_on};
 pub use self::enrollment::{claim_data_dir, has_founded};
 pub use self::error::StartError;
+use self::lifecycle::NodeLifecycle;
 pub use self::refetch::open_storage;
-use self::unclustered::NodeLifecycle;
 use crate::backup::Backups;
 use crate::handle::Handle;
 use crate::host::PeerListener;

@@ -116,18 +116,18 @@ impl NodeLifecycle {
         listener: PeerListener,
         backups: Backups,
     ) -> Result<Arc<Self>, StartError> {
-        let unclustered = Arc::new(Self::new(config, adapter, Listening::new(listener), backups, None));
-        unclustered.answer_callers().map_err(|error| StartError::Config(error.to_string()))?;
-        let (config, node) = (unclustered.config.load_full(), Arc::clone(&unclustered));
+        let lifecycle = Arc::new(Self::new(config, adapter, Listening::new(listener), backups, None));
+        lifecycle.answer_callers().map_err(|error| StartError::Config(error.to_string()))?;
+        let (config, node) = (lifecycle.config.load_full(), Arc::clone(&lifecycle));
         let seeking = if config.cluster.size > 0 {
             Some(crate::spawn(node.assemble()))
         } else {
             tracing::info!("this node belongs to no cluster: it waits for RAFT.CLUSTER INIT or JOIN");
             (!config.cluster.join.is_empty()).then(|| crate::spawn(node.seek()))
         };
-        *unclustered.seeking.lock().unwrap_or_else(PoisonError::into_inner) =
+        *lifecycle.seeking.lock().unwrap_or_else(PoisonError::into_inner) =
             seeking.map(AbortOnDropHandle::new);
-        Ok(unclustered)
+        Ok(lifecycle)
     }
 
     /// Creates an enrolled node and the task that starts its member. Dropping the task aborts the startup.
@@ -151,8 +151,8 @@ impl NodeLifecycle {
         known.sort_by_key(|member| member.id);
         let arriving =
             Arriving { id: enrollment.id, cluster_id: enrollment.cluster_id.clone(), known, ended };
-        let unclustered = Arc::new(Self::new(config, adapter, Listening::default(), backups, Some(arriving)));
-        let node = Arc::clone(&unclustered);
+        let lifecycle = Arc::new(Self::new(config, adapter, Listening::default(), backups, Some(arriving)));
+        let node = Arc::clone(&lifecycle);
         let task = crate::spawn(async move {
             // Dropped when the attempt finishes or is aborted.
             let _end = end;
@@ -165,7 +165,7 @@ impl NodeLifecycle {
             let _ = node.member.set(member);
             Ok(())
         });
-        (unclustered, AbortOnDropHandle::new(task))
+        (lifecycle, AbortOnDropHandle::new(task))
     }
 
     /// Starts the member. An empty node that is refused under its id asks for a new one.
