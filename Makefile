@@ -51,13 +51,16 @@ deps-test:
 deps-bench:
 	@scripts/install-deps.sh bench
 
-# `--workspace` gives the dependencies the same features as in the tests.
-build:
+.PHONY: prepare
+prepare:
 	@echo '==> Step 1 of 3: installing missing build tools'
 	@scripts/install-deps.sh build
 	@echo '==> Step 2 of 3: finding a prebuilt RocksDB'
 	@scripts/test-env sh -c 'echo "RocksDB: $${ROCKSDB_LIB_DIR:-bundled}"'
 	@echo '==> Step 3 of 3: compiling raft-proxy'
+
+# `--workspace` gives the dependencies the same features as in the tests.
+build: prepare
 	$(CARGO) build --release --locked --workspace --bin raft-proxy
 
 # With whole-program optimization. Packages get no RocksDB from conda-forge unless ROCKSDB asks for it.
@@ -66,8 +69,9 @@ OPTIMIZED = $(CARGO_TARGET_DIR)/dist/raft-proxy
 build-dist: deps-build
 	scripts/with-rocksdb cargo build --profile dist --locked --package raft-proxy
 
-demo: build
-	@echo '==> Starting the cluster'
+demo: prepare
+	$(CARGO) build --profile bench --config .cargo/demo.toml --locked --workspace --bin raft-proxy
+	@echo '==> Starting the cluster. This build is not optimized: use `make install` to measure speed.'
 	@$(CARGO_TARGET_DIR)/release/raft-proxy demo $(DEMO)
 
 # With BINARY=PATH, these take that binary instead of building one.

@@ -2,7 +2,7 @@
 
 use adapter::Reply;
 
-/// The commands whose replies Kiwi converts to text. HSTRLEN is affected too: see [`quirk`](crate::bend).
+/// The commands whose replies Kiwi converts to text. HSTRLEN is affected too: see [`quirk`](crate::quirk).
 const COMMANDS: &[&str] =
     &["hget", "hmget", "hgetall", "hkeys", "hvals", "smembers", "srandmember", "spop", "zscan", "getset"];
 

@@ -115,6 +115,7 @@ impl Effects {
     }
 
     /// About how many bytes it holds.
+    #[allow(clippy::len_without_is_empty, reason = "it is only compared with limits")]
     pub fn len(&self) -> usize {
         self.bytes.len() + self.open.arguments.len()
     }

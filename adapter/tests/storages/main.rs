@@ -1,6 +1,6 @@
 //! Tests of the storage interface that need a storage.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod effect_hash;
 mod events;

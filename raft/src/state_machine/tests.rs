@@ -83,9 +83,9 @@ impl Snapshot for RecordedSnapshot {
 
 #[async_trait]
 impl Adapter for RecordingAdapter {
-    fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+    fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), adapter::StorageError> {
         pace(4096);
-        Err(StorageError::Corrupt("page 7".to_owned()))
+        Err(adapter::StorageError::Corrupt("page 7".to_owned()))
     }
 
     fn applied(&self) -> Applied {

@@ -8,7 +8,7 @@
 //! | [`transaction`] | `WATCH`, and `MULTI` to `EXEC` |
 //! | [`blocking`] | commands that wait for an element |
 //! | [`pubsub`] | Pub/Sub |
-//! | [`local_commands`] | the commands that the proxy answers itself, and rejected commands |
+//! | [`local`] | the commands that the proxy answers itself, and rejected commands |
 
 mod blocking;
 pub(super) mod group;

@@ -7,6 +7,7 @@ use adapter_api::keyspace::order::INTSET_ENTRIES;
 use adapter_api::keyspace::{Keyspace, KeyspaceMut, Order};
 use adapter_memory::MemoryKeyspace;
 
+use super::pages::PAGE;
 use crate::command::read;
 use crate::transcript::{replay, run};
 

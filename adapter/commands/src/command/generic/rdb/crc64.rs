@@ -36,7 +36,7 @@ const fn tables() -> [[u64; 256]; SLICES] {
 }
 
 /// The checksum of `bytes`.
-pub(in super::super) fn checksum(bytes: &[u8]) -> u64 {
+pub fn checksum(bytes: &[u8]) -> u64 {
     update(0, bytes)
 }
 

@@ -15,7 +15,8 @@ use super::{BAD_FORMAT, Element};
 /// Redis 8.6 puts this opcode and the metadata of modules in front of a value's type.
 pub const KEY_METADATA: u8 = 243;
 
-pub(super) const END: u64 = 0;
+/// The opcode that ends a module's value.
+pub const END: u64 = 0;
 const SIGNED: u64 = 1;
 const UNSIGNED: u64 = 2;
 const FLOAT: u64 = 3;

@@ -35,7 +35,7 @@ pub(super) const SAME_FIELDS: i64 = 2;
 /// The listpack elements of an entry besides fields and values: flags, millisecond delta and sequence delta.
 pub(super) const FIXED: i64 = 3;
 /// The entry and byte limits of a node, equal to the Redis defaults.
-pub(super) const NODE: (u64, usize) = (100, 4096);
+pub const NODE: (u64, usize) = (100, 4096);
 /// Field and producer names are stored once for many entries. A payload in which they expand to more than this multiple
 /// of its size is rejected as a decompression bomb.
 const MAX_EXPANSION_RATIO: usize = 16;
