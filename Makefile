@@ -161,10 +161,10 @@ unit: python node servers
 	$(RUN_TESTS) $(TESTS)
 	$(CARGO) test --profile bench --locked --workspace --doc
 
-# The unit tests of the commands alone. They need neither RocksDB nor Raft, and are recompiled incrementally.
+# The unit tests of the commands alone. They need neither RocksDB nor Raft, and use the incremental `dev` profile.
 .PHONY: test-commands
 test-commands: deps-test
-	CARGO_INCREMENTAL=1 $(CARGO) nextest run --cargo-profile bench --locked --package adapter-commands $(TESTS)
+	$(CARGO) nextest run --locked --package adapter-commands $(TESTS)
 
 # The walk-throughs use the binary that `unit` has built.
 test: lint unit
