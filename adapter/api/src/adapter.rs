@@ -2,12 +2,14 @@
 
 use std::io::{Read, Write};
 use std::path::Path;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::Reply;
 use crate::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
+use crate::cluster::ClusterAccess;
 use crate::error::StorageError;
 use crate::events::Listeners;
 use crate::import_source::ImportSource;
@@ -32,7 +34,7 @@ impl Run {
     }
 }
 
-/// Resolves when the work started by [`Adapter::speculate`] has finished.
+/// Resolves when the work started by [`Adapter::speculate`] or [`Adapter::prefetch`] has finished.
 pub type Speculating = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A read command.
@@ -172,6 +174,16 @@ pub trait Adapter: Send + Sync + 'static {
     async fn speculate(&self, _upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
         Ok(None)
     }
+
+    /// Looks for values that commands will need from another process, before the commands are proposed. Returns the
+    /// work of fetching them, or `None` if neither this node nor its peers need to prepare. Changes no content. Called
+    /// from any task, and only if [`Self::reads_wait`].
+    async fn prefetch(&self, _commands: &CommandBuffer, _now_ms: u64) -> Option<Speculating> {
+        None
+    }
+
+    /// Called when the node has become a running member.
+    fn join(&self, _cluster: Arc<dyn ClusterAccess>) {}
 
     /// Discards the staged arguments of an abandoned upload.
     async fn unstage(&self) -> Result<(), StorageError> {

@@ -37,6 +37,7 @@ mod activity;
 mod adapter;
 mod backend;
 mod backoff;
+mod cluster;
 mod import_source;
 mod open_error;
 mod position;
@@ -50,6 +51,7 @@ pub use adapter::{
 pub use backend::{Backend, Location, NoSettings, OpenContext};
 pub use backoff::Backoff;
 pub use batch::{Batch, CommandBuffer};
+pub use cluster::{ClusterAccess, MemberIdentity};
 pub use error::{Stop, StorageError};
 pub use import_source::{ImportError, ImportSource, Op};
 pub use keyspace::{DatabaseKey, Keyspace, KeyspaceMut, Lookups};

@@ -21,11 +21,25 @@ static PERMITS: LazyLock<Semaphore> =
 pub struct Attempt {
     permit: Option<SemaphorePermit<'static>>,
     is_deferred: bool,
+    may_wait: bool,
 }
 
 impl Attempt {
+    /// An attempt that mostly waits for another process. It needs no permit, so the caller must limit their number.
+    pub fn waiting() -> Self {
+        Self { may_wait: true, ..Self::default() }
+    }
+
+    /// Whether the read may block, and so must not hold up commits.
+    pub fn may_wait(&self) -> bool {
+        self.may_wait
+    }
+
     /// Runs the slow part of a read. Returns `None` without running it if no permit is free.
     pub fn run_slowly<T>(&mut self, read: impl FnOnce() -> Option<T>) -> Option<T> {
+        if self.may_wait {
+            return blocking(read);
+        }
         let permit = self.permit.take().or_else(|| PERMITS.try_acquire().ok());
         self.is_deferred = permit.is_none();
         let permit = permit?;
@@ -50,5 +64,5 @@ pub async fn read<T>(mut read: impl FnMut(&mut Attempt) -> T) -> T {
     }
     // The semaphore is never closed.
     let permit = PERMITS.acquire().await.ok();
-    read(&mut Attempt { permit, is_deferred: false })
+    read(&mut Attempt { permit, ..Attempt::default() })
 }

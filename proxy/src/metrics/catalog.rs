@@ -147,6 +147,8 @@ pub static CATALOG: &[Metric] = &[
     kiwi("raft_proxy_storage_flushes_total", Counter, "Batches of changes written to Kiwi."),
     kiwi("raft_proxy_storage_refilling", Gauge, "1 while Kiwi is being refilled with all data."),
     kiwi("raft_proxy_storage_rebuilding", Gauge, "1 while the node is being rebuilt because Kiwi has lost data."),
+    kiwi("raft_proxy_storage_repaired_keys_total", Counter, "Keys that were repaired after a change or deletion on Kiwi."),
+    kiwi("raft_proxy_storage_apply_fetches_total", Counter, "Times that applying the log has waited for values from Kiwi."),
     kiwi("raft_proxy_storage_cache_hits_total", Counter, "Values found in the cache."),
     kiwi("raft_proxy_storage_cache_misses_total", Counter, "Values fetched from Kiwi."),
     kiwi("raft_proxy_storage_cache_bytes", Gauge, "Memory used by cached values."),

@@ -14,8 +14,8 @@ use adapter::command::acl;
 use adapter::events::Listeners;
 use adapter::snapshot::Digest;
 use adapter::{
-    Adapter, Applied, CommandBuffer, DatabaseKey, Detached, Fact, Health, ImportSource, Position, ReadCall,
-    ReadOutcome, Reply, Run, Snapshot, Speculating, StorageError,
+    Adapter, Applied, ClusterAccess, CommandBuffer, DatabaseKey, Detached, Fact, Health, ImportSource,
+    Position, ReadCall, ReadOutcome, Reply, Run, Snapshot, Speculating, StorageError,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -39,12 +39,18 @@ pub(crate) struct Forwarded {
     now_ms: u64,
 }
 
+impl Forwarded {
+    pub(crate) fn new(index: u64, calls: &[ReadCall], now_ms: u64) -> Self {
+        Self { index, calls: calls.iter().map(|call| (call.database, call.args.clone())).collect(), now_ms }
+    }
+}
+
 /// The answer to [`Forwarded`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Answered {
     /// The reads have seen no later index.
     index: u64,
-    replies: Vec<Reply>,
+    pub(crate) replies: Vec<Reply>,
     /// For each read, the expired keys that it has met.
     expired: Vec<Vec<(u8, Bytes)>>,
 }
@@ -124,8 +130,7 @@ impl Guarded {
     }
 
     async fn ask_peers(&self, calls: &[ReadCall], now_ms: u64) -> Option<Vec<ReadOutcome>> {
-        let calls = calls.iter().map(|call| (call.database, call.args.clone())).collect();
-        let request = Request::Read(Forwarded { index: self.watermark.index(), calls, now_ms });
+        let request = Request::Read(Forwarded::new(self.watermark.index(), calls, now_ms));
         let (peers, _) = self.quarantine.sources(self.leadership.others());
         let (timeout, first) =
             (self.config.load().raft.request_timeout, self.preferred.load(Ordering::Relaxed));
@@ -228,6 +233,15 @@ impl Adapter for Guarded {
 
     async fn speculate(&self, upload: WholeUpload<'_>) -> Result<Option<Speculating>, StorageError> {
         self.storage.speculate(upload).await
+    }
+
+    async fn prefetch(&self, commands: &CommandBuffer, now_ms: u64) -> Option<Speculating> {
+        self.begin_local()?;
+        self.storage.prefetch(commands, now_ms).await
+    }
+
+    fn join(&self, cluster: Arc<dyn ClusterAccess>) {
+        self.storage.join(cluster);
     }
 
     async fn unstage(&self) -> Result<(), StorageError> {

@@ -43,6 +43,13 @@ pub(crate) enum Request {
     Content(u64, content::Step),
     Read(guarded::Forwarded),
     Fetch(fetch::Wanted),
+    /// Commands that are about to be proposed, for [`adapter::Adapter::prefetch`] once `index` is applied.
+    Prefetch {
+        index: u64,
+        commands: Bytes,
+        count: u32,
+        now_ms: u64,
+    },
 }
 
 /// Sends a request to several members at once. Returns the answers that arrive in time.

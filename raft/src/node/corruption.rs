@@ -8,7 +8,7 @@ use std::io;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use adapter::{Location, durable_file};
+use adapter::durable_file;
 use conf::{ClusterConfig, Live};
 use tokio::time::timeout;
 
@@ -21,9 +21,9 @@ use crate::log_store::LogStore;
 /// How long a start waits for the other members to replace this node.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Whether a node with this configuration can be rebuilt. A Kiwi's data cannot be set aside.
+/// Whether a node with this configuration can be rebuilt.
 pub(super) fn is_repairable(config: &ClusterConfig) -> bool {
-    config.cluster.enabled && config.cluster.rejoin && adapter::location(config) != Location::External
+    config.cluster.enabled && config.cluster.rejoin
 }
 
 /// Schedules a repair for the next start if the error text indicates corruption. A node does this itself from the error
@@ -92,7 +92,7 @@ pub async fn repair_on(
             |answer| answer.map_err(|error| error.to_string()),
         )
     } else {
-        Err("it requires cluster.rejoin and a storage in the data directory".to_owned())
+        Err("it requires cluster.rejoin".to_owned())
     };
     match answer {
         Ok(joined) => {

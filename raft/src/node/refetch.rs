@@ -22,10 +22,10 @@ use crate::state_machine::files::{self, Files};
 use crate::state_machine::{self, attempts};
 use crate::types::{LogId, NodeId};
 
-/// Opens the configured storage. A member sets aside an embedded one that is too corrupt to open, and starts with an
+/// Opens the configured storage. A member sets aside one that is too corrupt to open, and starts with an
 /// empty one. Must be called on a runtime.
 pub fn open_storage(config: &ClusterConfig) -> Result<Arc<dyn Adapter>, OpenError> {
-    let is_replaceable = config.cluster.enabled && adapter::location(config) == Location::Local;
+    let is_replaceable = config.cluster.enabled && adapter::location(config) != Location::Volatile;
     match adapter::open(config) {
         Err(OpenError::Damaged { dir, reason }) if is_replaceable => {
             let aside = config.node.data_dir.join(format!("corrupt-{}-data", host::unix_ms()));

@@ -10,6 +10,7 @@ pub mod attribution;
 pub mod bitmap;
 pub mod blocking;
 pub mod cluster;
+mod dry_run;
 pub mod effects;
 pub mod effort;
 pub mod eviction;
@@ -54,6 +55,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ptr;
 use std::sync::LazyLock;
 
+pub use dry_run::dry_run;
+pub use dry_run::dry_run;
 pub use in_batch::apply_batch;
 pub use in_batch::run_batch;
 pub use spec::{Flags, Group, Handler, Keys, Spec};

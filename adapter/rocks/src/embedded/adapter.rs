@@ -261,10 +261,13 @@ impl EmbeddedAdapter {
 
     /// Evicts the flushed values that are still the newest, between runs.
     pub(crate) fn evict(&self, store: &Store, flushed: &[FlushedValue]) -> Result<(), StorageError> {
-        flushed.chunks(EVICTIONS_PER_BATCH).try_for_each(|flushed| {
-            let _writer = self.lock_writer();
-            store.evict(flushed)
-        })
+        flushed.chunks(EVICTIONS_PER_BATCH).try_for_each(|flushed| self.between_runs(|| store.evict(flushed)))
+    }
+
+    /// Calls `work` while no run is being applied.
+    pub(crate) fn between_runs<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _writer = self.lock_writer();
+        work()
     }
 
     /// The current generation.
@@ -287,7 +290,11 @@ impl EmbeddedAdapter {
         };
         if next.store.dirty_log().is_some() {
             let refill = Some(Refill::default());
-            let before = self.store.load().worker_state()?;
+            let before = match self.store.load().worker_state() {
+                // Without its state, the worker reclaims the remote storage.
+                Err(StorageError::Corrupt(_)) => WorkerState::default(),
+                before => before?,
+            };
             next.store.set_worker_state(&WorkerState { in_flight: true, lost: false, refill, ..before })?;
         }
         failpoint::reached("install-filled");
@@ -472,6 +479,10 @@ impl Adapter for EmbeddedAdapter {
 
     fn unflushed_bytes(&self) -> u64 {
         self.store.load().unflushed_bytes()
+    }
+
+    fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+        checkpoint::scrub(&self.store.load_full(), pace)
     }
 
     fn corruption(&self) -> Option<String> {

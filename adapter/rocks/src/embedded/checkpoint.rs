@@ -9,11 +9,14 @@ use std::io::Write;
 use std::path::Path;
 
 use adapter_api::error::StorageError;
+use adapter_api::keyspace::Direction;
 use adapter_api::snapshot::{Digest, Origin, SnapshotWriter};
 use adapter_api::{Applied, Snapshot};
 use conf::Storage;
 use rocksdb::checkpoint::Checkpoint;
 
+use super::db::key_range::KeyRange;
+use super::db::schema::{Family, KeyBuf};
 use crate::embedded::db::store::{Access, Log, Setup, Store};
 use crate::embedded::error::OpenError;
 use crate::embedded::keyspace::view::View;
@@ -25,6 +28,8 @@ const CACHE_BYTES: usize = 8 * 1024 * 1024;
 const OPEN_FILES: usize = 32;
 /// Tells RocksDB to link the files as they are, without a flush.
 const NEVER_FLUSH: u64 = u64::MAX;
+/// The checkpoint of a running scrub, beside the generations.
+pub(super) const SCRUB_DIRECTORY: &str = "scrub";
 
 /// Whether the store's files can be hard-linked into `directory`. Otherwise a checkpoint would be a full copy.
 pub(super) fn is_possible(store: &Store, directory: &Path) -> bool {
@@ -35,15 +40,44 @@ pub(super) fn is_possible(store: &Store, directory: &Path) -> bool {
 
 /// Durably creates a checkpoint of what the store has flushed, in the new directory `path`.
 pub(super) fn create(store: &Store, path: &Path) -> Result<Applied, StorageError> {
+    link(store, path)?;
+    Ok(open(path)?.state().applied)
+}
+
+/// Reads every row from disk, so that RocksDB verifies its checksum. A temporary checkpoint bypasses the store's caches.
+pub(super) fn scrub(store: &Store, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+    let path = store.db().path().with_file_name(SCRUB_DIRECTORY);
+    // An interrupted scrub may have left it. If it cannot be removed, the next step fails.
+    let _ = fs::remove_dir_all(&path);
+    link(store, &path)?;
+    let read = open(&path).and_then(|copy| {
+        let (snapshot, all) = (copy.raw_snapshot(), KeyRange::from(KeyBuf::new()));
+        for family in Family::ALL {
+            let mut cursor = copy.cursor(Some(&snapshot), family, &all, Direction::Forward)?;
+            while let Some((key, value)) = cursor.item() {
+                pace(key.len() + value.len());
+                cursor.advance()?;
+            }
+        }
+        Ok(())
+    });
+    read.and(fs::remove_dir_all(&path).map_err(StorageError::io("remove a checkpoint")))
+}
+
+fn link(store: &Store, path: &Path) -> Result<(), StorageError> {
     Checkpoint::new(store.db())
         .and_then(|checkpoint| checkpoint.create_checkpoint_with_log_size(path, NEVER_FLUSH))
-        .map_err(crate::rocksdb_failure::during("create a checkpoint"))?;
-    Ok(open_checkpoint(path)?.applied().clone())
+        .map_err(crate::rocksdb_failure::during("create a checkpoint"))
 }
 
 /// Opens a checkpoint made by [`Adapter::checkpoint`](adapter_api::Adapter::checkpoint), without changing it. The directory
 /// must exist until the snapshot is dropped. Blocking.
 pub fn open_checkpoint(path: &Path) -> Result<Box<dyn Snapshot>, StorageError> {
+    let store = open(path)?;
+    Ok(Box::new(OpenCheckpoint { applied: store.state().applied, store }))
+}
+
+fn open(path: &Path) -> Result<Store, StorageError> {
     let storage = Storage {
         block_cache_bytes: CACHE_BYTES,
         record_cache_bytes: CACHE_BYTES,
@@ -52,9 +86,7 @@ pub fn open_checkpoint(path: &Path) -> Result<Box<dyn Snapshot>, StorageError> {
         ..Storage::default()
     };
     let setup = Setup { storage, log: Log::Off, dirty_log: false };
-    let store = Store::open_for(path, &setup, Access::Read);
-    let store = store.map_err(OpenError::during("open a checkpoint"))?;
-    Ok(Box::new(OpenCheckpoint { applied: store.state().applied, store }))
+    Store::open_for(path, &setup, Access::Read).map_err(OpenError::during("open a checkpoint"))
 }
 
 struct OpenCheckpoint {

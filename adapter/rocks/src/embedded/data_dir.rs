@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use adapter_api::durable_file;
 
+use super::checkpoint::SCRUB_DIRECTORY;
 use crate::embedded::db::store::{Setup, Store};
 use crate::embedded::error::OpenError;
 
@@ -104,6 +105,8 @@ impl DataDir {
     }
 
     fn remove_leftovers(&self, current: u64) -> Result<(), OpenError> {
+        // It exists only after a crash during a scrub, and the next scrub tries again.
+        let _ = fs::remove_dir_all(self.root.join(SCRUB_DIRECTORY));
         for number in self.generations()?.into_iter().filter(|number| *number != current) {
             let dir = self.path(number);
             tracing::info!(directory = %dir.display(), "removing an unfinished or replaced generation of the data");

@@ -39,7 +39,7 @@ pub(crate) fn run_read(
         Ok(spec) => spec,
         Err(stop) => return Some(Reply::from(stop).into()),
     };
-    if !(spec.flags.has(Flags::SLOW) && computes_long(spec, args)) {
+    if !attempt.may_wait() && !is_long(spec, args) {
         let single = {
             let view = View::light(store, now_ms).with(remote).of(database);
             match command::read_resolved(&view, spec, args, seed) {
@@ -96,7 +96,11 @@ pub(crate) fn run_reads(
 ) -> Option<Vec<ReadOutcome>> {
     let now_ms = now_ms.max(store.now_ms());
     // A few short commands need no snapshot, so the buffer is not drained and they work even on a full disk.
-    if remote.is_none() && calls.len() <= MAX_PINNED_READS {
+    let is_short = |call: &ReadCall| {
+        let args = borrow_args(&call.args);
+        !command::resolve(&args).is_ok_and(|spec| is_long(spec, &args))
+    };
+    if remote.is_none() && calls.len() <= MAX_PINNED_READS && calls.iter().all(is_short) {
         let view = View::light(store, now_ms);
         let outcomes = if view.is_single() {
             drop(view);
@@ -130,6 +134,10 @@ fn run_all(view: &View<'_>, calls: &[ReadCall], goes_on: impl Fn() -> bool) -> O
         outcomes.push(outcome(view, result));
     }
     Some(outcomes)
+}
+
+fn is_long(spec: &command::Spec, args: &[&[u8]]) -> bool {
+    spec.flags.has(Flags::SLOW) && computes_long(spec, args)
 }
 
 fn outcome(view: &View<'_>, result: Result<Reply, Stop>) -> ReadOutcome {

@@ -1,9 +1,8 @@
 //! The adapter: commands run over the index, and run again once the values they were missing have been fetched.
 
-use std::collections::HashSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -15,8 +14,8 @@ use adapter_api::keyspace::DatabaseKey;
 use adapter_api::slow_reads::{self, Attempt};
 use adapter_api::snapshot::Digest;
 use adapter_api::{
-    Adapter, Applied, Detached, Fact, Health, ImportSource, Position, ReadCall, ReadOutcome, Reply, Run,
-    Snapshot, Speculating,
+    Adapter, Applied, ClusterAccess, Detached, Fact, Health, ImportSource, Position, ReadCall, ReadOutcome,
+    Reply, Run, Snapshot, Speculating,
 };
 use adapter_commands::command::adoption::LOADING;
 use adapter_commands::command::scripting;
@@ -25,10 +24,12 @@ use bytes::Bytes;
 use conf::Storage;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot, watch};
+use tokio::task::AbortHandle;
 
 use super::client::{Client, SAFE_ARGS, SAFE_BYTES, Target};
 use super::compatibility::Capabilities;
 use super::connection_state::{ConnectionState, LossReport, missing_value_message};
+use super::discovery::Discovery;
 use super::fetcher::{FetchError, Fetcher};
 use super::import::KiwiImport;
 use super::list_locks::ListLocks;
@@ -37,7 +38,7 @@ use super::snapshot_gate::SnapshotGate;
 use super::snapshot_values::SnapshotValues;
 use super::value_cache::ValueCache;
 use super::write_behind::{Control, DetachRequest, InlineLimits, Worker};
-use super::{prefetch, read_ahead};
+use super::{prefetch, read_ahead, warm_up};
 use crate::embedded::adapter::{applying, blocking};
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::RemoteValue;
@@ -47,9 +48,10 @@ use crate::embedded::{EmbeddedAdapter, OpenError};
 
 /// Delay before a run retries values that could not be fetched.
 const RETRY: Duration = Duration::from_millis(50);
-/// Rounds without finding the same value after which it counts as lost: in one or two rounds it may just have
-/// changed.
-const MISSING_ROUNDS: u32 = 20;
+/// Rounds without finding the same value after which it is reported to the worker. Before, it may just have changed.
+const REPORT_ROUNDS: u32 = 2;
+/// Such rounds after which a read stops waiting for the repair.
+const MAX_MISSING_ROUNDS: u32 = 60;
 /// Runs are held up while more dirty names than this wait to be flushed. Each takes some 40 bytes in the dirty log
 /// on disk.
 const MAX_PENDING_CHANGES: usize = 10_000_000;
@@ -78,7 +80,11 @@ pub struct KiwiAdapter {
     losses: LossReport,
     /// The content has gone back to a position before what reads have already seen.
     rebuilding: AtomicBool,
+    /// How often a run has had to wait for values.
+    apply_fetches: AtomicU64,
     import: KiwiImport,
+    discovery: Arc<Discovery>,
+    warm_up: AbortHandle,
 }
 
 /// Counts consecutive rounds in which the same value was missing.
@@ -89,15 +95,15 @@ struct MissCounter {
 }
 
 impl MissCounter {
-    /// Records what a round was missing; true once the same value has been missing for too many rounds.
-    async fn is_exceeded(&mut self, missing: RemoteValue) -> bool {
+    /// Records what a round was missing; returns how often in a row that has happened before.
+    async fn count(&mut self, missing: RemoteValue) -> u32 {
         if self.missing.as_ref() == Some(&missing) {
             self.rounds += 1;
             tokio::time::sleep(RETRY).await;
         } else {
             *self = Self { missing: Some(missing), rounds: 0 };
         }
-        self.rounds >= MISSING_ROUNDS
+        self.rounds
     }
 }
 
@@ -159,6 +165,8 @@ impl KiwiAdapter {
         let worker_thread = std::thread::Builder::new().name("kiwi".to_owned()).spawn(move || worker.run());
         let worker_thread = worker_thread.map_err(StorageError::engine("start a thread"))?;
         Ok(Self {
+            discovery: Discovery::new(fetcher.clone()),
+            warm_up: tokio::spawn(warm_up::run(fetcher.clone())).abort_handle(),
             index,
             cache,
             fetcher,
@@ -174,6 +182,7 @@ impl KiwiAdapter {
             gate,
             losses,
             rebuilding: AtomicBool::new(false),
+            apply_fetches: AtomicU64::new(0),
             import,
         })
     }
@@ -188,34 +197,21 @@ impl KiwiAdapter {
             && matches!(store.worker_state(), Ok(WorkerState { refill: None, .. }))
     }
 
-    /// Fetches what an attempt was missing, and what the next is likely to miss. Returns a missing value that was
-    /// not found, if any.
+    /// Fetches what an attempt was missing, and has the worker repair a value that stays missing. Returns that value if
+    /// the repair takes too long.
     async fn fetch(
         &self,
-        context: &mut ReadContext<'_>,
-        needs: Vec<RemoteValue>,
-        mut ahead: Vec<RemoteValue>,
+        context: &mut ReadContext,
+        misses: &mut MissCounter,
+        extra: Vec<RemoteValue>,
     ) -> Result<Option<RemoteValue>, FetchError> {
-        let required: HashSet<&RemoteValue> = needs.iter().collect();
-        ahead.retain(|value| !context.has(value));
-        ahead.extend(needs.iter().cloned());
-        let mut missing = None;
-        for (need, value) in self.fetcher.fetch_uncached(ahead).await? {
-            match value {
-                Some(value) => context.add(need, value),
-                None if missing.is_none() && required.contains(&need) => missing = Some(need),
-                None => {}
-            }
+        let Some(missing) = context.fetch_missing(&self.fetcher, extra).await? else { return Ok(None) };
+        let rounds = misses.count(missing.clone()).await;
+        if rounds >= REPORT_ROUNDS {
+            self.losses.note(&missing.0);
+            self.work.notify_one();
         }
-        Ok(missing.or(self.fetcher.fetch_all(context.take_contents()).await?))
-    }
-
-    /// Tells the write-behind worker that a value is gone from Kiwi.
-    fn report_missing(&self, (id, _): &RemoteValue) -> String {
-        let reason = missing_value_message(id);
-        self.losses.note(reason.clone());
-        self.work.notify_one();
-        reason
+        Ok((rounds >= MAX_MISSING_ROUNDS).then_some(missing))
     }
 
     fn snapshot_values(&self) -> SnapshotValues {
@@ -265,6 +261,7 @@ impl KiwiAdapter {
 
     /// Gives the request in flight some time to complete, which needs a live runtime.
     fn stop_worker(&self) {
+        self.warm_up.abort();
         self.control.stopping.store(true, Ordering::Release);
         self.work.notify_one();
         let Some(thread) = self.worker_thread.lock().unwrap_or_else(PoisonError::into_inner).take() else {
@@ -290,41 +287,37 @@ impl KiwiAdapter {
     /// Runs a read on the index, fetching missing values from Kiwi and retrying until it completes.
     async fn read_with<T: Send>(
         &self,
-        read: impl Fn(&Store, &ReadContext<'_>, &mut Attempt) -> Option<T> + Send + Sync,
+        read: impl Fn(&Store, &ReadContext, &mut Attempt) -> Option<T> + Send + Sync,
     ) -> Result<T, Stop> {
-        let mut context = ReadContext::new(&self.cache);
-        let mut misses = MissCounter::default();
-        let mut rounds = 0_u32;
+        let (mut context, mut misses) = (ReadContext::of(&self.fetcher), MissCounter::default());
         loop {
-            let (read, known) = (&read, &mut context);
-            let outcome = slow_reads::read(move |attempt| {
+            let (read, may_wait, known) = (&read, context.may_wait(), &mut context);
+            let attempt = move |attempt: &mut Attempt| {
                 // The store is loaded before the flag is read: a store from before the rebuild began is still valid.
                 let store = self.index.store();
                 if self.rebuilding.load(Ordering::SeqCst) {
                     return Err(LOADING);
                 }
                 Ok(read(&store, known, attempt))
-            });
-            if let Some(outcome) = outcome.await? {
+            };
+            let outcome = if may_wait {
+                let _permit = self.fetcher.permit_to_wait().await;
+                attempt(&mut Attempt::waiting())
+            } else {
+                slow_reads::read(attempt).await
+            };
+            if let Some(outcome) = outcome? {
                 return Ok(outcome);
             }
-            // A scan collects its own missing values. Only a script misses them one by one, round after round.
-            let needs = context.take_needs();
-            rounds += 1;
-            let ahead = match &needs[..] {
-                [_] if rounds > 1 => context.read_ahead.around(&self.index.store(), &needs)?,
-                _ => Vec::new(),
+            let lost = match self.fetch(&mut context, &mut misses, Vec::new()).await {
+                Ok(None) => continue,
+                Ok(Some((id, _))) => missing_value_message(&id),
+                Err(error) => match self.state() {
+                    ConnectionState::Lost(reason) => reason,
+                    _ => return Err(Stop::say(format!("ERR {error}"))),
+                },
             };
-            match self.fetch(&mut context, needs, ahead).await {
-                Ok(None) => {}
-                Ok(Some(missing)) => {
-                    if misses.is_exceeded(missing.clone()).await {
-                        let reason = self.report_missing(&missing);
-                        return Err(Stop::say(format!("ERR the storage has lost data: {reason}")));
-                    }
-                }
-                Err(error) => return Err(Stop::say(format!("ERR {error}"))),
-            }
+            return Err(StorageError::Lost(lost).into());
         }
     }
 
@@ -354,7 +347,7 @@ impl Adapter for KiwiAdapter {
     async fn apply(&self, run: Run) -> Result<Vec<Vec<Reply>>, StorageError> {
         self.backpressure().await;
         let _writer = self.control.writer.lock().await;
-        let mut context = ReadContext::new(&self.cache);
+        let mut context = ReadContext::of(&self.fetcher);
         context.expect_many();
         let mut misses = MissCounter::default();
         let mut rounds = 0_u32;
@@ -363,21 +356,17 @@ impl Adapter for KiwiAdapter {
                 self.work.notify_one();
                 return Ok(replies);
             }
-            let (store, needs) = (self.index.store(), context.take_needs());
-            let mut ahead = context.read_ahead.around(&store, &needs)?;
+            self.apply_fetches.fetch_add(1, Ordering::Relaxed);
             rounds += 1;
-            if rounds == 2 && run.names(scripting::SCRIPT) {
-                ahead.extend(blocking(|| read_ahead::named_in(&store, &run))?);
-            }
+            let named = if rounds == 2 && run.names(scripting::SCRIPT) {
+                blocking(|| read_ahead::named_in(&self.index.store(), &run.batches))?
+            } else {
+                Vec::new()
+            };
             // A committed run cannot be skipped: wait for Kiwi, or until it is certain that Kiwi has lost the
             // value.
-            match self.fetch(&mut context, needs, ahead).await {
-                Ok(None) => {}
-                Ok(Some(missing)) => {
-                    if misses.is_exceeded(missing.clone()).await {
-                        self.report_missing(&missing);
-                    }
-                }
+            match self.fetch(&mut context, &mut misses, named).await {
+                Ok(_) => {}
                 Err(error) if self.is_lost()? => return Err(StorageError::Lost(error.to_string())),
                 Err(error) => {
                     // A corrupt index also stops the worker that would reconnect.
@@ -414,6 +403,14 @@ impl Adapter for KiwiAdapter {
                 tracing::debug!(%error, "values will be fetched when their command is applied");
             }
         })))
+    }
+
+    async fn prefetch(&self, commands: &CommandBuffer, now_ms: u64) -> Option<Speculating> {
+        self.discovery.start(commands, now_ms).await
+    }
+
+    fn join(&self, cluster: Arc<dyn ClusterAccess>) {
+        self.control.join(cluster);
     }
 
     async fn unstage(&self) -> Result<(), StorageError> {
@@ -542,6 +539,10 @@ impl Adapter for KiwiAdapter {
         self.index.corruption()
     }
 
+    fn scrub(&self, pace: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+        self.index.scrub(pace)
+    }
+
     fn reclaim(&self) {
         self.index.reclaim();
     }
@@ -589,6 +590,8 @@ impl Adapter for KiwiAdapter {
             Fact::count("flushes", state.sequence),
             Fact::level("refilling", state.refill.is_some().into()),
             Fact::level("rebuilding", self.rebuilding.load(Ordering::SeqCst).into()),
+            Fact::count("repaired_keys", self.control.repaired_keys.load(Ordering::Relaxed)),
+            Fact::count("apply_fetches", self.apply_fetches.load(Ordering::Relaxed)),
             Fact::count("cache_hits", hits),
             Fact::count("cache_misses", misses),
             Fact::level("cache_bytes", cached),

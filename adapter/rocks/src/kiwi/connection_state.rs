@@ -1,6 +1,9 @@
 //! The state of the connection to Kiwi.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
 
 use super::compatibility::Capabilities;
 use crate::embedded::offload::remote::ValueId;
@@ -43,18 +46,24 @@ pub(super) fn missing_value_message(id: &ValueId) -> String {
     format!("a value of key '{}' is missing", id.key.escape_ascii())
 }
 
-/// Lets a reader report to the write-behind worker that Kiwi has lost a value.
+/// The most keys that wait for a repair. A Kiwi that has lost more is refilled as a whole.
+pub(super) const MAX_REPAIRS: usize = 256;
+
+/// Lets readers report to the write-behind worker that Kiwi lacks a value, or has a wrong one.
 #[derive(Clone, Default)]
-pub(super) struct LossReport(Arc<Mutex<Option<String>>>);
+pub(super) struct LossReport(Arc<Mutex<BTreeSet<Bytes>>>);
 
 impl LossReport {
-    /// Reports a missing value.
-    pub(super) fn note(&self, reason: String) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+    /// Reports a value. The worker checks its key again, so a mistaken report is harmless.
+    pub(super) fn note(&self, id: &ValueId) {
+        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if keys.len() <= MAX_REPAIRS {
+            keys.insert(id.key.clone());
+        }
     }
 
-    /// Takes the last report.
-    pub(super) fn take(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+    /// Takes the reported keys.
+    pub(super) fn take(&self) -> BTreeSet<Bytes> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -2,21 +2,23 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use adapter_api::RESERVED;
 use adapter_api::error::StorageError;
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-use super::client::{Client, Request, RequestError, SAFE_ARGS, SAFE_BYTES, bulk};
+use super::client::{Client, Request, RequestError};
 use super::connection_state::ConnectionState;
 use super::list_locks::ListLocks;
+use super::queries::{queries, sort_key, split_reply};
 use super::value_cache::ValueCache;
 use super::write_behind::resolve_pending_op;
-use crate::embedded::db::schema::CHUNK;
+use crate::embedded::db::store::Store;
 use crate::embedded::offload::placement::{ListOp, Placement};
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue, ValueId};
 use crate::embedded::offload::value_ref::ValuePointer;
@@ -33,6 +35,10 @@ const MAX_TAKEN: usize = 4096;
 const KEYS_AT_ONCE: usize = 64;
 /// Values restored to the index per batch. A batch blocks readers and the writer.
 const RESTORES_PER_BATCH: usize = 1024;
+/// Reads and dry runs that may be suspended at once, each on a thread of its own.
+const MAX_WAITING: usize = 16;
+/// How often a wait checks whether Kiwi has hung.
+const HANG_CHECK: Duration = Duration::from_millis(250);
 
 /// A remote value and its bytes, or `None` if Kiwi has no value that matches the pointer.
 pub(super) type Found = (RemoteValue, Option<Bytes>);
@@ -49,6 +55,15 @@ pub(super) enum FetchError {
     /// The index failed.
     #[error(transparent)]
     Store(#[from] StorageError),
+}
+
+impl From<FetchError> for StorageError {
+    fn from(error: FetchError) -> Self {
+        match error {
+            FetchError::Store(error) => error,
+            other => Self::Away(other.to_string()),
+        }
+    }
 }
 
 struct FetchRequest {
@@ -71,6 +86,8 @@ struct FetchLoop {
     lists: Arc<ListLocks>,
     /// Rounds are padded to [`KIWI_BATCH`] requests.
     hurry: bool,
+    runtime: Handle,
+    waiting: Semaphore,
 }
 
 impl Fetcher {
@@ -83,9 +100,61 @@ impl Fetcher {
         hurry: bool,
     ) -> Self {
         let (requests, incoming) = mpsc::unbounded_channel();
-        let fetch_loop = Arc::new(FetchLoop { client, index, connection, cache, lists, hurry });
+        let fetch_loop = Arc::new(FetchLoop {
+            client,
+            index,
+            connection,
+            cache,
+            lists,
+            hurry,
+            runtime: Handle::current(),
+            waiting: Semaphore::new(MAX_WAITING),
+        });
         Handle::current().spawn(Arc::clone(&fetch_loop).run(incoming));
         Self { requests, fetch_loop }
+    }
+
+    /// The current generation of the index.
+    pub(super) fn store(&self) -> Arc<Store> {
+        self.fetch_loop.index.store()
+    }
+
+    pub(super) fn cache(&self) -> &Arc<ValueCache> {
+        &self.fetch_loop.cache
+    }
+
+    /// Whether Kiwi is connected and answers.
+    pub(super) fn is_usable(&self) -> bool {
+        self.fetch_loop.check_connection().is_ok() && self.fetch_loop.client.liveness().hung_for().is_none()
+    }
+
+    /// Awaits `work`, or returns `None` once Kiwi is not usable.
+    pub(super) async fn unless_hung<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut work = std::pin::pin!(work);
+        while self.is_usable() {
+            if let Ok(done) = tokio::time::timeout(HANG_CHECK, &mut work).await {
+                return Some(done);
+            }
+        }
+        None
+    }
+
+    /// Whether fetches continue while the calling thread blocks.
+    pub(super) fn can_block(&self) -> bool {
+        Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
+    }
+
+    /// Limits the threads in [`Self::fetch_blocking`]. Applying the log needs no permit.
+    pub(super) async fn permit_to_wait(&self) -> Option<SemaphorePermit<'_>> {
+        self.fetch_loop.waiting.acquire().await.ok()
+    }
+
+    /// As [`Self::fetch_uncached`], but blocks. Returns `None` if Kiwi fails or hangs.
+    pub(super) fn fetch_blocking(&self, needs: Vec<RemoteValue>) -> Option<Vec<Found>> {
+        let (fetcher, runtime) = (self.clone(), &self.fetch_loop.runtime);
+        // A task is cancelled when the runtime shuts down, whereas a timer on this thread would panic.
+        let fetching = runtime.spawn(async move { fetcher.unless_hung(fetcher.fetch_uncached(needs)).await });
+        blocking(|| runtime.block_on(fetching)).ok()??.ok()
     }
 
     /// Fetches values as of some moment during the call. A value that does not match its pointer counts as not
@@ -158,19 +227,6 @@ impl Fetcher {
     }
 }
 
-/// A request, and how its reply splits into values.
-struct Query {
-    request: Request,
-    layout: ReplyLayout,
-}
-
-enum ReplyLayout {
-    /// An array with one element per value.
-    Each(Vec<RemoteValue>),
-    /// One string, with the offset of each value in it.
-    Slices(Vec<(usize, RemoteValue)>),
-}
-
 impl FetchLoop {
     fn check_connection(&self) -> Result<(), FetchError> {
         match self.connection.borrow().trouble() {
@@ -237,8 +293,11 @@ impl FetchLoop {
         for query in queries {
             let fetch_loop = Arc::clone(self);
             in_flight.spawn(async move {
-                let reply = fetch_loop.client.call(query.request).await?;
-                Ok::<_, RequestError>(split_reply(query.layout, reply))
+                match fetch_loop.client.call(query.request).await {
+                    // The key was replaced, so its values count as not found.
+                    Err(error) if error.is_wrong_type() => Ok(Vec::new()),
+                    reply => reply.map(|reply| split_reply(query.layout, reply)),
+                }
             });
         }
         for _ in 0..fillers {
@@ -284,160 +343,5 @@ impl FetchLoop {
             placements.extend(settled?);
         }
         Ok(placements)
-    }
-}
-
-/// The requests for values sorted by [`sort_key`], within the size limits for both requests and replies.
-fn queries(
-    needs: Vec<RemoteValue>,
-    placements: &HashMap<Vec<u8>, Placement>,
-    max_reply: usize,
-) -> Vec<Query> {
-    let mut queries: Vec<Query> = Vec::new();
-    let mut group: Vec<(u64, RemoteValue)> = Vec::new();
-    let mut close = |group: &mut Vec<(u64, RemoteValue)>| {
-        if !group.is_empty() {
-            queries.extend(query(std::mem::take(group)));
-        }
-    };
-    let (mut bytes, mut name_bytes) = (0, 0);
-    for need in needs {
-        let index = match &need.0.part {
-            Part::String | Part::Field(..) => 0,
-            Part::Piece(_, number) => *number,
-            Part::Element(version, place) => {
-                let placement =
-                    placements.get(&need.0.key[..]).filter(|placement| placement.version == *version);
-                // Not flushed yet, or no longer there: counts as not found.
-                let Some(placement) = placement.filter(|placement| *place >= placement.head) else {
-                    continue;
-                };
-                place - placement.head
-            }
-        };
-        let name_len = match &need.0.part {
-            Part::String => need.0.key.len(),
-            Part::Field(_, field) => field.len(),
-            Part::Piece(..) | Part::Element(..) => 0,
-        };
-        let fits = group.last().is_none_or(|(last, (before, _))| {
-            let same = before.key == need.0.key;
-            bytes + need.1.len as usize <= max_reply
-                && name_bytes + name_len <= SAFE_BYTES
-                && group.len() < SAFE_ARGS
-                && match (&before.part, &need.0.part) {
-                    (Part::String, Part::String) => true,
-                    (Part::Field(..), Part::Field(..)) => same,
-                    (Part::Piece(..), Part::Piece(..)) | (Part::Element(..), Part::Element(..)) => {
-                        same && *last + 1 == index
-                    }
-                    _ => false,
-                }
-        });
-        if !fits {
-            close(&mut group);
-            (bytes, name_bytes) = (0, 0);
-        }
-        bytes += need.1.len as usize;
-        name_bytes += name_len;
-        group.push((index, need));
-    }
-    close(&mut group);
-    queries
-}
-
-/// Builds the single request that fetches a group of values.
-fn query(group: Vec<(u64, RemoteValue)>) -> Option<Query> {
-    let (first, (id, _)) = group.first()?;
-    let (last, (_, last_stub)) = group.last()?;
-    let key = id.key.clone();
-    let number = |number: u64| number.to_string().into_bytes();
-    match &id.part {
-        Part::String => {
-            let mut request = Request::new(&[b"MGET"]);
-            group.iter().for_each(|(_, (id, _))| request.push(&id.key));
-            Some(Query { request, layout: ReplyLayout::Each(needs(group)) })
-        }
-        Part::Field(..) => {
-            let mut request = Request::new(&[b"HMGET", &key]);
-            for (_, (id, _)) in &group {
-                if let Part::Field(_, field) = &id.part {
-                    request.push(field);
-                }
-            }
-            Some(Query { request, layout: ReplyLayout::Each(needs(group)) })
-        }
-        Part::Element(..) => {
-            let request = Request::new(&[b"LRANGE", &key, &number(*first), &number(*last)]);
-            Some(Query { request, layout: ReplyLayout::Each(needs(group)) })
-        }
-        Part::Piece(..) => {
-            let (start, end) = (first * CHUNK, last * CHUNK + last_stub.len);
-            let request = Request::new(&[b"GETRANGE", &key, &number(start), &number(end.saturating_sub(1))]);
-            let slices = group.into_iter().map(|(number, need)| ((number * CHUNK - start) as usize, need));
-            Some(Query { request, layout: ReplyLayout::Slices(slices.collect()) })
-        }
-    }
-}
-
-fn needs(group: Vec<(u64, RemoteValue)>) -> Vec<RemoteValue> {
-    group.into_iter().map(|(_, need)| need).collect()
-}
-
-/// Splits a reply into values. Missing and malformed ones are left out.
-fn split_reply(layout: ReplyLayout, reply: BytesFrame) -> Vec<(RemoteValue, Bytes)> {
-    match (layout, reply) {
-        (ReplyLayout::Each(needs), BytesFrame::Array(values)) => {
-            needs.into_iter().zip(values).filter_map(|(need, value)| Some((need, bulk(value)?))).collect()
-        }
-        (ReplyLayout::Slices(slices), reply) => {
-            let Some(whole) = bulk(reply) else { return Vec::new() };
-            let slice = |(start, need): (usize, RemoteValue)| {
-                let end = start + need.1.len as usize;
-                (end <= whole.len()).then(|| (need, whole.slice(start..end)))
-            };
-            slices.into_iter().filter_map(slice).collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// Sorts values that can share a request next to each other.
-type SortKey = (u8, Bytes, u64, u64, Bytes);
-
-fn sort_key(id: &ValueId) -> SortKey {
-    let key = id.key.clone();
-    match &id.part {
-        Part::String => (0, key, 0, 0, Bytes::new()),
-        Part::Field(version, field) => (1, key, *version, 0, field.clone()),
-        Part::Piece(version, number) => (2, key, *version, *number, Bytes::new()),
-        Part::Element(version, place) => (3, key, *version, *place, Bytes::new()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::embedded::tests::around;
-
-    #[test]
-    fn a_fetch_is_split_beyond_the_count_reply_and_request_limits() {
-        let ids: [fn(Bytes) -> ValueId; 2] = [
-            |key| ValueId { key, part: Part::String },
-            |field| ValueId { key: "k".into(), part: Part::Field(1, field) },
-        ];
-        for id in ids {
-            // Takes the lengths of each name and value.
-            let requests = |lengths: &[(usize, u64)]| {
-                let needs = lengths
-                    .iter()
-                    .map(|&(name, len)| (id(vec![0; name].into()), ValuePointer { len, hash: 0 }));
-                queries(needs.collect(), &HashMap::new(), 10_000).len()
-            };
-            assert_eq!(around(SAFE_ARGS).map(|count| requests(&vec![(1, 1); count])), [1, 1, 2]);
-            assert_eq!(around(10_000).map(|bytes: u64| requests(&[(1, bytes - 1), (1, 1)])), [1, 1, 2]);
-            assert_eq!(around(SAFE_BYTES).map(|bytes| requests(&[(bytes - 1, 1), (1, 1)])), [1, 1, 2]);
-            assert_eq!(requests(&[(SAFE_BYTES + 1, 1), (1, 1), (1, 1)]), 2);
-        }
     }
 }

@@ -11,14 +11,16 @@
 //! |---|---|
 //! | [`adapter`] | the adapter: applying and reading over the index, fetching missing values |
 //! | [`read_context`], [`value_cache`] | the remote values available to a command, and the cache behind them |
-//! | [`fetcher`], [`read_ahead`] | batched fetching and read-ahead |
+//! | [`fetcher`], [`queries`] | batched fetching |
+//! | [`read_ahead`], [`key_series`], [`warm_up`] | fetching values that are likely to be needed |
+//! | [`discovery`] | dry runs that fetch the values of a write before it is proposed |
 //! | [`prefetch`] | large keys that are fetched before a command moves or copies them |
 //! | [`list_locks`] | keeping fetches away from lists that a flush shifts |
 //! | [`write_behind`] | the write-behind worker: flushing changes to Kiwi in batches |
 //! | [`snapshot_gate`], [`snapshot_values`] | snapshots: keeping keys unchanged until scanned, and their values |
 //! | [`compatibility`] | what this Kiwi can do, checked on every connect |
 //! | [`instances`] | Kiwi's RocksDB instances |
-//! | [`ownership`] | ownership and fencing markers: whose data Kiwi holds, and how much of it |
+//! | [`ownership`], [`lineage`] | ownership and fencing markers: whose data Kiwi holds, and how much of it |
 //! | [`import`] | importing the data of a Kiwi that no node owns yet |
 //! | [`client`] | the connection pool, requests, size limits |
 //! | [`connection_state`] | the state of the connection |
@@ -27,17 +29,22 @@ mod adapter;
 mod client;
 mod compatibility;
 mod connection_state;
+mod discovery;
 mod fetcher;
 mod import;
 mod instances;
+mod key_series;
+mod lineage;
 mod list_locks;
 mod ownership;
 mod prefetch;
+mod queries;
 mod read_ahead;
 mod read_context;
 mod snapshot_gate;
 mod snapshot_values;
 mod value_cache;
+mod warm_up;
 mod write_behind;
 
 pub use adapter::KiwiAdapter;

@@ -12,6 +12,7 @@ use redis_protocol::resp2::types::BytesFrame;
 
 use super::client::{Client, Request, RequestError, bulk, scanned};
 use super::instances::instance_of;
+use super::lineage::Lineage;
 use crate::embedded::offload::worker_state::WorkerState;
 
 /// The number of fixed markers. An instance that holds none of them gets an extra one.
@@ -111,56 +112,93 @@ async fn set_from(client: &Client, state: &WorkerState, first: usize) -> Result<
     client.call(request).await.map(drop)
 }
 
-/// Reads the markers. The flush after the last confirmed one may have arrived too.
-pub(super) async fn read(client: &Client, state: &WorkerState) -> Result<Ownership, RequestError> {
+fn lineage_key() -> Vec<u8> {
+    [RESERVED, b"lineage"].concat()
+}
+
+/// Records which member of which cluster owns Kiwi.
+pub(super) async fn set_lineage(client: &Client, lineage: &Lineage) -> Result<(), RequestError> {
+    client.call(Request::new(&[b"SET", &lineage_key(), lineage.to_string().as_bytes()])).await.map(drop)
+}
+
+/// Reads the markers. The flush after the last confirmed one may have arrived too. Also returns the lineage, unless a
+/// marker names an owner other than its writer and this node.
+pub(super) async fn read(
+    client: &Client,
+    state: &WorkerState,
+) -> Result<(Ownership, Option<Lineage>), RequestError> {
     let mut request = Request::new(&[b"MGET"]);
     keys(state.extra.marked_instances).iter().for_each(|key| request.push(key));
     request.push(&adopted_key());
+    request.push(&lineage_key());
     let BytesFrame::Array(values) = client.call(request).await? else {
-        return Ok(Ownership::Foreign(format!("{} does not answer MGET as Kiwi does", client.address())));
+        return Ok((
+            Ownership::Foreign(format!("{} does not answer MGET as Kiwi does", client.address())),
+            None,
+        ));
     };
     let mut found: Vec<Option<String>> = values
         .into_iter()
         .map(|value| bulk(value).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
         .collect();
+    let lineage = found.pop().flatten().and_then(|text| Lineage::parse(&text));
     let is_adopted = found.pop().flatten() == Some(adopter_marker(state));
-    if found.iter().all(Option::is_none) {
-        return unmarked(client, is_adopted).await;
-    }
+    let lineage = lineage.filter(|lineage| {
+        let owners = [lineage.owner, state.owner].map(|owner| format!("{owner:032x}:"));
+        found.iter().flatten().all(|marker| owners.iter().any(|owner| marker.starts_with(owner)))
+    });
+    // The lineage may have been written just after Kiwi was emptied.
+    let is_marked = found.iter().any(Option::is_some)
+        || lineage.as_ref().is_some_and(|lineage| lineage.owner == state.owner);
+    let ownership = if is_marked {
+        marked(client, state, found, is_adopted)
+    } else {
+        unmarked(client, is_adopted).await?
+    };
+    Ok((ownership, lineage))
+}
+
+/// Classifies a Kiwi by its markers.
+fn marked(
+    client: &Client,
+    state: &WorkerState,
+    mut found: Vec<Option<String>>,
+    is_adopted: bool,
+) -> Ownership {
     if is_adopted {
-        return Ok(Ownership::HalfAdopted);
+        return Ownership::HalfAdopted;
     }
     // Another node's markers come first: a missing marker must not cause that node's Kiwi to be emptied.
     let own = adopter_marker(state);
     found.sort_by_key(|value| value.as_ref().is_none_or(|value| value.starts_with(&own)));
     for value in &found {
         let Some((owner, sequence)) = value.as_deref().and_then(|value| value.split_once(':')) else {
-            return Ok(Ownership::Behind(format!("{} has lost some of this node's data", client.address())));
+            return Ownership::Behind(format!("{} has lost some of this node's data", client.address()));
         };
         if owner != format!("{:032x}", state.owner) {
-            return Ok(Ownership::Foreign(format!(
+            return Ownership::Foreign(format!(
                 "{} holds the data of another node, or of a deleted index; give this node a Kiwi of its own, or an empty one",
                 client.address()
-            )));
+            ));
         }
         let sequence: u64 = sequence.parse().unwrap_or(0);
         if sequence < state.sequence {
-            return Ok(Ownership::Behind(format!(
+            return Ownership::Behind(format!(
                 "{} has the data of flush {sequence}, not of flush {}: it has lost its newest writes, or \
                  was replaced by an older copy",
                 client.address(),
                 state.sequence
-            )));
+            ));
         }
         if sequence > state.sequence + 1 {
-            return Ok(Ownership::Ahead(format!(
+            return Ownership::Ahead(format!(
                 "{} is ahead of this node's own data: flush {sequence} and not {}",
                 client.address(),
                 state.sequence
-            )));
+            ));
         }
     }
-    Ok(Ownership::Ours)
+    Ownership::Ours
 }
 
 /// Classifies a Kiwi without markers.

@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
-use adapter_api::Run;
+use adapter_api::Batch;
 use adapter_api::error::StorageError;
 
-use crate::embedded::db::names::name_of;
+use super::key_series::KeySeries;
+use crate::embedded::db::names::{name_of, split_name};
 use crate::embedded::db::schema::place_key;
 use crate::embedded::db::store::Store;
 use crate::embedded::offload::remote::{ContentId, Part, RemoteValue};
@@ -32,6 +33,7 @@ pub(super) struct ReadAhead {
     lists: HashMap<u64, (Range<u64>, u64)>,
     /// For each hash, the number of rounds with a miss and the last row key covered.
     hashes: HashMap<u64, (u32, Option<Vec<u8>>)>,
+    series: KeySeries,
 }
 
 impl ReadAhead {
@@ -54,7 +56,7 @@ impl ReadAhead {
             *span = span.start.min(places.start)..span.end.max(places.end);
         }
         let bytes = MAX_BYTES / missed.len().max(1) as u64;
-        let mut ahead = Vec::new();
+        let mut ahead = self.in_series(store, needs)?;
         for (content, span, value_len) in missed.into_values() {
             let most = (bytes / value_len.max(1)).min(MAX_WINDOW);
             if span.is_empty() {
@@ -72,6 +74,19 @@ impl ReadAhead {
             }
         }
         Ok(ahead)
+    }
+
+    /// The first values of the keys that are likely to follow, if the attempt has stopped at one key.
+    fn in_series(&mut self, store: &Store, needs: &[RemoteValue]) -> Result<Vec<RemoteValue>, StorageError> {
+        let only = needs.first().filter(|(first, _)| needs.iter().all(|(id, _)| id.key == first.key));
+        let Some((database, key)) =
+            only.map(|(id, _)| split_name(&id.key)).filter(|(_, key)| key.len() <= MAX_KEY)
+        else {
+            return Ok(Vec::new());
+        };
+        let names: Vec<_> =
+            self.series.predict(key).iter().map(|key| name_of(database, key).to_vec()).collect();
+        store.first_remote_values(&names, FIRST_WINDOW, MAX_BYTES)
     }
 
     /// The positions before and after the missed ones. The window grows while a list is read in one direction.
@@ -115,12 +130,12 @@ impl ReadAhead {
     }
 }
 
-/// The first values of every key that the arguments of a run may name. A script that fails at a missing value
+/// The first values of every key that the arguments of the batches may name. A script that fails at a missing value
 /// reveals only one key per attempt.
-pub(super) fn named_in(store: &Store, run: &Run) -> Result<Vec<RemoteValue>, StorageError> {
+pub(super) fn named_in(store: &Store, batches: &[Batch]) -> Result<Vec<RemoteValue>, StorageError> {
     let databases = store.state().databases;
     let mut names = Vec::new();
-    for batch in &run.batches {
+    for batch in batches {
         let (mut commands, mut args) = (batch.commands(), Vec::new());
         while names.len() < MAX_WINDOW as usize && commands.next_into(&mut args)? {
             let id = databases.id(commands.database().unwrap_or(0));
@@ -171,11 +186,8 @@ mod tests {
             store.lock_and_drain().unwrap();
             let mut commands = CommandBuffer::default();
             commands.push(&[b"GET", &key]);
-            let run = Run {
-                batches: vec![Batch::new(0, 0, [&commands])],
-                position: store.state().applied.position,
-            };
-            assert_eq!(named_in(&store, &run).unwrap().len(), usize::from(key.len() <= MAX_KEY));
+            let batches = [Batch::new(0, 0, [&commands])];
+            assert_eq!(named_in(&store, &batches).unwrap().len(), usize::from(key.len() <= MAX_KEY));
         }
     }
 }

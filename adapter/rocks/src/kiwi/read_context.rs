@@ -1,11 +1,17 @@
 //! The remote values available to a command while it runs, and a record of those it was missing.
+//!
+//! An attempt collects its missing values, and the command runs again once they are fetched. A script may reveal only
+//! one value per attempt, which would take quadratic time. So after attempts that reveal little, the next may wait for
+//! values in place, four times as often each time. The total work of all attempts then stays linear.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use adapter_api::error::{Outcome, Stop};
 use bytes::Bytes;
 
+use super::fetcher::{FetchError, Fetcher, Found};
 use super::read_ahead::ReadAhead;
 use super::value_cache::ValueCache;
 use crate::embedded::offload::remote::{ContentId, Readahead, RemoteValue, RemoteValues, ValueId};
@@ -20,33 +26,48 @@ const MAX_BYTES: u64 = 32 << 20;
 const MAX_STEPS: usize = 64 * 1024;
 
 /// The source of remote values for a command or run, kept across its attempts.
-pub(super) struct ReadContext<'c> {
-    cache: &'c ValueCache,
-    fetched: HashMap<ValueId, (ValuePointer, Bytes)>,
+pub(super) struct ReadContext {
+    cache: Arc<ValueCache>,
+    cache_hits: Cell<usize>,
+    fetched: RefCell<HashMap<ValueId, (ValuePointer, Bytes)>>,
     needs: RefCell<Vec<RemoteValue>>,
     contents: RefCell<Vec<ContentId>>,
     needed_bytes: Cell<u64>,
     steps: Cell<usize>,
     max_needs: usize,
-    pub(super) read_ahead: ReadAhead,
+    read_ahead: RefCell<ReadAhead>,
+    /// Whether it reads ahead from the first attempt on.
+    expects_many: bool,
+    /// The attempts that have revealed few values, compared with those before them.
+    poor_attempts: u32,
+    /// How often the current attempt may still wait for a value, and the fetcher for that.
+    waits: Option<(Cell<u32>, Fetcher)>,
 }
 
-impl<'c> ReadContext<'c> {
-    pub(super) fn new(cache: &'c ValueCache) -> Self {
+impl ReadContext {
+    pub(super) fn of(fetcher: &Fetcher) -> Self {
+        Self::new(Arc::clone(fetcher.cache()))
+    }
+
+    fn new(cache: Arc<ValueCache>) -> Self {
         Self {
             cache,
-            fetched: HashMap::new(),
+            cache_hits: Cell::new(0),
+            fetched: RefCell::default(),
             needs: RefCell::default(),
             contents: RefCell::default(),
             needed_bytes: Cell::new(0),
             steps: Cell::new(0),
             max_needs: FIRST_MAX_NEEDS,
-            read_ahead: ReadAhead::default(),
+            read_ahead: RefCell::default(),
+            expects_many: false,
+            poor_attempts: 0,
+            waits: None,
         }
     }
 
     /// Takes what the attempt was missing, and raises the limit for the next.
-    pub(super) fn take_needs(&mut self) -> Vec<RemoteValue> {
+    fn take_needs(&mut self) -> Vec<RemoteValue> {
         self.max_needs = (self.max_needs * 4).min(MAX_NEEDS);
         self.needed_bytes.set(0);
         self.steps.set(0);
@@ -55,32 +76,83 @@ impl<'c> ReadContext<'c> {
         needs
     }
 
-    /// Takes the contents that the attempt needs in the store as a whole.
-    pub(super) fn take_contents(&mut self) -> Vec<ContentId> {
-        self.contents.take()
-    }
-
     /// Starts at the highest limit, because a run of many commands can miss many values at once.
     pub(super) fn expect_many(&mut self) {
-        self.max_needs = MAX_NEEDS;
+        (self.max_needs, self.expects_many) = (MAX_NEEDS, true);
     }
 
-    /// Whether a value has been fetched for this command already.
-    pub(super) fn has(&self, (id, pointer): &RemoteValue) -> bool {
-        self.fetched.get(id).is_some_and(|(known, _)| known == pointer)
+    /// Whether the next attempt may block its thread.
+    pub(super) fn may_wait(&self) -> bool {
+        self.waits.is_some()
     }
 
-    pub(super) fn add(&mut self, (id, pointer): RemoteValue, value: Bytes) {
-        self.fetched.insert(id, (pointer, value));
+    pub(super) fn cache_hits(&self) -> usize {
+        self.cache_hits.get()
+    }
+
+    /// Keeps the fetched values for the run that will apply the same commands.
+    pub(super) fn pin_fetched(self) {
+        self.cache.pin(self.fetched.into_inner());
+    }
+
+    /// Fetches what an attempt was missing, what the next is likely to miss, and `extra`. Returns a missing value that
+    /// was not found, if any.
+    pub(super) async fn fetch_missing(
+        &mut self,
+        fetcher: &Fetcher,
+        mut extra: Vec<RemoteValue>,
+    ) -> Result<Option<RemoteValue>, FetchError> {
+        let (was_cut_short, contents) = (!self.keep_looking(), self.contents.take());
+        let (needs, known) = (self.take_needs(), self.fetched.get_mut().len());
+        let is_poor = !was_cut_short && needs.len() * 2 <= known;
+        self.waits = None;
+        // A plain read collects all of its missing values by itself.
+        if self.expects_many || known > 0 && needs.len() == 1 {
+            extra.extend(self.read_ahead.get_mut().around(&fetcher.store(), &needs)?);
+        }
+        let wanted = self.wanted(&needs, extra);
+        let found = fetcher.fetch_uncached(wanted).await?;
+        self.add(found);
+        let missing = needs.into_iter().find(|(id, pointer)| self.known(id, *pointer).is_none());
+        let missing = missing.or(fetcher.fetch_all(contents).await?);
+        if is_poor && missing.is_none() && fetcher.can_block() {
+            self.poor_attempts += 1;
+            self.waits = Some((Cell::new(4_u32.saturating_pow(self.poor_attempts)), fetcher.clone()));
+        }
+        Ok(missing)
+    }
+
+    /// Suspends the command until a value is here, if the attempt may still wait.
+    fn wait_for(&self, id: &ValueId, pointer: ValuePointer) -> Option<Bytes> {
+        let (left, fetcher) = self.waits.as_ref().filter(|_| !self.has_missing())?;
+        left.set(left.get().checked_sub(1)?);
+        let needs = [(id.clone(), pointer)];
+        let ahead = self.read_ahead.borrow_mut().around(&fetcher.store(), &needs).ok()?;
+        self.add(fetcher.fetch_blocking(self.wanted(&needs, ahead))?);
+        self.known(id, pointer)
+    }
+
+    fn wanted(&self, needs: &[RemoteValue], mut ahead: Vec<RemoteValue>) -> Vec<RemoteValue> {
+        ahead.retain(|(id, pointer)| self.known(id, *pointer).is_none());
+        ahead.extend_from_slice(needs);
+        ahead
+    }
+
+    fn known(&self, id: &ValueId, pointer: ValuePointer) -> Option<Bytes> {
+        self.fetched.borrow().get(id).filter(|(known, _)| *known == pointer).map(|(_, value)| value.clone())
+    }
+
+    fn add(&self, found: Vec<Found>) {
+        let found = found.into_iter().filter_map(|((id, pointer), value)| Some((id, (pointer, value?))));
+        self.fetched.borrow_mut().extend(found);
     }
 }
 
-impl RemoteValues for ReadContext<'_> {
+impl RemoteValues for ReadContext {
     fn value(&self, id: ValueId, pointer: ValuePointer, _next: &Readahead<'_>) -> Outcome<Bytes> {
-        if let Some((_, value)) = self.fetched.get(&id).filter(|(known, _)| *known == pointer) {
-            return Ok(value.clone());
-        }
-        if let Some(value) = self.cache.get(&id, pointer) {
+        let cached = || self.cache.get(&id, pointer).inspect(|_| self.cache_hits.update(|hits| hits + 1));
+        if let Some(value) = self.known(&id, pointer).or_else(cached).or_else(|| self.wait_for(&id, pointer))
+        {
             return Ok(value);
         }
         self.needed_bytes.set(self.needed_bytes.get() + pointer.len);
@@ -113,9 +185,8 @@ mod tests {
 
     #[test]
     fn an_attempt_stops_collecting_misses_at_each_limit() {
-        let cache = ValueCache::new(0);
         let continues = |attempt: usize, misses: usize, len, steps: usize| {
-            let mut context = ReadContext::new(&cache);
+            let mut context = ReadContext::new(Arc::new(ValueCache::new(0)));
             (1..attempt).for_each(|_| drop(context.take_needs()));
             for _ in 0..misses {
                 let id = ValueId { key: Bytes::new(), part: Part::String };

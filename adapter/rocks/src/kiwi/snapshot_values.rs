@@ -79,7 +79,11 @@ impl SnapshotValues {
                     let mut prefetched = self.prefetched.borrow_mut();
                     prefetched.clear();
                     for ((id, pointer), value) in found {
-                        if let Some(value) = value {
+                        if value.is_none() && !self.is_replaced() {
+                            self.losses.note(&id);
+                        }
+                        // A repaired value is in the cache. This scan keeps it from being written to Kiwi.
+                        if let Some(value) = value.or_else(|| self.fetcher.cache().peek(&id, pointer)) {
                             prefetched.insert(id, (pointer, value));
                         }
                     }
@@ -96,13 +100,7 @@ impl SnapshotValues {
                 Err(StorageError::Away(error.to_string()).into())
             }
             Some(error) => Err(StorageError::Lost(error.to_string()).into()),
-            None => {
-                // Values of a replaced generation are legitimately gone from Kiwi.
-                if !self.is_replaced() {
-                    self.losses.note(missing_value_message(id));
-                }
-                Err(StorageError::Lost(missing_value_message(id)).into())
-            }
+            None => Err(StorageError::Lost(missing_value_message(id)).into()),
         }
     }
 }

@@ -17,6 +17,8 @@
 //! | [`introduction`] | answers starting nodes |
 //! | [`report`] | the status of this member and of the others |
 //! | [`cluster_map`] | the leader and the reachable members, for clients |
+//! | [`cluster_access`] | the storage's view of the cluster |
+//! | [`prefetch`] | fetches a write's values on all members before it is proposed |
 //! | [`metrics`] | publishes metrics |
 //! | [`saving`] | takes a snapshot on request |
 //! | [`resignation`] | steps down as leader |
@@ -34,6 +36,7 @@
 mod acknowledgements;
 mod announce;
 mod changes;
+mod cluster_access;
 mod cluster_map;
 mod comparison;
 mod coordinator;
@@ -42,6 +45,7 @@ mod inbound;
 mod introduction;
 mod majority;
 mod metrics;
+mod prefetch;
 mod refusal;
 mod rejoining;
 mod repair;
@@ -156,6 +160,12 @@ impl Member {
     ) -> Boxed<'_, Result<Committed, ProposeError>> {
         if self.elections.is_removed() {
             return Box::pin(std::future::ready(Err(ProposeError::NoCluster)));
+        }
+        if self.replica.adapter.reads_wait() {
+            return Box::pin(async move {
+                prefetch::prefetch(&self.replica, &self.health, &commands, self.clock.now_ms()).await;
+                self.proposer.propose_tracked(commands, late).await
+            });
         }
         Box::pin(self.proposer.propose_tracked(commands, late))
     }

@@ -1,10 +1,12 @@
-//! Answers peers that compare or rebuild their replica. A member in quarantine answers none of them.
+//! Answers peers that compare or rebuild their replica, or prepare a write. A member in quarantine answers none.
 
 use std::sync::Arc;
 
 use adapter::effect_hash::SCHEME;
+use adapter::{Adapter, CommandBuffer};
 use tokio::sync::Notify;
 
+use super::prefetch;
 use super::replica::Replica;
 use crate::health::alarms::{Alarms, Kind};
 use crate::host::spawn_blocking;
@@ -43,6 +45,16 @@ impl Responder {
             }
             Request::Read(reads) => self.read(reads).await,
             Request::Fetch(wanted) => self.snapshot(wanted).await,
+            Request::Prefetch { index, commands, count, now_ms } => {
+                let commands = CommandBuffer::decode(&commands, count).map_err(|error| error.to_string())?;
+                if self.storage.reads_wait()
+                    && self.reads.wait_applied(index, prefetch::MAX_LAG).await
+                    && let Some(fetching) = self.storage.prefetch(&commands, now_ms).await
+                {
+                    fetching.await;
+                }
+                Ok(Vec::new().into())
+            }
         }
     }
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use adapter::Adapter;
+use adapter::{Adapter, MemberIdentity};
 use conf::{ClusterConfig, Live};
 use openraft::SnapshotPolicy;
 
+use super::cluster_access::Access;
 use super::wiring::Components;
 use super::{Member, spawn};
 use crate::backup::Backups;
@@ -138,6 +139,8 @@ impl Member {
         server.open(Arc::clone(&member) as Arc<dyn Inbound>);
         member.spawn_tasks(serving, matched);
         member.spawn_checks();
+        let own = MemberIdentity { node: id, directory: Some(member.replica.log.data().0) };
+        member.replica.adapter.join(Arc::new(Access { own, replica: Arc::downgrade(&member.replica) }));
         member.tasks().push(spawn(rebuilder.run()));
         if config.cluster.size > 0 {
             let leadership = member.replica.leadership.clone();

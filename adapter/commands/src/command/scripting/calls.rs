@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::acl::{Called, Denied, User};
 use crate::command::Spec;
+use crate::command::dry_run;
 
 /// Once a run has recorded this many argument bytes for `MONITOR`, further calls are only counted.
 const MAX_MONITOR_BYTES: usize = 8 << 20;
@@ -118,7 +119,7 @@ impl Calls {
 
     /// Starts recording a run. Returns `None` if another process proposed it or there is no observer.
     pub(super) fn of_run(origin: u64) -> Option<Self> {
-        if (origin ^ *PROCESS) >> 32 != 0 {
+        if (origin ^ *PROCESS) >> 32 != 0 || dry_run::is_active() {
             return None;
         }
         let client = origin & u64::from(u32::MAX);

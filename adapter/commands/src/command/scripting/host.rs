@@ -329,6 +329,9 @@ impl Host for Commands<'_, '_> {
     }
 
     fn log(&mut self, level: LogLevel, text: &[u8]) {
+        if self.is_pending || command::dry_run::is_active() {
+            return;
+        }
         let text = String::from_utf8_lossy(text);
         match level {
             LogLevel::Debug => tracing::debug!(target: "script", "{text}"),

@@ -1,10 +1,12 @@
 //! Finds the pointers to remote values, and restores fetched values inline.
 
 use adapter_api::error::{Outcome, StorageError};
-use adapter_api::keyspace::Direction;
+use adapter_api::keyspace::{Direction, Kind};
 use bytes::Bytes;
-use rocksdb::Snapshot;
+use rocksdb::{Snapshot, WriteBatch};
 
+use super::dirty_log::{DirtyParts, DirtySet};
+use super::placement::Placement;
 use crate::embedded::db::key_range::{KeyRange, lower_bound};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, split_meta_key, version_start};
 use crate::embedded::db::store::Store;
@@ -90,6 +92,50 @@ impl Store {
         let mut found = Search::new(ROUND_VALUES, ROUND_BYTES, usize::MAX);
         self.search(&self.snapshot()?.0, content, after, &mut found)?;
         Ok(found.entries)
+    }
+
+    /// All remote values of a key of any type, one fetch round at a time.
+    pub(crate) fn remote_pages(
+        &self,
+        key: &[u8],
+    ) -> impl Iterator<Item = Result<Vec<RemoteValue>, StorageError>> {
+        let mut after = None::<Vec<u8>>;
+        let mut next = move || {
+            let Some((content, _)) = self.content_of(key).map_err(storage_error)? else {
+                if after.replace(Vec::new()).is_some() {
+                    return Ok(Vec::new());
+                }
+                self.lock_and_drain()?;
+                return self.first_remote_values(&[key.to_vec()], 1, u64::MAX);
+            };
+            let entries = self.remote_values_in(&content, after.as_deref().filter(|at| content.holds(at)))?;
+            after = entries.last().map(|last| last.at.clone());
+            Ok(entries.into_iter().map(|entry| entry.need).collect())
+        };
+        std::iter::from_fn(move || Some(next()).filter(|page| !page.as_ref().is_ok_and(Vec::is_empty)))
+    }
+
+    /// The position of the first element, if the key is a list.
+    pub(crate) fn list_head(&self, key: &[u8]) -> Outcome<u64> {
+        let decode = |bytes: &[u8]| Record::decode(bytes).map(|(record, _)| record.head);
+        self.get(None, Family::Meta, &meta_key(key), decode)?.unwrap_or(Ok(0))
+    }
+
+    /// Queues a key to be replaced as a whole on the remote storage. Returns false if it still has a remote value. The
+    /// caller must exclude runs.
+    pub(crate) fn flush_again(&self, key: &[u8]) -> Result<bool, StorageError> {
+        if self.remote_pages(key).next().transpose()?.is_some() {
+            return Ok(false);
+        }
+        // No content has version 0, so the next flush deletes whatever is there first.
+        let unknown =
+            Placement { version: 0, kind: Kind::String, head: 0, len: 0, upto: None, pending_op: None };
+        let dirty = DirtySet { cleared: false, keys: [(key.to_vec(), DirtyParts::new())].into() };
+        let commits = self.lock_commits();
+        self.drain_buffer(&commits)?;
+        self.write_tracked(WriteBatch::default(), dirty)?;
+        self.set_placements(&[(key.to_vec(), Some(unknown))])?;
+        Ok(true)
     }
 
     /// The remote values among a key's next `places` rows. It ignores buffered changes, so it is only for read-ahead.

@@ -60,6 +60,11 @@ impl ContentId {
         Record::values(self.kind)
     }
 
+    /// Whether a row key belongs to this content.
+    pub(crate) fn holds(&self, row: &[u8]) -> bool {
+        self.family().and_then(|family| family.version_of(row)) == Some(self.version)
+    }
+
     /// The id of the value under a row key.
     pub(crate) fn at(&self, stored: &[u8]) -> Outcome<ValueId> {
         let part = match self.kind {

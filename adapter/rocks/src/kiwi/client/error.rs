@@ -23,6 +23,11 @@ pub(crate) enum RequestError {
 }
 
 impl RequestError {
+    /// Whether the key has another type. Kiwi prefixes that error code with `ERR` for most commands.
+    pub(crate) fn is_wrong_type(&self) -> bool {
+        matches!(self, Self::Refused { error, .. } if error.contains("WRONGTYPE"))
+    }
+
     /// Whether the request may still take effect.
     pub(crate) const fn is_unsettled(&self) -> bool {
         matches!(self, Self::NoAnswer { .. } | Self::Refused { .. })

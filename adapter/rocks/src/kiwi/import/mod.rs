@@ -89,7 +89,7 @@ impl ImportSource for KiwiImport {
             return Err(ImportError::Unreachable("it has not been inspected yet".to_owned()));
         }
         let address = self.client.address();
-        match ownership::read(&self.client, &state).await? {
+        match ownership::read(&self.client, &state).await?.0 {
             Ownership::Unmarked(_) | Ownership::Adopted(_) => {}
             Ownership::Empty => {
                 return Err(ImportError::NothingToImport(format!(
@@ -120,7 +120,7 @@ impl ImportSource for KiwiImport {
 
     async fn hand_over(&self) -> Result<(), ImportError> {
         let state = self.index.store().worker_state()?;
-        let found = ownership::read(&self.client, &state).await?;
+        let (found, _) = ownership::read(&self.client, &state).await?;
         if matches!(found, Ownership::Unmarked(_)) {
             self.index.flush().await?;
             self.request_refill()?;

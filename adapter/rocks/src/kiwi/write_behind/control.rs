@@ -1,8 +1,10 @@
 //! Coordination between the adapter and the write-behind worker.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use adapter_api::ClusterAccess;
 
 use super::detach::DetachRequest;
 
@@ -17,11 +19,23 @@ pub(crate) struct Control {
     pub(crate) busy: AtomicBool,
     /// Held while the index is changed by a run or replaced by a snapshot.
     pub(crate) writer: tokio::sync::Mutex<()>,
+    /// The keys that were repaired after a change on Kiwi.
+    pub(crate) repaired_keys: AtomicU64,
+    cluster: Mutex<Option<Arc<dyn ClusterAccess>>>,
     paused_until: Mutex<Option<Instant>>,
     detach: Mutex<Option<DetachRequest>>,
 }
 
 impl Control {
+    /// The cluster, once this node is a member.
+    pub(super) fn cluster(&self) -> Option<Arc<dyn ClusterAccess>> {
+        self.cluster.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn join(&self, cluster: Arc<dyn ClusterAccess>) {
+        *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = Some(cluster);
+    }
+
     /// How long flushing is still paused because an earlier request may yet take effect.
     pub(crate) fn paused_for(&self) -> Option<Duration> {
         let until = (*self.paused_until())?;

@@ -188,7 +188,7 @@ impl Worker {
         let require = |((id, _), value): (RemoteValue, Option<Bytes>)| match value {
             Some(value) => Ok((id, value)),
             None => {
-                self.losses.note(missing_value_message(&id));
+                self.losses.note(&id);
                 Err(StorageError::Lost(missing_value_message(&id)))
             }
         };

@@ -12,22 +12,23 @@ use tokio::sync::{Notify, watch};
 use super::cooldown::Cooldowns;
 use super::error::FlushError;
 use super::flush::{Cooling, Session};
-use super::restore::{RestorePass, has_evicted_values};
+use super::restore::RestorePass;
 use super::{Control, InlineLimits};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::store::Store;
-use crate::embedded::offload::worker_state::{Refill, WorkerState};
+use crate::embedded::offload::worker_state::WorkerState;
 use crate::kiwi::client::{Client, RequestError};
 use crate::kiwi::compatibility;
 use crate::kiwi::connection_state::{ConnectionState, LossReport};
 use crate::kiwi::fetcher::Fetcher;
 use crate::kiwi::list_locks::ListLocks;
-use crate::kiwi::ownership::{self, Ownership};
 use crate::kiwi::snapshot_gate::SnapshotGate;
 use crate::kiwi::value_cache::ValueCache;
 
 /// The first and the longest delay before reconnecting.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+/// A connection that has lasted this long resets the delay.
+const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// How often a closed snapshot gate is checked.
 const GATE_CHECK: Duration = Duration::from_millis(50);
 /// How often ownership is verified while idle.
@@ -65,6 +66,7 @@ impl Worker {
             self.control.pause(Some(self.settle_time));
         }
         while !self.is_stopping() {
+            let began = Instant::now();
             let Err(error) = self.connect_and_flush() else { return };
             match &error {
                 // Kiwi can still be read. Requests of the interrupted flush have all been answered.
@@ -89,14 +91,13 @@ impl Worker {
                 }
                 _ => {}
             }
+            if began.elapsed() >= STABLE_AFTER {
+                backoff = BACKOFF;
+            }
             self.report(&error);
             self.fail_detach(&error.to_string());
             self.client.reset();
-            if self.connection.borrow().trouble().is_some() {
-                self.sleep(backoff.next_delay());
-            } else {
-                backoff = BACKOFF;
-            }
+            self.sleep(backoff.next_delay());
         }
     }
 
@@ -149,11 +150,10 @@ impl Worker {
             if self.is_stopping() {
                 return Ok(self.record_settled(&store)?);
             }
-            if let Some(reason) = self.losses.take() {
-                return Err(self.record_loss(&store, reason));
-            }
+            self.repair_reported(&store)?;
             if verified_at.elapsed() >= IDLE_CHECK {
                 self.verify_ownership()?;
+                self.cache.unpin_expired();
                 verified_at = Instant::now();
             }
             if let Some(pass) = restoring.take() {
@@ -218,72 +218,5 @@ impl Worker {
             store.set_worker_state(&WorkerState { in_flight: false, ..state })?;
         }
         Ok(())
-    }
-
-    /// Verifies that Kiwi is this node's and has lost nothing. True if it holds adopted data that is to be taken over.
-    fn verify_ownership(&self) -> Result<bool, FlushError> {
-        let store = self.index.store();
-        let mut state = store.worker_state()?;
-        if state.extra.is_detached {
-            return Err(self.detached(&store));
-        }
-        if state.owner == 0 {
-            state.owner = rand::random();
-            store.set_worker_state(&state)?;
-        }
-        self.runtime.block_on(compatibility::refuse_raft_mode(&self.client))?;
-        let will_be_emptied = state.awaits_refill();
-        let found =
-            self.runtime.block_on(ownership::read(&self.client, &state)).map_err(FlushError::Check)?;
-        let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted(_) | Ownership::HalfAdopted);
-        match found {
-            Ownership::Foreign(reason) | Ownership::Unmarked(reason) => {
-                return Err(self.refuse(&store, will_be_emptied, reason));
-            }
-            Ownership::Empty if will_be_emptied => {
-                self.runtime.block_on(ownership::claim(&self.client, &state))?;
-            }
-            _ if will_be_emptied => {}
-            Ownership::HalfAdopted => {
-                self.runtime.block_on(ownership::clear_adopted(&self.client))?;
-                return self.verify_ownership();
-            }
-            Ownership::Ahead(reason) | Ownership::Adopted(reason) => return Err(FlushError::Refused(reason)),
-            Ownership::Behind(reason) => return Err(self.record_loss(&store, reason)),
-            Ownership::Ours | Ownership::Empty if state.lost => {
-                return Err(self.record_loss(&store, self.emptied_reason()));
-            }
-            Ownership::Ours => {}
-            Ownership::Empty if state.sequence > 0 => {
-                return Err(self.record_loss(&store, self.emptied_reason()));
-            }
-            Ownership::Empty => self.runtime.block_on(ownership::set(&self.client, &state))?,
-        }
-        store.set_tracking(true)?;
-        Ok(is_adopted)
-    }
-
-    pub(super) fn emptied_reason(&self) -> String {
-        format!("{} was emptied, or no longer holds this node's data", self.client.address())
-    }
-
-    /// Records durably that Kiwi has lost data, until a snapshot is installed. A standalone node refills it instead.
-    pub(super) fn record_loss(&self, store: &Store, reason: String) -> FlushError {
-        let lost = store.worker_state().and_then(|state| {
-            let next = if self.is_standalone && (state.extra.has_all_values || !has_evicted_values(store)?) {
-                WorkerState { lost: false, refill: Some(Refill::default()), ..state.clone() }
-            } else {
-                WorkerState { lost: true, ..state.clone() }
-            };
-            if next == state { Ok(()) } else { store.set_worker_state(&next) }
-        });
-        lost.map_or_else(FlushError::from, |()| FlushError::Lost(reason))
-    }
-
-    /// Returns a `Refused` error. If a refill is pending anyway, disables the dirty log so that it does not grow until
-    /// an operator intervenes.
-    pub(super) fn refuse(&self, store: &Store, will_be_emptied: bool, reason: String) -> FlushError {
-        let noted = if will_be_emptied { store.set_tracking(false) } else { Ok(()) };
-        noted.map_or_else(FlushError::from, |()| FlushError::Refused(reason))
     }
 }

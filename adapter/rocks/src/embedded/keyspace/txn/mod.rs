@@ -20,18 +20,20 @@ use std::collections::btree_map::Entry;
 use std::sync::LazyLock;
 
 use adapter_api::Position;
-use adapter_api::error::{Outcome, StorageError};
+use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::events::EventBuffer;
 use adapter_api::keyspace::{Following, Order};
 use adapter_api::reserved::ADOPTION;
 use mark::Savepoint;
 use readahead::Readahead;
+use rocksdb::Snapshot;
 use rocksdb::WriteBatch;
 use speculative::{Speculated, Speculation};
 
 use crate::embedded::db::row::RowKey;
 use crate::embedded::db::rows::{AllEffects, Effect, Layers, RangeDeletion};
 use crate::embedded::db::schema::{Family, KeyBuf, Record, meta_key, version_start};
+use crate::embedded::db::state::STATE_KEY;
 use crate::embedded::db::state::{STAGED_KEY, State};
 use crate::embedded::db::store::Store;
 use crate::embedded::error::damaged;
@@ -88,6 +90,8 @@ pub(crate) struct Overlay<'s> {
     pub(crate) speculated: Vec<(usize, Speculated)>,
     /// Set if this run is speculative.
     speculation: Option<Speculation<'s>>,
+    /// The snapshot that a dry run reads. Such a run never writes to the store.
+    dry_run: Option<&'s Snapshot<'s>>,
     readahead: Readahead,
     /// The key that owns each changed version, for the dirty log.
     owners: BTreeMap<u64, Vec<u8>>,
@@ -138,6 +142,7 @@ impl<'s> Overlay<'s> {
             offered: StagedArguments::default(),
             speculated: Vec::new(),
             speculation: None,
+            dry_run: None,
             readahead: Readahead::default(),
             owners: BTreeMap::new(),
             touched: Vec::new(),
@@ -317,8 +322,11 @@ impl<'s> Overlay<'s> {
         if self.bytes < self.spill_bytes || self.cleared { Ok(()) } else { self.spill_now() }
     }
 
-    /// Fails if a speculative run may write no more to the store.
+    /// Fails in a dry run, and if a speculative run may write no more to the store.
     fn may_spill(&self) -> Outcome<()> {
+        if self.dry_run.is_some() {
+            return Err(Stop::Pending);
+        }
         self.speculation.as_ref().map_or(Ok(()), |speculation| speculation.check(&self.state))
     }
 
@@ -368,6 +376,20 @@ impl<'s> Txn<'s> {
             Overlay::new(store, remote, Spill::NewVersions, store.state(), store.layers()),
             store.now_ms(),
         )
+    }
+
+    /// Begins a run on a snapshot, beside the real runs. It must be dropped, not committed.
+    pub(crate) fn dry_run(
+        store: &'s Store,
+        snapshot: &'s Snapshot<'s>,
+        remote: &'s dyn RemoteValues,
+    ) -> Outcome<Self> {
+        let state = store.get(Some(snapshot), Family::State, STATE_KEY, State::decode)?.flatten();
+        let state = state.ok_or_else(|| damaged("the state record"))?;
+        let mut overlay = Overlay::new(store, Some(remote), Spill::NewVersions, state, Layers::default());
+        overlay.dry_run = Some(snapshot);
+        overlay.revision = overlay.state.applied.position.index + 1;
+        Ok(Self::over(overlay, store.now_ms()))
     }
 
     /// Starts a bulk load into a store that has no readers yet. The clock starts at 0.

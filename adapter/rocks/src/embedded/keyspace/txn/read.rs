@@ -45,7 +45,7 @@ impl Overlay<'_> {
         }
         let snapshot = match &self.speculation {
             Some(speculation) => speculation.snapshot_of(scan.family, &scan.range.lower)?,
-            None => None,
+            None => self.dry_run,
         };
         self.store.scan(scan, pending.chain(self.layers.of(scan.family)), ScanBase::Stored(snapshot), visit)
     }
@@ -70,6 +70,9 @@ impl Reader for Overlay<'_> {
         }
         if let Some(speculation) = &self.speculation {
             return speculation.get(self.store, family, key, decode);
+        }
+        if self.dry_run.is_some() {
+            return self.store.get(self.dry_run, family, key, decode);
         }
         if let Some(value) = self.readahead.get(family, &row) {
             return Ok(Some(decode(value)));

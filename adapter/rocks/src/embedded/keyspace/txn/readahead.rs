@@ -43,7 +43,7 @@ impl Overlay<'_> {
         ahead.pops += 1;
         let past_end = list.head + list.len;
         let next = if end == End::Head { list.head } else { past_end - 1 };
-        let is_committed = version < self.new_from && self.speculation.is_none();
+        let is_committed = version < self.new_from && self.speculation.is_none() && self.dry_run.is_none();
         if ahead.pops < STREAK || ahead.places.contains(&next) || !is_committed {
             return Ok(());
         }

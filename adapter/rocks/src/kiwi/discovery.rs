@@ -1,0 +1,192 @@
+//! Fetches the values of a write before it is proposed, so that applying it does not wait for Kiwi.
+//!
+//! The commands get a *dry run* on a snapshot of the index. It reveals the values that they read, including those of
+//! keys that a script computes. Only their own client waits. The result is a hint: if the data changes before the entry
+//! is applied, the real run fetches what it still lacks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use adapter_api::error::Outcome;
+use adapter_api::{Batch, CommandBuffer, Speculating, blocking, slow_reads, version};
+use adapter_commands::command::{self, Group, attribution, revision, scripting};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::fetcher::Fetcher;
+use super::read_ahead;
+use super::read_context::ReadContext;
+use crate::embedded::keyspace::txn::Txn;
+use crate::embedded::offload::remote::RemoteValues;
+
+/// Fewer values than this are fetched in one short round at apply time, together with those of other clients.
+const MANY_VALUES: usize = 64;
+/// After a dry run that misses nothing, the same script or command gets none for this multiple of its duration.
+const REST_FACTOR: u32 = 20;
+/// The number of buckets by which scripts and commands rest.
+const BUCKETS: usize = 1024;
+/// A dry run sees all commits that are older than this. Writing the buffer for each one would slow down apply.
+const MAX_STALENESS: Duration = Duration::from_millis(10);
+/// The limit on dry runs of one write, whose values may keep changing.
+const MAX_ATTEMPTS: u32 = 32;
+/// Larger writes get no dry run: they would be copied, and sent to every peer twice.
+const MAX_COMMAND_BYTES: usize = 2 << 20;
+/// Commands of strings, hashes and lists that read no value, at least without options.
+const BLIND_WRITES: [&str; 10] =
+    ["set", "setex", "psetex", "setnx", "mset", "hset", "hmset", "hdel", "lpush", "rpush"];
+
+/// Decides which writes get a dry run, and runs it.
+pub(super) struct Discovery {
+    fetcher: Fetcher,
+    /// The origin of the times below, which are in microseconds.
+    started: Instant,
+    rests_until: Vec<AtomicU64>,
+    fresh_until: AtomicU64,
+}
+
+impl Discovery {
+    pub(super) fn new(fetcher: Fetcher) -> Arc<Self> {
+        let rests_until = (0..BUCKETS).map(|_| AtomicU64::new(0)).collect();
+        Arc::new(Self { fetcher, started: Instant::now(), rests_until, fresh_until: AtomicU64::new(0) })
+    }
+
+    /// Makes the first dry run, which does not wait for Kiwi, and returns the remaining work.
+    pub(super) async fn start(
+        self: &Arc<Self>,
+        commands: &CommandBuffer,
+        now_ms: u64,
+    ) -> Option<Speculating> {
+        let rests_until = &self.rests_until[signature(commands)? as usize % BUCKETS];
+        if self.after(Duration::ZERO) < rests_until.load(Relaxed) || !self.fetcher.is_usable() {
+            return None;
+        }
+        let batch = Batch::new(now_ms, 0, [commands]).at_version(version::CURRENT);
+        let (mut context, began) = (ReadContext::of(&self.fetcher), Instant::now());
+        context.expect_many();
+        // A write does not queue behind slow reads for a hint.
+        let first =
+            slow_reads::try_read(|attempt| attempt.run_slowly(|| self.dry_run(&batch, &context).ok()));
+        first.flatten()?;
+        if !context.has_missing() {
+            rests_until.store(self.after(began.elapsed() * REST_FACTOR), Relaxed);
+            // Reads fill only one node's cache, so the peers may lack these values.
+            if context.cache_hits() < MANY_VALUES {
+                return None;
+            }
+        }
+        let discovery = Arc::clone(self);
+        Some(Box::pin(async move {
+            discovery.fetcher.unless_hung(discovery.fetch(&batch, &mut context)).await;
+            context.pin_fetched();
+        }))
+    }
+
+    /// Alternates between fetching and dry runs until nothing is missing. The real run reports any failure.
+    async fn fetch(&self, batch: &Batch, context: &mut ReadContext) -> Option<()> {
+        for attempt in 1..MAX_ATTEMPTS {
+            if !context.has_missing() {
+                break;
+            }
+            let named = if attempt == 2 { std::slice::from_ref(batch) } else { &[] };
+            let named = read_ahead::named_in(&self.fetcher.store(), named).ok()?;
+            if context.fetch_missing(&self.fetcher, named).await.ok()?.is_some() {
+                break;
+            }
+            let _permit = self.fetcher.permit_to_wait().await;
+            blocking(|| self.dry_run(batch, context)).ok()?;
+        }
+        Some(())
+    }
+
+    fn dry_run(&self, batch: &Batch, context: &ReadContext) -> Outcome<()> {
+        let store = self.fetcher.store();
+        if store.has_buffered() && self.after(Duration::ZERO) >= self.fresh_until.load(Relaxed) {
+            store.lock_and_drain()?;
+            self.fresh_until.store(self.after(MAX_STALENESS), Relaxed);
+        }
+        let snapshot = store.raw_snapshot();
+        let mut txn = Txn::dry_run(&store, &snapshot, context)?;
+        txn.advance(batch.now_ms());
+        Ok(command::dry_run(&mut txn, batch, || context.keep_looking())?)
+    }
+
+    fn after(&self, delay: Duration) -> u64 {
+        (self.started.elapsed() + delay).as_micros() as u64
+    }
+}
+
+/// A hash of the script or command for which a write deserves a dry run, if there is one.
+fn signature(commands: &CommandBuffer) -> Option<u64> {
+    if commands.bytes().len() > MAX_COMMAND_BYTES {
+        return None;
+    }
+    let (mut commands, mut args, mut values) = (commands.commands(), Vec::new(), 0);
+    while let Ok(true) = commands.next_into(&mut args) {
+        let Some((more, name)) = estimate(attribution::called(&args)) else { continue };
+        values += more;
+        if values >= MANY_VALUES {
+            return Some(xxh3_64(name));
+        }
+    }
+    None
+}
+
+/// About how many values a call may read, and the argument that identifies its kind.
+fn estimate<'a>(args: &[&'a [u8]]) -> Option<(usize, &'a [u8])> {
+    let spec = command::resolve(args).ok()?;
+    let values = match spec.name {
+        scripting::SCRIPT => return estimate(args.get(2..)?),
+        name if scripting::is_run(name) || scripting::is_reading_run(name) => {
+            return Some((MANY_VALUES, args.get(1)?));
+        }
+        revision::EXEC
+        | "sort"
+        | "sort_ro"
+        | "lrem"
+        | "linsert"
+        | "lpos"
+        | "lrange"
+        | "hgetall"
+        | "hvals" => MANY_VALUES,
+        name if BLIND_WRITES.contains(&name) => return None,
+        name if name.starts_with("raft.") => return estimate(command::nested_call(spec, args).ok()??.1),
+        _ if matches!(
+            spec.group,
+            Group::String | Group::Hash | Group::List | Group::Bitmap | Group::HyperLogLog
+        ) =>
+        {
+            args.len() / 2
+        }
+        _ => return None,
+    };
+    Some((values, spec.name.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::embedded::tests::around;
+
+    fn signature_of(line: &str, times: usize) -> Option<u64> {
+        let (mut commands, args) =
+            (CommandBuffer::default(), line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        (0..times).for_each(|_| commands.push(&args));
+        signature(&commands)
+    }
+
+    #[test]
+    fn only_writes_that_may_read_many_values_get_a_dry_run() {
+        assert_eq!(
+            around(MANY_VALUES).map(|times| signature_of("APPEND k v", times).is_some()),
+            [false, true, true]
+        );
+        for line in ["SET k v", "ZADD k 1 m", "DEL k", "RAFT.IF k 1 SET k v", "nonsense"] {
+            assert_eq!(signature_of(line, 1000), None, "{line}");
+        }
+        for line in ["SORT k", "raft.script 0 EVAL s 0", "RAFT.IF k 1 LREM k 0 v"] {
+            assert!(signature_of(line, 1).is_some(), "{line}");
+        }
+        assert_ne!(signature_of("EVAL one 0", 1), signature_of("EVAL other 0", 1));
+        assert_eq!(signature_of("SORT k", MAX_COMMAND_BYTES / 4), None);
+    }
+}

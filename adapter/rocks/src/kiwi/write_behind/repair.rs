@@ -1,0 +1,120 @@
+//! Repairs a key that was changed or deleted on Kiwi behind the sidecar.
+//!
+//! All values of the key are brought back into the index: from Kiwi, the cache or a peer. A pointer holds its value's
+//! hash, so a peer at any log position may supply it. The key is then flushed as a whole. If no one has a value any more,
+//! the node is rebuilt from its snapshot and log.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
+
+use adapter_api::error::{StorageError, storage_error};
+use adapter_api::{ReadCall, Reply};
+use bytes::Bytes;
+
+use super::Worker;
+use super::error::FlushError;
+use crate::embedded::db::names::split_name;
+use crate::embedded::db::schema::CHUNK;
+use crate::embedded::db::store::Store;
+use crate::embedded::offload::remote::{Part, RemoteValue};
+use crate::embedded::offload::value_ref::ValuePointer;
+use crate::kiwi::connection_state::{MAX_REPAIRS, missing_value_message};
+
+/// Passes over a key. Concurrent writes can hide a value from one pass, or store a pointer again.
+const PASSES: usize = 3;
+
+impl Worker {
+    /// Repairs the keys that readers have reported.
+    pub(super) fn repair_reported(&self, store: &Store) -> Result<(), FlushError> {
+        let (keys, mut damaged) = (self.losses.take(), Vec::new());
+        // A pending clear has deleted the keys.
+        if keys.is_empty() || store.dirty_log().is_some_and(|log| log.queue().is_cleared()) {
+            return Ok(());
+        }
+        for key in keys {
+            damaged.extend(self.first_lost(store, &key)?);
+        }
+        for (id, _) in &damaged {
+            if damaged.len() > MAX_REPAIRS || !self.repair(store, &id.key)? {
+                return Err(self.record_loss(store, missing_value_message(id)));
+            }
+            self.control.repaired_keys.fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(key = %id.key.escape_ascii(), "repaired a key that was changed or deleted on Kiwi");
+        }
+        Ok(())
+    }
+
+    /// A value of the key that Kiwi should have and does not. This thread is the only one that writes to Kiwi.
+    fn first_lost(&self, store: &Store, key: &[u8]) -> Result<Option<RemoteValue>, StorageError> {
+        for needs in store.remote_pages(key) {
+            let found = self.runtime.block_on(self.fetcher.fetch(needs?))?;
+            if let Some((need, _)) = found.into_iter().find(|(_, value)| value.is_none()) {
+                return Ok(Some(need));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns whether all values of the key are in the index, and the key is queued for a flush.
+    fn repair(&self, store: &Store, key: &[u8]) -> Result<bool, StorageError> {
+        for _ in 0..PASSES {
+            for needs in store.remote_pages(key) {
+                let values = self.recover(store, key, needs?)?;
+                self.index.between_runs(|| store.restore(&values))?;
+                self.cache
+                    .pin(values.into_iter().map(|((id, pointer), value)| (id, (pointer, value))).collect());
+            }
+            if self.index.between_runs(|| store.flush_again(key))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Those of the values that the cache, Kiwi or a peer has.
+    fn recover(
+        &self,
+        store: &Store,
+        key: &[u8],
+        needs: Vec<RemoteValue>,
+    ) -> Result<Vec<(RemoteValue, Bytes)>, StorageError> {
+        let found = self.runtime.block_on(self.fetcher.fetch_uncached(needs))?;
+        let head = store.list_head(key).map_err(storage_error)?;
+        let (id, client_key) = split_name(key);
+        let database = store.state().databases.number(id);
+        let lost = found.iter().filter(|(_, value)| value.is_none());
+        let calls: Vec<_> =
+            lost.filter_map(|(need, _)| Some(read_of(database?, client_key, head, need))).collect();
+        let mut offered = HashMap::new();
+        if let Some(cluster) = self.control.cluster().filter(|_| !calls.is_empty()) {
+            for reply in self.runtime.block_on(cluster.read_from_peers(calls)).into_iter().flatten() {
+                if let Reply::Bulk(value) = reply {
+                    offered.insert(ValuePointer::of(&value), value);
+                }
+            }
+        }
+        let complete = |(need, value): (RemoteValue, Option<Bytes>)| {
+            value.or_else(|| offered.get(&need.1).cloned()).map(|value| (need, value))
+        };
+        Ok(found.into_iter().filter_map(complete).collect())
+    }
+}
+
+/// The command that returns one value. `head` is the position of a list's first element.
+fn read_of(database: u8, key: &[u8], head: u64, (id, pointer): &RemoteValue) -> ReadCall {
+    let (key, text) = (Bytes::copy_from_slice(key), |number: u64| Bytes::from(number.to_string()));
+    let args = match &id.part {
+        Part::String => vec!["get".into(), key],
+        Part::Field(_, field) => vec!["hget".into(), key, field.clone()],
+        Part::Element(_, place) => vec!["lindex".into(), key, text(place.saturating_sub(head))],
+        Part::Piece(_, number) => {
+            vec![
+                "getrange".into(),
+                key,
+                text(number * CHUNK),
+                text((number * CHUNK + pointer.len).saturating_sub(1)),
+            ]
+        }
+    };
+    ReadCall { database, args }
+}
