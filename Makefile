@@ -150,7 +150,7 @@ lint: python node
 	cargo fmt --all --check
 	shellcheck scripts/check-walkthroughs scripts/install-servers scripts/run-tests scripts/test-env
 	$(PYTHON_ENV)/bin/lychee --offline --include-fragments --no-progress --extensions md .
-	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues tests/tests/interop/commands tests/apps/redis_py_json.py
+	$(PYTHON_ENV)/bin/ruff check --no-cache tests/apps/queues tests/tests/interop/commands tests/tests/interop/vector_sets tests/apps/redis_py_json.py
 	cd tests/apps && NODE_PATH=$(NODE_ENV_DIR)/node_modules $(NODE_ENV_DIR)/node_modules/.bin/eslint queues node_redis_json.cjs
 	rubocop --lint --disable-pending-cops --cache false tests/apps/queues
 	$(CARGO) clippy --profile bench --locked --workspace --all-targets -- --deny warnings

@@ -1,4 +1,4 @@
-//! Kiwi's minimal INFO and CONFIG replies, and VCARD, which distinguishes its standalone mode from its Raft mode.
+//! Kiwi's minimal INFO and CONFIG replies.
 
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -15,14 +15,12 @@ const PORT: u16 = 7379;
 
 static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// The reply to INFO, CONFIG and VCARD.
+/// The reply to INFO and CONFIG.
 pub(crate) fn answer(settings: &Settings, args: &[&[u8]]) -> Option<Outcome<Reply>> {
     LazyLock::force(&STARTED);
     match args[0].to_ascii_lowercase().as_slice() {
         b"info" => Some(Ok(Reply::bulk(info(settings, args.len() > 1).as_bytes()))),
         b"config" => Some(config(settings, &args[1..])),
-        // The stand-in stores no vectors. Kiwi in Raft mode returns an error here.
-        b"vcard" if args.len() == 2 => Some(Ok(Reply::Integer(0))),
         _ => None,
     }
 }

@@ -24,6 +24,7 @@ const COMMANDS: &[&str] = &[
     "zadd", "zcard", "zcount", "zincrby", "zinterstore", "zlexcount", "zmscore", "zrange", "zrangebylex",
     "zrangebyscore", "zrank", "zrem", "zremrangebylex", "zremrangebyrank", "zremrangebyscore", "zrevrange",
     "zrevrangebyscore", "zrevrank", "zscan", "zscore", "zunionstore",
+    "vadd", "vcard", "vdim", "vemb", "vinfo", "vismember", "vrem", "vsim",
 ];
 
 /// Commands that lack their Redis options, with their exact arity including the name.

@@ -37,12 +37,18 @@ pub struct Encoded {
     bytes: Bytes,
     /// Where the commands for field deadlines begin, and their numbers of arguments.
     field_commands: Vec<(usize, usize)>,
+    has_vector_sets: bool,
 }
 
 impl Encoded {
     /// The commands for Redis 7.4, Valkey 9 and later versions.
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
+    }
+
+    /// Whether a command writes to a vector set.
+    pub fn has_vector_sets(&self) -> bool {
+        self.has_vector_sets
     }
 
     /// How many commands set or clear a field's deadline.
@@ -81,6 +87,7 @@ pub struct Effects {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
+    has_vector_sets: bool,
     database: Option<u8>,
     needs_multi: bool,
     gap: Option<Gap>,
@@ -198,6 +205,7 @@ impl Effects {
         self.field_commands.extend(other.field_commands.iter().map(|(start, count)| (start + shift, *count)));
         self.bytes.append(&mut other.bytes);
         self.state.database = other.state.database;
+        self.state.has_vector_sets |= other.state.has_vector_sets;
     }
 
     /// Ends the transaction, if a command has begun one.
@@ -211,6 +219,11 @@ impl Effects {
     pub(crate) fn mark(&mut self) {
         self.close();
         self.marked = (self.bytes.len(), self.field_commands.len(), self.state);
+    }
+
+    /// Notes that a command writes to a vector set, which not every replica supports.
+    pub fn note_vector_set(&mut self) {
+        self.state.has_vector_sets = true;
     }
 
     /// Rolls back to the savepoint set by `mark`.
@@ -227,7 +240,11 @@ impl Effects {
         self.close();
         // Queues are limited by length, so they must not hold spare capacity.
         self.bytes.shrink_to_fit();
-        let encoded = Encoded { bytes: self.bytes.into(), field_commands: self.field_commands };
+        let encoded = Encoded {
+            bytes: self.bytes.into(),
+            field_commands: self.field_commands,
+            has_vector_sets: self.state.has_vector_sets,
+        };
         self.state.gap.map_or(Ok(encoded), Err)
     }
 

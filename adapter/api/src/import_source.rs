@@ -12,7 +12,7 @@ use crate::error::StorageError;
 /// Existing data in a storage that a new cluster can adopt.
 #[async_trait]
 pub trait ImportSource: Send + Sync {
-    /// Checks that the storage has data and that no node owns it. From then on, this node need not track individual
+    /// Checks that the storage has adoptable data that no node owns. From then on, this node need not track individual
     /// changes for the storage, which is fully rewritten whether or not the import succeeds.
     async fn prepare(&self) -> Result<(), ImportError>;
 
@@ -20,9 +20,25 @@ pub trait ImportSource: Send + Sync {
     /// order. Returns the number of keys.
     async fn read(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError>;
 
+    /// Reads all data as [`Self::read`] would, but changes nothing and continues after keys that cannot be adopted.
+    async fn dry_run(&self) -> Result<ImportSurvey, ImportError> {
+        Err(ImportError::NothingToImport("this storage has no dry run".to_owned()))
+    }
+
     /// Takes ownership of the storage, so that this node may write to it. Call it only after all imported data is
     /// applied; that data is made durable first. Idempotent.
     async fn hand_over(&self) -> Result<(), ImportError>;
+}
+
+/// The result of a dry run.
+#[derive(Clone, Debug, Default)]
+pub struct ImportSurvey {
+    /// The keys that can be adopted.
+    pub keys: u64,
+    /// Their approximate size in the log.
+    pub bytes: u64,
+    /// What prevents the adoption, one sentence per key.
+    pub obstacles: Vec<String>,
 }
 
 /// Why an adoption failed.
@@ -45,6 +61,9 @@ pub enum ImportError {
         /// The cause.
         reason: String,
     },
+    /// Keys that cannot be adopted, one sentence each.
+    #[error("nothing was loaded: {}", .0.join("; "))]
+    Obstacles(Vec<String>),
     /// The local index failed.
     #[error(transparent)]
     Index(#[from] StorageError),
@@ -68,6 +87,8 @@ pub enum Op {
     Scores(Bytes, Vec<(Bytes, f64)>),
     /// Elements to append to a list.
     Elements(Bytes, Vec<Bytes>),
+    /// Elements of a vector set, each followed by its components as little-endian 32-bit floats.
+    Vectors(Bytes, Vec<Bytes>),
     /// The key's expiry time in Unix milliseconds. Always the last chunk, because the key may then expire.
     Deadline(Bytes, u64),
 }
@@ -79,9 +100,10 @@ impl Op {
         32 + match self {
             Self::New(key) | Self::Deadline(key, _) => key.len(),
             Self::Piece(key, _, bytes) => key.len() + bytes.len(),
-            Self::Fields(key, values) | Self::Members(key, values) | Self::Elements(key, values) => {
-                key.len() + all(values)
-            }
+            Self::Fields(key, values)
+            | Self::Members(key, values)
+            | Self::Elements(key, values)
+            | Self::Vectors(key, values) => key.len() + all(values),
             Self::Scores(key, members) => {
                 key.len() + members.iter().map(|(member, _)| member.len() + 16).sum::<usize>()
             }
@@ -103,6 +125,7 @@ impl Op {
                 (b"zset", key, members.iter().flat_map(pair).collect())
             }
             Self::Elements(key, values) => (b"list", key, all(values)),
+            Self::Vectors(key, values) => (b"vectors", key, all(values)),
             Self::Deadline(key, at) => (b"deadline", key, vec![number(*at)]),
         };
         args.extend([Cow::Borrowed(tag), Cow::Borrowed(&key[..]), number(rest.len() as u64)]);

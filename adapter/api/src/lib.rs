@@ -53,7 +53,7 @@ pub use backoff::Backoff;
 pub use batch::{Batch, CommandBuffer};
 pub use cluster::{ClusterAccess, MemberIdentity};
 pub use error::{Stop, StorageError};
-pub use import_source::{ImportError, ImportSource, Op};
+pub use import_source::{ImportError, ImportSource, ImportSurvey, Op};
 pub use keyspace::{DatabaseKey, Keyspace, KeyspaceMut, Lookups};
 pub use open_error::OpenError;
 pub use position::{Applied, Position};

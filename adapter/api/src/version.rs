@@ -97,3 +97,5 @@ pub const WITH_XRESTORE: u16 = 5;
 pub const WITH_UNCOUNTED_ATTEMPTS: u16 = 6;
 /// A read-only script in `RAFT.IF` runs with the limits of the proposing node.
 pub const WITH_CONDITIONAL_SCRIPT_LIMITS: u16 = 6;
+/// Vector sets exist.
+pub const WITH_VECTOR_SETS: u16 = 6;

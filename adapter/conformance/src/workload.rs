@@ -9,7 +9,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 /// The writes and the reads of each type, separated by commas.
-const GROUPS: [[&str; 2]; 8] = [
+const GROUPS: [[&str; 2]; 9] = [
     [
         "SET K V,SET K N PX T,APPEND K V,SETRANGE K T V,INCR K,SETBIT K T 1,GETDEL K",
         "GET K,GETRANGE K T T,STRLEN K",
@@ -35,6 +35,10 @@ const GROUPS: [[&str; 2]; 8] = [
         "XRANGE K - +,XREVRANGE K + - COUNT 2,XPENDING K g",
     ],
     ["JSON.SET K $ [1],JSON.ARRAPPEND K $ *,JSON.ARRPOP K", "JSON.GET K"],
+    [
+        "VADD K VALUES 2 1 N E,VADD K VALUES 2 N 1 E SETATTR E,VSETATTR K E E,VREM K E",
+        "VSIM K VALUES 2 1 2 WITHATTRIBS,VRANGE K - +,VINFO K",
+    ],
     [
         "DEL A,PEXPIRE A T,PEXPIRE A T,PERSIST A,RENAME A K,COPY A K REPLACE,MOVE A D,SWAPDB D D",
         "DBSIZE,SCAN 0,TYPE A,PTTL A,DUMP A",

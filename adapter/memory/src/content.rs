@@ -157,7 +157,9 @@ impl Value {
             Kind::Set => Self::Set(BTreeSet::new()),
             Kind::SortedSet => Self::SortedSet(SortedSet::default()),
             Kind::Hash => Self::Hash(Hash::default()),
-            Kind::Stream | Kind::Json => Self::Stream(Stream { kind, len: 0, records: BTreeMap::new() }),
+            Kind::Stream | Kind::Json | Kind::VectorSet => {
+                Self::Stream(Stream { kind, len: 0, records: BTreeMap::new() })
+            }
         }
     }
 

@@ -16,8 +16,16 @@ use super::flags::read_passphrase;
 use super::stream;
 use crate::telemetry::utc;
 
-const KINDS: [Kind; 7] =
-    [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream, Kind::Json];
+const KINDS: [Kind; 8] = [
+    Kind::String,
+    Kind::List,
+    Kind::Set,
+    Kind::SortedSet,
+    Kind::Hash,
+    Kind::Stream,
+    Kind::Json,
+    Kind::VectorSet,
+];
 
 /// The warning for a backup that the node could not confirm to be up to date.
 pub(super) const WITHOUT_QUORUM: &str = "taken without a quorum: acknowledged writes may be missing";

@@ -28,6 +28,9 @@ const RETRY: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// A token is below 2^48.
 const TOKEN_BITS: u32 = 48;
+/// An adoption scans the storage twice, and for a while the log, the index and a snapshot each hold the data.
+const SCANS: u32 = 2;
+const COPIES: u64 = 3;
 
 /// Why an adoption failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -85,6 +88,22 @@ impl Adoption {
         let state = state(handle).await?.ok_or(AdoptionError::NotBegun)?;
         propose(handle, || adoption::abort(state.token)).await
     }
+}
+
+/// Reads the storage's data without adopting it, and reports its size, the expected cost and every obstacle.
+pub async fn dry_run(handle: &Handle) -> Result<Reply, AdoptionError> {
+    let nothing = || AdoptionError::NothingToAdopt(handle.status().storage_kind);
+    let (source, began) = (handle.adapter().import_source().ok_or_else(nothing)?, Instant::now());
+    let survey = source.dry_run().await?;
+    let obstacles = survey.obstacles.iter().map(|text| Reply::bulk(text.as_bytes())).collect();
+    let fields = [
+        ("keys", Reply::count(survey.keys)),
+        ("bytes", Reply::count(survey.bytes)),
+        ("estimated_seconds", Reply::count((began.elapsed() * SCANS).as_secs() + 1)),
+        ("estimated_disk_bytes", Reply::count(survey.bytes * COPIES)),
+        ("obstacles", Reply::Array(obstacles)),
+    ];
+    Ok(Reply::Map(fields.map(|(name, value)| (Reply::bulk(name.as_bytes()), value)).into()))
 }
 
 fn start(handle: Handle) -> watch::Receiver<Option<End>> {
@@ -194,6 +213,12 @@ async fn load(handle: &Handle, token: u64, mut pieces: mpsc::Receiver<Op>) -> Re
         let piece = pieces.recv().await;
         let is_last = piece.is_none();
         if let Some(piece) = piece {
+            if matches!(piece, Op::Vectors(..))
+                && handle.cluster_version() < adapter::version::WITH_VECTOR_SETS
+            {
+                let advice = "vector sets need a newer cluster version: upgrade all nodes, then call RAFT.CLUSTER VERSION FINALIZE";
+                return Err(AdoptionError::Command(advice.to_owned()));
+            }
             bytes += piece.size();
             ops.push(piece);
         }

@@ -8,12 +8,16 @@ use raft::status::{NodeStatus, Role};
 
 use super::context::Context;
 use super::{help, nodes};
+use crate::cluster::adoption;
 use crate::resp::errors::RespError;
 
 /// Runs a subcommand of `RAFT.CLUSTER`.
 pub(super) async fn run(context: &Context<'_>, name: &str, args: &[&[u8]]) -> Outcome<Reply> {
     match (name, &args[2..]) {
         ("help", _) => Ok(help::reply(help::RAFT_CLUSTER)),
+        ("init", [adopt, dry]) if arg::is(adopt, "adopt") && arg::is(dry, "dryrun") => {
+            adoption::dry_run(&context.shared.handle).await.map_err(|error| Stop::say(format!("ERR {error}")))
+        }
         ("init", [adopt, rest @ ..]) if arg::is(adopt, "adopt") => init_adopt(context, rest).await,
         ("init", []) => init(context, None).await,
         ("init", [id]) => init(context, Some(cluster_id(id)?)).await,

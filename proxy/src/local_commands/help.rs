@@ -166,6 +166,8 @@ pub(super) const RAFT_CLUSTER: &[&str] = &[
     "INIT ADOPT",
     "    Import the existing data of this node's storage into the cluster, which must be empty.",
     "    Clients get LOADING meanwhile. The reply is sent when the import is complete.",
+    "INIT ADOPT DRYRUN",
+    "    Estimate the time and disk space of an INIT ADOPT, and list what prevents it.",
     "INIT ADOPT ABORT",
     "    Abort an INIT ADOPT that was started on any node. The storage keeps its data.",
     "JOIN <addr:port> [<addr:port> ...]",

@@ -59,6 +59,10 @@ impl Replica {
             return;
         }
         match effects {
+            // It would discard the whole transaction. The next full synchronization names the key.
+            Ok(effects) if effects.has_vector_sets() && !self.target.has_vector_sets() => {
+                state.gap = Some(Gap::Inexpressible)
+            }
             Ok(effects) => {
                 state.queued_bytes += effects.bytes().len();
                 state.queue.push_back((index, effects));

@@ -8,6 +8,7 @@ mod pages;
 mod parts;
 mod scan;
 mod sorted;
+mod vectors;
 
 pub(crate) use pages::MemberCursors;
 pub(crate) use scan::Cursors;
@@ -81,6 +82,8 @@ static QUIRKS: &[Quirk] = &[
     bend("zcount", &Fault::SortedSets, sorted::zcount),
     Quirk { name: "zinterstore", faults: &[Fault::SortedSets, Fault::Instances], run: sorted::zinterstore },
     bend("zunionstore", &Fault::Instances, sorted::zunionstore),
+    bend("vadd", &Fault::NoOptions, vectors::vadd),
+    bend("vsim", &Fault::NoOptions, vectors::vsim),
 ];
 
 /// Returns the override for a command, if any.

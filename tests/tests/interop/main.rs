@@ -11,3 +11,4 @@ mod follow;
 mod import;
 
 mod json;
+mod vector_sets;

@@ -1,8 +1,11 @@
 //! Clusters with a Kiwi per node, tested on the stand-in and on a real Kiwi if available.
 
+mod cold;
 mod costs;
 mod detach;
+mod repair;
 mod safety;
+mod vector_sets;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -79,7 +79,9 @@ fn recovers_from(loss: Loss, engine: Engine, settings: &[(&str, &str)]) {
         wait_for("a flush that a power cut undoes", || is_unmarked_flush(&cluster, victim, flushes));
     }
     inflict(loss, cluster.kiwi_mut(victim), &copy);
-    wait_until_rebuilt(&cluster, victim);
+    let cure =
+        if matches!(loss, Loss::OneKeyRemoved) { "repaired a key" } else { "the storage has been rebuilt" };
+    wait_until_logged(&cluster, victim, cure);
     writers.wait_for(100);
     let history = writers.finish();
     cluster.settle();
@@ -102,15 +104,15 @@ fn is_unmarked_flush(cluster: &Cluster, victim: usize, flushes: impl Fn(&Cluster
     marked.elapsed() < Duration::from_millis(800)
 }
 
-/// Waits for the rebuild, and checks that reads return the correct value or an error until then.
-fn wait_until_rebuilt(cluster: &Cluster, victim: usize) {
+/// Waits for the repair, and checks that reads return the correct value or an error until then.
+fn wait_until_logged(cluster: &Cluster, victim: usize, cure: &str) {
     let mut client = cluster.connect(victim);
     let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let seen: Result<Option<String>, _> = redis::cmd("GET").arg("early").query(&mut client);
         let is_right = seen.as_ref().map(|value| value.as_deref() == Some("value"));
         assert!(is_right.unwrap_or(true), "{seen:?}");
-        if is_right == Ok(true) && cluster.log(victim).contains("the storage has been rebuilt") {
+        if is_right == Ok(true) && cluster.log(victim).contains(cure) {
             return;
         }
         assert!(Instant::now() < deadline, "{seen:?}\n{}", cluster.log(victim));

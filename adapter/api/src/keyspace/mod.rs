@@ -64,6 +64,8 @@ pub enum Kind {
     Stream,
     /// A JSON document.
     Json,
+    /// A vector set. Its length is the number of elements.
+    VectorSet,
 }
 
 impl Kind {
@@ -77,12 +79,13 @@ impl Kind {
             Self::Hash => "hash",
             Self::Stream => "stream",
             Self::Json => "ReJSON-RL",
+            Self::VectorSet => "vectorset",
         }
     }
 
     /// Whether its content is a sorted map of records, which the stream primitives read and write.
     pub const fn has_records(self) -> bool {
-        matches!(self, Self::Stream | Self::Json)
+        matches!(self, Self::Stream | Self::Json | Self::VectorSet)
     }
 
     /// The stable code used in stored records and snapshots. Always below 128.
@@ -95,6 +98,7 @@ impl Kind {
             Self::Hash => 5,
             Self::Stream => 6,
             Self::Json => 7,
+            Self::VectorSet => 8,
         }
     }
 
@@ -108,6 +112,7 @@ impl Kind {
             5 => Some(Self::Hash),
             6 => Some(Self::Stream),
             7 => Some(Self::Json),
+            8 => Some(Self::VectorSet),
             _ => None,
         }
     }

@@ -11,9 +11,9 @@ const FEW_SKETCHES: usize = 4;
 /// Whether a call may run long on little data, so that a storage cannot bound it by counting what it reads.
 pub fn computes_long(spec: &Spec, args: &[&[u8]]) -> bool {
     match spec.name {
-        "lcs" | "sort_ro" => true,
+        "lcs" | "sort_ro" | "vsim" | "vlinks" => true,
         "pfcount" => args.len() > 1 + FEW_SKETCHES,
-        "hrandfield" | "srandmember" | "zrandmember" => args
+        "hrandfield" | "srandmember" | "zrandmember" | "vrandmember" => args
             .get(2)
             .and_then(|count| parse_i64(count))
             .is_some_and(|count| count.unsigned_abs() > FEW_PICKS),

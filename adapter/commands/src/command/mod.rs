@@ -48,6 +48,7 @@ pub mod string;
 pub mod subscribers;
 pub mod syntax;
 pub mod text;
+pub mod vector;
 pub mod wall_clock;
 pub mod zset;
 
@@ -55,7 +56,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ptr;
 use std::sync::LazyLock;
 
-pub use dry_run::dry_run;
 pub use dry_run::dry_run;
 pub use in_batch::apply_batch;
 pub use in_batch::run_batch;
@@ -94,6 +94,7 @@ pub static GROUPS: &[&[Spec]] = &[
     hyperloglog::COMMANDS,
     stream::COMMANDS,
     json::COMMANDS,
+    vector::COMMANDS,
     blocking::COMMANDS,
     adoption::COMMANDS,
     follow::COMMANDS,

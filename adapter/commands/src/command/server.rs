@@ -314,7 +314,7 @@ static RAFT_NODE: &[Spec] = &[
 static RAFT_CLUSTER: &[Spec] = &[
     server("help", 2, TABLE, "7.2.0", "Returns helpful text about the different subcommands."),
     server("init", -2, MANAGE, "7.2.0", "Creates a cluster; with ADOPT, from the storage's existing data.")
-        .syntax("[options(cluster-id | ADOPT | adopt-abort(ADOPT ABORT))]"),
+        .syntax("[options(cluster-id | ADOPT | adopt-abort(ADOPT ABORT) | adopt-dryrun(ADOPT DRYRUN))]"),
     server("join", -3, MANAGE, "7.2.0", "Joins a cluster through the first node that admits this one.")
         .syntax("address..."),
     server("leave", -2, MANAGE, "7.2.0", "Removes this node from its cluster.").syntax("[FORCE]"),

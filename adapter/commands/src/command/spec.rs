@@ -224,6 +224,8 @@ pub enum Group {
     Stream,
     String,
     Transactions,
+    /// Vector sets.
+    VectorSet,
 }
 
 impl Group {
@@ -238,6 +240,7 @@ impl Group {
             Self::Hash => "hash",
             Self::HyperLogLog => "hyperloglog",
             Self::Json => "json",
+            Self::VectorSet => "vector-set",
             Self::List => "list",
             Self::PubSub => "pubsub",
             Self::Scripting => "scripting",
@@ -267,7 +270,7 @@ impl Group {
             Self::Stream => "@stream",
             Self::String => "@string",
             Self::Transactions => "@transaction",
-            Self::Cluster | Self::PubSub | Self::Server | Self::Sessions => "",
+            Self::Cluster | Self::PubSub | Self::Server | Self::Sessions | Self::VectorSet => "",
         }
     }
 
@@ -276,7 +279,7 @@ impl Group {
         match self {
             Self::Bitmap | Self::HyperLogLog | Self::String => Class::String,
             Self::Hash => Class::Hash,
-            Self::Json => Class::Module,
+            Self::Json | Self::VectorSet => Class::Module,
             Self::List => Class::List,
             Self::Set => Class::Set,
             Self::Geo | Self::SortedSet => Class::SortedSet,

@@ -120,6 +120,13 @@ impl<'a> Pass<'a> {
         place: (u8, &[u8]),
         head: &KeyHead,
     ) -> Result<(), Error> {
+        if head.kind == Kind::VectorSet && !self.plan.target.has_vector_sets() {
+            return Err(Error::VectorSet {
+                key: crate::rdb::shown(place.1),
+                database: place.0,
+                target: self.plan.target.name(),
+            });
+        }
         let mut value = Value::new(head.kind, self.plan, self.plan.scope.cutoff(reader.header()));
         let (mut is_large, mut planned) = (false, None);
         loop {

@@ -1,4 +1,4 @@
-//! Converts a [snapshot stream](adapter_api::snapshot) to an RDB file, in bounded memory.
+//! Converts a [snapshot stream](adapter_api::snapshot) to an RDB file, in bounded memory except for vector sets.
 //!
 //! The snapshot is read twice. An RDB file puts its version and the size of each value first, while a snapshot reveals
 //! them last, and the clock offset anywhere. [`Plan::new`] collects these, and [`Plan::write`] uses them.
@@ -19,7 +19,7 @@ use value::Shape;
 /// Field expiry commands are sent in chunks of about this many bytes.
 const CHUNK: usize = 256 * 1024;
 
-/// The server that a file is for. It matters only for field deadlines, and for stream fields of three exact lengths.
+/// The server that a file is for. It matters only for field deadlines, vector sets, and stream fields of three exact lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// Redis 7.0 or 7.2, or Valkey 7 or 8. The file has no field deadlines.
@@ -49,6 +49,11 @@ impl Target {
     /// Whether the server supports hash field expiry.
     pub fn has_field_deadlines(self) -> bool {
         self != Self::Redis70
+    }
+
+    /// Whether the server supports vector sets.
+    pub fn has_vector_sets(self) -> bool {
+        self == Self::Redis8
     }
 
     fn has_short_back_lengths(self) -> bool {
@@ -87,6 +92,16 @@ pub enum Error {
     /// The data is incomplete.
     #[error("the cluster is still loading the data of a Kiwi or of another server")]
     Loading,
+    /// The target has no vector sets.
+    #[error("key {key} of database {database} is a vector set, which {target} cannot store")]
+    VectorSet {
+        /// The first such key, quoted.
+        key: String,
+        /// Its database.
+        database: u8,
+        /// The name of the target.
+        target: &'static str,
+    },
     /// The two passes disagree.
     #[error("the snapshot changed while it was read")]
     Changed,
@@ -118,6 +133,8 @@ pub struct Summary {
     pub field_ttls: u64,
     /// The JSON documents, which need a module.
     pub json_documents: u64,
+    /// The vector sets, which need Redis 8.
+    pub vector_sets: u64,
     /// The streams with values that old and new servers pack differently.
     pub version_specific_streams: u64,
     /// The streams whose state of idempotent producers is left out.
@@ -150,7 +167,7 @@ impl Plan {
     /// Whether every [`Target`] loads the file.
     pub fn is_portable(&self) -> bool {
         let has_field_deadlines = self.summary.field_ttls > 0 && self.target.has_field_deadlines();
-        !has_field_deadlines && self.summary.version_specific_streams == 0
+        !has_field_deadlines && self.summary.version_specific_streams == 0 && self.summary.vector_sets == 0
     }
 
     /// Writes the file from the same snapshot, in many small writes.

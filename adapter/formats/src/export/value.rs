@@ -10,8 +10,10 @@ use adapter_api::error::Outcome;
 use adapter_api::keyspace::Kind;
 use adapter_api::snapshot::Item;
 use adapter_commands::command::generic::rdb::stream_encoder::StreamEncoder;
+use adapter_commands::command::generic::rdb::vector_set;
 use adapter_commands::command::generic::rdb::writer::{put_length, put_score, put_string, put_time};
 use adapter_commands::command::generic::rdb::{json, types};
+use adapter_commands::command::vector::records::Record;
 
 use super::{Plan, Summary, Target};
 
@@ -46,6 +48,7 @@ pub(super) struct Value {
     /// The bytes and the fields that were only counted.
     discarded: (u64, u64),
     stream: Option<Box<StreamEncoder>>,
+    vectors: Option<vector_set::Encoder>,
 }
 
 impl Value {
@@ -61,6 +64,7 @@ impl Value {
             fields: Vec::new(),
             field_deadlines: 0,
             discarded: (0, 0),
+            vectors: None,
             stream: (kind == Kind::Stream)
                 .then(|| Box::new(StreamEncoder::new(target.has_short_back_lengths(), clock_offset))),
         }
@@ -84,6 +88,13 @@ impl Value {
                 self.add_field(field, value, Some(deadline).filter(|_| self.target.has_field_deadlines()));
             }
             Item::Record(_, chunk) if self.kind == Kind::Json => self.add(Item::Chunk(chunk))?,
+            Item::Record(name, stored) if self.kind == Kind::VectorSet => {
+                match (Record::decode(name, stored)?, &mut self.vectors) {
+                    (Record::Head(layout), vectors) => *vectors = Some(vector_set::Encoder::new(layout)),
+                    (Record::Element(element), Some(vectors)) => vectors.add(element),
+                    _ => {}
+                }
+            }
             Item::Record(name, stored) => {
                 if let Some(stream) = &mut self.stream {
                     stream.add(&mut self.body, name, stored)?;
@@ -113,6 +124,10 @@ impl Value {
     /// Returns the shape, or none for a hash whose fields have all expired.
     pub(super) fn finish(&mut self, summary: &mut Summary) -> Outcome<Option<Shape>> {
         summary.field_ttls += self.field_deadlines;
+        if let Some(vectors) = self.vectors.take() {
+            summary.vector_sets += 1;
+            vectors.finish(&mut self.body);
+        }
         if let Some(stream) = self.stream.take() {
             summary.version_specific_streams += u64::from(stream.is_version_specific);
             summary.idempotent_streams += u64::from(stream.is_idempotent);
@@ -135,7 +150,7 @@ impl Value {
             Kind::Hash if self.target == Target::Valkey9 => VALKEY_HASH_TIMED,
             Kind::Hash => types::HASH_TIMED,
             Kind::Stream => types::STREAM_2,
-            Kind::Json => types::MODULE,
+            Kind::Json | Kind::VectorSet => types::MODULE,
         };
         out.push(kind);
         put_string(out, key);
@@ -145,7 +160,9 @@ impl Value {
         if self.kind == Kind::Json {
             json::put_start(out);
         }
-        put_length(out, shape.count);
+        if self.kind != Kind::VectorSet {
+            put_length(out, shape.count);
+        }
     }
 
     /// Takes the items that are buffered.

@@ -13,6 +13,7 @@ mod output;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
+use adapter_commands::command::generic::rdb::vector_set;
 use bytes::Bytes;
 
 pub use self::error::Error;
@@ -62,6 +63,7 @@ enum State {
     String(LongString, &'static str),
     Collection(Decoder),
     Stream(Box<StreamDecoder>),
+    VectorSet(vector_set::Decoder),
     Ended,
 }
 
@@ -171,6 +173,9 @@ impl<R: Read> Commands<R> {
                 .is_some(),
             State::Collection(decoder) => decoder.step(input, &mut |item| output.add_item(item))?,
             State::Stream(decoder) => decoder.step(input, &mut |part| output.add_stream_part(part))?,
+            State::VectorSet(decoder) => {
+                decoder.step(input)?.map(|element| output.add_vector(&decoder.layout, &element)).is_some()
+            }
             State::Ended => return Ok(()),
         };
         if !has_more {
@@ -285,6 +290,9 @@ impl<R: Read> Commands<R> {
             types::STRING => self.start_string()?,
             types::MODULE | types::MODULE_EARLY => {
                 let module = ModuleType::read(&mut self.input)?;
+                if kind == types::MODULE && module.is_vector_set() {
+                    return self.start_vector_set();
+                }
                 if kind != types::MODULE || !module.is_json() {
                     let ModuleType { name, encoding } = module;
                     return Err(
@@ -309,6 +317,16 @@ impl<R: Read> Commands<R> {
             }
             _ => self.state = State::Collection(Decoder::open(kind, self.dialect, &mut self.input)?),
         }
+        Ok(())
+    }
+
+    fn start_vector_set(&mut self) -> Result<(), Failure> {
+        self.state = match vector_set::Decoder::open(&mut self.input) {
+            Err(Stop::Error(reason)) if reason == vector_set::OTHER_PROJECTION => {
+                return Err(self.unsupported_key("is a vector set with an unknown projection matrix"));
+            }
+            decoder => State::VectorSet(decoder?),
+        };
         Ok(())
     }
 

@@ -6,9 +6,11 @@ use adapter_api::error::Outcome;
 use adapter_commands::command::generic::rdb::BAD_FORMAT;
 use adapter_commands::command::generic::rdb::stream_decoder::Part;
 use adapter_commands::command::generic::rdb::value::Item;
+use adapter_commands::command::generic::rdb::vector_set::Decoded;
 use adapter_commands::command::hash::MAX_FIELD_DEADLINE;
 use adapter_commands::command::number::{format_f64, format_u64};
 use adapter_commands::command::stream::idempotence::Tracker;
+use adapter_commands::command::vector::{Layout, math};
 use bytes::Bytes;
 
 /// A command takes no further element once its arguments have this many bytes.
@@ -100,6 +102,16 @@ impl Output {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn add_vector(&mut self, layout: &Layout, Decoded { name, attributes, vector }: &Decoded<'_>) {
+        let mut args =
+            vec![word("FP32"), math::blob(vector).into(), copy(name), word(layout.quantization.option())];
+        args.extend([word("M"), format_u64(layout.links.into()), word("SETATTR"), copy(attributes)]);
+        if layout.input_dimension > 0 {
+            args.extend([word("REDUCED-FROM"), format_u64(layout.input_dimension.into())]);
+        }
+        self.push_on_key("VADD", args);
     }
 
     pub(super) fn add_stream_part(&mut self, part: Part<'_>) -> Outcome<()> {

@@ -12,7 +12,7 @@ use crate::cli::Failure;
 use crate::resp::client::Value;
 
 /// Modules that are built in, or whose type exists here.
-const HARMLESS_MODULES: [&str; 3] = ["ReJSON", "json", "lua"];
+const HARMLESS_MODULES: [&str; 4] = ["ReJSON", "json", "lua", "vectorset"];
 const MIB: u64 = 1 << 20;
 /// The backlog has to cover the writes during a leader change, and all that the old leader had not applied.
 const ADVISED_BACKLOG: u64 = 64 * MIB;

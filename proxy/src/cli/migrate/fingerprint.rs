@@ -38,6 +38,8 @@ enum Page {
     Entries(String),
     Groups,
     Json,
+    /// The options and counts of a vector set. Its components differ between servers by rounding.
+    VectorSet,
 }
 
 struct Reading<'a> {
@@ -119,6 +121,7 @@ impl Reading<'_> {
             }
             Page::Entries(from) => vec![keyed("XRANGE", key, &[from, "+", "COUNT", count])],
             Page::Groups => vec![xinfo("STREAM"), xinfo("GROUPS")],
+            Page::VectorSet => vec![keyed("VINFO", key, &[])],
             Page::Json => vec![keyed("JSON.GET", key, &[])],
         }
     }
@@ -136,6 +139,7 @@ impl Reading<'_> {
                     "string" | "list" => Some(Page::Range(0)),
                     "hash" | "set" | "zset" => Some(Page::Scan("0".to_owned())),
                     "stream" => Some(Page::Entries("-".to_owned())),
+                    "vectorset" => Some(Page::VectorSet),
                     "ReJSON-RL" => Some(Page::Json),
                     _ => None,
                 }
@@ -192,6 +196,12 @@ impl Reading<'_> {
                 for group in replies.get(1)?.items() {
                     self.add(["name", "pending", "last-delivered-id"].map(|name| group.field(name)));
                 }
+                None
+            }
+            Page::VectorSet => {
+                self.add(
+                    ["quant-type", "vector-dim", "size", "attributes-count"].map(|name| reply.field(name)),
+                );
                 None
             }
             Page::Json => {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
-use tests::engine::Engine;
+use tests::engine::{self, Engine};
 
 use super::{
     data_dir, get, metric, recover, run, wait_for_alarm, wait_for_no_alarm, wait_until_replaced, write_large,
@@ -74,32 +74,37 @@ fn is_rebuilt(cluster: &mut Cluster, index: usize) {
     let mut entries = fs::read_dir(data_dir(cluster, index)).unwrap().map(Result::unwrap);
     let aside =
         entries.find(|entry| entry.file_name().to_string_lossy().starts_with("corrupt-")).unwrap().path();
-    assert!(["identity", "log", "data"].iter().all(|name| aside.join(name).exists()));
+    let storage = if cluster.nodes[index].engine.is_kiwi() { "index" } else { "data" };
+    assert!(["identity", "log", storage].iter().all(|name| aside.join(name).exists()));
 }
 
 #[test]
 fn a_corrupt_log_is_reported_at_once_and_rebuilt_only_when_the_others_are_a_majority() {
-    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &SCRUB);
-    write_marker(&cluster);
-    cluster.kill(2);
-    flip_in_log(&cluster, 1);
-    assert!(wait_for_alarm(&cluster, 0, 1, "corrupt").starts_with("the log"));
-    let scrubs = metric(&cluster, 1, "raft_proxy_scrubs_total");
-    wait_for("another scrub", || metric(&cluster, 1, "raft_proxy_scrubs_total") > scrubs);
-    run(&cluster, cluster.leader(), "SET during yes");
-    cluster.launch(2);
-    is_rebuilt(&mut cluster, 1);
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start_shipped(&[engine; 3], &SCRUB);
+        write_marker(&cluster);
+        cluster.kill(2);
+        flip_in_log(&cluster, 1);
+        assert!(wait_for_alarm(&cluster, 0, 1, "corrupt").starts_with("the log"));
+        let scrubs = metric(&cluster, 1, "raft_proxy_scrubs_total");
+        wait_for("another scrub", || metric(&cluster, 1, "raft_proxy_scrubs_total") > scrubs);
+        run(&cluster, cluster.leader(), "SET during yes");
+        cluster.launch(2);
+        is_rebuilt(&mut cluster, 1);
+    });
 }
 
 #[test]
 fn a_node_that_cannot_open_its_corrupt_log_is_rebuilt_at_the_next_start() {
-    let mut cluster = Cluster::start_shipped(&[Engine::Embedded; 3], &[]);
-    write_marker(&cluster);
-    cluster.kill(1);
-    flip_in_log(&cluster, 1);
-    cluster.launch(1);
-    is_rebuilt(&mut cluster, 1);
-    assert_eq!(get(&cluster, 1, "marked").as_deref(), Some(MARKER));
+    engine::on_each(|engine| {
+        let mut cluster = Cluster::start_shipped(&[engine; 3], &[]);
+        write_marker(&cluster);
+        cluster.kill(1);
+        flip_in_log(&cluster, 1);
+        cluster.launch(1);
+        is_rebuilt(&mut cluster, 1);
+        assert_eq!(get(&cluster, 1, "marked").as_deref(), Some(MARKER));
+    });
 }
 
 #[test]

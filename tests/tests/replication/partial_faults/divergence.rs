@@ -18,7 +18,7 @@ use super::{data_dir, elect, get, metric, run, wait_for_alarm, wait_for_no_alarm
 const LAST_PASS: &str = "raft_proxy_last_comparison_time_seconds";
 
 /// For each type: a write on all nodes, one that is planted, and one whose effects depend on the difference.
-const TYPES: [[&str; 3]; 8] = [
+const TYPES: [[&str; 3]; 9] = [
     ["SET string 1", "SET string 2", "INCR string"],
     ["HSET hash f 1", "HSET hash f 2", "HINCRBY hash f 1"],
     ["RPUSH list a b", "LSET list 0 c", "LPOP list"],
@@ -26,6 +26,7 @@ const TYPES: [[&str; 3]; 8] = [
     ["ZADD zset 1 a", "ZADD zset 2 a", "ZINCRBY zset 1 a"],
     ["XADD stream 1-1 f v", "XADD stream 1-2 f v", "XADD stream 1-* f v"],
     ["JSON.SET json $ [1]", "JSON.SET json $ [2]", "JSON.ARRAPPEND json $ 3"],
+    ["VADD vectors VALUES 1 1 a", "VADD vectors VALUES 1 2 a", "VSETATTR vectors a 1"],
     ["SET expiry 1", "EXPIRE expiry 9000", "PERSIST expiry"],
 ];
 

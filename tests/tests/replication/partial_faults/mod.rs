@@ -75,7 +75,7 @@ fn write_large(cluster: &Cluster, index: usize, count: usize) {
     }
 }
 
-fn data_dir(cluster: &Cluster, index: usize) -> PathBuf {
+pub(crate) fn data_dir(cluster: &Cluster, index: usize) -> PathBuf {
     cluster.nodes[index].dir.join("data")
 }
 

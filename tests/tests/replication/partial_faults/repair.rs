@@ -100,10 +100,23 @@ fn a_write_that_hits_corruption_on_the_leader_is_applied_once() {
 
 #[test]
 fn the_scrub_finds_a_corrupt_data_file() {
-    let filled = Filled::start(Engine::Embedded, &[("raft.scrub_interval", "1s")]);
-    filled.corrupt(1);
-    wait_for_repairs(&filled.cluster, 1, 1);
-    filled.assert_sound();
+    engine::on_each(|engine| {
+        let filled = Filled::start(engine, &[("raft.scrub_interval", "1s")]).cold();
+        filled.corrupt(1);
+        wait_for_repairs(&filled.cluster, 1, 1);
+        filled.assert_sound();
+    });
+}
+
+#[test]
+fn an_index_that_cannot_be_opened_is_rebuilt() {
+    engine::on_each_kiwi(|engine| {
+        let mut filled = Filled::start(engine, &[]);
+        filled.cluster.kill(1);
+        fs::write(data_dir(&filled.cluster, 1).join("index/CURRENT"), "garbage").unwrap();
+        filled.cluster.launch(1);
+        filled.assert_sound();
+    });
 }
 
 #[test]

@@ -206,7 +206,7 @@ fn loads(
     if number > state.next || state.complete {
         return Err(OUT_OF_ORDER);
     }
-    for piece in op::parse(args)? {
+    for piece in op::parse(args, keyspace.cluster_version())? {
         piece.apply(keyspace)?;
     }
     State { next: number + 1, ..state }.write(keyspace)

@@ -4,8 +4,10 @@ pub use adapter_api::Op;
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{End, KeyspaceMut, Kind};
+use adapter_api::version::WITH_VECTOR_SETS;
 
 use super::malformed;
+use crate::command::vector::{Layout, VectorSet, math};
 
 /// A validated chunk that borrows from the command's arguments.
 pub(super) struct Piece<'a> {
@@ -43,6 +45,17 @@ impl Piece<'_> {
                     keyspace.list_push(key, End::Tail, element)?;
                 }
             }
+            b"vectors" => {
+                of_kind(keyspace, key, Kind::VectorSet)?;
+                let layout = Layout::plain((args[1].len() / 4) as u32);
+                let mut set = match VectorSet::find(keyspace, key)? {
+                    Some(set) if set.layout == layout => set,
+                    _ => keyspace.remove(key).map(|_| VectorSet::empty(key, layout))?,
+                };
+                for pair in args.chunks(2) {
+                    set.put(keyspace, pair[0], &math::components(pair[1]).collect::<Vec<_>>(), None)?;
+                }
+            }
             b"deadline" => match decode(args[0])? {
                 future if future > keyspace.now_ms() => keyspace.set_deadline(key, Some(future))?,
                 _ => drop(keyspace.remove(key)?),
@@ -54,7 +67,7 @@ impl Piece<'_> {
 }
 
 /// Validates all chunks up front, so that a malformed batch changes nothing.
-pub(super) fn parse<'a>(mut rest: &'a [&'a [u8]]) -> Outcome<Vec<Piece<'a>>> {
+pub(super) fn parse<'a>(mut rest: &'a [&'a [u8]], version: u16) -> Outcome<Vec<Piece<'a>>> {
     let mut pieces = Vec::new();
     while let [tag, key, count, behind @ ..] = rest {
         let count = usize::try_from(decode(count)?).map_err(|_| malformed())?;
@@ -64,6 +77,7 @@ pub(super) fn parse<'a>(mut rest: &'a [&'a [u8]]) -> Outcome<Vec<Piece<'a>>> {
             b"string" => args.len() == 2 && decode(args[0]).is_ok(),
             b"hash" => args.len().is_multiple_of(2),
             b"set" | b"list" => true,
+            b"vectors" => version >= WITH_VECTOR_SETS && are_vectors(args),
             b"zset" => args.len().is_multiple_of(2) && args.chunks(2).all(|pair| score(pair[1]).is_ok()),
             b"deadline" => args.len() == 1 && decode(args[0]).is_ok(),
             _ => false,
@@ -75,6 +89,14 @@ pub(super) fn parse<'a>(mut rest: &'a [&'a [u8]]) -> Outcome<Vec<Piece<'a>>> {
         rest = behind;
     }
     if rest.is_empty() { Ok(pieces) } else { Err(malformed()) }
+}
+
+/// Whether the arguments are pairs of a name and a valid vector, all of one dimension.
+fn are_vectors(args: &[&[u8]]) -> bool {
+    let (pairs @ [[_, first], ..], []) = args.as_chunks() else { return false };
+    pairs.iter().all(|[_, blob]| {
+        blob.len() == first.len() && math::is_valid(&math::components(blob).collect::<Vec<_>>())
+    })
 }
 
 fn put_piece(keyspace: &mut dyn KeyspaceMut, key: &[u8], offset: u64, bytes: &[u8]) -> Outcome<()> {

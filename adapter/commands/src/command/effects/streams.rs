@@ -9,6 +9,7 @@ use adapter_api::keyspace::Kind;
 use bytes::Bytes;
 
 use super::recorder::{Output, digits};
+use super::vectors;
 use crate::command::generic::json_payload;
 use crate::command::generic::rdb::stream_encoder::stream_without_entries;
 use crate::command::json;
@@ -59,7 +60,16 @@ impl OpenKey {
         self.database == database && self.key == key
     }
 
+    /// A vector set is never sent in full. The type of a new key is unknown when it is opened.
+    fn is_vector_set(&self, out: &Output<'_>) -> Outcome<bool> {
+        Ok(self.is_sent_whole
+            && out.keyspace.meta(&self.key)?.is_some_and(|meta| meta.kind == Kind::VectorSet))
+    }
+
     pub(super) fn put(&mut self, out: &mut Output<'_>, name: &[u8], stored: &[u8]) -> Outcome<()> {
+        if self.is_vector_set(out)? {
+            return vectors::put(out, &self.key, name, stored);
+        }
         if self.is_sent_whole {
             return Ok(());
         }
@@ -83,6 +93,9 @@ impl OpenKey {
     }
 
     pub(super) fn remove(&mut self, out: &mut Output<'_>, name: &[u8]) -> Outcome<()> {
+        if self.is_vector_set(out)? {
+            vectors::remove(out, &self.key, name);
+        }
         if self.is_sent_whole {
             return Ok(());
         }
@@ -122,7 +135,7 @@ impl OpenKey {
 
     /// Records the rest, after the last change has been made.
     pub(super) fn finish(self, out: &mut Output<'_>) -> Outcome<()> {
-        if !self.is_sent_whole && self.waiting.is_empty() {
+        if !self.is_sent_whole && self.waiting.is_empty() || self.is_vector_set(out)? {
             return Ok(());
         }
         let Some(meta) = out.keyspace.meta(&self.key)? else { return Ok(()) };

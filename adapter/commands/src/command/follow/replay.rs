@@ -26,7 +26,7 @@ pub(super) enum Halt {
 pub fn check(args: &[&[u8]]) -> Result<&'static Spec, String> {
     let name = args.first().copied().unwrap_or_default();
     if command::lookup(name).is_none_or(|spec| spec.flags.has(Flags::INTERNAL)) {
-        return Err(format!("unknown command '{}'", quoted(name)));
+        return Err(unknown(name));
     }
     let spec = command::resolve(args).map_err(|stop| failure(args, &Reply::from(stop)))?;
     if matches!(spec.handler, Handler::Front | Handler::Nested(_)) {
@@ -38,6 +38,10 @@ pub fn check(args: &[&[u8]]) -> Result<&'static Spec, String> {
         return Err(format!("keys that begin with '{}' are reserved", RESERVED.escape_ascii()));
     }
     Ok(spec)
+}
+
+fn unknown(name: &[u8]) -> String {
+    format!("unknown command '{}'", quoted(name))
 }
 
 /// Runs steps, and advances the source after each whole command or transaction.
@@ -124,6 +128,10 @@ fn run_step(
 ) -> Outcome<Option<Halt>> {
     if args.is_empty() {
         return Ok(None);
+    }
+    // A node of an earlier release stops with the same reason.
+    if command::lookup(args[0]).is_some_and(|spec| spec.version > keyspace.cluster_version()) {
+        return Ok(Some(Halt::Failed(unknown(args[0]))));
     }
     let spec = match check(args) {
         // Redis sends PFCOUNT, which only updates a cache.

@@ -152,7 +152,7 @@ impl Contents {
         let mut page = Self { items: Vec::new(), bytes: 0, last: None, next: None };
         match kind {
             // `Copying::run` handles these types separately.
-            Kind::String | Kind::Stream | Kind::Json => {}
+            Kind::String | Kind::Stream | Kind::Json | Kind::VectorSet => {}
             Kind::List => {
                 keyspace.list_visit(key, place.index, Direction::Forward, &mut |index, element| {
                     page.offer_element(index, element)

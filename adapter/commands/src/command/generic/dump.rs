@@ -64,6 +64,7 @@ fn encode(keyspace: &dyn Keyspace, key: &[u8], meta: &Meta) -> Outcome<Vec<u8>> 
         }
         Kind::Hash => body = encode_hash(keyspace, key)?,
         Kind::Stream => rdb::stream::put(&mut body, keyspace, key)?,
+        Kind::VectorSet => rdb::vector_set::put(&mut body, keyspace, key)?,
         Kind::Json => rdb::json::put(&mut body, &json::text(keyspace, key)?),
     }
     Ok(body)
@@ -149,7 +150,8 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     let is_stream = rdb::stream::is_stream(body, dialect);
     let stream = is_stream.then(|| rdb::stream::Payload::open(body, dialect)).transpose()?;
     let document = rdb::json::open(body, dialect)?;
-    if stream.is_none() && document.is_none() {
+    let vectors = rdb::vector_set::Payload::open(body, keyspace.cluster_version())?;
+    if stream.is_none() && document.is_none() && vectors.is_none() {
         value::check(body, dialect)?;
     }
     let now = keyspace.now_ms();
@@ -170,10 +172,11 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         }
         deadline => {
             // No key is created if all fields of a hash have expired.
-            let is_there = match (stream, document) {
-                (Some(stream), _) => add_stream(keyspace, key, stream).map(|()| true)?,
-                (_, Some(document)) => document.store(keyspace, key).map(|()| true)?,
-                (None, None) => decode(keyspace, key, body, dialect)?,
+            let is_there = match (stream, document, vectors) {
+                (Some(stream), ..) => add_stream(keyspace, key, stream).map(|()| true)?,
+                (_, Some(document), _) => document.store(keyspace, key).map(|()| true)?,
+                (.., Some(vectors)) => vectors.store(keyspace, key).map(|()| true)?,
+                (None, None, None) => decode(keyspace, key, body, dialect)?,
             };
             if is_there {
                 if deadline.is_some() {

@@ -75,7 +75,7 @@ pub(super) fn encoding(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Repl
         Kind::SortedSet => sorted_set(keyspace, key, &meta)?,
         Kind::Hash => hash(keyspace, key, &meta)?,
         Kind::Stream => "stream",
-        Kind::Json => "raw",
+        Kind::Json | Kind::VectorSet => "raw",
     };
     Ok(Reply::bulk(name.as_bytes()))
 }

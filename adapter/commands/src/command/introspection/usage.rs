@@ -5,6 +5,7 @@ use adapter_api::Reply;
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Direction, Flow, Keyspace, Kind, Point};
 
+use crate::command::vector;
 use crate::command::{Call, arg, json, text};
 
 /// The overhead of a key in bytes: type, length, expiry time and revision.
@@ -59,6 +60,7 @@ pub(super) fn usage(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> 
             let mut add = |_, field: &[u8], value: &[u8]| sample.add(field.len() + value.len());
             keyspace.hash_visit(key, Point(0), &mut add)?;
         }
+        Kind::VectorSet => vector::visit_all(keyspace, key, &mut |element| sample.add(element.stored_len()))?,
         Kind::Stream => {
             let mut add = |name: &[u8], record: &[u8]| sample.add(name.len() + record.len());
             keyspace.stream_visit(key, &[], &[u8::MAX], Direction::Forward, &mut add)?;

@@ -8,7 +8,7 @@
 //! ```
 //! The low three bits of the flags are the kind, or 7 for an extended record. Only stores in
 //! [`FORMAT_EXTENDED`](super::state::FORMAT_EXTENDED) have these; a collection's record is extended by its next write.
-//! The record of a JSON document, whose kind is 7 too, is always extended.
+//! Records of kind 7 (JSON) and above are always extended. Bits 0 to 2 and 5 to 7 of their first byte hold the kind.
 
 use adapter_api::error::Outcome;
 use adapter_api::keyspace::{Kind, Meta, Order};
@@ -158,7 +158,7 @@ impl Record {
         match self.kind {
             _ if self.is_packed => &[],
             Kind::String => &[Family::Chunks],
-            Kind::List | Kind::Stream | Kind::Json => &[Family::Elements],
+            Kind::List | Kind::Stream | Kind::Json | Kind::VectorSet => &[Family::Elements],
             Kind::Set => &[Family::Members],
             Kind::SortedSet if self.ranked == 0 => &[Family::Members, Family::Scores],
             Kind::SortedSet if self.ranked == self.len => &[Family::Members, Family::Chunks],
@@ -174,7 +174,7 @@ impl Record {
             Kind::String => Some(Family::Chunks),
             Kind::List => Some(Family::Elements),
             Kind::Hash => Some(Family::Fields),
-            Kind::Set | Kind::SortedSet | Kind::Stream | Kind::Json => None,
+            Kind::Set | Kind::SortedSet | Kind::Stream | Kind::Json | Kind::VectorSet => None,
         }
     }
 
@@ -220,7 +220,7 @@ impl Record {
 
     fn encode_content(&self, version: u64, out: &mut Vec<u8>) {
         if self.is_extended {
-            out.push(self.kind.code() | self.order.code() << 3);
+            out.push(self.kind.code() & KIND_BITS | self.order.code() << 3 | self.kind.code() >> 3 << 5);
             [version, self.len, self.bytes].into_iter().for_each(|number| put_varint(out, number));
         } else {
             out.extend_from_slice(&version.to_be_bytes());
@@ -282,7 +282,8 @@ impl Record {
     fn decode_extended(rest: &mut &[u8]) -> Option<Self> {
         let (&codes, tail) = rest.split_first()?;
         *rest = tail;
-        let (kind, order) = (Kind::from_code(codes & KIND_BITS)?, Order::from_code(codes >> 3)?);
+        let kind = Kind::from_code(codes & KIND_BITS | codes >> 5 << 3)?;
+        let order = Order::from_code(codes >> 3 & 0b11)?;
         let stored = Self::stored(kind, take_varint(rest)?);
         Some(Self { is_extended: true, order, len: take_varint(rest)?, bytes: take_varint(rest)?, ..stored })
     }

@@ -10,10 +10,10 @@ use crate::embedded::keyspace::txn::Txn;
 use crate::embedded::offload::value_ref::NO_VALUE;
 
 impl Txn<'_> {
-    /// Saves the record of a stream or a JSON document, and creates it if it is missing.
+    /// Saves the record of a key that has records, and creates it if it is missing.
     pub(crate) fn save_records(&mut self, key: &[u8], kind: Kind, len: u64) -> Outcome<()> {
         // Only an extended record has room for this type's code.
-        if kind == Kind::Json {
+        if kind != Kind::Stream {
             self.source.extend_format();
         }
         let (old, record) = self.collection(key, kind)?;

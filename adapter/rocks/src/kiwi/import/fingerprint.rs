@@ -65,7 +65,9 @@ impl KeyContent {
         match piece {
             Op::New(_) => *self = Self::default(),
             Op::Piece(_, _, bytes) => self.bytes(&bytes),
-            Op::Fields(_, pairs) => pairs.chunks_exact(2).for_each(|pair| self.entry(&pair[0], &pair[1])),
+            Op::Fields(_, pairs) | Op::Vectors(_, pairs) => {
+                pairs.chunks_exact(2).for_each(|pair| self.entry(&pair[0], &pair[1]))
+            }
             Op::Members(_, members) => members.iter().for_each(|member| self.entry(member, b"")),
             Op::Scores(_, members) => members.iter().for_each(|(member, score)| self.scored(member, *score)),
             Op::Elements(_, elements) => elements.iter().for_each(|element| self.element(element)),

@@ -8,6 +8,8 @@
 pub(super) mod fingerprint;
 mod pages;
 mod scan;
+mod survey;
+mod vectors;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
-use adapter_api::{Adapter, ImportError, ImportSource, RESERVED};
+use adapter_api::{Adapter, ImportError, ImportSource, ImportSurvey, RESERVED};
 use adapter_commands::command::adoption::Op;
 use async_trait::async_trait;
 use scan::{ScannedKey, Scanner};
@@ -29,7 +31,7 @@ use crate::embedded::EmbeddedAdapter;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 
 /// The data types that can be imported.
-const KINDS: [Kind; 5] = [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet];
+const KINDS: [Kind; 6] = [Kind::String, Kind::Hash, Kind::List, Kind::Set, Kind::SortedSet, Kind::VectorSet];
 /// Keys read concurrently at most.
 const KEYS_AT_ONCE: usize = 128;
 /// How long one call waits for the worker to take Kiwi over, and the polling interval.
@@ -83,27 +85,10 @@ pub(super) struct KiwiImport {
 #[async_trait]
 impl ImportSource for KiwiImport {
     async fn prepare(&self) -> Result<(), ImportError> {
-        compatibility::refuse_raft_mode(&self.client).await?;
-        let state = self.index.store().worker_state()?;
-        if state.owner == 0 {
-            return Err(ImportError::Unreachable("it has not been inspected yet".to_owned()));
-        }
-        let address = self.client.address();
-        match ownership::read(&self.client, &state).await?.0 {
-            Ownership::Unmarked(_) | Ownership::Adopted(_) => {}
-            Ownership::Empty => {
-                return Err(ImportError::NothingToImport(format!(
-                    "{address} is empty: there is nothing to adopt"
-                )));
-            }
-            Ownership::Ours | Ownership::HalfAdopted => {
-                return Err(ImportError::NothingToImport(format!(
-                    "{address} already belongs to this node: there is nothing to adopt"
-                )));
-            }
-            Ownership::Behind(reason) | Ownership::Ahead(reason) | Ownership::Foreign(reason) => {
-                return Err(ImportError::NothingToImport(reason));
-            }
+        self.check_unowned().await?;
+        let obstacles = Scanner::new(Arc::clone(&self.client), Arc::default()).obstacles().await?;
+        if !obstacles.is_empty() {
+            return Err(ImportError::Obstacles(obstacles));
         }
         self.request_refill()?;
         Ok(())
@@ -116,6 +101,11 @@ impl ImportSource for KiwiImport {
         let read = self.read_twice(pieces).await;
         self.progress.is_running.store(false, Ordering::Relaxed);
         read
+    }
+
+    async fn dry_run(&self) -> Result<ImportSurvey, ImportError> {
+        self.check_unowned().await?;
+        Scanner::new(Arc::clone(&self.client), Arc::default()).survey().await
     }
 
     async fn hand_over(&self) -> Result<(), ImportError> {
@@ -140,6 +130,33 @@ impl ImportSource for KiwiImport {
 }
 
 impl KiwiImport {
+    /// Fails unless Kiwi has data that belongs to no node.
+    async fn check_unowned(&self) -> Result<(), ImportError> {
+        compatibility::refuse_raft_mode(&self.client).await?;
+        let state = self.index.store().worker_state()?;
+        if state.owner == 0 {
+            return Err(ImportError::Unreachable("it has not been inspected yet".to_owned()));
+        }
+        let address = self.client.address();
+        match ownership::read(&self.client, &state).await?.0 {
+            Ownership::Unmarked(_) | Ownership::Adopted(_) => {}
+            Ownership::Empty => {
+                return Err(ImportError::NothingToImport(format!(
+                    "{address} is empty: there is nothing to adopt"
+                )));
+            }
+            Ownership::Ours | Ownership::HalfAdopted => {
+                return Err(ImportError::NothingToImport(format!(
+                    "{address} already belongs to this node: there is nothing to adopt"
+                )));
+            }
+            Ownership::Behind(reason) | Ownership::Ahead(reason) | Ownership::Foreign(reason) => {
+                return Err(ImportError::NothingToImport(reason));
+            }
+        }
+        Ok(())
+    }
+
     fn request_refill(&self) -> Result<(), StorageError> {
         let store = self.index.store();
         let state = store.worker_state()?;
@@ -153,7 +170,7 @@ impl KiwiImport {
         let first = self.scan_all(&scanner, Some(&pieces)).await?;
         drop(pieces);
         let second = self.scan_all(&scanner, None).await?;
-        let all = scanner.count().await?;
+        let all = scanner.count(None).await?;
         if !first.matches(&second) {
             return Err(ImportError::Changed(format!(
                 "{} has changed while it was read",
@@ -161,10 +178,6 @@ impl KiwiImport {
             )));
         }
         if all > second.keys() {
-            if let Some((key, kind)) = scanner.unsupported_key().await? {
-                let reason = format!("it is of type {kind}, which cannot be adopted");
-                return Err(ImportError::Unreadable { key, reason });
-            }
             return Err(ImportError::Changed(format!("{} has new keys", self.client.address())));
         }
         Ok(first.keys())

@@ -84,7 +84,7 @@ impl Scanner {
     }
 
     /// Sends a command with an integer reply.
-    async fn number(&self, command: &str, key: &[u8]) -> Result<i64, ImportError> {
+    pub(super) async fn number(&self, command: &str, key: &[u8]) -> Result<i64, ImportError> {
         let reply = self.ask(key, Request::new(&[command.as_bytes(), key])).await;
         match reply.map_err(|error| import_error(key, error))? {
             BytesFrame::Integer(number) => Ok(number),
@@ -158,6 +158,7 @@ impl Scanner {
             Kind::Set => "SCARD",
             Kind::SortedSet => "ZCARD",
             Kind::Hash => "HLEN",
+            Kind::VectorSet => "VCARD",
             // Unreachable: these types are not in `KINDS`.
             Kind::Stream | Kind::Json => "XLEN",
         };
@@ -165,6 +166,7 @@ impl Scanner {
         let Some(pieces) = pieces else { return Ok(len) };
         match kind {
             Kind::String => self.string(key, len, pieces).await?,
+            Kind::VectorSet => self.vectors(key, len, pieces).await?,
             _ => self.collection(kind, key, len, pieces).await?,
         }
         if let Some(deadline) = deadline {
@@ -201,11 +203,11 @@ impl Scanner {
         self.progress.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// The number of keys of any type.
-    pub(super) async fn count(&self) -> Result<u64, ImportError> {
+    /// The number of keys of one type, or of all.
+    pub(super) async fn count(&self, kind: Option<Kind>) -> Result<u64, ImportError> {
         let (mut count, mut cursor) = (0, b"0".to_vec());
         loop {
-            let (next, keys) = self.scan(&cursor, None).await?;
+            let (next, keys) = self.scan(&cursor, kind).await?;
             count += keys.iter().filter(|key| !key.starts_with(RESERVED)).count() as u64;
             if next == b"0" {
                 return Ok(count);
@@ -214,9 +216,9 @@ impl Scanner {
         }
     }
 
-    /// A key of an unsupported type, and that type.
-    pub(super) async fn unsupported_key(&self) -> Result<Option<(String, String)>, ImportError> {
-        let mut cursor = b"0".to_vec();
+    /// An error for each key of an unsupported type.
+    pub(super) async fn unsupported_keys(&self) -> Result<Vec<ImportError>, ImportError> {
+        let (mut cursor, mut found) = (b"0".to_vec(), Vec::new());
         loop {
             let (next, keys) = self.scan(&cursor, None).await?;
             let mut asking = JoinSet::new();
@@ -233,11 +235,14 @@ impl Scanner {
                 let is_known =
                     &kind[..] == b"none" || KINDS.iter().any(|known| known.name().as_bytes() == &kind[..]);
                 if !is_known {
-                    return Ok(Some((key.escape_ascii().to_string(), kind.escape_ascii().to_string())));
+                    found.push(unreadable(
+                        &key,
+                        format!("it is of type {}, which cannot be adopted", kind.escape_ascii()),
+                    ));
                 }
             }
             if next == b"0" {
-                return Ok(None);
+                return Ok(found);
             }
             cursor = next;
         }

@@ -23,7 +23,7 @@ impl Worker {
         }
         self.runtime.block_on(compatibility::refuse_raft_mode(&self.client))?;
         let will_be_emptied = state.awaits_refill();
-        let (found, lineage) =
+        let (found, mut lineage) =
             self.runtime.block_on(ownership::read(&self.client, &state)).map_err(FlushError::Check)?;
         let is_adopted = will_be_emptied && matches!(found, Ownership::Adopted(_) | Ownership::HalfAdopted);
         match found {
@@ -46,7 +46,7 @@ impl Worker {
             Ownership::Ours | Ownership::Empty if state.lost => {
                 return Err(self.record_loss(&store, self.emptied_reason()));
             }
-            Ownership::Ours => self.update_lineage(&state, lineage.as_ref())?,
+            Ownership::Ours => self.update_lineage(&state, &mut lineage)?,
             Ownership::Empty if state.sequence > 0 => {
                 return Err(self.record_loss(&store, self.emptied_reason()));
             }
@@ -76,18 +76,23 @@ impl Worker {
         Ok(self.runtime.block_on(ownership::claim(&self.client, &state))?)
     }
 
-    fn update_lineage(&self, state: &WorkerState, stored: Option<&Lineage>) -> Result<(), FlushError> {
+    /// Writes the lineage unless it equals `stored`, and updates `stored`.
+    pub(super) fn update_lineage(
+        &self,
+        state: &WorkerState,
+        stored: &mut Option<Lineage>,
+    ) -> Result<(), FlushError> {
         let current = self
             .control
             .cluster()
             .and_then(|cluster| Lineage::of(state.owner, cluster.own(), &cluster.members()));
-        match current.filter(|current| Some(current) != stored) {
-            Some(current) => self
-                .runtime
+        if let Some(current) = current.filter(|current| Some(current) != stored.as_ref()) {
+            self.runtime
                 .block_on(ownership::set_lineage(&self.client, &current))
-                .map_err(FlushError::Check),
-            None => Ok(()),
+                .map_err(FlushError::Check)?;
+            *stored = Some(current);
         }
+        Ok(())
     }
 
     pub(super) fn emptied_reason(&self) -> String {

@@ -23,6 +23,7 @@ use crate::embedded::offload::remote::{RemoteValue, ValueId};
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 use crate::kiwi::client::Request;
 use crate::kiwi::connection_state::missing_value_message;
+use crate::kiwi::lineage::Lineage;
 use crate::kiwi::ownership;
 
 /// Bytes per second that even a busy Kiwi writes. It may be silent for as long as a flush takes at this rate.
@@ -41,6 +42,8 @@ pub(super) struct Session {
     /// The number of Kiwi's instances.
     pub(super) instances: u16,
     pub(super) cooldowns: Cooldowns,
+    /// The lineage that a flush has written last.
+    pub(super) lineage: Option<Lineage>,
 }
 
 impl Worker {
@@ -76,7 +79,9 @@ impl Worker {
                 state.refill = None;
             }
             self.empty_kiwi(store, state)?;
+            session.lineage = None;
         }
+        self.update_lineage(state, &mut session.lineage)?;
         failpoint::reached("flush-cut");
         let plan = self.plan(batch, state, open_below, &session.cooldowns)?;
         let cooling = plan.cooling_until.filter(|_| plan.jobs.is_empty());

@@ -163,8 +163,8 @@ impl<'c, 's> Planner<'c, 's> {
                 let same = placement.filter(|placement| placement.version == version && !has_moved);
                 let content = Content { key, kind, version, head, len, packed };
                 match (kind, same) {
-                    (Kind::Stream | Kind::Json, Some(_)) => Ok(()),
-                    (Kind::Stream | Kind::Json, None) => {
+                    (Kind::Stream | Kind::Json | Kind::VectorSet, Some(_)) => Ok(()),
+                    (Kind::Stream | Kind::Json | Kind::VectorSet, None) => {
                         self.keep_here(key, kind, version);
                         Ok(())
                     }
@@ -177,7 +177,7 @@ impl<'c, 's> Planner<'c, 's> {
         }
     }
 
-    /// Streams and JSON documents stay in the index, so this only deletes the key's previous value from Kiwi.
+    /// Streams, JSON documents and vector sets stay in the index, so this only deletes the key from Kiwi.
     fn keep_here(&mut self, key: &[u8], kind: Kind, version: u64) {
         self.deletes.push(&[key]);
         let placement = Placement { version, kind, head: 0, len: 0, upto: None, pending_op: None };

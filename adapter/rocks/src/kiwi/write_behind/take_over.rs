@@ -123,6 +123,6 @@ fn placement_of(state: &KeyState) -> Option<Placement> {
         Kind::Hash | Kind::String => {
             Some(Placement { upto: Some(version_start(version).into_vec()), ..whole })
         }
-        Kind::Stream | Kind::Json => None,
+        Kind::Stream | Kind::Json | Kind::VectorSet => None,
     }
 }

@@ -140,7 +140,8 @@ impl Worker {
         if self.connection.send_replace(up.clone()) != up {
             tracing::info!(address = self.client.address(), "the storage is connected");
         }
-        let mut session = Session { instances: capabilities.instances, cooldowns: Cooldowns::default() };
+        let mut session =
+            Session { instances: capabilities.instances, cooldowns: Cooldowns::default(), lineage: None };
         let has_evicted = !self.index.store().worker_state()?.extra.has_all_values;
         let mut restoring = (self.is_standalone && has_evicted).then(RestorePass::default);
         let mut verified_at = Instant::now();

@@ -23,6 +23,7 @@ pub mod stream;
 pub mod stream_decoder;
 pub mod stream_encoder;
 pub mod value;
+pub mod vector_set;
 pub mod writer;
 pub(super) mod ziplist;
 mod zipmap;

@@ -18,7 +18,7 @@ pub const KEY_METADATA: u8 = 243;
 /// The opcode that ends a module's value.
 pub const END: u64 = 0;
 const SIGNED: u64 = 1;
-const UNSIGNED: u64 = 2;
+pub(super) const UNSIGNED: u64 = 2;
 const FLOAT: u64 = 3;
 const DOUBLE: u64 = 4;
 pub(super) const STRING: u64 = 5;
@@ -40,6 +40,11 @@ impl ModuleType {
         let id = source.count()?;
         let name = (0..9).map(|at| char::from(ALPHABET[(id >> (58 - 6 * at)) as usize & 63])).collect();
         Ok(Self { name, encoding: id & 1023 })
+    }
+
+    /// Whether its values are vector sets.
+    pub fn is_vector_set(&self) -> bool {
+        self.name == "vectorset" && self.encoding == 0
     }
 
     /// Whether its values are JSON documents: text, or CBOR in encoding 4.

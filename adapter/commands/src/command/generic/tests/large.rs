@@ -79,6 +79,9 @@ fn fill(ours: &mut MemoryKeyspace, key: &[u8], kind: Kind, len: u32) {
             Kind::SortedSet => ours.zset_put(key, name, f64::from(number) / 3.0).map(drop).unwrap(),
             Kind::Hash => ours.hash_put(key, name, b"value").map(drop).unwrap(),
             Kind::Stream => drop(command::write(ours, &[b"XADD", key, b"*", name, b"value"], 1).unwrap()),
+            Kind::VectorSet => {
+                drop(command::write(ours, &[b"VADD", key, b"VALUES", b"1", b"1", name], 1).unwrap())
+            }
             Kind::Json => {
                 let text = format!("{:?}", "x".repeat(20 * len as usize));
                 return drop(command::write(ours, &[b"JSON.SET", key, b"$", text.as_bytes()], 1).unwrap());
@@ -89,7 +92,16 @@ fn fill(ours: &mut MemoryKeyspace, key: &[u8], kind: Kind, len: u32) {
 
 #[test]
 fn multi_page_copies_replace_the_destination_and_keep_the_ttl() {
-    for kind in [Kind::String, Kind::List, Kind::Set, Kind::SortedSet, Kind::Hash, Kind::Stream, Kind::Json] {
+    for kind in [
+        Kind::String,
+        Kind::List,
+        Kind::Set,
+        Kind::SortedSet,
+        Kind::Hash,
+        Kind::Stream,
+        Kind::Json,
+        Kind::VectorSet,
+    ] {
         for len in [1, 1023, 1024, 1025, 5000] {
             let mut ours = keyspace();
             fill(&mut ours, b"from", kind, len);

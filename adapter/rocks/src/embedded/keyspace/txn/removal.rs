@@ -37,6 +37,7 @@ impl Overlay<'_> {
             }
             // A stream's row count is unknown, so its change count serves as the estimate.
             Kind::Stream => record.len.max(record.head.saturating_sub(MIDDLE)),
+            Kind::VectorSet => 2 * record.len + 1,
             Kind::Set | Kind::SortedSet | Kind::Hash | Kind::Json => record.len,
         };
         for family in record.families() {

@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 
-use adapter_api::error::StorageError;
-use adapter_api::keyspace::MAX_DATABASES;
+use adapter_api::error::{StorageError, storage_error};
+use adapter_api::keyspace::{Kind, MAX_DATABASES};
 use adapter_api::snapshot::{ContentSink, KeyHead};
+use adapter_commands::command::vector::records::Record;
 
+use super::vectors::Fit;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
 use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent};
@@ -25,6 +27,7 @@ struct OpenKey {
     /// The earliest deadline of its fields.
     field_deadline: Option<u64>,
     has_infinite_score: bool,
+    vector_fit: Fit,
 }
 
 /// The result of scanning the whole index.
@@ -34,6 +37,8 @@ pub(super) struct Inventory {
     /// The deadlines of those keys.
     pub(super) deadlines: Vec<(Vec<u8>, u64)>,
     pub(super) exports: Vec<Export>,
+    /// The vector sets to write to Kiwi. They are not in the fingerprint.
+    pub(super) vector_sets: Vec<Vec<u8>>,
     /// By stored name, when a key or its first field expires.
     due_at: HashMap<Vec<u8>, u64>,
     databases: Databases,
@@ -47,6 +52,7 @@ impl Inventory {
             fingerprint: Fingerprint::default(),
             deadlines: Vec::new(),
             exports: Vec::new(),
+            vector_sets: Vec::new(),
             due_at: HashMap::new(),
             databases,
             database: 0,
@@ -75,8 +81,14 @@ impl ContentSink for Inventory {
 
     fn begin_key(&mut self, head: &KeyHead, key: &[u8]) -> Result<(), StorageError> {
         let (key, content) = (key.to_vec(), KeyContent::default());
-        self.open =
-            Some(OpenKey { head: *head, key, content, field_deadline: None, has_infinite_score: false });
+        self.open = Some(OpenKey {
+            head: *head,
+            key,
+            content,
+            field_deadline: None,
+            has_infinite_score: false,
+            vector_fit: Fit::Whole,
+        });
         Ok(())
     }
 
@@ -110,24 +122,35 @@ impl ContentSink for Inventory {
         })
     }
 
-    fn record(&mut self, _name: &[u8], _record: &[u8]) -> Result<(), StorageError> {
+    fn record(&mut self, name: &[u8], record: &[u8]) -> Result<(), StorageError> {
+        if let Some(open) = self.open.as_mut().filter(|open| open.head.kind == Kind::VectorSet) {
+            open.vector_fit =
+                open.vector_fit.max(Fit::of(&Record::decode(name, record).map_err(storage_error)?));
+        }
         Ok(())
     }
 
     fn end_key(&mut self) -> Result<(), StorageError> {
-        let Some(OpenKey { head, key, content, field_deadline, has_infinite_score }) = self.open.take()
+        let Some(OpenKey { head, key, content, field_deadline, has_infinite_score, vector_fit }) =
+            self.open.take()
         else {
             return Ok(());
         };
         if let Some(due_at) = head.deadline.into_iter().chain(field_deadline).min() {
             self.due_at.insert(name_of(self.databases.id(self.database), &key).to_vec(), due_at);
         }
-        let is_on_kiwi = self.database == 0 && !head.kind.has_records();
+        let has_vectors = head.kind == Kind::VectorSet && vector_fit != Fit::Nothing;
+        let is_on_kiwi = self.database == 0 && (has_vectors || !head.kind.has_records());
         if is_on_kiwi {
-            self.fingerprint.add(head.kind, &key, &content);
+            if has_vectors {
+                self.vector_sets.push(key.clone());
+            } else {
+                self.fingerprint.add(head.kind, &key, &content);
+            }
             self.deadlines.extend(head.deadline.map(|deadline| (key.clone(), deadline)));
         }
-        let is_whole = is_on_kiwi && field_deadline.is_none() && !has_infinite_score;
+        let is_whole =
+            is_on_kiwi && field_deadline.is_none() && !has_infinite_score && vector_fit == Fit::Whole;
         if !is_whole && self.database < MAX_DATABASES {
             self.exports.push(Export { database: self.database, key, deadline: head.deadline });
         }

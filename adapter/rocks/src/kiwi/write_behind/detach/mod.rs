@@ -6,10 +6,12 @@
 
 mod export;
 mod inventory;
+mod vectors;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use adapter_api::Keyspace;
 use adapter_api::clock::unix_ms;
 use adapter_api::error::StorageError;
 use adapter_api::snapshot::{Origin, Version};
@@ -58,6 +60,7 @@ struct Verified {
     summary: Detached,
     deadlines: Vec<(Vec<u8>, u64)>,
     reserved: Vec<Bytes>,
+    vector_sets: Vec<Vec<u8>>,
 }
 
 impl Worker {
@@ -88,14 +91,16 @@ impl Worker {
     /// Performs the next step of a pending detach once Kiwi is up to date. On success, the connection state becomes
     /// `Refused`.
     pub(super) fn detach(&self, store: &Store) -> Result<(), FlushError> {
+        let values = self.snapshot_values();
+        let view = View::fixed(store, 0).with(Some(&values));
         let verified = if store.state().databases.id(0) == 0 {
-            self.verify(store).map(Some)
+            self.verify(store, &view, &values).map(Some)
         } else {
             self.restore_names(store).map(|()| None)
         };
         match verified {
             Ok(Some(verified)) => {
-                let summary = self.release(store, verified)?;
+                let summary = self.release(store, &view, verified)?;
                 tracing::info!(index = summary.index, keys = summary.keys, "Kiwi is detached");
                 let refused = self.detached(store);
                 self.report(&refused);
@@ -138,20 +143,18 @@ impl Worker {
     }
 
     /// Compares Kiwi with the index and writes the export. Changes nothing else.
-    fn verify(&self, store: &Store) -> Result<Verified, String> {
-        let values = self.snapshot_values();
-        let view = View::fixed(store, 0).with(Some(&values));
+    fn verify(&self, store: &Store, view: &View<'_>, values: &SnapshotValues) -> Result<Verified, String> {
         let state = view.source.state().map_err(storage_error).map_err(text)?;
         if view.source.is_loading() {
             return Err("an adoption is in progress".to_owned());
         }
         let mut inventory = Inventory::new(state.databases);
-        scan_content(&view, Some(&values), &mut inventory).map_err(text)?;
+        scan_content(view, Some(values), &mut inventory).map_err(text)?;
         let (found, reserved) = self.runtime.block_on(fingerprint::of_kiwi(&self.client)).map_err(text)?;
         let path = self.control.detach().as_ref().map(|request| request.export_path.clone());
         let export_path = path.filter(|_| !inventory.exports.is_empty());
         if let Some(path) = &export_path {
-            export::write(&view, &inventory.exports, path)
+            export::write(view, &inventory.exports, path)
                 .map_err(|error| format!("{}: {error}", path.display()))?;
         }
         let changed = changed_keys(store).map_err(text)?.ok_or(STILL_WRITTEN)?;
@@ -167,18 +170,20 @@ impl Worker {
         }
         let summary = Detached {
             index: state.applied.position.index,
-            keys: found.keys,
+            keys: found.keys + inventory.vector_sets.len() as u64,
             expiring_keys: inventory.deadlines.len() as u64,
             exported_keys: inventory.exports.len() as u64,
             export_path,
         };
-        Ok(Verified { summary, deadlines: inventory.deadlines, reserved })
+        Ok(Verified { summary, deadlines: inventory.deadlines, reserved, vector_sets: inventory.vector_sets })
     }
 
-    /// Sets the expiry times, and removes the other databases and then the markers.
-    fn release(&self, store: &Store, verified: Verified) -> Result<Detached, FlushError> {
+    /// Writes the vector sets, sets the expiry times, and removes the other databases and then the markers.
+    fn release(&self, store: &Store, view: &View<'_>, verified: Verified) -> Result<Detached, FlushError> {
         let mut state = store.worker_state()?;
         store.set_worker_state(&WorkerState { lost: true, in_flight: true, ..state.clone() })?;
+        view.select(0);
+        verified.vector_sets.iter().try_for_each(|key| self.write_vector_set(view, key))?;
         let expire = |(key, deadline): &(Vec<u8>, u64)| {
             Job::ordered(vec![Request::new(&[b"PEXPIREAT", key, deadline.to_string().as_bytes()])])
         };

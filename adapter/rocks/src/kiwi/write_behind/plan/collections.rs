@@ -160,7 +160,7 @@ impl Planner<'_, '_> {
                     }
                 }
             }
-            Kind::List | Kind::Stream | Kind::Json => {}
+            Kind::List | Kind::Stream | Kind::Json | Kind::VectorSet => {}
         }
         Ok(())
     }

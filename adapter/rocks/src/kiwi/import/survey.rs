@@ -1,0 +1,98 @@
+//! Finds what prevents an adoption, before anything is loaded.
+
+use adapter_api::keyspace::Kind;
+use adapter_api::{ImportError, ImportSurvey, RESERVED};
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::scan::Scanner;
+use super::{KEYS_AT_ONCE, KINDS};
+
+/// The most obstacles that are listed. The rest are counted.
+const MAX_LISTED: usize = 1000;
+
+impl Scanner {
+    /// The keys of unknown types, and the vector sets beyond Kiwi's limits. Reads no values.
+    pub(super) async fn obstacles(&self) -> Result<Vec<String>, ImportError> {
+        let list = |scanner: Self, _, key: Bytes| async move {
+            match scanner.number("VCARD", &key).await? {
+                0 => Ok(0),
+                len => scanner.vector_names(&key, len.unsigned_abs()).await.map(|_| 0),
+            }
+        };
+        Ok(self.examine(&[Kind::VectorSet], list).await?.obstacles)
+    }
+
+    /// Reads every key.
+    pub(super) async fn survey(&self) -> Result<ImportSurvey, ImportError> {
+        let measure = |scanner: Self, kind, key| async move {
+            let ((sender, mut pieces), mut bytes) = (mpsc::channel(1), 0);
+            let read = scanner.key(kind, key, Some(sender));
+            let count = async {
+                while let Some(piece) = pieces.recv().await {
+                    bytes += piece.size() as u64;
+                }
+            };
+            let (read, ()) = tokio::join!(read, count);
+            read.map(|_| bytes)
+        };
+        self.examine(&KINDS, measure).await
+    }
+
+    /// Runs `check`, which returns a size, on each key of these types. Also finds the keys of unknown types.
+    async fn examine<F>(
+        &self,
+        kinds: &[Kind],
+        check: impl Fn(Self, Kind, Bytes) -> F,
+    ) -> Result<ImportSurvey, ImportError>
+    where
+        F: Future<Output = Result<u64, ImportError>> + Send + 'static,
+    {
+        let (mut survey, mut running) = (ImportSurvey::default(), JoinSet::new());
+        for &kind in kinds {
+            let mut cursor = Some(b"0".to_vec());
+            while let Some(from) = cursor {
+                let (next, keys) = self.scan(&from, Some(kind)).await?;
+                for key in keys.into_iter().filter(|key| !key.starts_with(RESERVED)) {
+                    collect(&mut running, KEYS_AT_ONCE - 1, &mut survey).await?;
+                    running.spawn(check(self.clone(), kind, key));
+                }
+                cursor = Some(next).filter(|next| next != b"0");
+            }
+        }
+        collect(&mut running, 0, &mut survey).await?;
+        let mut known = 0;
+        for kind in KINDS {
+            known += self.count(Some(kind)).await?;
+        }
+        if self.count(None).await? > known {
+            survey.obstacles.extend(self.unsupported_keys().await?.iter().map(ImportError::to_string));
+        }
+        survey.obstacles.sort_unstable();
+        if let Some(more @ 1..) = survey.obstacles.len().checked_sub(MAX_LISTED) {
+            survey.obstacles.splice(MAX_LISTED.., [format!("and {more} more keys")]);
+        }
+        Ok(survey)
+    }
+}
+
+/// Adds finished checks until at most `left` are running.
+async fn collect(
+    running: &mut JoinSet<Result<u64, ImportError>>,
+    left: usize,
+    survey: &mut ImportSurvey,
+) -> Result<(), ImportError> {
+    while running.len() > left
+        && let Some(checked) = running.join_next().await
+    {
+        match checked.map_err(|_| ImportError::BrokenOff)? {
+            Ok(bytes) => (survey.keys, survey.bytes) = (survey.keys + 1, survey.bytes + bytes),
+            // Clients may still be writing during a dry run.
+            Err(ImportError::Changed(_)) => survey.keys += 1,
+            Err(obstacle @ ImportError::Unreadable { .. }) => survey.obstacles.push(obstacle.to_string()),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! Reads a vector set from Kiwi. Only `VSIM` lists its elements, all at once.
+
+use adapter_api::{ImportError, Op};
+use adapter_commands::command::vector::{MAX_DIMENSION, math};
+use bytes::Bytes;
+use redis_protocol::resp2::types::BytesFrame;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::scan::{ReadError, Scanner, changed, import_error, send, unreadable};
+use crate::kiwi::client::{Request, bulk};
+
+/// Elements that are read concurrently: one of Kiwi's batches.
+const AT_ONCE: usize = 100;
+
+impl Scanner {
+    /// The names of all `len` elements. Fails with advice if Kiwi's limits prevent listing them.
+    pub(super) async fn vector_names(&self, key: &Bytes, len: u64) -> Result<Vec<Bytes>, ImportError> {
+        let dimension = self.number("VDIM", key).await?;
+        if !(1..=i64::from(MAX_DIMENSION)).contains(&dimension) {
+            return Err(unreadable(
+                key,
+                format!("it has {dimension} dimensions, but the limit is {MAX_DIMENSION}"),
+            ));
+        }
+        let query = math::blob(&vec![1.0; dimension as usize]);
+        let request = Request::new(&[b"VSIM", key, b"FP32", &query, b"COUNT", len.to_string().as_bytes()]);
+        let reply = match self.ask(key, request).await {
+            // Kiwi has just answered `VDIM`, so one of its search limits is the cause.
+            Err(ReadError::Other(ImportError::Unreachable(error))) => {
+                let advice = format!(
+                    "restart Kiwi with vector-max-k {len}, and vector-flat-* limits that allow a full scan"
+                );
+                return Err(unreadable(key, format!("its vectors cannot be listed ({error}): {advice}")));
+            }
+            reply => reply.map_err(|error| import_error(key, error))?,
+        };
+        strings(reply).filter(|names| names.len() as u64 == len).ok_or_else(|| changed(key))
+    }
+
+    /// Sends all elements of a vector set.
+    pub(super) async fn vectors(
+        &self,
+        key: &Bytes,
+        len: u64,
+        pieces: &mpsc::Sender<Op>,
+    ) -> Result<(), ImportError> {
+        let names = self.vector_names(key, len).await?;
+        send(pieces, Op::New(key.clone())).await?;
+        for names in names.chunks(AT_ONCE) {
+            let reading: JoinSet<_> =
+                names.iter().map(|name| self.clone().element(key.clone(), name.clone())).collect();
+            let pairs = reading.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.into_flattened();
+            self.note(pairs.iter().map(Bytes::len).sum());
+            send(pieces, Op::Vectors(key.clone(), pairs)).await?;
+        }
+        Ok(())
+    }
+
+    async fn element(self, key: Bytes, name: Bytes) -> Result<[Bytes; 2], ImportError> {
+        let reply = self.ask(&key, Request::new(&[b"VEMB", &key, &name])).await;
+        let texts =
+            strings(reply.map_err(|error| import_error(&key, error))?).ok_or_else(|| changed(&key))?;
+        let vector: Option<Vec<f32>> =
+            texts.iter().map(|text| str::from_utf8(text).ok()?.parse().ok()).collect();
+        let invalid = || unreadable(&key, format!("the vector of '{}' is not finite", name.escape_ascii()));
+        let vector = vector.filter(|vector| math::is_valid(vector)).ok_or_else(invalid)?;
+        Ok([name, math::blob(&vector).into()])
+    }
+}
+
+fn strings(reply: BytesFrame) -> Option<Vec<Bytes>> {
+    let BytesFrame::Array(items) = reply else { return None };
+    items.into_iter().map(bulk).collect()
+}
