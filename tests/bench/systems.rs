@@ -220,9 +220,9 @@ impl Systems {
         systems
     }
 
-    /// Changes an option on every node.
-    pub(crate) fn configure(&self, name: &str, value: &str) {
-        for port in self.clusters.iter().flat_map(Cluster::ports) {
+    /// Changes an option on every node of one cluster.
+    pub(crate) fn configure(&self, cluster: usize, name: &str, value: &str) {
+        for port in self.clusters[cluster].ports() {
             redis::cmd("CONFIG").arg(&["SET", name, value]).exec(&mut tests::ask::connect(port)).unwrap();
         }
     }

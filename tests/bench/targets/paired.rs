@@ -1,4 +1,4 @@
-//! Small differences in cost, measured in pairs of consecutive samples.
+//! Small differences in cost, measured on two clusters at the same time, so that noise affects both alike.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use super::Plan;
 use super::rates::{ROWS, Row, Sample, prepare, sample};
 use super::table::{Bound, Measured, Table, figure};
 use crate::report::median;
-use crate::systems::{System, Systems};
+use crate::systems::Systems;
 
 /// A node takes up the option at its next comparison.
 const COMPARISON_INTERVAL: Duration = Duration::from_millis(1100);
 
-/// The cost of `raft.compare_effects`: one cluster, on which the option is switched between samples.
+/// The cost of `raft.compare_effects`: the clusters take turns to have it on.
 pub(super) fn effects(plan: &Plan, table: &mut Table) {
     table.start(
         "Effects: three nodes with and without their comparison",
@@ -20,17 +20,19 @@ pub(super) fn effects(plan: &Plan, table: &mut Table) {
     );
     let is_measured = |row: &&Row| ["SET of 100 bytes", "HSET of three fields"].contains(&row.name);
     for row in ROWS.iter().filter(is_measured).filter(|row| plan.includes(row.name)) {
-        let systems = Systems::beside_redis(&plan.settings());
-        let select = |is_on: bool| {
-            systems.configure("raft.compare_effects", &is_on.to_string());
+        let systems = Systems::beside_baseline(&tests::cluster::binary(), &plan.settings());
+        let select = |round: usize| {
+            for cluster in 0..2 {
+                systems.configure(cluster, "raft.compare_effects", &(cluster == round % 2).to_string());
+            }
             std::thread::sleep(COMPARISON_INTERVAL);
-            &systems.all()[0]
+            round % 2
         };
-        table.row(row.name, Bound::AtMost(3.0), compare(plan, row, select));
+        table.row(row.name, Bound::AtMost(3.0), compare(plan, row, &systems, select));
     }
 }
 
-/// The cost of this binary relative to another one: two clusters that take turns.
+/// The cost of this binary relative to another one.
 pub(super) fn baseline(plan: &Plan, program: &Path, table: &mut Table) {
     table.start(
         "Baseline: three nodes of each binary",
@@ -38,35 +40,33 @@ pub(super) fn baseline(plan: &Plan, program: &Path, table: &mut Table) {
     );
     for row in ROWS.iter().filter(|row| plan.includes(row.name)) {
         let systems = Systems::beside_baseline(program, &plan.settings());
-        table.row(
-            row.name,
-            Bound::AtMost(3.0),
-            compare(plan, row, |is_new| &systems.all()[usize::from(is_new)]),
-        );
+        table.row(row.name, Bound::AtMost(3.0), compare(plan, row, &systems, |_| 1));
     }
 }
 
-/// `select(true)` returns the system with the change, and `select(false)` the one without.
-fn compare<'s>(plan: &Plan, row: &Row, select: impl Fn(bool) -> &'s System) -> Result<Measured, String> {
+/// `select` returns which of the two systems has the change in a round.
+fn compare(
+    plan: &Plan,
+    row: &Row,
+    systems: &Systems,
+    select: impl Fn(usize) -> usize,
+) -> Result<Measured, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    [false, true].into_iter().try_for_each(|is_on| prepare(select(is_on).port(), row.setup))?;
-    let mut samples = [Vec::new(), Vec::new()];
+    systems.all().iter().try_for_each(|system| prepare(system.port(), row.setup))?;
+    let (with, without) = &mut (Vec::new(), Vec::new());
     for round in 0..plan.rounds(30, 6) {
-        // The order alternates, so that a drift favours neither.
-        for is_on in [round % 2 == 0, round % 2 == 1] {
-            samples[usize::from(is_on)].push(runtime.block_on(sample(
-                select(is_on),
-                row,
-                plan.sample_time(1.0, 0.6),
-                round,
-            ))?);
-        }
+        let changed = select(round);
+        let run = |at: usize| sample(&systems.all()[at], row, plan.sample_time(1.0, 0.6), round);
+        let samples = runtime.block_on(async { tokio::try_join!(run(changed), run(1 - changed)) })?;
+        with.push(samples.0);
+        without.push(samples.1);
     }
-    let [without, with] = &samples;
+    // The mean over two rounds cancels a difference between the clusters themselves, if they have swapped roles.
     let percent = |of: fn(&Sample) -> f64| {
-        median(
-            with.iter().zip(without).map(|(with, without)| (of(with) / of(without) - 1.0) * 100.0).collect(),
-        )
+        let ratios: Vec<f64> =
+            with.iter().zip(&*without).map(|(with, without)| of(with) / of(without)).collect();
+        let mean = |ratios: &[f64]| ratios.iter().product::<f64>().powf(1.0 / ratios.len() as f64);
+        (median(ratios.chunks(2).map(mean).collect()) - 1.0) * 100.0
     };
     let cpu = |samples: &[Sample]| figure(median(samples.iter().map(|sample| sample.cpu).collect()));
     let details = vec![cpu(with), cpu(without), figure(-percent(|sample| sample.per_second))];
