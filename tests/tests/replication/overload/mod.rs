@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::disk_fault::{Disk, DiskFault};
-use tests::engine::Engine;
+use tests::engine::{self, Engine};
 use tests::{long_form, process};
 
 use self::load::{Load, Pace};
@@ -29,8 +29,18 @@ const TESTS: u32 = 4;
 const SHORT_FORM: Duration = Duration::from_secs(5);
 const SLOW_WRITE: Duration = Duration::from_millis(100);
 
-fn start() -> (Cluster, Vec<Disk>) {
-    let mut cluster = Cluster::prepare(&[Engine::Embedded; 3], &[]).with_shipped_config("");
+/// The duration of one test on one engine under `make prove`.
+fn time_share() -> Duration {
+    long_form::share(TESTS * engine::all().len() as u32)
+}
+
+/// These tests need the whole machine, so only their long form covers every engine.
+fn on_each_engine(mut test: impl FnMut(Engine)) {
+    if time_share().is_zero() { test(Engine::Embedded) } else { engine::on_each(test) }
+}
+
+fn start(engine: Engine) -> (Cluster, Vec<Disk>) {
+    let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_shipped_config("");
     for (name, bytes) in [
         ("node.cache_memory", CACHE_MEMORY),
         ("limits.max_client_memory", CLIENT_MEMORY),
@@ -50,7 +60,7 @@ fn start() -> (Cluster, Vec<Disk>) {
 fn sustainable_rate(cluster: &Cluster, value_bytes: usize) -> f64 {
     let load = Load::start(&cluster.ports(), 12, value_bytes, Pace::ClosedLoop);
     let start = Instant::now();
-    sleep((long_form::share(TESTS) / 10).max(Duration::from_secs(2)));
+    sleep((time_share() / 10).max(Duration::from_secs(2)));
     wait_for("acknowledged writes", || load.counts.acknowledged.load(Relaxed) >= 20);
     load.counts.acknowledged.load(Relaxed) as f64 / start.elapsed().as_secs_f64()
 }
@@ -83,8 +93,8 @@ fn wait_for_log_turnover(cluster: &Cluster, nodes: &[usize], term: u64) {
 }
 
 /// One follower writes slowly to the files whose path contains `slow_files`.
-fn overload(value_bytes: usize, slow_files: Option<&str>) {
-    let (cluster, disks) = start();
+fn overload(engine: Engine, value_bytes: usize, slow_files: Option<&str>) {
+    let (cluster, disks) = start(engine);
     let rate = sustainable_rate(&cluster, value_bytes);
     let leader = cluster.leader();
     let (term, follower) = (cluster.status(leader).unwrap().term, (leader + 1) % 3);
@@ -98,7 +108,7 @@ fn overload(value_bytes: usize, slow_files: Option<&str>) {
         Load::start(&cluster.ports(), CONNECTIONS, value_bytes, Pace::OpenLoop(rate * OVERLOAD_FACTOR));
     let start = Instant::now();
     println!("node {} leads; {rate:.0} writes/s are sustainable", leader + 1);
-    long_form::repeat(long_form::share(TESTS).max(SHORT_FORM), || {
+    long_form::repeat(time_share().max(SHORT_FORM), || {
         wait_for_log_turnover(&cluster, &healthy, term);
         println!("{:.1?}: {:?} MiB, {:?}", start.elapsed(), assert_stable(&cluster, term), load.counts);
     });
@@ -117,21 +127,24 @@ fn overload(value_bytes: usize, slow_files: Option<&str>) {
 
 #[test]
 fn a_cluster_is_stable_under_too_many_small_writes() {
-    overload(256, None);
+    on_each_engine(|engine| overload(engine, 256, None));
 }
 
 #[test]
 fn a_cluster_is_stable_under_too_many_1_mb_writes() {
-    overload(1_000_000, None);
+    on_each_engine(|engine| overload(engine, 1_000_000, None));
 }
 
 #[test]
 fn a_cluster_with_a_slow_follower_is_stable_under_too_many_1_mb_writes() {
-    overload(1_000_000, Some("/data/"));
+    on_each_engine(|engine| overload(engine, 1_000_000, Some("/data/")));
 }
 
 /// This follower acknowledges entries much faster than it applies them.
 #[test]
 fn a_follower_with_a_slow_storage_is_stable_under_too_many_1_mb_writes() {
-    overload(1_000_000, Some("/data/data/"));
+    on_each_engine(|engine| {
+        let storage = if engine.is_kiwi() { "/data/index/" } else { "/data/data/" };
+        overload(engine, 1_000_000, Some(storage));
+    });
 }
