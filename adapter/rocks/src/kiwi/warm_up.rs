@@ -31,7 +31,9 @@ pub(super) async fn run(fetcher: Fetcher) {
 
 /// Fetches the values of one page of keys, and returns where the next page starts.
 async fn page(fetcher: &Fetcher, from: &[u8]) -> Result<Option<Vec<u8>>, FetchError> {
+    let began = Instant::now();
     let keys = blocking(|| fetcher.store().remote_keys(from))?;
+    tokio::time::sleep(began.elapsed()).await;
     let mut needs = keys.strings;
     for content in keys.contents {
         let mut after = None::<Vec<u8>>;
@@ -48,7 +50,7 @@ async fn page(fetcher: &Fetcher, from: &[u8]) -> Result<Option<Vec<u8>>, FetchEr
         }
     }
     fetch(fetcher, &mut needs).await?;
-    tokio::task::yield_now().await;
+
     Ok(keys.next)
 }
 

@@ -5,7 +5,7 @@ use tests::ask::{ask, wait_for};
 use tests::cluster::Cluster;
 use tests::engine::{self, ALL_ON_KIWI, Engine};
 
-use crate::partial_faults::data_dir;
+use crate::partial_faults::{data_dir, wait_until_replaced};
 
 /// A write through the cluster, a change on one Kiwi, and a read that Kiwi also supports.
 const CASES: [[&str; 3]; 8] = [
@@ -104,11 +104,13 @@ fn a_kiwi_is_reclaimed_by_its_cluster_but_not_by_a_new_one_with_the_same_configu
             cluster.launch(2);
             wait_for("the refill", || on_kiwi(&cluster, 2, "key").as_ref() == Some(&value));
         }
+        wait_until_replaced(&mut cluster, 2);
         cluster.settle();
         cluster.assert_equal_digests();
 
         (0..3).for_each(|index| cluster.kill(index));
         (0..3).for_each(|index| std::fs::remove_dir_all(data_dir(&cluster, index)).unwrap());
+        cluster.nodes[2].id = cluster.nodes[2].configured_id.take().unwrap();
         cluster.launch_all();
         // A sidecar inspects a refused Kiwi at least once a second.
         std::thread::sleep(std::time::Duration::from_secs(3));

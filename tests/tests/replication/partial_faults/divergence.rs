@@ -93,11 +93,13 @@ fn a_write_with_other_effects_is_named_and_repaired_for_each_type() {
         for [common, planted, exposing] in TYPES {
             let at = write(&cluster, &[common]);
             plant(&mut cluster, 2, at, &[planted]);
+            let began = std::time::Instant::now();
             let index = write(&cluster, &[exposing, "SET other 1"]);
-            wait_for_repairs(&cluster, 2, 1);
             let name = exposing.split(' ').next().unwrap();
             let report = format!("log entry {index} ({name}) had different effects on nodes [1, 2]");
-            assert!(cluster.log(2).contains(&report), "{report}");
+            wait_for(&report, || cluster.log(2).contains(&report));
+            println!("{name} was reported after {:?}", began.elapsed());
+            wait_for_repairs(&cluster, 2, 1);
             assert_converged(&cluster);
         }
         assert!(evidence(&cluster, 0).is_empty() && evidence(&cluster, 1).is_empty());

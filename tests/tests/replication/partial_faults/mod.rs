@@ -80,7 +80,7 @@ pub(crate) fn data_dir(cluster: &Cluster, index: usize) -> PathBuf {
 }
 
 /// Waits until a node has rejoined as a voter under a new id, and records that id in `cluster`.
-fn wait_until_replaced(cluster: &mut Cluster, index: usize) {
+pub(crate) fn wait_until_replaced(cluster: &mut Cluster, index: usize) {
     let (old, other) = (cluster.nodes[index].id, (index + 1) % 3);
     let mut new = None;
     wait_for("the replacement", || {

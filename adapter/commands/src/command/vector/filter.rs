@@ -125,7 +125,8 @@ impl Filter {
 
     /// Whether an element with these attributes passes. Adds the bytes that it processes to `work`.
     pub(super) fn matches(&self, attributes: &[u8], work: &mut u64) -> bool {
-        *work += (self.source_len + attributes.len()) as u64;
+        let fields = self.steps.iter().filter(|step| matches!(step, Step::Field(_))).count();
+        *work += (self.source_len + fields * attributes.len()) as u64;
         !attributes.is_empty()
             && self.evaluate(&serde_json::from_slice(attributes).unwrap_or_default()) == Some(true)
     }

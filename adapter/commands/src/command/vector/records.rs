@@ -63,7 +63,7 @@ impl Layout {
     /// The allowed values of `M`, as in Redis.
     pub(in crate::command) const LINKS: std::ops::RangeInclusive<u32> = 4..=4096;
     /// The limit on the entries of the projection matrix, which a dump holds.
-    const MAX_PROJECTION: u64 = 1 << 26;
+    const MAX_PROJECTION: u64 = 1 << 24;
 
     /// The layout of `VADD … NOQUANT`, which is the only one that Kiwi has.
     pub const fn plain(dimension: u32) -> Self {

@@ -39,7 +39,7 @@ fn invalid_vectors_create_no_key() {
         [false, true, true, true, false]
     );
     assert_eq!(
-        [1023, 1024, 1025].map(|to| add(&format!("REDUCE {to} "), &vec![1.0; limit])),
+        [255, 256, 257].map(|to| add(&format!("REDUCE {to} "), &vec![1.0; limit])),
         [true, true, false]
     );
     assert_eq!(
