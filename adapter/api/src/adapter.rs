@@ -228,6 +228,12 @@ pub trait Adapter: Send + Sync + 'static {
     /// Takes a snapshot of the current content, to be written to a stream later while writes go on.
     fn snapshot(&self) -> Result<Box<dyn Snapshot>, StorageError>;
 
+    /// The name in release a43e7de.
+    #[doc(hidden)]
+    fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        self.snapshot()
+    }
+
     /// Whether [`Self::checkpoint`] works inside this directory without copying the data. Blocking.
     fn can_checkpoint(&self, _directory: &Path) -> bool {
         false

@@ -68,7 +68,7 @@ impl Caller {
     pub(super) fn must_authenticate(&self) -> bool {
         // Nearly all connections are authenticated, and need not load the configuration.
         !self.session.authenticated
-            && self.session.must_authenticate(&self.shared.config.load(), &self.shared.users)
+            && self.session.needs_login(&self.shared.config.load(), &self.shared.users)
     }
 
     /// The limits of the next requests, and how many are parsed at once. Before `AUTH` that is one, because `AUTH`

@@ -69,7 +69,7 @@ impl Caller {
             let may_hear = |user: &Arc<User>| {
                 subscribed.names().all(|(kind, name)| user.may_hear(name, kind == Kind::Pattern))
             };
-            let is_unknown = self.session.must_authenticate(&self.shared.config.load(), users);
+            let is_unknown = self.session.needs_login(&self.shared.config.load(), users);
             if is_unknown || !who.as_ref().is_none_or(may_hear) {
                 return Err(Closed::NoUser);
             }

@@ -91,7 +91,7 @@ pub(super) async fn hello(context: &mut Context<'_>, args: &[&[u8]]) -> Outcome<
     if let Some((user, password)) = login {
         log_in(context, args, user, password).await?;
     }
-    if context.session.must_authenticate(&context.shared.config.load(), &context.shared.users) {
+    if context.session.needs_login(&context.shared.config.load(), &context.shared.users) {
         return Err(HELLO_NEEDS_AUTH);
     }
     if let Some(name) = name {

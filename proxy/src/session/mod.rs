@@ -129,7 +129,7 @@ impl Session {
 
     /// The client's user name; empty until it has authenticated.
     pub(crate) fn user_name(&self, config: &ClusterConfig, users: &Users) -> String {
-        if self.must_authenticate(config, users) {
+        if self.needs_login(config, users) {
             return String::new();
         }
         let name = self.user.as_ref().map_or(DEFAULT, |user| &user.name);
@@ -137,8 +137,14 @@ impl Session {
     }
 
     /// Whether the connection must authenticate before anything else.
-    pub(crate) fn must_authenticate(&self, config: &ClusterConfig, users: &Users) -> bool {
+    pub(crate) fn needs_login(&self, config: &ClusterConfig, users: &Users) -> bool {
         !self.authenticated && !users.is_open(config)
+    }
+
+    /// The check of release a43e7de, which knew only `listen.password`.
+    #[doc(hidden)]
+    pub fn must_authenticate(&self, config: &ClusterConfig) -> bool {
+        !self.authenticated && !config.listen.password.is_empty()
     }
 
     /// Whether the client's consistency level lets this node serve reads without the leader.

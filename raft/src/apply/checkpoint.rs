@@ -81,6 +81,12 @@ impl Checkpointer {
         self.take()
     }
 
+    /// The name in release a43e7de.
+    #[doc(hidden)]
+    pub async fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        self.snapshot().await
+    }
+
     /// Waits until `index` is applied and returns the digest of the data at exactly that index.
     pub async fn digest_at(&self, index: u64, patience: Duration) -> Result<Digest, DigestError> {
         let Ok(Ok(pinned)) = timeout(patience, self.pin(index).await?).await else {

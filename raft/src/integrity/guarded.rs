@@ -268,6 +268,10 @@ impl Adapter for Guarded {
         self.storage.snapshot()
     }
 
+    fn freeze(&self) -> Result<Box<dyn Snapshot>, StorageError> {
+        self.snapshot()
+    }
+
     fn can_checkpoint(&self, directory: &Path) -> bool {
         self.storage.can_checkpoint(directory)
     }

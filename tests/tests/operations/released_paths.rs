@@ -343,3 +343,14 @@ mod release_80ee39d {
     use script::{Api as _, Prices as _};
     use tls::{expiries as _, refresh as _, reload as _};
 }
+
+/// The methods of a43e7de that have been renamed.
+const _: () = {
+    let _ = (
+        <dyn adapter::Adapter>::freeze,
+        adapter::Reply::from_stop,
+        adapter::kiwi::KiwiAdapter::is_carried_over,
+    );
+    let _ = (raft::freezer::Freezer::freeze, raft_proxy::clients::Client::wish);
+    let _ = (raft_proxy::resp::RequestParser::buffered, raft_proxy::connection::Session::must_authenticate);
+};

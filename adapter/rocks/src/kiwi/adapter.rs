@@ -197,6 +197,12 @@ impl KiwiAdapter {
             && matches!(store.worker_state(), Ok(WorkerState { refill: None, .. }))
     }
 
+    /// The name in release a43e7de.
+    #[doc(hidden)]
+    pub fn is_carried_over(&self) -> bool {
+        self.is_caught_up()
+    }
+
     /// Fetches what an attempt was missing, and has the worker repair a value that stays missing. Returns that value if
     /// the repair takes too long.
     async fn fetch(
