@@ -73,7 +73,8 @@ impl Node {
     /// How many threads serve clients and consensus.
     pub fn worker_threads(&self) -> usize {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        if self.threads == 0 { processors } else { self.threads }
+        // Short runs are applied on one of these threads. Heartbeats need another while that one waits for the disk.
+        if self.threads == 0 { processors.max(2) } else { self.threads }
     }
 }
 

@@ -183,7 +183,7 @@ pub static OPTIONS: &[ConfigOption] = &[
         "Whether to watch the configuration file and reload it when it changes, as on SIGHUP.",
         |c| c.node.watch_config.to_string(),
         |c, t| put(&mut c.node.watch_config, value::boolean(t))),
-    option!("node" "threads", "number", "0 to 1024; 0 for one per CPU", Bare,
+    option!("node" "threads", "number", "0 to 1024; 0 for one per CPU, at least 2", Bare,
         "Threads for clients and consensus. Fewer threads lower the CPU cost of a write, and the read throughput.",
         |c| c.node.threads.to_string(),
         |c, t| put(&mut c.node.threads, value::number(t, 0..=1024).map(|n| n as usize))),

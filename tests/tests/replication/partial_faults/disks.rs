@@ -118,6 +118,19 @@ fn a_leader_whose_storage_stalls_transfers_leadership() {
 }
 
 #[test]
+fn a_node_with_one_cpu_still_reports_its_stalled_storage() {
+    // The nodes inherit this thread's affinity.
+    let status = std::fs::read_to_string("/proc/thread-self/status").unwrap();
+    let first_number = |name| {
+        let value = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+        value.trim().split([',', '-']).next().unwrap()
+    };
+    let args = ["-pc", first_number("Cpus_allowed_list:"), first_number("Pid:")];
+    assert!(std::process::Command::new("taskset").args(args).output().unwrap().status.success());
+    a_leader_whose_storage_stalls_transfers_leadership();
+}
+
+#[test]
 fn a_stalled_follower_queues_a_bounded_backlog_and_is_not_chosen_as_successor() {
     let (mut cluster, disks) = three(&[], None);
     make_cold(&mut cluster, 0);

@@ -4,6 +4,7 @@ use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::{KeyspaceMut, MAX_DATABASES, Replay, SHARED_STATE};
 use adapter_api::reserved::RESERVED;
+use adapter_api::version::WITH_REPLICAOF;
 
 use super::op::Head;
 use super::state::Source;
@@ -130,7 +131,9 @@ fn run_step(
         return Ok(None);
     }
     // A node of an earlier release stops with the same reason.
-    if command::lookup(args[0]).is_some_and(|spec| spec.version > keyspace.cluster_version()) {
+    if command::lookup(args[0])
+        .is_some_and(|spec| spec.version > keyspace.cluster_version().max(WITH_REPLICAOF))
+    {
         return Ok(Some(Halt::Failed(unknown(args[0]))));
     }
     let spec = match check(args) {
