@@ -44,10 +44,14 @@ impl Fault for Impaired {
     fn begin(&mut self, deployment: &mut Deployment) -> Result<()> {
         self.each_disk(deployment, |disk| disk.inject(self.fault, self.files))?;
         if matches!(self.fault, DiskFault::Full) {
-            self.slots
-                .iter()
-                .try_for_each(|slot| deployment.ask(*slot, "BGSAVE").map(drop))
-                .map_err(Failure::Broken)?;
+            for &slot in &self.slots {
+                // BGSAVE is refused during an automatic snapshot, which either meets the fault or ends soon.
+                deployment.until("a snapshot to start", |deployment| {
+                    let alarms = deployment.status(slot).map(|status| status.alarms).unwrap_or_default();
+                    alarms.iter().any(|alarm| alarm.name == self.alarm)
+                        || deployment.ask(slot, "BGSAVE").is_ok()
+                })?;
+            }
         }
         Ok(())
     }
