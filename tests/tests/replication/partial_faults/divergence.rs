@@ -126,8 +126,8 @@ fn the_background_comparison_names_the_keys_and_a_diverged_leader_keeps_its_cont
         writers.wait_for(50);
         writers.finish().check(&mut cluster.connect(2));
         let report = divergence_in(&cluster.log(2)).unwrap();
-        assert!(report.contains("differing keys (12)") && report.contains("'extra' (db 3)"), "{report}");
-        for key in "string hash list set zset stream json expiry missing field group".split(' ') {
+        assert!(report.contains("differing keys (13)") && report.contains("'extra' (db 3)"), "{report}");
+        for key in "string hash list set zset stream json vectors expiry missing field group".split(' ') {
             assert!(report.contains(&format!("'{key}' (db 0)")), "{key}: {report}");
         }
         assert_converged(&cluster);
