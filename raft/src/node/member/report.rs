@@ -44,7 +44,8 @@ impl Reporter {
             id: self.replica.id,
             cluster_id: self.replica.cluster_id.clone(),
             role: if self.elections.is_removed() { Role::Removed } else { role(metrics.state) },
-            term: metrics.current_term,
+            // `current_term` runs ahead of the saved vote while a snapshot is installed, and a crash would lower it.
+            term: metrics.vote.leader_id.term,
             leader: self.replica.leadership.leader(),
             last_log: metrics.last_log_index.unwrap_or(0),
             applied: progress.applied.map_or(0, |applied| applied.index),
