@@ -5,6 +5,7 @@
 //! | [`records`] | the stored layout |
 //! | [`math`] | similarity, projection and quantization |
 //! | [`mod@write`], [`read`], [`search`] | the commands |
+//! | [`sketch`] | compact copies of the vectors, which speed up a search |
 //! | [`filter`] | the expressions of `FILTER` |
 //! | [`graph`] | the search graph that Redis expects in a dump |
 
@@ -14,6 +15,7 @@ pub mod math;
 mod read;
 pub mod records;
 mod search;
+mod sketch;
 #[cfg(test)]
 mod tests;
 mod write;

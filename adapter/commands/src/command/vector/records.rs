@@ -4,14 +4,16 @@
 //! |---|---|
 //! | 0 | the [`Layout`] and the number of elements with attributes, in postcard |
 //! | 1, element | dimension u32, norm f32, the components as f32, the attributes |
-//! | 2, the element's hash as a big-endian u64, element | nothing: an index for random picks |
+//! | 2, the element's hash as a big-endian u64, element | its [sketch](super::sketch); the order serves random picks |
 
 use adapter_api::error::{Outcome, Stop, StorageError};
-use adapter_api::keyspace::{Direction, Flow, Keyspace, KeyspaceMut, Kind, Point, STREAM_ENTRY};
+use adapter_api::keyspace::{
+    Direction, Flow, Keyspace, KeyspaceMut, Kind, Point, RecordVisitor, STREAM_ENTRY,
+};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::math;
+use super::{math, sketch};
 use crate::command::arg::meta_of;
 use crate::command::random::NameVisitor;
 
@@ -121,7 +123,7 @@ impl<'a> Element<'a> {
 
     /// About how many bytes its two records take.
     pub fn stored_len(&self) -> usize {
-        2 * self.name.len() + self.blob.len() + self.attributes.len()
+        2 * self.name.len() + self.blob.len() * 5 / 4 + self.attributes.len()
     }
 }
 
@@ -150,7 +152,7 @@ impl<'a> Record<'a> {
 /// A vector set that a command works on.
 #[derive(Clone, Copy, Debug)]
 pub struct VectorSet<'k> {
-    key: &'k [u8],
+    pub(super) key: &'k [u8],
     /// Its options.
     pub layout: Layout,
     /// The number of elements.
@@ -193,11 +195,13 @@ impl<'k> VectorSet<'k> {
         self.save(keyspace, self.len + u64::from(old.is_none()), counted)?;
         let (dimension, norm) = (self.layout.dimension.to_le_bytes(), math::norm(vector).to_le_bytes());
         let record = [&dimension[..], &norm, &math::blob(vector), attributes].concat();
+        let (hashed_name, sketch) = (hashed_name(Point::of(name), name), sketch::of(vector));
         if old.is_some() {
+            keyspace.stream_put(self.key, &hashed_name, &sketch)?;
             return keyspace.stream_put(self.key, &element_name(name), &record).map(|()| false);
         }
         keyspace.stream_insert(self.key, &element_name(name), &record)?;
-        keyspace.stream_insert(self.key, &hashed_name(Point::of(name), name), b"").map(|()| true)
+        keyspace.stream_insert(self.key, &hashed_name, &sketch).map(|()| true)
     }
 
     /// Removes an element, and the key with its last one. Returns whether it existed.
@@ -229,10 +233,19 @@ impl<'k> VectorSet<'k> {
         from: Point,
         each: &mut NameVisitor<'_>,
     ) -> Outcome<()> {
+        self.visit_sketches(keyspace, from, &mut |name, _| each(Point::of(name), name))
+    }
+
+    /// Visits the names and the sketches in hash order, from a position on.
+    pub(super) fn visit_sketches(
+        &self,
+        keyspace: &dyn Keyspace,
+        from: Point,
+        each: &mut RecordVisitor<'_>,
+    ) -> Outcome<()> {
         let start = hashed_name(from, b"");
-        keyspace.stream_visit(self.key, &start, &[BY_HASH + 1], Direction::Forward, &mut |name, _| {
-            let name = name.get(start.len()..).unwrap_or_default();
-            each(Point::of(name), name)
+        keyspace.stream_visit(self.key, &start, &[BY_HASH + 1], Direction::Forward, &mut |name, sketch| {
+            each(name.get(start.len()..).unwrap_or_default(), sketch)
         })
     }
 }
@@ -270,6 +283,6 @@ fn decode_head(stored: &[u8]) -> Outcome<(Layout, u64)> {
     postcard::from_bytes(stored).map_err(|_| corrupt())
 }
 
-fn corrupt() -> Stop {
+pub(super) fn corrupt() -> Stop {
     StorageError::Corrupt("a record of a vector set".to_owned()).into()
 }

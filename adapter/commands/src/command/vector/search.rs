@@ -1,19 +1,24 @@
-//! VSIM and VLINKS: exact search by one scan of the set. Ties are broken by the order of the names.
+//! VSIM and VLINKS: exact search by one scan of the set, or of its sketches.
+//! Ties are broken by the order of the names.
 
 use std::collections::BinaryHeap;
 
 use adapter_api::Reply;
 use adapter_api::error::{Outcome, Stop};
-use adapter_api::keyspace::{Flow, Keyspace};
+use adapter_api::keyspace::{Flow, Keyspace, Point};
 
 use super::filter::Filter;
 use super::read::{attributes_reply, with_element};
+use super::records::corrupt;
 use super::{
-    Element, MAX_EFFORT, VectorSet, dimension_mismatch, in_range, input_mismatch, math, parse_vector,
+    Element, MAX_EFFORT, VectorSet, dimension_mismatch, in_range, input_mismatch, math, parse_vector, sketch,
     visit_all,
 };
 use crate::command::arg::{self, is, parse_i64};
 use crate::command::{Call, text};
+
+/// About how many elements a scan reads in the time of one look-up.
+const LOOKUP_COST: u64 = 4;
 
 const SYNTAX: Stop = Stop::text("ERR syntax error in VSIM command");
 
@@ -69,12 +74,12 @@ impl Search {
     fn run(
         &self,
         keyspace: &dyn Keyspace,
-        key: &[u8],
+        set: &VectorSet<'_>,
         query: &[f32],
         except: Option<&[u8]>,
     ) -> Outcome<Reply> {
         let (unit, mut best, mut work) = (math::unit(query), BinaryHeap::<Hit>::new(), 0);
-        visit_all(keyspace, key, &mut |element| {
+        let mut consider = |element: Element<'_>| {
             let distance = element.distance(&unit);
             let is_better = best.len() < self.count
                 || best.peek().is_some_and(|worst| distance.to_bits() < worst.distance);
@@ -90,10 +95,54 @@ impl Search {
                 let attributes = if self.with_attributes { element.attributes.to_vec() } else { Vec::new() };
                 best.push(Hit { distance: distance.to_bits(), name: element.name.to_vec(), attributes });
             }
-            Flow::Continue(())
-        })?;
+        };
+        match self.candidates(keyspace, set, query)? {
+            Some(names) => {
+                for name in names {
+                    consider(Element::decode(&name, &set.get(keyspace, &name)?.ok_or_else(corrupt)?)?);
+                }
+            }
+            None => visit_all(keyspace, set.key, &mut |element| {
+                consider(element);
+                Flow::Continue(())
+            })?,
+        }
         keyspace.count_work(work);
         Ok(self.reply(&best.into_sorted_vec()))
+    }
+
+    /// The sorted names of all elements that may be among the nearest. `None` if a full scan is cheaper.
+    fn candidates(
+        &self,
+        keyspace: &dyn Keyspace,
+        set: &VectorSet<'_>,
+        query: &[f32],
+    ) -> Outcome<Option<Vec<Vec<u8>>>> {
+        // One more than asked for, because `VLINKS` leaves one out.
+        let (count, limit) = (self.count + 1, (set.len / LOOKUP_COST) as usize);
+        let Some(query) = sketch::Query::new(query).filter(|_| self.filter.is_none() && count < limit) else {
+            return Ok(None);
+        };
+        // The bits of the lowest upper bounds. No result is farther than the highest of them.
+        let (mut nearest, mut cutoff, mut candidates) = (BinaryHeap::new(), f32::MAX, Vec::new());
+        set.visit_sketches(keyspace, Point(0), &mut |name, sketch| {
+            let (lowest, highest) = query.bounds(sketch);
+            if lowest <= cutoff {
+                candidates.push((lowest, name.to_vec()));
+                nearest.push(highest.to_bits());
+                if nearest.len() > count {
+                    cutoff = nearest.pop().map_or(cutoff, f32::from_bits).min(cutoff);
+                }
+            }
+            if candidates.len() > limit { Flow::Break(()) } else { Flow::Continue(()) }
+        })?;
+        if candidates.len() > limit {
+            return Ok(None);
+        }
+        let mut names: Vec<_> =
+            candidates.into_iter().filter(|(lowest, _)| *lowest <= cutoff).map(|(_, name)| name).collect();
+        names.sort_unstable();
+        Ok(Some(names))
     }
 
     fn reply(&self, hits: &[Hit]) -> Reply {
@@ -136,7 +185,7 @@ pub(super) fn vsim(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply> {
         }
     };
     layout.quantize(&mut query);
-    Search::parse(rest)?.run(keyspace, call.key(), &query, None)
+    Search::parse(rest)?.run(keyspace, &set, &query, None)
 }
 
 /// `VLINKS key element [WITHSCORES]`: one layer with the `M` nearest neighbors.
@@ -148,7 +197,7 @@ pub(super) fn vlinks(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     };
     let layer = with_element(keyspace, call, |set, element| {
         let search = Search { count: set.layout.links as usize, with_scores, ..Search::DEFAULT };
-        search.run(keyspace, call.key(), &element.vector(), Some(element.name))
+        search.run(keyspace, &set, &element.vector(), Some(element.name))
     })?;
     Ok(layer.transpose()?.map_or(Reply::Null, |layer| Reply::Array(vec![layer])))
 }

@@ -7,7 +7,7 @@ use adapter_memory::MemoryKeyspace;
 use proptest::prelude::*;
 
 use super::filter::{Filter, MAX_BYTES, MAX_DEPTH};
-use super::{MAX_DIMENSION, graph, math};
+use super::{MAX_DIMENSION, graph, math, sketch};
 use crate::command::generic::rdb::crc64;
 use crate::command::write;
 
@@ -100,7 +100,44 @@ fn equal_vectors_form_a_connected_graph_with_mutual_links() {
     }
 }
 
+#[test]
+fn sketches_change_no_result() {
+    use rand::{Rng, SeedableRng};
+    let rng = &mut rand::rngs::SmallRng::seed_from_u64(1);
+    // Few distinct values give ties. With the offset, all vectors are closer than the sketches can tell.
+    for (dimension, offset) in [(2, 0.0), (40, 0.0), (40, 1000.0)] {
+        let keyspace = &mut MemoryKeyspace::new(1);
+        let mut blob = || {
+            math::blob(
+                &(0..dimension).map(|_| offset + f32::from(rng.random_range(-9_i8..9))).collect::<Vec<_>>(),
+            )
+        };
+        for number in (0..1000).chain(0..300) {
+            call(keyspace, "VADD k FP32", &[&blob(), number.to_string().as_bytes(), b"SETATTR", b"{}"]);
+        }
+        for count in ["1", "2", "10", "40", "248", "249", "250"].repeat(3) {
+            let (query, count) = (blob(), count.as_bytes());
+            let found = call(keyspace, "VSIM k FP32", &[&query, b"WITHSCORES", b"COUNT", count]);
+            assert!(matches!(&found, Reply::Map(hits) if !hits.is_empty()));
+            // A filter forces a full scan.
+            assert_eq!(
+                found,
+                call(keyspace, "VSIM k FP32", &[&query, b"WITHSCORES", b"COUNT", count, b"FILTER", b"1"])
+            );
+        }
+    }
+}
+
 proptest! {
+    #[test]
+    fn a_sketch_bounds_the_distance(pairs in prop::collection::vec((-1.0_f32..1.0, -1.0_f32..1.0), 1..200), exponent in -45..36) {
+        let (query, vector): (Vec<f32>, Vec<f32>) = pairs.iter().map(|(q, x)| (*q, x * 10_f64.powi(exponent) as f32)).unzip();
+        let distance = 1.0 - math::dot(&math::unit(&query), &math::blob(&vector)) / math::norm(&vector);
+        let (lowest, highest) = sketch::Query::new(&query).unwrap().bounds(&sketch::of(&vector));
+        prop_assert!((lowest..=highest).contains(&distance.clamp(0.0, 2.0)));
+        prop_assert!(exponent.abs() > 10 || highest - lowest < 0.03);
+    }
+
     #[test]
     fn a_damaged_dump_is_restored_whole_or_not_at_all(at: prop::sample::Index, byte: u8) {
         let mut payload = dump();
