@@ -1,5 +1,7 @@
 //! The adapter: commands run over the index, and run again once the values they were missing have been fetched.
 
+mod status;
+
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -7,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use adapter_api::batch::{CommandBuffer, LongArgument, WholeUpload};
+use adapter_api::batch::{Batch, CommandBuffer, LongArgument, WholeUpload};
 use adapter_api::error::{Stop, StorageError};
 use adapter_api::events::Listeners;
 use adapter_api::keyspace::DatabaseKey;
@@ -26,13 +28,13 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 
-use super::client::{Client, SAFE_ARGS, SAFE_BYTES, Target};
-use super::compatibility::Capabilities;
+use super::client::{Client, Target};
 use super::connection_state::{ConnectionState, LossReport, missing_value_message};
 use super::discovery::Discovery;
 use super::fetcher::{FetchError, Fetcher};
 use super::import::KiwiImport;
 use super::list_locks::ListLocks;
+use super::progress::CountingReader;
 use super::read_context::ReadContext;
 use super::snapshot_gate::SnapshotGate;
 use super::snapshot_values::SnapshotValues;
@@ -143,7 +145,7 @@ impl KiwiAdapter {
             client: Arc::clone(&client),
             index: Arc::clone(&index),
             connections: config.connections,
-            progress: Arc::default(),
+            progress: Arc::clone(&control.progress),
             work: Arc::clone(&work),
         };
         let worker = Worker {
@@ -166,7 +168,7 @@ impl KiwiAdapter {
         let worker_thread = worker_thread.map_err(StorageError::engine("start a thread"))?;
         Ok(Self {
             discovery: Discovery::new(fetcher.clone()),
-            warm_up: tokio::spawn(warm_up::run(fetcher.clone())).abort_handle(),
+            warm_up: tokio::spawn(warm_up::run(fetcher.unhurried())).abort_handle(),
             index,
             cache,
             fetcher,
@@ -207,11 +209,12 @@ impl KiwiAdapter {
     /// the repair takes too long.
     async fn fetch(
         &self,
+        fetcher: &Fetcher,
         context: &mut ReadContext,
         misses: &mut MissCounter,
         extra: Vec<RemoteValue>,
     ) -> Result<Option<RemoteValue>, FetchError> {
-        let Some(missing) = context.fetch_missing(&self.fetcher, extra).await? else { return Ok(None) };
+        let Some(missing) = context.fetch_missing(fetcher, extra).await? else { return Ok(None) };
         let rounds = misses.count(missing.clone()).await;
         if rounds >= REPORT_ROUNDS {
             self.losses.note(&missing.0);
@@ -315,7 +318,7 @@ impl KiwiAdapter {
             if let Some(outcome) = outcome? {
                 return Ok(outcome);
             }
-            let lost = match self.fetch(&mut context, &mut misses, Vec::new()).await {
+            let lost = match self.fetch(&self.fetcher, &mut context, &mut misses, Vec::new()).await {
                 Ok(None) => continue,
                 Ok(Some((id, _))) => missing_value_message(&id),
                 Err(error) => match self.state() {
@@ -359,6 +362,8 @@ impl Adapter for KiwiAdapter {
         let mut rounds = 0_u32;
         loop {
             if let Some(replies) = applying(&run, || self.index.apply_with(&run, Some(&context)))? {
+                let written = run.batches.iter().map(|batch| batch.raw().len() as u64).sum();
+                self.control.written_bytes.fetch_add(written, Ordering::Relaxed);
                 self.work.notify_one();
                 return Ok(replies);
             }
@@ -369,9 +374,11 @@ impl Adapter for KiwiAdapter {
             } else {
                 Vec::new()
             };
+            let is_urgent = rounds > 1 || !run.batches.iter().all(Batch::is_silent);
+            let fetcher = if is_urgent { self.fetcher.clone() } else { self.fetcher.unhurried() };
             // A committed run cannot be skipped: wait for Kiwi, or until it is certain that Kiwi has lost the
             // value.
-            match self.fetch(&mut context, &mut misses, named).await {
+            match self.fetch(&fetcher, &mut context, &mut misses, named).await {
                 Ok(_) => {}
                 Err(error) if self.is_lost()? => return Err(StorageError::Lost(error.to_string())),
                 Err(error) => {
@@ -462,7 +469,9 @@ impl Adapter for KiwiAdapter {
 
     async fn install(&self, stream: Box<dyn Read + Send>) -> Result<Applied, StorageError> {
         let _writer = self.control.writer.lock().await;
-        let applied = self.index.install(stream).await?;
+        let _running = self.control.progress.begin("a snapshot is being installed");
+        let applied =
+            self.index.install(Box::new(CountingReader(stream, Arc::clone(&self.control.progress)))).await?;
         // Whatever was missing has been replaced.
         self.losses.take();
         self.work.notify_one();
@@ -554,59 +563,10 @@ impl Adapter for KiwiAdapter {
     }
 
     fn health(&self) -> Health {
-        let bytes = self.index.health().bytes;
-        let (ok, what) = match self.state().trouble() {
-            None if self.rebuilding.load(Ordering::SeqCst) => {
-                (false, "it has lost data, and the node is being rebuilt".to_owned())
-            }
-            None => {
-                let paused = self.control.paused_for().map(|left| {
-                    format!(", in {} s, because an earlier request may still take effect", left.as_secs() + 1)
-                });
-                (true, format!("{} changes pending{}", self.pending_changes(), paused.unwrap_or_default()))
-            }
-            Some(reason) => (false, self.import.progress.sentence().unwrap_or_else(|| reason.to_owned())),
-        };
-        Health { ok, detail: format!("Kiwi at {}; {what}", self.config.address), bytes }
+        self.describe_health()
     }
 
     fn facts(&self) -> Vec<Fact> {
-        let connection = self.state();
-        let is_settling = connection.trouble().is_none() && self.control.paused_for().is_some();
-        let instances = match connection {
-            ConnectionState::Up(Capabilities { instances: 2.. }) => "several",
-            ConnectionState::Up(_) => "one",
-            _ => "unknown",
-        };
-        let state = self.index.store().worker_state().unwrap_or_default();
-        let (hits, misses, cached) = self.cache.counts();
-        let Health { detail, bytes, .. } = self.health();
-        vec![
-            Fact::text("address", &*self.config.address),
-            Fact::text("state", if is_settling { "settling" } else { connection.state() }),
-            Fact::text("detail", detail),
-            Fact::text("mode", if instances == "unknown" { "unknown" } else { "standalone" }),
-            Fact::text("instances", instances),
-            Fact::level("connections_limit", self.config.connections as u64),
-            Fact::level("request_arguments_limit", SAFE_ARGS as u64),
-            Fact::level("request_bytes_limit", SAFE_BYTES as u64),
-            Fact::level("reply_bytes_limit", self.safe_reply as u64),
-            Fact::level("pending_changes", self.pending_changes() as u64),
-            Fact::level("pending_changes_limit", MAX_PENDING_CHANGES as u64),
-            Fact::count("flushes", state.sequence),
-            Fact::level("refilling", state.refill.is_some().into()),
-            Fact::level("rebuilding", self.rebuilding.load(Ordering::SeqCst).into()),
-            Fact::count("repaired_keys", self.control.repaired_keys.load(Ordering::Relaxed)),
-            Fact::count("apply_fetches", self.apply_fetches.load(Ordering::Relaxed)),
-            Fact::count("cache_hits", hits),
-            Fact::count("cache_misses", misses),
-            Fact::level("cache_bytes", cached),
-            Fact::level("cache_bytes_limit", self.config.cache_size as u64),
-            Fact::level("index_bytes", bytes),
-            // Backward-compatible aliases for three of the fields above.
-            Fact::level("waiting_changes", self.pending_changes() as u64),
-            Fact::level("waiting_changes_limit", MAX_PENDING_CHANGES as u64),
-            Fact::count("waves", state.sequence),
-        ]
+        self.list_facts()
     }
 }

@@ -75,6 +75,8 @@ struct FetchRequest {
 #[derive(Clone)]
 pub(super) struct Fetcher {
     requests: mpsc::UnboundedSender<FetchRequest>,
+    /// Whether a client waits for these fetches. Others are not padded, and do not take a round from the clients.
+    is_urgent: bool,
     fetch_loop: Arc<FetchLoop>,
 }
 
@@ -111,7 +113,12 @@ impl Fetcher {
             waiting: Semaphore::new(MAX_WAITING),
         });
         Handle::current().spawn(Arc::clone(&fetch_loop).run(incoming));
-        Self { requests, fetch_loop }
+        Self { requests, is_urgent: true, fetch_loop }
+    }
+
+    /// A fetcher for work that can wait for Kiwi's batch timer.
+    pub(super) fn unhurried(&self) -> Self {
+        Self { is_urgent: false, ..self.clone() }
     }
 
     /// The current generation of the index.
@@ -163,7 +170,12 @@ impl Fetcher {
         self.fetch_loop.check_connection()?;
         let (answer, answered) = oneshot::channel();
         let gone = || FetchError::NotConnected("the node is stopping".to_owned());
-        self.requests.send(FetchRequest { needs, answer }).map_err(|_| gone())?;
+        let request = FetchRequest { needs, answer };
+        if self.is_urgent {
+            self.requests.send(request).map_err(|_| gone())?;
+        } else {
+            self.fetch_loop.run_round(vec![request], false).await;
+        }
         answered.await.map_err(|_| gone())?
     }
 
@@ -246,18 +258,18 @@ impl FetchLoop {
             }
             let (fetch_loop, requests) = (Arc::clone(&self), std::mem::take(&mut taken));
             tokio::spawn(async move {
-                fetch_loop.run_round(requests).await;
+                fetch_loop.run_round(requests, fetch_loop.hurry).await;
                 drop(permit);
             });
         }
     }
 
-    async fn run_round(self: Arc<Self>, requests: Vec<FetchRequest>) {
+    async fn run_round(self: &Arc<Self>, requests: Vec<FetchRequest>, is_padded: bool) {
         // Readers of a hot key miss the same values, so deduplicate before sorting.
         let different: HashSet<&RemoteValue> = requests.iter().flat_map(|request| &request.needs).collect();
         let mut all: Vec<RemoteValue> = different.into_iter().cloned().collect();
         all.sort_by_cached_key(|(id, _)| sort_key(id));
-        match self.fetch_round(all).await {
+        match self.fetch_round(all, is_padded).await {
             Ok(found) => {
                 for FetchRequest { needs, answer } in requests {
                     let mine = needs.into_iter().map(|need| {
@@ -281,6 +293,7 @@ impl FetchLoop {
     async fn fetch_round(
         self: &Arc<Self>,
         needs: Vec<RemoteValue>,
+        is_padded: bool,
     ) -> Result<HashMap<ValueId, (ValuePointer, Bytes)>, FetchError> {
         let elements = needs.iter().filter(|(id, _)| matches!(id.part, Part::Element(..)));
         let mut lists: Vec<&[u8]> = elements.map(|(id, _)| &id.key[..]).collect();
@@ -288,7 +301,8 @@ impl FetchLoop {
         let _locks = self.lists.read(&lists).await;
         let placements = self.placements(&lists).await?;
         let queries = queries(needs, &placements, self.client.safe_reply());
-        let fillers = if self.hurry { KIWI_BATCH.saturating_sub(queries.len()) } else { 0 };
+        let fillers =
+            if is_padded && !queries.is_empty() { KIWI_BATCH.saturating_sub(queries.len()) } else { 0 };
         let mut in_flight = JoinSet::new();
         for query in queries {
             let fetch_loop = Arc::clone(self);

@@ -23,7 +23,7 @@
 //! | [`ownership`], [`lineage`] | ownership and fencing markers: whose data Kiwi holds, and how much of it |
 //! | [`import`] | importing the data of a Kiwi that no node owns yet |
 //! | [`client`] | the connection pool, requests, size limits |
-//! | [`connection_state`] | the state of the connection |
+//! | [`connection_state`], [`progress`] | the state of the connection, and the progress of long operations |
 
 mod adapter;
 mod client;
@@ -38,6 +38,7 @@ mod lineage;
 mod list_locks;
 mod ownership;
 mod prefetch;
+mod progress;
 mod queries;
 mod read_ahead;
 mod read_context;

@@ -196,3 +196,51 @@ fn scattered_bits_rewrite_a_bitmap_once() {
         }
     });
 }
+
+#[test]
+fn a_lone_push_onto_a_long_list_waits_for_credit_or_for_the_shutdown() {
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = Cluster::start_with(&[engine], &ALL_ON_KIWI);
+        let (mut client, mut kiwi) = (cluster.connect(0), cluster.kiwi(0).connect());
+        cmd("RPUSH").arg("list").arg((0..20_000).collect::<Vec<u64>>()).exec(&mut client).unwrap();
+        cluster.settle();
+        // The size of a list is estimated from its new elements, so this one waits for minutes.
+        let head = "h".repeat(10_000);
+        redis::pipe()
+            .lpush("list", &head)
+            .rpush("list", "tail")
+            .lset("list", 1, "changed")
+            .exec(&mut client)
+            .unwrap();
+        wait_for("the other changes", || ask(&mut kiwi, "LINDEX list 0") == Ok("changed".to_owned()));
+        assert_eq!(ask(&mut kiwi, "LLEN list"), Ok(20_001));
+        assert!(ask::<Vec<String>>(&mut client, "LRANGE list 0 2").unwrap() == [&head, "changed", "1"]);
+        cluster.stop(0);
+        assert!(ask::<Vec<String>>(&mut kiwi, "LRANGE list 0 2").unwrap() == [&head, "changed", "1"]);
+    });
+}
+
+#[test]
+fn many_pushes_at_the_head_write_a_list_once() {
+    on_each(|cluster, client| {
+        let numbers: Vec<u64> = (0..23_000).collect();
+        cmd("LPUSH").arg("list").arg(&numbers[..3000]).exec(client).unwrap();
+        assert_costs_at_most(cluster, "lpush", 0, || {
+            cmd("LPUSH").arg("list").arg(&numbers[3000..]).exec(client).unwrap()
+        });
+        for connection in [client, &mut cluster.kiwi(0).connect()] {
+            assert!(ask::<Vec<u64>>(connection, "LRANGE list 0 -1").unwrap().iter().rev().eq(&numbers));
+        }
+    });
+}
+
+#[test]
+fn only_a_node_whose_client_waits_pads_its_fetches() {
+    engine::on_each_kiwi(|engine| {
+        let cluster = Cluster::start_with(&[engine; 3], &ALL_ON_KIWI);
+        let mut client = cluster.connect(cluster.leader_other_than(0));
+        ask::<()>(&mut client, "SET k a").unwrap();
+        assert_costs_at_most(&cluster, "exists", 0, || ask(&mut client, "APPEND k b").unwrap());
+        assert_eq!(ask(&mut cluster.kiwi(0).connect(), "GET k"), Ok("ab".to_owned()));
+    });
+}

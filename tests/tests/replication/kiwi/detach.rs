@@ -111,6 +111,37 @@ fn a_kiwi_whose_content_differs_is_not_detached() {
 }
 
 #[test]
+fn large_sets_are_verified_member_by_member_without_listing_them() {
+    engine::on_each_kiwi(|engine| {
+        let cluster = start(engine, &[]);
+        let (mut client, mut kiwi) = (cluster.connect(0), cluster.kiwi(0).connect());
+        for (key, count) in [("listed", 10_000), ("set", 10_001)] {
+            let members: Vec<u32> = (1..count).collect();
+            redis::cmd("SADD").arg(key).arg(members).arg(b"\xff").exec(&mut client).unwrap();
+        }
+        let tied: Vec<_> = (0..10_000).map(|member| (0.1, member)).collect();
+        redis::cmd("ZADD").arg("zset").arg(tied).arg(("inf", b"\xff")).exec(&mut client).unwrap();
+        cluster.settle();
+        let mut change = |lines: &str| lines.split(';').for_each(|line| ask(&mut kiwi, line).unwrap());
+        for (damage, undo) in [
+            ("SREM set 7;SADD set x", "SREM set x;SADD set 7"),
+            ("SADD set x", "SREM set x"),
+            ("ZADD zset 0.2 7", "ZADD zset 0.1 7"),
+        ] {
+            change(damage);
+            assert!(error_of(&detach(cluster.nodes[0].port)).contains("content differs"), "{damage}");
+            change(undo);
+        }
+        let output = detach(cluster.nodes[0].port);
+        assert!(output.status.success(), "{output:?}");
+        assert!(
+            cluster.kiwi(0).cost("sscan:work").is_none_or(|members| members > 0 && members % 10_000 == 0)
+        );
+        assert!(cluster.kiwi(0).cost("zrangebyscore").is_none_or(|calls| calls == 0));
+    });
+}
+
+#[test]
 fn a_write_during_the_verification_fails_the_detach() {
     let cluster = start(Engine::StandIn, &["SET k v"]);
     cluster.settle();

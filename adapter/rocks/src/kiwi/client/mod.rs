@@ -10,5 +10,5 @@ mod request;
 pub(super) use error::RequestError;
 pub(super) use limits::{SAFE_ARGS, SAFE_BYTES};
 pub(super) use pool::{Client, Target};
-pub(super) use reply::{bulk, scanned};
+pub(super) use reply::{bulk, numbers, scanned, strings};
 pub(super) use request::{Request, RequestPacker};

@@ -2,17 +2,20 @@
 
 use std::sync::Arc;
 
+use adapter_api::ImportError;
 use adapter_api::keyspace::Kind;
-use adapter_api::{ImportError, RESERVED};
 use adapter_commands::command::adoption::Op;
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::scan::Scanner;
 use super::{KEYS_AT_ONCE, KINDS};
 use crate::kiwi::client::Client;
+use crate::kiwi::progress::Progress;
+
+/// Paging through a set takes Kiwi quadratic time, so the members of larger ones are looked up instead.
+const MAX_LISTED_MEMBERS: u64 = 10_000;
 
 /// The fingerprint of a set of keys, in any order.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -37,6 +40,11 @@ pub(crate) struct KeyContent {
 }
 
 impl KeyContent {
+    /// What stands for a set or sorted set that is too large to list: only its size.
+    pub(crate) fn of_large_set(members: u64) -> Option<Self> {
+        (members > MAX_LISTED_MEMBERS).then(|| Self { unordered: members.into(), ..Self::default() })
+    }
+
     /// The next bytes of a string.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.ordered.update(bytes);
@@ -53,12 +61,9 @@ impl KeyContent {
         self.unordered = self.unordered.wrapping_add(xxh3_128(hashes.as_flattened()));
     }
 
-    /// A member of a sorted set. Kiwi has no infinite scores, and ignores changes below 2.2e-16.
+    /// A member of a sorted set.
     pub(crate) fn scored(&mut self, member: &[u8], score: f64) {
-        let score =
-            if score.abs() < 2.0 { (score * 1e9).round() / 1e9 } else { score.clamp(f64::MIN, f64::MAX) };
-        // Adding zero turns -0.0 into 0.0.
-        self.entry(member, &(score + 0.0).to_be_bytes());
+        self.entry(member, &comparable_score(score));
     }
 
     fn add(&mut self, piece: Op) {
@@ -76,47 +81,34 @@ impl KeyContent {
     }
 }
 
+/// A score as far as Kiwi keeps it: it has no infinite scores, and ignores changes below 2.2e-16.
+pub(crate) fn comparable_score(score: f64) -> [u8; 8] {
+    let score = if score.abs() < 2.0 { (score * 1e9).round() / 1e9 } else { score.clamp(f64::MIN, f64::MAX) };
+    // Adding zero turns -0.0 into 0.0.
+    (score + 0.0).to_be_bytes()
+}
+
 /// Reads all of Kiwi. Returns the fingerprint of the clients' keys, and the reserved keys.
-pub(crate) async fn of_kiwi(client: &Arc<Client>) -> Result<(Fingerprint, Vec<Bytes>), ImportError> {
-    let scanner = Scanner::new(Arc::clone(client), Arc::default());
-    let (mut fingerprint, mut reserved, mut reading) = (Fingerprint::default(), Vec::new(), JoinSet::new());
-    for kind in KINDS {
-        let mut cursor = Some(b"0".to_vec());
-        while let Some(from) = cursor {
-            let (next, keys) = scanner.scan(&from, Some(kind)).await?;
-            for key in keys {
-                if key.starts_with(RESERVED) {
-                    reserved.push(key);
-                } else {
-                    collect(&mut reading, KEYS_AT_ONCE - 1, &mut fingerprint).await?;
-                    reading.spawn(read_key(scanner.clone(), kind, key));
-                }
-            }
-            cursor = Some(next).filter(|next| next != b"0");
-        }
-    }
-    collect(&mut reading, 0, &mut fingerprint).await?;
+pub(crate) async fn of_kiwi(
+    client: &Arc<Client>,
+    progress: &Arc<Progress>,
+) -> Result<(Fingerprint, Vec<Bytes>), ImportError> {
+    let (scanner, mut fingerprint) =
+        (Scanner::new(Arc::clone(client), Arc::clone(progress)), Fingerprint::default());
+    let add = |read: KeyRead| read.map(|(kind, key, content)| fingerprint.add(kind, &key, &content));
+    let reserved = scanner.for_each_key(&KINDS, KEYS_AT_ONCE, read_key, add).await?;
     Ok((fingerprint, reserved))
 }
 
 type KeyRead = Result<(Kind, Bytes, KeyContent), ImportError>;
 
-/// Adds finished reads until at most `left` are running.
-async fn collect(
-    reading: &mut JoinSet<KeyRead>,
-    left: usize,
-    fingerprint: &mut Fingerprint,
-) -> Result<(), ImportError> {
-    while reading.len() > left
-        && let Some(read) = reading.join_next().await
-    {
-        let (kind, key, content) = read.map_err(|_| ImportError::BrokenOff)??;
-        fingerprint.add(kind, &key, &content);
-    }
-    Ok(())
-}
-
 async fn read_key(scanner: Scanner, kind: Kind, key: Bytes) -> KeyRead {
+    if matches!(kind, Kind::Set | Kind::SortedSet) {
+        let members = scanner.number(if kind == Kind::Set { "SCARD" } else { "ZCARD" }, &key).await?;
+        if let Some(content) = KeyContent::of_large_set(members.unsigned_abs()) {
+            return Ok((kind, key, content));
+        }
+    }
     let (sender, mut pieces) = mpsc::channel(1);
     let mut content = KeyContent::default();
     let hash = async {

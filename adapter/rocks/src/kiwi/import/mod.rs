@@ -6,27 +6,27 @@
 //! on Kiwi's side.
 
 pub(super) mod fingerprint;
+mod keys;
 mod pages;
 mod scan;
 mod survey;
 mod vectors;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
-use adapter_api::{Adapter, ImportError, ImportSource, ImportSurvey, RESERVED};
+use adapter_api::{Adapter, ImportError, ImportSource, ImportSurvey};
 use adapter_commands::command::adoption::Op;
 use async_trait::async_trait;
 use scan::{ScannedKey, Scanner};
 use tokio::sync::{Notify, mpsc};
-use tokio::task::JoinSet;
 
 use super::client::{Client, RequestError};
 use super::compatibility::{self, ProbeError};
 use super::ownership::{self, Ownership};
+use super::progress::Progress;
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::offload::worker_state::{Refill, WorkerState};
 
@@ -50,24 +50,6 @@ impl From<ProbeError> for ImportError {
 impl From<RequestError> for ImportError {
     fn from(failure: RequestError) -> Self {
         Self::Unreachable(failure.to_string())
-    }
-}
-
-/// Progress of an import.
-#[derive(Debug, Default)]
-pub(super) struct Progress {
-    is_running: AtomicBool,
-    keys: AtomicU64,
-    bytes: AtomicU64,
-}
-
-impl Progress {
-    /// A sentence for operators while an import is running.
-    pub(super) fn sentence(&self) -> Option<String> {
-        let (keys, bytes) = (self.keys.load(Ordering::Relaxed), self.bytes.load(Ordering::Relaxed));
-        self.is_running
-            .load(Ordering::Relaxed)
-            .then(|| format!("its data is being adopted: {keys} keys, {bytes} bytes so far"))
     }
 }
 
@@ -95,12 +77,7 @@ impl ImportSource for KiwiImport {
     }
 
     async fn read(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError> {
-        self.progress.is_running.store(true, Ordering::Relaxed);
-        self.progress.keys.store(0, Ordering::Relaxed);
-        self.progress.bytes.store(0, Ordering::Relaxed);
-        let read = self.read_twice(pieces).await;
-        self.progress.is_running.store(false, Ordering::Relaxed);
-        read
+        self.read_twice(pieces).await
     }
 
     async fn dry_run(&self) -> Result<ImportSurvey, ImportError> {
@@ -167,8 +144,10 @@ impl KiwiImport {
 
     async fn read_twice(&self, pieces: mpsc::Sender<Op>) -> Result<u64, ImportError> {
         let scanner = Scanner::new(Arc::clone(&self.client), Arc::clone(&self.progress));
+        let running = self.progress.begin("its data is being adopted");
         let first = self.scan_all(&scanner, Some(&pieces)).await?;
-        drop(pieces);
+        drop((pieces, running));
+        let _running = self.progress.begin("its data is being adopted, and checked for changes");
         let second = self.scan_all(&scanner, None).await?;
         let all = scanner.count(None).await?;
         if !first.matches(&second) {
@@ -190,27 +169,15 @@ impl KiwiImport {
         pieces: Option<&mpsc::Sender<Op>>,
     ) -> Result<Totals, ImportError> {
         let mut totals = Totals::default();
-        let mut reading = JoinSet::new();
-        for kind in KINDS {
-            let mut cursor = b"0".to_vec();
-            loop {
-                let (next, keys) = scanner.scan(&cursor, Some(kind)).await?;
-                for key in keys.into_iter().filter(|key| !key.starts_with(RESERVED)) {
-                    if reading.len() >= KEYS_AT_ONCE.min(self.connections) {
-                        totals.add_read(reading.join_next().await)?;
-                    }
-                    let (scanner, pieces) = (scanner.clone(), pieces.cloned());
-                    reading.spawn(async move { scanner.key(kind, key, pieces).await });
-                }
-                cursor = next;
-                if cursor == b"0" {
-                    break;
-                }
-            }
-        }
-        while let Some(read) = reading.join_next().await {
-            totals.add_read(Some(read))?;
-        }
+        let read = |scanner: Scanner, kind, key| {
+            let pieces = pieces.cloned();
+            async move { scanner.key(kind, key, pieces).await }
+        };
+        scanner
+            .for_each_key(&KINDS, KEYS_AT_ONCE.min(self.connections), read, |read| {
+                read.map(|key| totals.add(key))
+            })
+            .await?;
         Ok(totals)
     }
 }
@@ -225,12 +192,8 @@ struct Totals {
 }
 
 impl Totals {
-    fn add_read(
-        &mut self,
-        read: Option<Result<Result<Option<ScannedKey>, ImportError>, tokio::task::JoinError>>,
-    ) -> Result<(), ImportError> {
-        let Some(read) = read else { return Ok(()) };
-        match read.map_err(|_| ImportError::BrokenOff)?? {
+    fn add(&mut self, key: Option<ScannedKey>) {
+        match key {
             None => {}
             Some(ScannedKey { has_deadline: true, .. }) => self.expiring += 1,
             Some(scanned_key) => {
@@ -238,7 +201,6 @@ impl Totals {
                 self.sum = self.sum.wrapping_add(scanned_key.hash());
             }
         }
-        Ok(())
     }
 
     fn keys(&self) -> u64 {

@@ -5,17 +5,16 @@
 //! pages: Kiwi's hash cursors cannot be used twice.
 //!
 //! Sorted sets are read by score, because Kiwi counts up to an index from the start. For each page of a set, Kiwi reads
-//! the whole set and has no other way, so those pages are as large as a reply can be.
+//! the whole set and has no other way, and it counts through equal scores. Those pages are as large as a reply can be.
 
 use adapter_api::ImportError;
 use adapter_api::keyspace::Kind;
 use adapter_commands::command::adoption::Op;
 use bytes::Bytes;
-use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::mpsc;
 
 use super::scan::{ReadError, Scanner, changed, import_error, send, unreadable};
-use crate::kiwi::client::{Request, bulk, scanned};
+use crate::kiwi::client::{Request, scanned, strings};
 
 /// The initial and maximum numbers of elements per page.
 const FIRST: u64 = 64;
@@ -54,7 +53,11 @@ impl Scanner {
         len: u64,
         pieces: &mpsc::Sender<Op>,
     ) -> Result<(), ImportError> {
-        let mut most = if kind == Kind::Set { MAX_SET_PAGE_ELEMENTS } else { MAX_PAGE_ELEMENTS };
+        let mut most = if matches!(kind, Kind::Set | Kind::SortedSet) {
+            MAX_SET_PAGE_ELEMENTS
+        } else {
+            MAX_PAGE_ELEMENTS
+        };
         loop {
             match self.pages(kind, key, len, &mut most, pieces).await {
                 Err(ReadError::Truncated) if most > 1 => most = (most / SHRINK).max(1),
@@ -87,10 +90,9 @@ impl Scanner {
             }
             if let Some(each) = (bytes as u64).checked_div(elements) {
                 send(pieces, piece).await.map_err(ReadError::Other)?;
-                let growth = if kind == Kind::Set { SHRINK * SHRINK } else { SHRINK };
-                count = (self.page_bytes(kind == Kind::Set) as u64 / each.max(1))
-                    .clamp(1, count * growth)
-                    .min(*most);
+                let rereads = kind == Kind::Set || from_score.skip >= elements;
+                let growth = if rereads { SHRINK * SHRINK } else { SHRINK };
+                count = (self.page_bytes(rereads) as u64 / each.max(1)).clamp(1, count * growth).min(*most);
             }
             match next.filter(|_| !is_indexed(kind) || found < len) {
                 // Kiwi restarts a scan when it does not know the cursor.
@@ -145,8 +147,7 @@ impl Scanner {
                 .ok_or_else(malformed)?;
             return Ok(Page { parts, next: Some(next).filter(|next| *next != 0) });
         }
-        let BytesFrame::Array(parts) = reply else { return Err(malformed()) };
-        let parts: Vec<Bytes> = parts.into_iter().map(bulk).collect::<Option<_>>().ok_or_else(malformed)?;
+        let parts = strings(reply).ok_or_else(malformed)?;
         let elements = parts.len() as u64 / if kind == Kind::SortedSet { 2 } else { 1 };
         Ok(Page { parts, next: Some(at + elements).filter(|_| elements == count) })
     }

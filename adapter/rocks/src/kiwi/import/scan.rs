@@ -1,27 +1,23 @@
-//! Scanning a Kiwi's keys and reading one key, with requests small enough for complete replies.
+//! Reading one key from Kiwi, with requests small enough for complete replies.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use adapter_api::ImportError;
 use adapter_api::clock::unix_ms;
 use adapter_api::keyspace::Kind;
-use adapter_api::{ImportError, RESERVED};
 use adapter_commands::command::adoption::Op;
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{KINDS, Progress};
-use crate::kiwi::client::{Client, Request, RequestError, bulk, scanned};
+use crate::kiwi::client::{Client, Request, RequestError, bulk};
+use crate::kiwi::progress::Progress;
 
 /// A reply that is incomplete after this long is treated as truncated.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Keys per SCAN call, at first.
-const SCAN_KEYS: usize = 1000;
 /// Kiwi reads a whole string to answer any range of it, so ranges of long strings are larger.
 const LONG_STRING: u64 = 16 << 20;
 
@@ -92,34 +88,6 @@ impl Scanner {
         }
     }
 
-    /// The next cursor and the next keys.
-    pub(super) async fn scan(
-        &self,
-        cursor: &[u8],
-        kind: Option<Kind>,
-    ) -> Result<(Vec<u8>, Vec<Bytes>), ImportError> {
-        let mut count = SCAN_KEYS;
-        loop {
-            let mut request = Request::new(&[b"SCAN", cursor, b"COUNT", count.to_string().as_bytes()]);
-            if let Some(kind) = kind {
-                request.push(b"TYPE");
-                request.push(kind.name().as_bytes());
-            }
-            match self.ask(b"", request).await {
-                Ok(reply) => {
-                    return scanned(reply).ok_or_else(|| {
-                        ImportError::Unreachable("it does not answer SCAN as Kiwi does".to_owned())
-                    });
-                }
-                Err(ReadError::Truncated) if count > 1 => count /= 8.min(count),
-                Err(ReadError::Truncated) => {
-                    return Err(ImportError::Unreachable("it does not answer SCAN in time".to_owned()));
-                }
-                Err(ReadError::Other(error)) => return Err(error),
-            }
-        }
-    }
-
     /// Reads a key's length and TTL, and sends its content if `pieces` is given. Returns `None` if the key has expired.
     pub(super) async fn key(
         &self,
@@ -163,6 +131,7 @@ impl Scanner {
             Kind::Stream | Kind::Json => "XLEN",
         };
         let len = u64::try_from(self.number(command, key).await?).map_err(|_| changed(key))?;
+        self.progress.add_key();
         let Some(pieces) = pieces else { return Ok(len) };
         match kind {
             Kind::String => self.string(key, len, pieces).await?,
@@ -172,7 +141,7 @@ impl Scanner {
         if let Some(deadline) = deadline {
             send(pieces, Op::Deadline(key.clone(), deadline)).await?;
         }
-        self.progress.keys.fetch_add(1, Ordering::Relaxed);
+
         Ok(len)
     }
 
@@ -200,52 +169,7 @@ impl Scanner {
 
     /// Adds to the progress.
     pub(super) fn note(&self, bytes: usize) {
-        self.progress.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-
-    /// The number of keys of one type, or of all.
-    pub(super) async fn count(&self, kind: Option<Kind>) -> Result<u64, ImportError> {
-        let (mut count, mut cursor) = (0, b"0".to_vec());
-        loop {
-            let (next, keys) = self.scan(&cursor, kind).await?;
-            count += keys.iter().filter(|key| !key.starts_with(RESERVED)).count() as u64;
-            if next == b"0" {
-                return Ok(count);
-            }
-            cursor = next;
-        }
-    }
-
-    /// An error for each key of an unsupported type.
-    pub(super) async fn unsupported_keys(&self) -> Result<Vec<ImportError>, ImportError> {
-        let (mut cursor, mut found) = (b"0".to_vec(), Vec::new());
-        loop {
-            let (next, keys) = self.scan(&cursor, None).await?;
-            let mut asking = JoinSet::new();
-            for key in keys {
-                let scanner = self.clone();
-                asking.spawn(async move {
-                    let reply = scanner.ask(&key, Request::new(&[b"TYPE", &key])).await;
-                    (key, reply)
-                });
-            }
-            while let Some(asked) = asking.join_next().await {
-                let (key, reply) = asked.map_err(|_| ImportError::BrokenOff)?;
-                let kind = bulk(reply.map_err(|error| import_error(&key, error))?).unwrap_or_default();
-                let is_known =
-                    &kind[..] == b"none" || KINDS.iter().any(|known| known.name().as_bytes() == &kind[..]);
-                if !is_known {
-                    found.push(unreadable(
-                        &key,
-                        format!("it is of type {}, which cannot be adopted", kind.escape_ascii()),
-                    ));
-                }
-            }
-            if next == b"0" {
-                return Ok(found);
-            }
-            cursor = next;
-        }
+        self.progress.add_bytes(bytes);
     }
 }
 

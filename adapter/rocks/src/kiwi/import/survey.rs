@@ -1,10 +1,9 @@
 //! Finds what prevents an adoption, before anything is loaded.
 
 use adapter_api::keyspace::Kind;
-use adapter_api::{ImportError, ImportSurvey, RESERVED};
+use adapter_api::{ImportError, ImportSurvey};
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 use super::scan::Scanner;
 use super::{KEYS_AT_ONCE, KINDS};
@@ -49,19 +48,8 @@ impl Scanner {
     where
         F: Future<Output = Result<u64, ImportError>> + Send + 'static,
     {
-        let (mut survey, mut running) = (ImportSurvey::default(), JoinSet::new());
-        for &kind in kinds {
-            let mut cursor = Some(b"0".to_vec());
-            while let Some(from) = cursor {
-                let (next, keys) = self.scan(&from, Some(kind)).await?;
-                for key in keys.into_iter().filter(|key| !key.starts_with(RESERVED)) {
-                    collect(&mut running, KEYS_AT_ONCE - 1, &mut survey).await?;
-                    running.spawn(check(self.clone(), kind, key));
-                }
-                cursor = Some(next).filter(|next| next != b"0");
-            }
-        }
-        collect(&mut running, 0, &mut survey).await?;
+        let mut survey = ImportSurvey::default();
+        self.for_each_key(kinds, KEYS_AT_ONCE, check, |checked| add(&mut survey, checked)).await?;
         let mut known = 0;
         for kind in KINDS {
             known += self.count(Some(kind)).await?;
@@ -77,22 +65,14 @@ impl Scanner {
     }
 }
 
-/// Adds finished checks until at most `left` are running.
-async fn collect(
-    running: &mut JoinSet<Result<u64, ImportError>>,
-    left: usize,
-    survey: &mut ImportSurvey,
-) -> Result<(), ImportError> {
-    while running.len() > left
-        && let Some(checked) = running.join_next().await
-    {
-        match checked.map_err(|_| ImportError::BrokenOff)? {
-            Ok(bytes) => (survey.keys, survey.bytes) = (survey.keys + 1, survey.bytes + bytes),
-            // Clients may still be writing during a dry run.
-            Err(ImportError::Changed(_)) => survey.keys += 1,
-            Err(obstacle @ ImportError::Unreadable { .. }) => survey.obstacles.push(obstacle.to_string()),
-            Err(error) => return Err(error),
-        }
+/// Adds the result of one check.
+fn add(survey: &mut ImportSurvey, checked: Result<u64, ImportError>) -> Result<(), ImportError> {
+    match checked {
+        Ok(bytes) => (survey.keys, survey.bytes) = (survey.keys + 1, survey.bytes + bytes),
+        // Clients may still be writing during a dry run.
+        Err(ImportError::Changed(_)) => survey.keys += 1,
+        Err(obstacle @ ImportError::Unreadable { .. }) => survey.obstacles.push(obstacle.to_string()),
+        Err(error) => return Err(error),
     }
     Ok(())
 }

@@ -3,12 +3,11 @@
 use adapter_api::{ImportError, Op};
 use adapter_commands::command::vector::{MAX_DIMENSION, math};
 use bytes::Bytes;
-use redis_protocol::resp2::types::BytesFrame;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::scan::{ReadError, Scanner, changed, import_error, send, unreadable};
-use crate::kiwi::client::{Request, bulk};
+use crate::kiwi::client::{Request, numbers, strings};
 
 /// Elements that are read concurrently: one of Kiwi's batches.
 const AT_ONCE: usize = 100;
@@ -59,17 +58,10 @@ impl Scanner {
 
     async fn element(self, key: Bytes, name: Bytes) -> Result<[Bytes; 2], ImportError> {
         let reply = self.ask(&key, Request::new(&[b"VEMB", &key, &name])).await;
-        let texts =
-            strings(reply.map_err(|error| import_error(&key, error))?).ok_or_else(|| changed(&key))?;
-        let vector: Option<Vec<f32>> =
-            texts.iter().map(|text| str::from_utf8(text).ok()?.parse().ok()).collect();
+        let vector =
+            numbers(reply.map_err(|error| import_error(&key, error))?).ok_or_else(|| changed(&key))?;
         let invalid = || unreadable(&key, format!("the vector of '{}' is not finite", name.escape_ascii()));
-        let vector = vector.filter(|vector| math::is_valid(vector)).ok_or_else(invalid)?;
+        let vector = Some(vector).filter(|vector| math::is_valid(vector)).ok_or_else(invalid)?;
         Ok([name, math::blob(&vector).into()])
     }
-}
-
-fn strings(reply: BytesFrame) -> Option<Vec<Bytes>> {
-    let BytesFrame::Array(items) = reply else { return None };
-    items.into_iter().map(bulk).collect()
 }

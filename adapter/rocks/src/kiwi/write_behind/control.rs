@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use adapter_api::ClusterAccess;
 
 use super::detach::DetachRequest;
+use crate::kiwi::progress::Progress;
 
 /// The state that the worker shares with the adapter.
 #[derive(Default)]
@@ -21,6 +22,11 @@ pub(crate) struct Control {
     pub(crate) writer: tokio::sync::Mutex<()>,
     /// The keys that were repaired after a change on Kiwi.
     pub(crate) repaired_keys: AtomicU64,
+    /// The keys that this process has planned for the current refill.
+    pub(crate) refilled_keys: AtomicU64,
+    /// The bytes of the runs that were applied since the last flush.
+    pub(crate) written_bytes: AtomicU64,
+    pub(crate) progress: Arc<Progress>,
     cluster: Mutex<Option<Arc<dyn ClusterAccess>>>,
     paused_until: Mutex<Option<Instant>>,
     detach: Mutex<Option<DetachRequest>>,

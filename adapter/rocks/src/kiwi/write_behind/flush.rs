@@ -10,9 +10,9 @@ use adapter_api::keyspace::Point;
 use bytes::Bytes;
 use redis_protocol::resp2::types::BytesFrame;
 
-use super::cooldown::Cooldowns;
 use super::error::FlushError;
 use super::plan::{Plan, Planner, resolve_pending_op};
+use super::rewrite_budget::RewriteBudget;
 use super::worker::Worker;
 use crate::embedded::db::names::place_point;
 use crate::embedded::db::store::Store;
@@ -29,30 +29,28 @@ use crate::kiwi::ownership;
 /// Bytes per second that even a busy Kiwi writes. It may be silent for as long as a flush takes at this rate.
 const SLOWEST_RATE: f64 = (16 << 20) as f64;
 
-/// A batch in which every change was held back by a cooldown.
-pub(super) struct Cooling {
-    /// When the first of them may be sent.
-    pub(super) until: Instant,
-    /// The number of dirty names that were held back.
-    pub(super) names: usize,
+/// What a flush has left for later.
+pub(super) struct Flushed {
+    /// The number of keys that wait for the rewrite budget.
+    pub(super) throttled: usize,
+    /// The number of dirty names that were held back, if the flush had nothing to send.
+    pub(super) held_names: Option<usize>,
+    /// See [`Plan::renewals`].
+    pub(super) renewals: Vec<Vec<u8>>,
 }
 
 /// State that is kept between flushes until the worker reconnects.
 pub(super) struct Session {
     /// The number of Kiwi's instances.
     pub(super) instances: u16,
-    pub(super) cooldowns: Cooldowns,
+    pub(super) budget: RewriteBudget,
     /// The lineage that a flush has written last.
     pub(super) lineage: Option<Lineage>,
 }
 
 impl Worker {
     /// Flushes one batch.
-    pub(super) fn flush(
-        &self,
-        store: &Arc<Store>,
-        session: &mut Session,
-    ) -> Result<Option<Cooling>, FlushError> {
+    pub(super) fn flush(&self, store: &Arc<Store>, session: &mut Session) -> Result<Flushed, FlushError> {
         self.control.busy.store(true, Ordering::Release);
         let flushed = store.take_flush_batch().map_err(FlushError::from).and_then(|mut batch| {
             self.flush_batch(store, &mut batch, session).inspect_err(|_| store.return_batch(&mut batch))
@@ -66,7 +64,7 @@ impl Worker {
         store: &Store,
         batch: &mut FlushBatch<'_>,
         session: &mut Session,
-    ) -> Result<Option<Cooling>, FlushError> {
+    ) -> Result<Flushed, FlushError> {
         let state = &mut store.worker_state()?;
         let open_below = self.gate.open_below();
         let cleared = batch.dirty.cleared;
@@ -83,14 +81,15 @@ impl Worker {
         }
         self.update_lineage(state, &mut session.lineage)?;
         failpoint::reached("flush-cut");
-        let plan = self.plan(batch, state, open_below, &session.cooldowns)?;
-        let cooling = plan.cooling_until.filter(|_| plan.jobs.is_empty());
-        if plan.jobs.is_empty() && !plan.remaining.is_empty() && cooling.is_none() {
+        session.budget.earn(Instant::now(), self.control.written_bytes.swap(0, Ordering::Relaxed));
+        let plan = self.plan(batch, state, open_below, &mut session.budget)?;
+        // Changes that are held back go to the end of the dirty log, so that they delay no others.
+        let is_held = plan.jobs.is_empty() && !plan.remaining.is_empty();
+        if is_held && plan.throttled == 0 && plan.renewals.is_empty() {
             return Err(FlushError::Gated);
         }
-        // Changes that are held back go to the end of the dirty log, so that they delay no others.
-        let cooling = cooling.map(|until| Cooling { until, names: plan.remaining.count() });
-        if cooling.is_none() {
+        let held_names = is_held.then(|| plan.remaining.count());
+        if !is_held {
             record_in_flight(store, state)?;
             if !plan.pending_ops.is_empty() {
                 store.set_placements(&plan.pending_ops)?;
@@ -109,13 +108,13 @@ impl Worker {
             failpoint::reached("flush-marked");
         }
         store.set_placements(&plan.placements)?;
-        session.cooldowns.record(plan.rewrites);
+
         for ((id, pointer), value) in plan.values {
             self.cache.put(id, pointer, value);
         }
         state.extra.has_all_values &= plan.flushed.is_empty();
         self.index.confirm(store, batch, &plan.flushed, plan.remaining, state)?;
-        Ok(cooling)
+        Ok(Flushed { throttled: plan.throttled, held_names, renewals: plan.renewals })
     }
 
     /// Empties Kiwi and marks it as this node's.
@@ -125,6 +124,7 @@ impl Worker {
         self.runtime.block_on(self.client.call(Request::new(&[b"FLUSHALL"])))?;
         drop(working);
         failpoint::reached("kiwi-emptied");
+        self.control.refilled_keys.store(0, Ordering::Relaxed);
         store.clear_placements()?;
         if let Some(refill) = &mut state.refill {
             refill.emptied = true;
@@ -139,11 +139,11 @@ impl Worker {
         batch: &FlushBatch<'_>,
         state: &mut WorkerState,
         open_below: Option<Point>,
-        cooldowns: &Cooldowns,
+        budget: &mut RewriteBudget,
     ) -> Result<Plan, FlushError> {
         let is_gated = |key: &[u8]| open_below.is_some_and(|open_below| place_point(key) >= open_below);
         let fetch = |needs| self.fetch_for_plan(needs);
-        let mut planner = Planner::new(batch, self.inline, cooldowns, &fetch);
+        let mut planner = Planner::new(batch, self.inline, budget, &fetch);
         for (key, parts) in &batch.dirty.keys {
             if planner.is_full() || is_gated(key) {
                 planner.defer(key, parts.clone());
@@ -158,6 +158,7 @@ impl Worker {
                     next = Some(place);
                     break;
                 }
+                self.control.refilled_keys.fetch_add(1, Ordering::Relaxed);
                 if !batch.dirty.keys.contains_key(&key) {
                     planner.add(&key, self.settled_placement(batch, &key)?, DirtyParts::new())?;
                 }

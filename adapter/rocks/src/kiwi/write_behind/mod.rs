@@ -10,7 +10,6 @@
 //! overwrites newer data.
 
 mod control;
-mod cooldown;
 mod detach;
 mod error;
 mod fencing;
@@ -18,6 +17,7 @@ mod flush;
 mod plan;
 mod repair;
 mod restore;
+mod rewrite_budget;
 mod send;
 mod take_over;
 mod worker;

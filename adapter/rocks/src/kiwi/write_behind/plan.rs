@@ -8,15 +8,13 @@ mod lists;
 mod pipeline;
 mod strings;
 
-use std::time::Instant;
-
 use adapter_api::RESERVED;
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
 use bytes::Bytes;
 pub(crate) use lists::resolve_pending_op;
 
-use super::cooldown::Cooldowns;
+use super::rewrite_budget::RewriteBudget;
 use super::send::Job;
 use crate::embedded::db::names::is_prefixed;
 use crate::embedded::db::schema::{Family, Record};
@@ -55,10 +53,12 @@ pub(crate) type Fetch<'f> = dyn Fn(Vec<RemoteValue>) -> Result<Vec<(ValueId, Byt
 #[derive(Default)]
 pub(crate) struct Plan {
     pub(crate) jobs: Vec<Job>,
-    /// The keys that Kiwi will rewrite as a whole, and the bytes that it writes for each.
-    pub(crate) rewrites: Vec<(Vec<u8>, u64)>,
-    /// When the first change that is held back by a cooldown may be sent.
-    pub(crate) cooling_until: Option<Instant>,
+    /// The bytes that Kiwi will write for the keys that it rewrites as a whole.
+    rewritten: u64,
+    /// The number of keys that wait for the rewrite budget.
+    pub(crate) throttled: usize,
+    /// The lists that are cheaper to write anew than to extend at their heads.
+    pub(crate) renewals: Vec<Vec<u8>>,
     /// Placements with the list operations about to be sent.
     pub(crate) pending_ops: Vec<(Vec<u8>, Option<Placement>)>,
     /// Placements after the flush.
@@ -76,7 +76,7 @@ pub(crate) struct Plan {
 impl Plan {
     /// Approximately the bytes that Kiwi will write.
     pub(crate) fn cost(&self) -> u64 {
-        self.bytes as u64 + self.rewrites.iter().map(|(_, bytes)| bytes).sum::<u64>()
+        self.bytes as u64 + self.rewritten
     }
 }
 
@@ -84,7 +84,7 @@ impl Plan {
 pub(crate) struct Planner<'c, 's> {
     batch: &'c FlushBatch<'s>,
     inline: InlineLimits,
-    cooldowns: &'c Cooldowns,
+    budget: &'c mut RewriteBudget,
     fetch: &'c Fetch<'c>,
     plan: Plan,
     sets: RequestPacker,
@@ -95,13 +95,13 @@ impl<'c, 's> Planner<'c, 's> {
     pub(crate) fn new(
         batch: &'c FlushBatch<'s>,
         inline: InlineLimits,
-        cooldowns: &'c Cooldowns,
+        budget: &'c mut RewriteBudget,
         fetch: &'c Fetch<'c>,
     ) -> Self {
         Self {
             batch,
             inline,
-            cooldowns,
+            budget,
             fetch,
             plan: Plan::default(),
             sets: RequestPacker::new(&[b"MSET"]),
@@ -119,11 +119,15 @@ impl<'c, 's> Planner<'c, 's> {
         self.plan.remaining.keys.entry(key.to_vec()).or_default().extend(parts);
     }
 
-    /// Whether a request that makes Kiwi rewrite this key has to wait.
-    fn is_cooling(&mut self, key: &[u8]) -> bool {
-        let until = self.cooldowns.until(key);
-        self.plan.cooling_until = self.plan.cooling_until.into_iter().chain(until).min();
-        until.is_some()
+    /// Whether Kiwi may rewrite this many bytes of a key now. If not, the caller must defer the change.
+    fn may_rewrite(&mut self, key: &[u8], bytes: u64) -> bool {
+        let is_admitted = self.budget.admit(key, bytes);
+        if is_admitted {
+            self.plan.rewritten += bytes;
+        } else {
+            self.plan.throttled += 1;
+        }
+        is_admitted
     }
 
     pub(crate) fn finish(mut self) -> Plan {
@@ -263,9 +267,11 @@ mod tests {
 
     const LIMITS: InlineLimits = InlineLimits { keep: 8, reply: 100 };
 
-    fn plan(store: &Store, add: impl FnOnce(&mut Planner<'_, '_>)) -> Plan {
-        let (batch, cooldowns) = (store.take_flush_batch().unwrap(), Cooldowns::default());
-        let mut planner = Planner::new(&batch, LIMITS, &cooldowns, &|_| Ok(Vec::new()));
+    pub(super) fn plan(store: &Store, add: impl FnOnce(&mut Planner<'_, '_>)) -> Plan {
+        let (batch, mut budget) =
+            (store.take_flush_batch().unwrap(), RewriteBudget::new(std::time::Instant::now()));
+        budget.is_unlimited = true;
+        let mut planner = Planner::new(&batch, LIMITS, &mut budget, &|_| Ok(Vec::new()));
         add(&mut planner);
         planner.finish()
     }

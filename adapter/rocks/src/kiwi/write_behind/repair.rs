@@ -45,7 +45,7 @@ impl Worker {
     }
 
     /// A value of the key that Kiwi should have and does not. This thread is the only one that writes to Kiwi.
-    fn first_lost(&self, store: &Store, key: &[u8]) -> Result<Option<RemoteValue>, StorageError> {
+    pub(super) fn first_lost(&self, store: &Store, key: &[u8]) -> Result<Option<RemoteValue>, StorageError> {
         for needs in store.remote_pages(key) {
             let found = self.runtime.block_on(self.fetcher.fetch(needs?))?;
             if let Some((need, _)) = found.into_iter().find(|(_, value)| value.is_none()) {
@@ -56,7 +56,7 @@ impl Worker {
     }
 
     /// Returns whether all values of the key are in the index, and the key is queued for a flush.
-    fn repair(&self, store: &Store, key: &[u8]) -> Result<bool, StorageError> {
+    pub(super) fn repair(&self, store: &Store, key: &[u8]) -> Result<bool, StorageError> {
         for _ in 0..PASSES {
             for needs in store.remote_pages(key) {
                 let values = self.recover(store, key, needs?)?;

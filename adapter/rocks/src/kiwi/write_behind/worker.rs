@@ -9,10 +9,10 @@ use adapter_api::{Adapter, Backoff};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 
-use super::cooldown::Cooldowns;
 use super::error::FlushError;
-use super::flush::{Cooling, Session};
+use super::flush::{Flushed, Session};
 use super::restore::RestorePass;
+use super::rewrite_budget::RewriteBudget;
 use super::{Control, InlineLimits};
 use crate::embedded::EmbeddedAdapter;
 use crate::embedded::db::store::Store;
@@ -35,6 +35,8 @@ const GATE_CHECK: Duration = Duration::from_millis(50);
 const IDLE_CHECK: Duration = Duration::from_secs(1);
 /// After this long without a request, the worker records that none is in flight. That costs two syncs.
 const IDLE: Duration = Duration::from_millis(100);
+/// Every flush examines the throttled keys again. This pause for each of them limits the CPU time that takes.
+const THROTTLED_KEY_PAUSE: Duration = Duration::from_micros(100);
 
 /// The state of the thread.
 pub(crate) struct Worker {
@@ -140,8 +142,11 @@ impl Worker {
         if self.connection.send_replace(up.clone()) != up {
             tracing::info!(address = self.client.address(), "the storage is connected");
         }
-        let mut session =
-            Session { instances: capabilities.instances, cooldowns: Cooldowns::default(), lineage: None };
+        let mut session = Session {
+            instances: capabilities.instances,
+            budget: RewriteBudget::new(Instant::now()),
+            lineage: None,
+        };
         let has_evicted = !self.index.store().worker_state()?.extra.has_all_values;
         let mut restoring = (self.is_standalone && has_evicted).then(RestorePass::default);
         let mut verified_at = Instant::now();
@@ -160,9 +165,8 @@ impl Worker {
             if let Some(pass) = restoring.take() {
                 restoring = self.restore_some(&store, pass)?;
             }
-            if self.is_detach_waiting() || self.control.draining.load(Ordering::Acquire) {
-                session.cooldowns.clear();
-            }
+            session.budget.is_unlimited =
+                self.is_detach_waiting() || self.control.draining.load(Ordering::Acquire);
             let longest_wait = if restoring.is_some() { Duration::ZERO } else { IDLE_CHECK };
             // Reads go on meanwhile: a value that does not match its pointer is not used.
             if let Some(left) = self.control.paused_for() {
@@ -179,9 +183,7 @@ impl Worker {
                     Err(FlushError::Gated) => {}
                     flushed => {
                         gated_at = None;
-                        if let Some(cooling) = flushed? {
-                            self.wait_out(&store, &cooling, longest_wait)?;
-                        }
+                        self.follow_up(&store, &flushed?, longest_wait)?;
                     }
                 }
             } else if self.is_detach_waiting() {
@@ -192,14 +194,22 @@ impl Worker {
         }
     }
 
-    /// Waits for a cooldown to end, unless other changes are waiting.
-    fn wait_out(&self, store: &Store, cooling: &Cooling, longest: Duration) -> Result<(), StorageError> {
-        if store.dirty_names() > cooling.names {
+    /// Prepares the renewals that a flush has asked for, and waits if only throttled changes are left.
+    fn follow_up(&self, store: &Store, flushed: &Flushed, longest: Duration) -> Result<(), StorageError> {
+        for key in &flushed.renewals {
+            if !self.repair(store, key)?
+                && let Some((id, _)) = self.first_lost(store, key)?
+            {
+                self.losses.note(&id);
+            }
+        }
+        std::thread::sleep((THROTTLED_KEY_PAUSE * flushed.throttled as u32).min(longest));
+        if !flushed.renewals.is_empty() || flushed.held_names.is_none_or(|held| store.dirty_names() > held) {
             return Ok(());
         }
         // Every further change of the same key wakes the worker too.
         std::thread::sleep(GATE_CHECK);
-        self.idle(store, cooling.until.saturating_duration_since(Instant::now()).min(longest))
+        self.idle(store, longest)
     }
 
     /// Waits for a commit. If none comes soon, a restart after a crash need not wait for requests to settle.

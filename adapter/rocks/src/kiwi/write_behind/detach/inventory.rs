@@ -11,6 +11,7 @@ use super::vectors::Fit;
 use crate::embedded::db::databases::Databases;
 use crate::embedded::db::names::name_of;
 use crate::kiwi::import::fingerprint::{Fingerprint, KeyContent};
+use crate::kiwi::progress::Progress;
 
 /// A key that Kiwi cannot hold, or not in full.
 pub(super) struct Export {
@@ -28,15 +29,20 @@ struct OpenKey {
     field_deadline: Option<u64>,
     has_infinite_score: bool,
     vector_fit: Fit,
+    /// The members of a set or a sorted set.
+    members: u64,
 }
 
 /// The result of scanning the whole index.
-pub(super) struct Inventory {
+pub(super) struct Inventory<'p> {
+    progress: &'p Progress,
     /// The fingerprint of the keys that Kiwi must hold.
     pub(super) fingerprint: Fingerprint,
     /// The deadlines of those keys.
     pub(super) deadlines: Vec<(Vec<u8>, u64)>,
     pub(super) exports: Vec<Export>,
+    /// The sets and sorted sets of which the fingerprint has only the size.
+    pub(super) large_sets: Vec<(Kind, Vec<u8>)>,
     /// The vector sets to write to Kiwi. They are not in the fingerprint.
     pub(super) vector_sets: Vec<Vec<u8>>,
     /// By stored name, when a key or its first field expires.
@@ -46,9 +52,11 @@ pub(super) struct Inventory {
     open: Option<OpenKey>,
 }
 
-impl Inventory {
-    pub(super) fn new(databases: Databases) -> Self {
+impl<'p> Inventory<'p> {
+    pub(super) fn new(databases: Databases, progress: &'p Progress) -> Self {
         Self {
+            progress,
+            large_sets: Vec::new(),
             fingerprint: Fingerprint::default(),
             deadlines: Vec::new(),
             exports: Vec::new(),
@@ -73,7 +81,7 @@ impl Inventory {
     }
 }
 
-impl ContentSink for Inventory {
+impl ContentSink for Inventory<'_> {
     fn begin_database(&mut self, database: u8) -> Result<(), StorageError> {
         self.database = database;
         Ok(())
@@ -88,6 +96,7 @@ impl ContentSink for Inventory {
             field_deadline: None,
             has_infinite_score: false,
             vector_fit: Fit::Whole,
+            members: 0,
         });
         Ok(())
     }
@@ -101,12 +110,16 @@ impl ContentSink for Inventory {
     }
 
     fn member(&mut self, member: &[u8]) -> Result<(), StorageError> {
-        self.field(member, b"")
+        self.with_key(|open| {
+            open.content.entry(member, b"");
+            open.members += 1;
+        })
     }
 
     fn scored(&mut self, member: &[u8], score: f64) -> Result<(), StorageError> {
         self.with_key(|open| {
             open.content.scored(member, score);
+            open.members += 1;
             open.has_infinite_score |= score.is_infinite();
         })
     }
@@ -131,7 +144,7 @@ impl ContentSink for Inventory {
     }
 
     fn end_key(&mut self) -> Result<(), StorageError> {
-        let Some(OpenKey { head, key, content, field_deadline, has_infinite_score, vector_fit }) =
+        let Some(OpenKey { head, key, content, field_deadline, has_infinite_score, vector_fit, members }) =
             self.open.take()
         else {
             return Ok(());
@@ -139,11 +152,15 @@ impl ContentSink for Inventory {
         if let Some(due_at) = head.deadline.into_iter().chain(field_deadline).min() {
             self.due_at.insert(name_of(self.databases.id(self.database), &key).to_vec(), due_at);
         }
+        self.progress.add_key();
         let has_vectors = head.kind == Kind::VectorSet && vector_fit != Fit::Nothing;
         let is_on_kiwi = self.database == 0 && (has_vectors || !head.kind.has_records());
         if is_on_kiwi {
             if has_vectors {
                 self.vector_sets.push(key.clone());
+            } else if let Some(size) = KeyContent::of_large_set(members) {
+                self.fingerprint.add(head.kind, &key, &size);
+                self.large_sets.push((head.kind, key.clone()));
             } else {
                 self.fingerprint.add(head.kind, &key, &content);
             }

@@ -6,6 +6,7 @@
 
 mod export;
 mod inventory;
+mod large_sets;
 mod vectors;
 
 use std::path::PathBuf;
@@ -148,9 +149,16 @@ impl Worker {
         if view.source.is_loading() {
             return Err("an adoption is in progress".to_owned());
         }
-        let mut inventory = Inventory::new(state.databases);
+        let progress = &self.control.progress;
+        let running = progress.begin("it is being detached, step 1 of 3 (reading the index)");
+        let mut inventory = Inventory::new(state.databases, progress);
         scan_content(view, Some(values), &mut inventory).map_err(text)?;
-        let (found, reserved) = self.runtime.block_on(fingerprint::of_kiwi(&self.client)).map_err(text)?;
+        drop(running);
+        let _running = progress.begin("it is being detached, step 2 of 3 (comparing)");
+        let (found, reserved) =
+            self.runtime.block_on(fingerprint::of_kiwi(&self.client, progress)).map_err(text)?;
+        let is_equal = found == inventory.fingerprint
+            && self.has_all_members(view, &inventory.large_sets).map_err(text)?;
         let path = self.control.detach().as_ref().map(|request| request.export_path.clone());
         let export_path = path.filter(|_| !inventory.exports.is_empty());
         if let Some(path) = &export_path {
@@ -161,7 +169,7 @@ impl Worker {
         if values.is_replaced() || !changed.iter().all(|name| inventory.was_due(name, unix_ms())) {
             return Err(STILL_WRITTEN.to_owned());
         }
-        if found != inventory.fingerprint {
+        if !is_equal {
             return Err(format!(
                 "Kiwi's content differs from this node's ({} keys on Kiwi, {} expected); if another client has written \
                  to Kiwi, run FLUSHALL on Kiwi, wait for the node to refill it, and retry",
@@ -182,9 +190,12 @@ impl Worker {
     fn release(&self, store: &Store, view: &View<'_>, verified: Verified) -> Result<Detached, FlushError> {
         let mut state = store.worker_state()?;
         store.set_worker_state(&WorkerState { lost: true, in_flight: true, ..state.clone() })?;
+        let _running =
+            self.control.progress.begin("it is being detached, step 3 of 3 (vector sets and expiry times)");
         view.select(0);
         verified.vector_sets.iter().try_for_each(|key| self.write_vector_set(view, key))?;
         let expire = |(key, deadline): &(Vec<u8>, u64)| {
+            self.control.progress.add_key();
             Job::ordered(vec![Request::new(&[b"PEXPIREAT", key, deadline.to_string().as_bytes()])])
         };
         for deadlines in verified.deadlines.chunks(16 * 1024) {

@@ -1,21 +1,25 @@
 //! Writes vector sets to a Kiwi that is being detached. Until then they are only in the index.
 
+use std::sync::Arc;
+
 use adapter_api::error::storage_error;
 use adapter_api::keyspace::{Flow, Keyspace};
 use adapter_commands::command::vector::records::Record;
-use adapter_commands::command::vector::visit_all;
+use adapter_commands::command::vector::{math, visit_all};
 use redis_protocol::resp2::types::BytesFrame;
+use tokio::task::JoinSet;
 
-use crate::kiwi::client::Request;
+use crate::kiwi::client::{Request, numbers};
 use crate::kiwi::write_behind::Worker;
 use crate::kiwi::write_behind::error::FlushError;
-use crate::kiwi::write_behind::send::Job;
 
 /// Kiwi's default limits.
 const MAX_DIMENSION: u32 = 4096;
 const MAX_NAME_BYTES: usize = 1 << 20;
-/// Elements that are sent together, one request each.
-const AT_ONCE: usize = 1000;
+/// Elements that are written concurrently: one of Kiwi's batches.
+const AT_ONCE: usize = 100;
+/// The longest component in a reply to `VEMB`.
+const MAX_COMPONENT_BYTES: usize = 72;
 
 /// How much of a vector set Kiwi can hold, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,36 +42,63 @@ impl Fit {
     }
 }
 
+/// The name and the components of each element.
+type Elements = Vec<(Vec<u8>, Vec<f32>)>;
+
 impl Worker {
-    /// Writes a set that Kiwi does not have, and checks its size there.
+    /// Writes a set that Kiwi does not have, and verifies it there.
     pub(super) fn write_vector_set(&self, keyspace: &dyn Keyspace, key: &[u8]) -> Result<(), FlushError> {
-        let (mut jobs, mut sent, mut count) = (Vec::new(), Ok(()), 0);
+        let (mut elements, mut written, mut count) = (Elements::new(), Ok(()), 0);
         let visited = visit_all(keyspace, key, &mut |element| {
             count += 1;
-            jobs.push(Job::ordered(vec![Request::new(&[
-                b"VADD",
-                key,
-                b"FP32",
-                element.blob,
-                element.name,
-                b"NOQUANT",
-            ])]));
-            if jobs.len() == AT_ONCE {
-                sent = self.send(std::mem::take(&mut jobs));
+            elements.push((element.name.to_vec(), element.vector()));
+            self.control.progress.add_bytes(element.blob.len());
+            if elements.len() == AT_ONCE {
+                written = self.write_elements(key, std::mem::take(&mut elements));
             }
-            if sent.is_ok() { Flow::Continue(()) } else { Flow::Break(()) }
+            if written.is_ok() { Flow::Continue(()) } else { Flow::Break(()) }
         });
-        sent?;
+        written?;
         visited.map_err(storage_error)?;
-        self.send(jobs)?;
-        if self.runtime.block_on(self.client.call(Request::new(&[b"VCARD", key])))?
-            != BytesFrame::Integer(count)
-        {
-            return Err(FlushError::Lost(format!(
-                "Kiwi has not stored all of the vector set '{}'",
-                key.escape_ascii()
-            )));
-        }
-        Ok(())
+        self.write_elements(key, elements)?;
+        let stored = self.runtime.block_on(self.client.call(Request::new(&[b"VCARD", key])))?;
+        if stored == BytesFrame::Integer(count) { Ok(()) } else { Err(incomplete(key)) }
     }
+
+    /// Writes elements and reads them back.
+    fn write_elements(&self, key: &[u8], elements: Elements) -> Result<(), FlushError> {
+        let max_dimension = self.client.large_reply() / MAX_COMPONENT_BYTES;
+        let write = |(name, vector): (Vec<u8>, Vec<f32>)| {
+            let (client, key) = (Arc::clone(&self.client), key.to_vec());
+            async move {
+                client
+                    .call(Request::new(&[b"VADD", &key, b"FP32", &math::blob(&vector), &name, b"NOQUANT"]))
+                    .await?;
+                let is_stored = if vector.len() <= max_dimension {
+                    let stored = numbers(client.call(Request::new(&[b"VEMB", &key, &name])).await?);
+                    stored.is_some_and(|stored| is_close(&vector, &stored))
+                } else {
+                    client.call(Request::new(&[b"VISMEMBER", &key, &name])).await? == BytesFrame::Integer(1)
+                };
+                if is_stored { Ok(()) } else { Err(incomplete(&key)) }
+            }
+        };
+        let writing = async { elements.into_iter().map(write).collect::<JoinSet<_>>().join_all().await };
+        // An error after which a request may still take effect takes precedence.
+        let errors = self.runtime.block_on(writing).into_iter().filter_map(Result::err);
+        errors
+            .max_by_key(|error| matches!(error, FlushError::Request(failure) if failure.is_unsettled()))
+            .map_or(Ok(()), Err)
+    }
+}
+
+/// Kiwi stores a unit vector and its norm, which rounds each component.
+fn is_close(vector: &[f32], stored: &[f32]) -> bool {
+    let tolerance = (math::norm(vector) * 1e-6).max(f32::MIN_POSITIVE);
+    vector.len() == stored.len()
+        && vector.iter().zip(stored).all(|(ours, theirs)| (ours - theirs).abs() <= tolerance)
+}
+
+fn incomplete(key: &[u8]) -> FlushError {
+    FlushError::Lost(format!("Kiwi has not stored all of the vector set '{}'", key.escape_ascii()))
 }

@@ -4,7 +4,7 @@
 //! pushes, never both; the operation is recorded first ([`ListOp`]), and the list's length afterwards tells how
 //! much of it was applied.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use adapter_api::error::StorageError;
 use adapter_api::keyspace::Kind;
@@ -25,6 +25,11 @@ use crate::kiwi::write_behind::send::Job;
 const MAX_ELEMENTS: u64 = 2000;
 /// What Kiwi writes for each element of a list that it rewrites, besides the value, bytes.
 const ELEMENT_COST: u64 = 256;
+/// Kiwi rewrites a list for each `LPUSH`. If more are needed, the list is written anew instead, which keeps the total
+/// work for a growing list linear.
+const MAX_HEAD_REQUESTS: u64 = 3;
+/// The elements from which the size of a list is estimated.
+const SAMPLED_ELEMENTS: usize = 8;
 
 impl Planner<'_, '_> {
     pub(super) fn add_list(
@@ -58,8 +63,25 @@ impl Planner<'_, '_> {
             self.defer(content.key, parts);
             return Ok(());
         }
-        if (first, past_end) != (placed_first, placed_end) {
-            return self.extend_list(content, &kept, parts);
+        let mut from = placed_first;
+        if first < placed_first {
+            let average = self.average_len(content, first..placed_first)?;
+            let requests =
+                (placed_first - first).div_ceil((SAFE_BYTES as u64 / average.max(1)).clamp(1, MAX_ELEMENTS));
+            let is_renewed = requests > MAX_HEAD_REQUESTS;
+            if self.may_rewrite(content.key, kept.len * (ELEMENT_COST + average)) {
+                if is_renewed {
+                    self.plan.renewals.push(content.key.to_vec());
+                } else {
+                    from = first;
+                }
+            }
+        }
+        if (from, past_end) != (placed_first, placed_end) {
+            return self.extend_list(content, &kept, from, parts);
+        }
+        if first < placed_first {
+            self.defer(content.key, DirtyParts::new());
         }
         self.set_elements(content, &kept, parts)
     }
@@ -87,29 +109,20 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// Adds elements at the ends of a list.
+    /// Adds elements at the ends of a list, from the position `from` on.
     fn extend_list(
         &mut self,
         content: &Content<'_>,
         placement: &Placement,
+        from: u64,
         parts: DirtyParts,
     ) -> Result<(), StorageError> {
         let (placed_first, placed_end) = (placement.head, placement.head + placement.len);
         let (first, past_end) = (content.head, content.head + content.len);
-        let (head_count, head_bytes) = self.measure(content, (first..placed_first).rev())?;
-        // A full request is not held back: the backlog would only grow.
-        let is_full = head_count == MAX_ELEMENTS || head_bytes >= SAFE_BYTES as u64;
-        if head_count > 0 && !is_full && self.is_cooling(content.key) {
-            self.defer(content.key, parts);
-            return Ok(());
-        }
-        if let Some(average) = head_bytes.checked_div(head_count) {
-            self.plan.rewrites.push((content.key.to_vec(), placement.len * (ELEMENT_COST + average)));
-        }
         let mut pipeline = Vec::new();
         // One request per end. With more, the length could not show which were applied.
         let mut heads = RequestPacker::new(&[b"LPUSH", content.key]);
-        let from = first.max(placed_first.saturating_sub(MAX_ELEMENTS));
+        let from = from.max(placed_first.saturating_sub(MAX_ELEMENTS));
         let headed = self.push_elements(content, (from..placed_first).rev(), &mut heads)?;
         pipeline.extend(heads.finish().into_iter().take(1));
         let mut tails = RequestPacker::new(&[b"RPUSH", content.key]);
@@ -135,21 +148,14 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// The number and the bytes of these elements, up to a full request.
-    fn measure(
-        &self,
-        content: &Content<'_>,
-        places: impl Iterator<Item = u64>,
-    ) -> Result<(u64, u64), StorageError> {
+    /// The average length of the first of these elements, which are not on Kiwi.
+    fn average_len(&self, content: &Content<'_>, places: Range<u64>) -> Result<u64, StorageError> {
         let (mut count, mut bytes) = (0, 0);
-        for number in places {
-            if count == MAX_ELEMENTS || bytes >= SAFE_BYTES as u64 {
-                break;
-            }
+        for number in places.take(SAMPLED_ELEMENTS) {
             count += 1;
             bytes += self.element(&place_key(content.version, number))?.len() as u64;
         }
-        Ok((count, bytes))
+        Ok(bytes / count.max(1))
     }
 
     /// Calls `evict` with batches of the evictable elements of a list that is entirely on Kiwi.
@@ -277,7 +283,7 @@ pub(crate) fn resolve_pending_op(placement: Placement, found: u64) -> Option<Pla
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::plans;
+    use super::super::tests::{plan, plans};
     use super::*;
     use crate::embedded::db::schema::MIDDLE;
     use crate::embedded::tests::{around, new_store, put_list};
@@ -303,6 +309,27 @@ mod tests {
         assert_eq!(resolve_pending_op(push.clone(), 12), settled(98, 12));
         assert_eq!(resolve_pending_op(push.clone(), 15), settled(98, 15));
         assert_eq!(resolve_pending_op(push, 11), None);
+    }
+
+    #[test]
+    fn a_list_with_many_new_elements_at_its_head_is_written_anew() {
+        let (_dir, store) = new_store();
+        let renewals_and_jobs = |count: u64| {
+            put_list(&store, count as usize + 1, 9);
+            let version = store.content_of(b"k").unwrap().unwrap().0.version;
+            let placement = Placement {
+                version,
+                kind: Kind::List,
+                head: MIDDLE + count,
+                len: 1,
+                upto: None,
+                pending_op: None,
+            };
+            let plan = plan(&store, |planner| planner.add(b"k", Some(placement), DirtyParts::new()).unwrap());
+            assert!(!plan.remaining.is_empty());
+            (plan.renewals.len(), plan.jobs.len())
+        };
+        assert_eq!(around(MAX_HEAD_REQUESTS * MAX_ELEMENTS).map(renewals_and_jobs), [(0, 1), (0, 1), (1, 0)]);
     }
 
     #[test]

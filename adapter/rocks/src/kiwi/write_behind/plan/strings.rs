@@ -17,6 +17,9 @@ use crate::kiwi::write_behind::send::Job;
 /// Strings longer than this stay inline: Kiwi reads a whole string to answer any range of it.
 const LONG_STRING: u64 = 16 << 20;
 
+/// The most ranges that [`ranges_to_write`] returns.
+const MAX_RANGES: usize = 2;
+
 impl Planner<'_, '_> {
     /// Plans the dirty chunks of a string that is already on Kiwi.
     pub(super) fn add_pieces(
@@ -24,18 +27,21 @@ impl Planner<'_, '_> {
         content: &Content<'_>,
         parts: DirtyParts,
     ) -> Result<(), StorageError> {
-        if !parts.is_empty() && self.is_cooling(content.key) {
+        // This precedes reading the chunks, which a waiting key would repeat at every flush.
+        if !parts.is_empty()
+            && !self.may_rewrite(content.key, content.len * parts.len().min(MAX_RANGES) as u64)
+        {
             self.defer(content.key, parts);
             return Ok(());
         }
         let mut dirty = BTreeSet::new();
-        for (family, place) in parts {
-            if family == Family::Chunks
-                && family.version_of(&place) == Some(content.version)
-                && let Some(stored) = content.row(self.batch, &place)?
+        for (family, place) in &parts {
+            if *family == Family::Chunks
+                && family.version_of(place) == Some(content.version)
+                && let Some(stored) = content.row(self.batch, place)?
                 && let Value::Inline(_) = Value::decode(&stored).map_err(storage_error)?
             {
-                dirty.insert(split_place_key(&place).map_err(storage_error)?);
+                dirty.insert(split_place_key(place).map_err(storage_error)?);
             }
         }
         let mut requests = Vec::new();
@@ -46,7 +52,6 @@ impl Planner<'_, '_> {
             requests.push(Request::new(&[b"SETRANGE", content.key, offset.as_bytes(), &bytes]));
         }
         if !requests.is_empty() {
-            self.plan.rewrites.push((content.key.to_vec(), content.len * requests.len() as u64));
             self.plan.jobs.push(Job::ordered(requests));
         }
         Ok(())
