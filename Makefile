@@ -30,6 +30,8 @@ help:
 	@echo 'make test-console  the web console in Chromium, through a leader kill (SCREENSHOTS=DIR)'
 	@echo 'make failover  job queues and clients through every fault, 200 leader kills, 200 restarts'
 	@echo 'make drill   a Redis of 2 GB moves into a cluster under load and leader kills, and back (DRILL_MB=2048)'
+	@echo 'make test-kiwi  imports, exports, backups and an hour of faults on a real Kiwi (KIWI_BIN=PATH)'
+	@echo 'make drill-kiwi  a Kiwi of 1 GB becomes a cluster, and a lone Kiwi again (KIWI_BIN=PATH DRILL_MB=1000)'
 	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
 	@echo 'make prove   full disks, power loss, overload, unequal replicas, then an hour of histories under faults (PROVE="--help")'
 	@echo 'make stress  huge collections and values, failover times, and half an hour of full load'
@@ -188,6 +190,22 @@ drill: build servers
 	$(CARGO) build --profile bench --locked --workspace --bin kiwi-stand-in
 	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/drill-raft-proxy $(CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
 
+# Moving, backing up and evicting data on the real Kiwi that KIWI_BIN names, and then an hour of faults.
+.PHONY: test-kiwi drill-kiwi
+test-kiwi drill-kiwi: export ENGINES = kiwi
+test-kiwi drill-kiwi: export KIWI_BIN := $(abspath $(KIWI_BIN))
+REQUIRE_KIWI = @[ -x "$$KIWI_BIN" ] || { echo 'Set KIWI_BIN to the path of a Kiwi binary.' >&2; exit 2; }
+test-kiwi: python node servers
+	$(REQUIRE_KIWI)
+	$(RUN_TESTS) -E 'package(tests) & test(/^(adopt|backup|eviction|export|follow|import|json|kiwi|vector_sets)::/)'
+	$(MAKE) prove PROVE='--engine kiwi $(PROVE)'
+
+# Prints the times and the disk use of adoption, a rebuild and detaching.
+drill-kiwi: export DRILL_MB ?= 1000
+drill-kiwi: deps-test
+	$(REQUIRE_KIWI)
+	TEST_PROFILE=prove $(RUN_TESTS) --no-capture kiwi::drill::
+
 # Scheduled backups against a SeaweedFS that the tests start on loopback. Installing it needs micromamba.
 SEAWEEDFS ?= $(HOME)/.cache/kiwi-raft/seaweedfs
 .PHONY: test-s3
@@ -238,7 +256,7 @@ fuzz: deps-build
 bench: export RAFT_PROXY_BIN ?= $(OPTIMIZED)
 bench: export ROCKSDB ?= auto
 bench: export NODE_PATH = $(NODE_ENV_DIR)/node_modules
-bench: build-dist deps-bench node
+bench: build-dist deps-bench node servers
 	$(CARGO) build --release --locked --workspace --bin bench --bin kiwi-stand-in
 	$(if $(BENCH),,$(CARGO_TARGET_DIR)/release/bench --targets all)
 	$(CARGO_TARGET_DIR)/release/bench $(BENCH)

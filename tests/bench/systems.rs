@@ -80,6 +80,11 @@ pub(crate) const NAMES: [&str; 9] =
 const LEADER: &str = "raft-proxy ×3, leader";
 
 impl System {
+    /// A system that takes Redis commands on a port, without TLS.
+    pub(crate) fn at(port: u16, pids: Vec<u32>) -> Self {
+        Self { name: String::new(), beside: String::new(), target: Target::Resp(port), pids, speaks: plain() }
+    }
+
     /// Whether the operation is measured on this system. etcd does not order concurrent requests. Kiwi has no
     /// transactions, scripts, tracking or Pub/Sub, and is not measured with blocking commands.
     pub(crate) fn does(&self, operation: Operation) -> bool {
@@ -107,7 +112,7 @@ impl System {
 }
 
 /// A real Kiwi if there is one.
-fn which_kiwi() -> Engine {
+pub(crate) fn which_kiwi() -> Engine {
     *engine::kiwis().last().expect("ENGINES leaves a Kiwi")
 }
 
@@ -116,7 +121,7 @@ fn kiwi_alone() -> String {
 }
 
 /// Starts three nodes. Returns the cluster and the leader's index.
-fn launch(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, usize) {
+pub(crate) fn launch(engine: Engine, settings: &[(&str, &str)]) -> (Cluster, usize) {
     lead(Cluster::prepare_beside_others(&[engine; 3], settings))
 }
 

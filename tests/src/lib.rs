@@ -36,6 +36,7 @@ pub mod consistency_workload;
 pub mod contents;
 pub mod differential;
 pub mod disk_fault;
+pub mod disk_use;
 pub mod engine;
 pub mod filler;
 pub mod harness;

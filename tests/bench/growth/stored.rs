@@ -1,15 +1,13 @@
 //! The duration of snapshots, catch-up and restarts with a large data set, and the write latency during them.
 
-use std::collections::HashSet;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::iter;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
-use std::{fs, iter};
 
 use tests::ask::ask;
 use tests::cluster::Cluster;
+use tests::disk_use::size_of_all;
 use tests::engine::Engine;
 use tests::raw::Client;
 
@@ -143,20 +141,4 @@ fn wait_until(mut is_so: impl FnMut() -> bool) {
     while !is_so() {
         sleep(Duration::from_millis(50));
     }
-}
-
-/// The total size of the files under a directory, ignoring those removed concurrently. Hard links count once.
-pub(crate) fn size_of_all(dir: &Path) -> u64 {
-    size_of_unseen(dir, &mut HashSet::new())
-}
-
-fn size_of_unseen(dir: &Path, inodes: &mut HashSet<u64>) -> u64 {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    entries
-        .map(|entry| match entry.metadata() {
-            Ok(found) if found.is_dir() => size_of_unseen(&entry.path(), inodes),
-            Ok(found) if inodes.insert(found.ino()) => found.len(),
-            _ => 0,
-        })
-        .sum()
 }

@@ -6,10 +6,11 @@ use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 use tests::cluster::Cluster;
+use tests::disk_use::size_of_all;
 use tests::process;
 
 use crate::data::Data;
-use crate::growth::stored::{VALUE, fill, meanwhile, size_of_all, snapshot};
+use crate::growth::stored::{VALUE, fill, meanwhile, snapshot};
 use crate::report::quantile;
 use crate::systems;
 

@@ -3,6 +3,7 @@
 
 mod bullmq;
 mod churn;
+mod kiwi;
 mod large;
 mod paired;
 mod probe;
@@ -11,6 +12,7 @@ mod scaling;
 mod stalls;
 mod table;
 mod template;
+mod vectors;
 mod wire;
 
 use std::process::ExitCode;
@@ -43,6 +45,10 @@ enum Part {
     Large,
     /// The longest wait of a SET during a very large write or COPY.
     Stalls,
+    /// Three sidecars relative to a bare Kiwi at its peak rate, and to the embedded engine.
+    Kiwi,
+    /// The time of VSIM relative to Redis's exact search, and to Kiwi's with KIWI_BIN.
+    Vectors,
 }
 
 /// The options of `--targets`.
@@ -158,6 +164,12 @@ pub(crate) fn measure(options: &Selection, seconds: Option<f64>, rounds: Option<
     }
     if is_selected(Part::Large) {
         large::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Kiwi) {
+        kiwi::measure(&plan, &mut table);
+    }
+    if is_selected(Part::Vectors) {
+        vectors::measure(&plan, &mut table);
     }
     let is_complete = table.finish();
     let quietness = others.exit_code();

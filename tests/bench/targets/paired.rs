@@ -52,9 +52,12 @@ fn compare(
     select: impl Fn(usize) -> usize,
 ) -> Result<Measured, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    systems.all().iter().try_for_each(|system| prepare(system.port(), row.setup))?;
+
     let (with, without) = &mut (Vec::new(), Vec::new());
-    for round in 0..plan.rounds(30, 6) {
+    for round in 0..plan.rounds(120, 6) {
+        if row.needs_setup(round) {
+            systems.all().iter().try_for_each(|system| prepare(system.port(), row.setup))?;
+        }
         let changed = select(round);
         let run = |at: usize| sample(&systems.all()[at], row, plan.sample_time(1.0, 0.6), round);
         let samples = runtime.block_on(async { tokio::try_join!(run(changed), run(1 - changed)) })?;

@@ -52,20 +52,28 @@ enum Request {
     Text(&'static str),
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) name: &'static str,
     target: f64,
-    pipeline: usize,
+    pub(super) clients: usize,
+    pub(super) pipeline: usize,
     pub(super) setup: Setup,
     request: Request,
 }
 
+impl Row {
+    pub(super) fn needs_setup(&self, round: usize) -> bool {
+        round == 0 || matches!(self.setup, Setup::Supply(..))
+    }
+}
+
 const fn pipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
-    Row { name, target, pipeline: PIPELINE, setup, request }
+    Row { name, target, clients: CLIENTS, pipeline: PIPELINE, setup, request }
 }
 
 const fn unpipelined(name: &'static str, target: f64, setup: Setup, request: Request) -> Row {
-    Row { name, target, pipeline: 1, setup, request }
+    Row { name, target, clients: CLIENTS, pipeline: 1, setup, request }
 }
 
 pub(super) const ROWS: &[Row] = &[
@@ -135,7 +143,7 @@ fn compare(
     let mut samples = [Vec::new(), Vec::new()];
     for round in 0..plan.rounds(5, 3) {
         for (system, samples) in systems.iter().zip(&mut samples) {
-            if round == 0 || matches!(row.setup, Setup::Supply(..)) {
+            if row.needs_setup(round) {
                 prepare(system.port(), row.setup)?;
             }
             settle(&pids);
@@ -174,8 +182,8 @@ pub(super) async fn sample(
     round: usize,
 ) -> Result<Sample, String> {
     let mut clients = Vec::new();
-    for number in 0..CLIENTS {
-        clients.push(Client::connect(system.port(), row, round * CLIENTS + number).await);
+    for number in 0..row.clients {
+        clients.push(Client::connect(system.port(), row, round * row.clients + number).await);
     }
     let supply = if let Setup::Supply(_, count) = row.setup { count } else { u64::MAX };
     let warm_up = drive(&mut clients, time.mul_f64(WARM_UP), (supply as f64 * WARM_UP) as u64).await?;

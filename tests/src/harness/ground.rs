@@ -32,9 +32,7 @@ impl HostCapabilities {
         use Kind::*;
         match kind {
             Isolate | OneWay | CutLink | Slow | OneFollower | LinkMatrix => self.network,
-            SlowDisk | StalledDisk | NoSnapshotSpace => self.disk_shim.is_some(),
-            StalledApply => self.disk_shim.is_some() && !engine.is_kiwi(),
-            BitFlip => !engine.is_kiwi(),
+            SlowDisk | StalledDisk | NoSnapshotSpace | StalledApply => self.disk_shim.is_some(),
             Clock => self.clocks.is_some(),
             FullDisk => self.disks,
             KillStorage | HungStorage => engine.is_kiwi(),

@@ -3,6 +3,7 @@
 mod cold;
 mod costs;
 mod detach;
+mod drill;
 mod repair;
 mod safety;
 mod vector_sets;

@@ -88,7 +88,7 @@ pub fn of(planned: &Planned, deployment: &mut Deployment, struck: &mut Vec<usize
             Box::new(cut)
         }
         Kind::LargeLog => Box::new(large_log::Crash::of(slot)),
-        Kind::StalledApply => Box::new(partial::StalledApply::of(slot)),
+        Kind::StalledApply => Box::new(partial::StalledApply::of(slot, deployment.engine)),
         Kind::HungStorage => Box::new(storage::Hang::of(slot)),
     })
 }

@@ -6,6 +6,7 @@ use nix::sys::signal::Signal;
 
 use super::Fault;
 use crate::disk_fault::{Disk, DiskFault};
+use crate::engine::Engine;
 use crate::harness::deployment::{Deployment, WAIT_TIMEOUT};
 use crate::harness::failure::{Failure, Result};
 
@@ -77,8 +78,9 @@ impl Fault for Impaired {
 pub(super) struct StalledApply(Impaired);
 
 impl StalledApply {
-    pub(super) fn of(slot: usize) -> Self {
-        Self(Impaired { files: "/data/data/", alarm: "stalled-storage", ..Impaired::stalled(slot) })
+    pub(super) fn of(slot: usize, engine: Engine) -> Self {
+        let files = if engine.is_kiwi() { "/data/index/" } else { "/data/data/" };
+        Self(Impaired { files, alarm: "stalled-storage", ..Impaired::stalled(slot) })
     }
 
     /// Restarts the node in its role, so that it must read the key `cold` from its disk.

@@ -1,0 +1,161 @@
+//! The manual's way from a lone Kiwi to a cluster and back, with `DRILL_MB` of data. It prints times and disk use.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::Command;
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use redis::{Connection, Value, cmd};
+use tests::ask::{ask, wait_for};
+use tests::cluster::{Cluster, binary};
+use tests::engine;
+
+/// A *part* is 100 strings, a hash, a list, a set and a sorted set: about this many bytes.
+const PART_BYTES: u64 = 400_000;
+
+/// The name, the command and the values of each item of a part. The values are hexadecimal digits.
+fn part(number: u64) -> impl Iterator<Item = (String, &'static str, Vec<String>)> {
+    let mut rng = SmallRng::seed_from_u64(number);
+    let shapes =
+        [("MSET", 100, 64), ("HMSET", 100, 64), ("RPUSH", 180, 64), ("SADD", 100, 2), ("ZADD", 100, 2)];
+    shapes.into_iter().map(move |(command, count, words)| {
+        let mut value =
+            || (0..words).map(|_| format!("{:016x}", rng.random::<u64>())).collect::<Vec<_>>().concat();
+        (format!("{command}:{number}"), command, (0..count).map(|_| value()).collect())
+    })
+}
+
+fn names(key: &str, count: usize) -> Vec<String> {
+    (0..count).map(|number| format!("{key}:{number}")).collect()
+}
+
+fn write(connection: &mut Connection, number: u64) {
+    for (key, command, values) in part(number) {
+        let named: Vec<_> = names(&key, values.len()).into_iter().zip(&values).collect();
+        let mut call = cmd(command);
+        match command {
+            "MSET" => call.arg(named),
+            "HMSET" => call.arg(key).arg(named),
+            "ZADD" => call.arg(key).arg(values.iter().enumerate().collect::<Vec<_>>()),
+            _ => call.arg(key).arg(&values),
+        };
+        call.exec(connection).unwrap();
+    }
+}
+
+fn check(connection: &mut Connection, number: u64) {
+    for (key, command, values) in part(number) {
+        let names = names(&key, values.len());
+        let is_equal = match command {
+            "MSET" => cmd("MGET").arg(names).query::<Vec<String>>(connection).unwrap() == values,
+            "HMSET" => {
+                ask::<BTreeMap<String, String>>(connection, &format!("HGETALL {key}")).unwrap()
+                    == names.into_iter().zip(values).collect()
+            }
+            "SADD" => {
+                ask::<BTreeSet<String>>(connection, &format!("SMEMBERS {key}")).unwrap()
+                    == values.into_iter().collect()
+            }
+            "ZADD" => ask::<Vec<(String, u32)>>(connection, &format!("ZRANGE {key} 0 -1 WITHSCORES"))
+                .unwrap()
+                .into_iter()
+                .eq(values.into_iter().zip(0..)),
+            _ => ask::<Vec<String>>(connection, &format!("LRANGE {key} 0 -1")).unwrap() == values,
+        };
+        assert!(is_equal, "{key} differs");
+    }
+}
+
+fn for_all_parts(parts: u64, connect: impl Fn() -> Connection, each: fn(&mut Connection, u64)) {
+    const CLIENTS: usize = 16;
+    scope(|scope| {
+        for first in 0..CLIENTS as u64 {
+            let mut connection = connect();
+            scope.spawn(move || {
+                (first..parts).step_by(CLIENTS).for_each(|number| each(&mut connection, number))
+            });
+        }
+    });
+}
+
+fn timed<T>(step: &str, work: impl FnOnce() -> T) -> T {
+    let began = Instant::now();
+    let result = work();
+    println!("{step}: {:.1?}", began.elapsed());
+    result
+}
+
+/// Waits for as long as the status of a node's storage shows progress.
+fn wait_until_flushed(cluster: &Cluster, node: usize) {
+    let mut detail = String::new();
+    while !detail.ends_with("; 0 changes pending") {
+        wait_for(&format!("progress after: {detail}"), || cluster.backend(node, "detail") != detail);
+        sleep(Duration::from_millis(200));
+        detail = cluster.backend(node, "detail");
+    }
+}
+
+fn megabytes(directory: &Path) -> u64 {
+    tests::disk_use::size_of_all(directory) / 1_000_000
+}
+
+#[test]
+fn a_lone_kiwi_becomes_a_cluster_and_a_lone_kiwi_again() {
+    let size: u64 = std::env::var("DRILL_MB").map_or(4, |text| text.parse().unwrap());
+    let parts = size * 1_000_000 / PART_BYTES;
+    engine::on_each_kiwi(|engine| {
+        let mut cluster = Cluster::prepare(&[engine; 3], &[]).with_shipped_config("");
+        cluster.kiwi_mut(0).launch();
+        for_all_parts(parts, || cluster.kiwi(0).connect(), write);
+        cluster.kiwi_mut(0).kill();
+        cluster.launch_all();
+        cluster.wait_for_storage(0, "RAFT.CLUSTER INIT ADOPT");
+        println!("{size} MB take {} MB on the lone Kiwi", megabytes(&cluster.kiwi(0).data_dir()));
+        let mut operator = cluster.connect(0);
+        operator.set_read_timeout(None).unwrap();
+        let estimates: BTreeMap<String, Value> =
+            timed("dry run", || ask(&mut operator, "RAFT.CLUSTER INIT ADOPT DRYRUN").unwrap());
+        println!("{estimates:?}");
+        timed("adoption", || ask::<String>(&mut operator, "RAFT.CLUSTER INIT ADOPT").unwrap());
+
+        let killed = cluster.leader();
+        cluster.kill(killed);
+        let leader = cluster.leader();
+        for_all_parts(parts, || cluster.connect(leader), check);
+        assert_eq!(ask(&mut cluster.connect(leader), "DBSIZE"), Ok(parts * 104));
+        write(&mut cluster.connect(leader), parts);
+        cluster.launch(killed);
+        (0..3).for_each(|node| wait_until_flushed(&cluster, node));
+        cluster.settle();
+
+        timed("snapshot", || {
+            let index: u64 = ask(&mut cluster.connect(1), "RAFT.SNAPSHOT CREATE").unwrap();
+            let deadline = Instant::now() + Duration::from_secs(30 + size);
+            while cluster.status(1).is_none_or(|status| status.snapshot < index) {
+                assert!(Instant::now() < deadline, "no snapshot");
+                sleep(Duration::from_millis(100));
+            }
+        });
+        for node in &cluster.nodes {
+            let sizes = ["kiwi/data", "data/index", "data/snapshots", "data/log"]
+                .map(|name| (name, megabytes(&node.dir.join(name))));
+            println!("MB on node {}: {sizes:?}", node.id);
+        }
+        timed("rebuild", || {
+            cluster.kiwi_mut(1).kill();
+            std::fs::remove_dir_all(cluster.kiwi(1).data_dir()).unwrap();
+            cluster.kiwi_mut(1).launch();
+            wait_for("the loss to be noticed", || cluster.log(1).contains("the storage has lost data"));
+            wait_until_flushed(&cluster, 1);
+        });
+        let address = format!("127.0.0.1:{}", cluster.nodes[1].port);
+        let output = timed("detach", || {
+            Command::new(binary()).args(["ctl", "detach", "--addr", &address]).output().unwrap()
+        });
+        assert!(output.status.success(), "{output:?}");
+        for_all_parts(parts + 1, || cluster.kiwi(1).connect(), check);
+    });
+}
