@@ -45,3 +45,10 @@ fn a_planted_bug_fails_and_the_printed_command_replays_it() {
     let (passed, replayed) = simulate(arguments);
     assert!(!passed && trace(&replayed) == trace(&printed), "{replayed}");
 }
+
+/// The node crashes while its vote waits behind a snapshot installation.
+#[test]
+fn a_reported_term_survives_a_crash() {
+    let (passed, printed) = simulate("--seed=12426");
+    assert!(passed, "{printed}");
+}

@@ -197,7 +197,7 @@ pub(super) fn vlinks(keyspace: &dyn Keyspace, call: &Call<'_>) -> Outcome<Reply>
     };
     let layer = with_element(keyspace, call, |set, element| {
         let search = Search { count: set.layout.links as usize, with_scores, ..Search::DEFAULT };
-        search.run(keyspace, &set, &element.vector(), Some(element.name))
+        search.run(keyspace, set, &element.vector(), Some(element.name))
     })?;
     Ok(layer.transpose()?.map_or(Reply::Null, |layer| Reply::Array(vec![layer])))
 }

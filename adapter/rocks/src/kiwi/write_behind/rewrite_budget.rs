@@ -61,7 +61,7 @@ impl RewriteBudget {
         match left {
             Some(left) => self.savings = left.min(MAX_SAVINGS),
             None => {
-                drop(self.waiters.insert(key.to_vec(), Waiter { cost, credit, asked_at: self.updated_at }))
+                self.waiters.insert(key.to_vec(), Waiter { cost, credit, asked_at: self.updated_at });
             }
         }
         left.is_some()
