@@ -103,21 +103,18 @@ fn check_room(caller: &Caller, found: &Found, args: &[&[u8]]) -> Outcome<()> {
     if adds && caller.shared.eviction.is_full() {
         return Err(text::OUT_OF_MEMORY);
     }
-    // Queueing takes no disk space, so a transaction may still read and delete.
-    let takes_space = || adds && (found.spec.name == "exec" || data_limit::adds(found.spec, args));
     match caller.shared.handle.room() {
-        Room::ForDeletions if takes_space() => Err(DISK_FULL),
-        Room::Exhausted if takes_space() || found.spec.flags.has(Flags::WRITE) => Err(RESERVE_USED),
+        Room::ForDeletions if adds => Err(DISK_FULL),
+        Room::Exhausted if adds || found.spec.flags.has(Flags::WRITE) => Err(RESERVE_USED),
         _ => Ok(()),
     }
 }
 
-/// Whether a call may add to the data, or to the queue of a transaction.
-fn adds_to_data(session: &Session, Found { spec, parent }: &Found, args: &[&[u8]]) -> bool {
+/// Whether a call may add to the data.
+fn adds_to_data(session: &Session, Found { spec, .. }: &Found, args: &[&[u8]]) -> bool {
     match &session.transaction {
-        None => data_limit::adds(spec, args),
         Some(transaction) if spec.name == "exec" || once::runs_exec(args) => transaction.adds_to_data,
-        Some(_) => parent.is_some() || !["discard", "quit", "reset"].contains(&spec.name),
+        _ => data_limit::adds(spec, args),
     }
 }
 

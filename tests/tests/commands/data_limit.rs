@@ -2,10 +2,10 @@
 
 use tests::ask::wait_for;
 use tests::cluster::Cluster;
-use tests::differential::server::RedisServer;
 use tests::engine::Engine;
 use tests::raw::Client;
 use tests::solo::Solo;
+use tests::stock::{Flavor, Stock};
 
 const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
 
@@ -53,8 +53,8 @@ const SCRIPTS: &[&str] = &[
 
 #[test]
 fn commands_rejected_at_the_limit_match_redis() {
-    let (redis, solo) = (RedisServer::start_with_port(), Solo::start(&[]));
-    let mut theirs: Vec<Client> = (0..5).map(|_| Client::connect(redis.port())).collect();
+    let (redis, solo) = (Stock::start(Flavor::Redis8, &[]), Solo::start(&[]));
+    let mut theirs: Vec<Client> = (0..5).map(|_| redis.client()).collect();
     let mut ours: Vec<Client> = (0..5).map(|_| solo.client()).collect();
     let mut compare = |calls: &[(usize, &str)]| {
         for (connection, line) in calls {
