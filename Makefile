@@ -32,6 +32,7 @@ help:
 	@echo 'make drill   a Redis of 2 GB moves into a cluster under load and leader kills, and back (DRILL_MB=2048)'
 	@echo 'make test-kiwi  imports, exports, backups and an hour of faults on a real Kiwi (KIWI_BIN=PATH)'
 	@echo 'make drill-kiwi  a Kiwi of 1 GB becomes a cluster, and a lone Kiwi again (KIWI_BIN=PATH DRILL_MB=1000)'
+	@echo 'make test-versions  exports and replicas for each minor version of Redis and Valkey (needs micromamba)'
 	@echo 'make test-s3 scheduled backups against SeaweedFS (needs micromamba)'
 	@echo 'make prove   full disks, power loss, overload, unequal replicas, then an hour of histories under faults (PROVE="--help")'
 	@echo 'make stress  huge collections and values, failover times, and half an hour of full load'
@@ -189,6 +190,16 @@ drill: build servers
 	@cp $(CARGO_TARGET_DIR)/release/raft-proxy $(CARGO_TARGET_DIR)/drill-raft-proxy
 	$(CARGO) build --profile bench --locked --workspace --bin kiwi-stand-in
 	RAFT_PROXY_BIN=$(CARGO_TARGET_DIR)/drill-raft-proxy $(CARGO) test --profile bench --locked --workspace --test interop -- --nocapture follow::drill::
+
+# Exports to, and replicates into, Debian's Redis and each later minor version on conda-forge. It needs micromamba.
+VERSIONS ?= redis-7.2 redis-7.4 redis-8.6 redis-8.8 valkey-9.0 valkey-9.1
+VERSIONS_DIR ?= $(HOME)/.cache/kiwi-raft/versions
+.PHONY: test-versions
+test-versions: $(addprefix $(VERSIONS_DIR)/,$(VERSIONS)) | deps-test
+	SERVERS='$^' $(RUN_TESTS) --run-ignored all export::versions::
+
+$(VERSIONS_DIR)/%:
+	micromamba create --yes --quiet --prefix $@ --override-channels --channel conda-forge $(subst -,-server=,$*)
 
 # Moving, backing up and evicting data on the real Kiwi that KIWI_BIN names, and then an hour of faults.
 .PHONY: test-kiwi drill-kiwi

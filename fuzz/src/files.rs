@@ -8,14 +8,15 @@ use bytes::Bytes;
 
 /// An RDB file that is accepted is read up to its end and no further, and is truncated without its last byte.
 pub fn rdb_file(bytes: &[u8]) {
-    let mut commands = rdb::Commands::new(bytes);
+    let open = |bytes| rdb::Commands::new(bytes).skipping_unsupported();
+    let mut commands = open(bytes);
     let is_accepted =
         commands.by_ref().all(|command| command.inspect(|(_, args)| assert!(args.len() >= 3)).is_ok());
     assert!(commands.next().is_none(), "an error ends the iteration");
     if is_accepted {
         let end = commands.position() as usize;
         assert_eq!(commands.into_inner(), &bytes[end..]);
-        let error = rdb::Commands::new(&bytes[..end - 1]).find_map(Result::err);
+        let error = open(&bytes[..end - 1]).find_map(Result::err);
         assert!(matches!(error, Some(rdb::Error::Truncated { .. })), "{error:?}");
     }
 }
@@ -44,8 +45,19 @@ pub(crate) fn rdb_file_seeds() -> Vec<Vec<u8>> {
     ];
     let valkey: &[&[u8]] =
         &[b"\xf3\x01j\x01\x02\x03\x16\x01h\x02\x01f\x01v", &time, b"\x01g\x01w", &[0xff; 8]];
+    // Hash templates, a member's expiry time of KeyDB, and a document of RedisJSON 1.
+    let extensions: &[&[u8]] = &[
+b"\xf2\x05\x01\x01f\x20\x01a\x05\x01v\x1e\x01b\x0c\x0c\0\0\0\x02\0\x05\x01\x81v\x02\xff\x1f\x01c\x01\x01\x01f\x01v",
+b"\xfa\x13keydb-subexpire-key\x01f\xfa\x14keydb-subexpire-when\x011\x6b\x01",
+b"\x07\x01j\x81\x45\xe2\x52\x38\xdf\x91\x2c\0\x02\x20\x02\x01\x02\x40\x80\x05\x01a\x02\x08\x02\x07\0",
+];
     let file = |header: &[u8], records: &[&[u8]]| [header, &records.concat(), b"\xff", &[0; 8]].concat();
-    let seeds = vec![file(b"REDIS0014", stream), file(b"REDIS0014", redis), file(b"VALKEY080", valkey)];
+    let seeds = vec![
+        file(b"REDIS0014", stream),
+        file(b"REDIS0014", redis),
+        file(b"VALKEY080", valkey),
+        file(b"REDIS0015", extensions),
+    ];
     for seed in &seeds {
         assert_eq!(rdb::Commands::new(&seed[..]).find_map(|command| Some(command.err()?.to_string())), None);
     }

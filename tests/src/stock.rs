@@ -56,9 +56,14 @@ impl Stock {
 
     /// Starts a server that loads the files in `dir`, and waits until it has loaded them.
     pub fn start_in(flavor: Flavor, dir: TempDir, options: &[&str]) -> Self {
+        Self::start_program(&flavor.program("redis-server"), flavor, dir, options)
+    }
+
+    /// Like [`Self::start_in`], with another build of the server.
+    pub fn start_program(program: &Path, flavor: Flavor, dir: TempDir, options: &[&str]) -> Self {
         let port = ports::free();
         let log = File::create(dir.path().join("server.log")).unwrap();
-        let process = Command::new(flavor.program("redis-server"))
+        let process = Command::new(program)
             .args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--save", ""])
             .args(["--repl-diskless-sync-delay", "0", "--enable-debug-command", "local"])
             .args(options)

@@ -99,3 +99,7 @@ pub const WITH_UNCOUNTED_ATTEMPTS: u16 = 6;
 pub const WITH_CONDITIONAL_SCRIPT_LIMITS: u16 = 6;
 /// Vector sets exist.
 pub const WITH_VECTOR_SETS: u16 = 6;
+/// `RESTORE` reads the payloads of Redis 8.10, and the documents of RedisJSON 1.
+pub const WITH_RDB_15: u16 = 6;
+/// `cjson` can mark arrays with a metatable.
+pub const WITH_ARRAY_METATABLE: u16 = 6;

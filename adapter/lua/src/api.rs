@@ -47,7 +47,7 @@ impl From<CostModel> for Api {
     fn from(prices: CostModel) -> Self {
         match prices {
             CostModel::Legacy => Self::Legacy,
-            CostModel::Current => Self::Current,
+            CostModel::Current | CostModel::WithoutArrayMetatable => Self::Current,
         }
     }
 }

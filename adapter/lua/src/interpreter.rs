@@ -59,7 +59,7 @@ pub enum StateKind {
 pub struct Interpreter {
     limits: Limits,
     /// A warm state for each of the [`CostModel`], once it is needed.
-    warm: [Option<Warm>; 2],
+    warm: [Option<Warm>; 3],
 }
 
 struct Warm {
@@ -97,7 +97,7 @@ enum Called<'a> {
 impl Interpreter {
     /// An interpreter with an empty cache.
     pub fn new(limits: Limits) -> Result<Self, Failed> {
-        let mut interpreter = Self { limits, warm: [None, None] };
+        let mut interpreter = Self { limits, warm: [None, None, None] };
         interpreter.warm()?;
         Ok(interpreter)
     }
@@ -178,7 +178,7 @@ impl Interpreter {
 
     /// Forgets the warm state and everything compiled (SCRIPT FLUSH, FUNCTION FLUSH).
     pub fn reset(&mut self) -> Result<(), Failed> {
-        self.warm = [None, None];
+        self.warm = [None, None, None];
         self.warm().map(|_| ())
     }
 
@@ -273,7 +273,7 @@ impl Warm {
         let chunk = self.compile(called, limits)?;
         let code = match limits.prices {
             CostModel::Legacy => Code::Chunk(chunk),
-            CostModel::Current => self.prepare(called, &chunk)?,
+            CostModel::Current | CostModel::WithoutArrayMetatable => self.prepare(called, &chunk)?,
         };
         let source = called.source().len();
         self.make_space(source);

@@ -31,6 +31,11 @@ pub(crate) const FUNCTIONS: &[(&str, crate::sandbox::Native)] = &[
     ("decode_invalid_numbers", |args| switch_setting(args, |c| &mut c.decode_invalid, SWITCH)),
 ];
 
+pub(crate) const ARRAY_METATABLE_SETTING: (&str, crate::sandbox::Native) =
+    ("decode_array_with_array_mt", |args| switch_setting(args, |c| &mut c.mark_arrays, SWITCH));
+/// A table whose metatable has this field is encoded as an array, even if it is empty.
+const ARRAY_MARK: &str = "__is_cjson_array";
+
 const BAD_KEY: &str = "table key must be a number or string";
 const SWITCH: &[&str] = &["off", "on"];
 
@@ -46,6 +51,7 @@ pub(crate) struct Config {
     keep_buffer: i32,
     encode_invalid: i32,
     decode_invalid: i32,
+    mark_arrays: i32,
 }
 
 impl Default for Config {
@@ -60,6 +66,7 @@ impl Default for Config {
             keep_buffer: 1,
             encode_invalid: 0,
             decode_invalid: 1,
+            mark_arrays: 0,
         }
     }
 }
@@ -291,6 +298,13 @@ impl Encoder<'_> {
         let depth = self.open.len() as i64 + 1;
         if depth > i64::from(self.config.encode_max_depth.min(MAX_DEPTH)) {
             return Err(self.args.fail(format!("Cannot serialise, excessive nesting ({depth})")));
+        }
+        if let Some(metatable) = table.metatable().filter(|_| self.args.run.has_array_metatable())
+            && metatable.raw_get(ARRAY_MARK)?
+        {
+            self.text.push(b'[');
+            self.open.push(Open::Array { table: table.clone(), at: 0, length: table.raw_len() as i64 });
+            return Ok(());
         }
         let keys = convert::keys(self.args.run, table)?;
         // The order of object keys depends on addresses, so fail up front with a deterministic error.

@@ -26,6 +26,8 @@ pub enum CostModel {
     /// Long strings and lists are charged for by the operations that use them.
     #[default]
     Current,
+    /// The same prices, in a sandbox whose `cjson` has no array metatable.
+    WithoutArrayMetatable,
 }
 
 impl Limits {

@@ -118,6 +118,10 @@ impl Run {
         self.prices == CostModel::Legacy
     }
 
+    pub(crate) fn has_array_metatable(&self) -> bool {
+        self.prices == CostModel::Current
+    }
+
     /// Starts a run. `base`: bytes that Lua uses now.
     pub(crate) fn start(&self, limits: &Limits, fresh: bool, base: usize) -> mlua::Result<()> {
         self.clear();

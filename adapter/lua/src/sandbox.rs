@@ -254,6 +254,9 @@ impl Builder {
         self.define(&structs, pack::FUNCTIONS)?;
         let cjson = self.lua.create_table()?;
         self.define(&cjson, json::FUNCTIONS)?;
+        if self.run.has_array_metatable() {
+            self.define(&cjson, &[json::ARRAY_METATABLE_SETTING])?;
+        }
         json::describe(&cjson)?;
         let new = {
             let cjson = cjson.clone();

@@ -29,6 +29,8 @@ pub(crate) mod status;
 mod store;
 mod timeline;
 
+pub(crate) use s3::download;
+
 use std::fmt::Display;
 
 /// Why a backup cannot be stored or read. The text has no credentials.

@@ -94,6 +94,30 @@ pub(super) fn client(config: &Backup, bucket: &str, credentials: Credentials) ->
     given.fold(builder, |builder, (key, value)| builder.with_config(key, value)).build().map_err(Error::of)
 }
 
+/// Reads the object at an `s3://` URL, with the keys, the region and the endpoint of AWS's environment variables.
+pub(crate) fn download(url: &str) -> Result<impl std::io::Read + use<>> {
+    let parts =
+        url.rsplit_once('/').filter(|(directory, name)| directory.len() > "s3://".len() && !name.is_empty());
+    let (directory, name) = parts.ok_or_else(|| Error::of("expected s3://BUCKET/KEY"))?;
+    if variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")).is_none() {
+        return Err(Error::of("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"));
+    }
+    let defaults = Backup::default();
+    let config = Backup {
+        destination: directory.to_owned(),
+        s3_region: ["AWS_REGION", "AWS_DEFAULT_REGION"]
+            .into_iter()
+            .find_map(variable)
+            .unwrap_or(defaults.s3_region),
+        s3_endpoint: ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
+            .into_iter()
+            .find_map(variable)
+            .unwrap_or_default(),
+        ..defaults
+    };
+    std::sync::Arc::new(super::store::Store::new(&config)?.start()?).download(name)
+}
+
 /// An error's text as one line. Of a server's XML only the code is kept, because the rest may quote the request.
 pub(super) fn without_secrets(text: &str, secrets: &[String]) -> String {
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once('<')).map(|(code, _)| code);

@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
+use adapter::export::BackLengths::{self, Long, Short};
 use adapter::export::{Plan, Scope, Summary, Target};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 
@@ -15,6 +16,21 @@ use super::{backup, private, stream};
 use crate::backup::encryption::Passphrase;
 
 const BUFFER: usize = 256 * 1024;
+/// The values of `--for`. Redis before 8.8 refuses a file with short back lengths by its version number, but the two
+/// versions of Valkey 9 share theirs.
+const SERVERS: [(&str, Target, Option<BackLengths>); 11] = [
+    ("redis-8", Target::Redis8, Some(Short)),
+    ("redis-7.0", Target::Redis70, Some(Long)),
+    ("redis-7.4", Target::Redis74, Some(Long)),
+    ("redis-8.0", Target::Redis8, Some(Long)),
+    ("redis-8.2", Target::Redis8, Some(Long)),
+    ("redis-8.4", Target::Redis8, Some(Long)),
+    ("redis-8.6", Target::Redis8, Some(Long)),
+    ("redis-8.8", Target::Redis8, Some(Short)),
+    ("valkey-9", Target::Valkey9, None),
+    ("valkey-9.0", Target::Valkey9, Some(Long)),
+    ("valkey-9.1", Target::Valkey9, Some(Short)),
+];
 
 pub(super) fn command() -> Command {
     let flag = |name: &'static str, help: &'static str| {
@@ -51,7 +67,7 @@ pub(super) fn command() -> Command {
                 .long("for")
                 .value_name("SERVER")
                 .default_value(Target::Redis8.name())
-                .value_parser(Target::ALL.map(Target::name))
+                .value_parser(SERVERS.map(|(name, ..)| name))
                 .help("The server that will load the file; most files load on all of them"),
         )
         .arg(flag("drop-field-ttls", "With --for redis-7.0, export hash fields without their expiry times"))
@@ -63,8 +79,9 @@ pub(super) fn command() -> Command {
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     private::keep();
     let path = args.get_one::<PathBuf>("file").map_or(Path::new("-"), PathBuf::as_path);
-    let named = |target: &Target| args.get_one::<String>("for").is_some_and(|name| name == target.name());
-    let target = Target::ALL.into_iter().find(named).unwrap_or(Target::Redis8);
+    let given = args.get_one::<String>("for").map(String::as_str);
+    let (server, target, back_lengths) =
+        SERVERS.into_iter().find(|(name, ..)| Some(*name) == given).unwrap_or(SERVERS[0]);
     let (force, drops) = (args.get_flag("force"), args.get_flag("drop-field-ttls"));
     let is_piped = path.as_os_str() == "-";
     if drops && target.has_field_deadlines() {
@@ -79,7 +96,18 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let mut file = if is_piped { None } else { Some(backup::make_unfinished(path)?) };
     let directory = if is_piped { std::env::temp_dir() } else { backup::directory(path).to_owned() };
     let source = Source::new(args, &directory)?;
-    let plan = source.read("checking", |snapshot| Plan::new(snapshot, target, Scope::Live))?;
+    let plan = source.read("checking", |snapshot| {
+        Plan::with_back_lengths(snapshot, target, Scope::Live, back_lengths.unwrap_or(Short))
+    })?;
+    let server = match (plan.summary().version_specific_streams, target, back_lengths) {
+        (count @ 1.., _, None) => {
+            return Err(Failure::Failed(format!(
+                "{count} streams have values that Valkey 9.0 and 9.1 store differently; use --for valkey-9.0 or valkey-9.1"
+            )));
+        }
+        (1.., Target::Redis8, Some(Short)) => "redis-8.8",
+        _ => server,
+    };
     let field_ttls = plan.summary().field_ttls;
     if field_ttls > 0 && !target.has_field_deadlines() && !drops {
         return Err(Failure::Failed(format!(
@@ -98,7 +126,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         backup::name(file, path, force)?;
     }
     warn(plan.summary(), drops);
-    let report = report(&plan, target, args.get_flag("json"));
+    let report = report(&plan, server, args.get_flag("json"));
     if is_piped {
         eprintln!("{report}");
     } else {
@@ -156,9 +184,8 @@ fn warn(summary: &Summary, drops: bool) {
     }
 }
 
-fn report(plan: &Plan, target: Target, is_json: bool) -> String {
-    let servers = if plan.is_portable() { Target::ALL.to_vec() } else { vec![target] };
-    let servers: Vec<&str> = servers.into_iter().map(Target::name).collect();
+fn report(plan: &Plan, server: &str, is_json: bool) -> String {
+    let servers = if plan.is_portable() { Target::ALL.map(Target::name).to_vec() } else { vec![server] };
     if is_json {
         let mut report = serde_json::json!(plan.summary());
         report["servers"] = servers.into();

@@ -24,7 +24,7 @@ pub(crate) enum Part {
     Size(u64),
     /// The next chunk of the RDB file.
     File(Bytes),
-    /// Field deadlines that the file could not hold.
+    /// Stream entries and field deadlines that the file could not hold.
     Commands(Encoded),
     /// Nothing follows.
     End(Result<(), Error>),
@@ -84,13 +84,22 @@ impl Source {
         is_followed: bool,
         parts: &mpsc::Sender<Part>,
     ) -> Result<(), Error> {
-        let plan = self.pass(move |input| Plan::new(input, target, scope)).await?;
+        let mut plan = self.pass(move |input| Plan::new(input, target, scope)).await?;
+        let defers_streams = is_followed && plan.summary().version_specific_streams > 0;
+        if defers_streams {
+            plan = self.pass(|input| plan.defer_streams(input)).await?;
+        }
         let output = Output(parts.clone());
         let write = move |input| {
             output.send(Part::Size(plan.summary().bytes))?;
             plan.write(input, &mut BufWriter::with_capacity(CHUNK, output)).map(|()| plan)
         };
-        let plan = self.pass(write).await?;
+        let mut plan = self.pass(write).await?;
+        if defers_streams {
+            let output = Output(parts.clone());
+            let send = move |commands| output.send(Part::Commands(commands));
+            plan = self.pass(move |input| plan.stream_entries(input, send).map(|()| plan)).await?;
+        }
         if is_followed && !target.has_field_deadlines() && plan.summary().field_ttls > 0 {
             let output = Output(parts.clone());
             self.pass(move |input| {

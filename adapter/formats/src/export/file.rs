@@ -17,7 +17,7 @@ use adapter_commands::command::generic::rdb::writer::{put_length, put_string, pu
 use adapter_commands::command::scripting::library_name;
 
 use super::value::{Shape, Value};
-use super::{Error, Plan, Scope, Summary, is_live};
+use super::{Error, Plan, Scope, is_live};
 
 const LIBRARY: u8 = 245;
 const DEADLINE: u8 = 252;
@@ -53,7 +53,7 @@ impl Output<'_> {
 
 impl<'a> Pass<'a> {
     pub(super) fn new(plan: &'a Plan, writer: Option<&'a mut dyn Write>) -> Self {
-        let found = Plan { summary: Summary::default(), clock_offset: 0, large: Vec::new(), ..*plan };
+        let found = Plan::empty(plan.target, plan.scope, plan.back_lengths);
         Self { plan, found, out: Output { writer, bytes: 0, checksum: 0 }, selected: None }
     }
 
@@ -128,6 +128,10 @@ impl<'a> Pass<'a> {
             });
         }
         let mut value = Value::new(head.kind, self.plan, self.plan.scope.cutoff(reader.header()));
+        let owned = || (place.0, place.1.to_vec());
+        if head.kind == Kind::Stream && self.plan.deferred.contains(&owned()) {
+            value.omit_entries();
+        }
         let (mut is_large, mut planned) = (false, None);
         loop {
             match reader.next_item()? {
@@ -148,6 +152,7 @@ impl<'a> Pass<'a> {
             }
             self.out.put(&value.take(shape))?;
         }
+        self.found.specific.extend(value.is_version_specific().then(owned));
         let Some(shape) = value.finish(&mut self.found.summary)? else { return Ok(()) };
         match planned {
             None => self.begin_key(place, head, &value, shape)?,

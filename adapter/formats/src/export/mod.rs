@@ -5,19 +5,17 @@
 //!
 //! Hidden databases are left out, except the function libraries.
 
+mod commands;
 mod file;
 mod value;
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 
-use adapter_api::effects::{Effects, Encoded, is_visible, unix_ms};
 use adapter_api::error::{Stop, StorageError};
-use adapter_api::snapshot::{Header, Item, SnapshotReader};
+use adapter_api::snapshot::Header;
 use file::Pass;
 use value::Shape;
-
-/// Field expiry commands are sent in chunks of about this many bytes.
-const CHUNK: usize = 256 * 1024;
 
 /// The server that a file is for. It matters only for field deadlines, vector sets, and stream fields of three exact lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,11 +53,20 @@ impl Target {
     pub fn has_vector_sets(self) -> bool {
         self == Self::Redis8
     }
-
-    fn has_short_back_lengths(self) -> bool {
-        matches!(self, Self::Redis8 | Self::Valkey9)
-    }
 }
+
+/// How a listpack stores the length of a stream value of 16,378, 2,097,146 or 268,435,450 bytes. A server loads the form
+/// that it does not use, and then crashes when it reads the value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackLengths {
+    /// Up to Redis 8.6 and Valkey 9.0.
+    Long,
+    /// From Redis 8.8 and Valkey 9.1 on.
+    Short,
+}
+
+/// The databases and names of some keys.
+type Keys = BTreeSet<(u8, Vec<u8>)>;
 
 /// What a file includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,13 +157,46 @@ pub struct Plan {
     clock_offset: i64,
     /// The shapes of the values that are too large to buffer, in snapshot order.
     large: Vec<Shape>,
+    back_lengths: BackLengths,
+    /// The streams that depend on `back_lengths`, and those whose entries are left out for that reason.
+    specific: Keys,
+    deferred: Keys,
 }
 
 impl Plan {
-    /// Reads and verifies a whole snapshot.
+    /// Reads and verifies a whole snapshot. The file is for the newest version of the target.
     pub fn new(snapshot: impl Read, target: Target, scope: Scope) -> Result<Self, Error> {
-        let empty = Self { target, scope, summary: Summary::default(), clock_offset: 0, large: Vec::new() };
-        Pass::new(&empty, None).run(snapshot)
+        let is_new = matches!(target, Target::Redis8 | Target::Valkey9);
+        Self::with_back_lengths(
+            snapshot,
+            target,
+            scope,
+            if is_new { BackLengths::Short } else { BackLengths::Long },
+        )
+    }
+
+    /// Like [`Self::new`], for a server whose minor version is known.
+    pub fn with_back_lengths(
+        snapshot: impl Read,
+        target: Target,
+        scope: Scope,
+        back_lengths: BackLengths,
+    ) -> Result<Self, Error> {
+        Pass::new(&Self::empty(target, scope, back_lengths), None).run(snapshot)
+    }
+
+    /// Plans again, for a file that does not depend on [`BackLengths`]. It lacks the entries of the streams concerned, so
+    /// [`Self::stream_entries`] must follow it.
+    pub fn defer_streams(self, snapshot: impl Read) -> Result<Self, Error> {
+        let empty =
+            Self { deferred: self.specific, ..Self::empty(self.target, self.scope, self.back_lengths) };
+        let found = Pass::new(&empty, None).run(snapshot)?;
+        Ok(Self { deferred: empty.deferred, ..found })
+    }
+
+    fn empty(target: Target, scope: Scope, back_lengths: BackLengths) -> Self {
+        let (summary, large, specific, deferred) = Default::default();
+        Self { target, scope, summary, clock_offset: 0, large, back_lengths, specific, deferred }
     }
 
     /// The statistics of the file to be written.
@@ -179,48 +219,13 @@ impl Plan {
         Ok(out.flush()?)
     }
 
-    /// Produces the commands that set the field deadlines of the same snapshot.
-    pub fn field_deadlines(
-        &self,
-        snapshot: impl Read,
-        mut send: impl FnMut(Encoded) -> io::Result<()>,
-    ) -> Result<(), Error> {
-        let mut reader = SnapshotReader::new(snapshot)?;
-        let now_ms = self.scope.cutoff(reader.header());
-        let empty = || Effects::without_transactions(usize::MAX);
-        let (mut commands, mut database, mut hash) = (empty(), 0, None);
-        loop {
-            let item = reader.next_item()?;
-            match (item, &hash) {
-                (Item::Database(number), _) => database = number,
-                (Item::Key { head, key }, _) => {
-                    let is_exported = is_visible(database, key) && is_live(head.deadline, now_ms);
-                    hash = is_exported.then(|| key.to_vec());
-                }
-                (Item::TimedField(field, _, deadline), Some(key)) if deadline > now_ms => {
-                    commands.set_field_deadline(
-                        database,
-                        key,
-                        field,
-                        Some(unix_ms(deadline, self.clock_offset)),
-                    );
-                }
-                _ => {}
-            }
-            let is_last = matches!(item, Item::End(_));
-            if is_last || commands.len() >= CHUNK {
-                send(std::mem::replace(&mut commands, empty()).finish().map_err(io::Error::other)?)?;
-            }
-            if is_last {
-                return Ok(());
-            }
-        }
-    }
-
     /// The oldest version that can hold the content, so that as many servers as possible load it and others refuse it.
     fn magic(&self) -> &'static [u8; 9] {
         match self.target {
             _ if self.is_portable() => b"REDIS0010",
+            Target::Redis8 if self.back_lengths == BackLengths::Short && !self.specific.is_empty() => {
+                b"REDIS0014"
+            }
             Target::Redis70 => b"REDIS0010",
             Target::Redis74 | Target::Redis8 => b"REDIS0012",
             Target::Valkey9 => b"VALKEY080",

@@ -6,8 +6,9 @@ use adapter_commands::command::generic::rdb::stream::NODE;
 use adapter_commands::command::write;
 use adapter_memory::MemoryKeyspace;
 
+use super::commands::CHUNK;
 use super::value::BUFFER;
-use super::{CHUNK, Plan, Scope, Target};
+use super::{Plan, Scope, Target};
 use crate::rdb::Commands;
 
 fn snapshot(keyspace: &MemoryKeyspace) -> Vec<u8> {

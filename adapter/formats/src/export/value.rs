@@ -65,8 +65,9 @@ impl Value {
             field_deadlines: 0,
             discarded: (0, 0),
             vectors: None,
-            stream: (kind == Kind::Stream)
-                .then(|| Box::new(StreamEncoder::new(target.has_short_back_lengths(), clock_offset))),
+            stream: (kind == Kind::Stream).then(|| {
+                Box::new(StreamEncoder::new(plan.back_lengths == super::BackLengths::Short, clock_offset))
+            }),
         }
     }
 
@@ -115,6 +116,15 @@ impl Value {
         put_string(&mut self.body, value);
         self.fields.push((self.body.len(), deadline));
         self.shape.earliest = self.shape.earliest.into_iter().chain(deadline).min();
+    }
+
+    /// Makes a new stream leave out its entries.
+    pub(super) fn omit_entries(&mut self) {
+        self.stream = Some(Box::new(StreamEncoder::without_entries(self.clock_offset)));
+    }
+
+    pub(super) fn is_version_specific(&self) -> bool {
+        self.stream.as_ref().is_some_and(|stream| stream.is_version_specific)
     }
 
     pub(super) fn is_full(&self) -> bool {

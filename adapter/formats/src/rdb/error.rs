@@ -18,7 +18,7 @@ pub enum Error {
     #[error("not an RDB file: it starts with neither REDIS nor VALKEY")]
     NotRdb,
     /// The RDB version is not supported.
-    #[error("RDB version {0} is not supported; versions 1 to 14 (Redis 8.8) and 80 (Valkey 9.1) are")]
+    #[error("RDB version {0} is not supported; versions 1 to 15 (Redis 8.10) and 80 (Valkey 9.1) are")]
     Version(u16),
     /// The checksum is wrong.
     #[error("the RDB data is corrupt: its checksum is {found:016x}, but {stored:016x} is stored")]

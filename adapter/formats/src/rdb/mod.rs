@@ -6,6 +6,7 @@
 //! ```
 
 mod error;
+mod extensions;
 mod input;
 mod long_string;
 mod output;
@@ -13,10 +14,12 @@ mod output;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
+use adapter_commands::command::generic::rdb::template::{self, Templates};
 use adapter_commands::command::generic::rdb::vector_set;
 use bytes::Bytes;
 
 pub use self::error::Error;
+pub use self::extensions::SkippedKey;
 use self::input::Input;
 use self::long_string::LongString;
 use self::output::{COMMAND_BYTES, Output, word};
@@ -28,12 +31,14 @@ use adapter_commands::command::generic::rdb::module::{self, ModuleType};
 use adapter_commands::command::generic::rdb::reader::{Source, StringHeader};
 use adapter_commands::command::generic::rdb::stream_decoder::StreamDecoder;
 use adapter_commands::command::generic::rdb::value::Decoder;
-use adapter_commands::command::generic::rdb::{BAD_FORMAT, Dialect, dialect, json, stream, types};
+use adapter_commands::command::generic::rdb::{BAD_FORMAT, Dialect, dialect, stream, types};
 use adapter_commands::command::number::format_u64;
 
 /// Valkey's opcode for a slot migration in progress. Redis uses the number for [`module::KEY_METADATA`].
 const SLOT_IMPORT: u8 = 243;
 const SLOT_INFO: u8 = 244;
+/// Redis Enterprise's access time of a key in RAM.
+const RAM_IDLE: u8 = 107;
 const LIBRARY_EARLY: u8 = 246;
 const MODULE_AUX: u8 = 247;
 const IDLE: u8 = 248;
@@ -99,6 +104,12 @@ pub struct Commands<R> {
     keys: u64,
     aux: BTreeMap<Vec<u8>, Vec<u8>>,
     ignored: BTreeSet<String>,
+    templates: Templates,
+    /// The member whose expiry time KeyDB stores next.
+    expiring_member: Option<Bytes>,
+    /// `None` if a key of an unsupported type is an error.
+    skipped: Option<Vec<SkippedKey>>,
+    tries_newer: bool,
 }
 
 impl<'a> Commands<&'a [u8]> {
@@ -130,7 +141,17 @@ impl<R: Read> Commands<R> {
             keys: 0,
             aux: BTreeMap::new(),
             ignored: BTreeSet::new(),
+            templates: Templates::default(),
+            expiring_member: None,
+            skipped: None,
+            tries_newer: false,
         }
+    }
+
+    /// Whether a newer RDB version is read as the newest known one, up to its first unknown type.
+    #[must_use]
+    pub fn trying_newer_versions(self, tries_newer: bool) -> Self {
+        Self { tries_newer, ..self }
     }
 
     /// An aux field that was read, such as `redis-ver` or `repl-stream-db`. They precede the keys.
@@ -191,8 +212,12 @@ impl<R: Read> Commands<R> {
             None => (header.strip_prefix(b"REDIS"), 1..=dialect::NEWEST_REDIS),
         };
         let version = digits.and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
-        let version = version.ok_or(Failure::Other(Error::NotRdb))?;
-        let dialect = Dialect::of(version, u16::MAX).filter(|_| known.contains(&version));
+        let version: u16 = version.ok_or(Failure::Other(Error::NotRdb))?;
+        let read_as = if self.tries_newer { version.min(*known.end()) } else { version };
+        let dialect = Dialect::of(read_as, u16::MAX).filter(|_| known.contains(&read_as));
+        if read_as < version {
+            self.ignore(format!("the check of the RDB version, which is {version}"));
+        }
         self.dialect = dialect.ok_or(Failure::Other(Error::Version(version)))?;
         (self.version, self.state) = (Some(version), State::Record);
         Ok(())
@@ -224,7 +249,8 @@ impl<R: Read> Commands<R> {
                 module::skip_fields(input)?;
                 self.ignore(format!("auxiliary data of the module type {name}"));
             }
-            IDLE => self.skip_numbers(1)?,
+            IDLE | RAM_IDLE => self.skip_numbers(1)?,
+            template::OPCODE if self.dialect == Dialect::Redis810 => self.templates.define(input)?,
             FREQUENCY => input.byte().map(drop)?,
             AUX => self.read_aux()?,
             RESIZE => self.skip_numbers(2)?,
@@ -242,8 +268,15 @@ impl<R: Read> Commands<R> {
                 })?;
             }
             END => self.end()?,
+            kind if !self.dialect.has_type(kind) && !self.is_extension(kind) => {
+                let (position, place) = (self.input.position - 1, self.place());
+                return Err(unsupported(format!(
+                    "the RDB data has the unknown type or opcode {kind} at byte {position}, {place}: it is corrupt, or from \
+                     an unsupported server"
+                )));
+            }
             kind => {
-                self.output.key = input.string()?.into_owned().into();
+                self.output.key = self.input.string()?.into_owned().into();
                 self.start_value(kind)?;
             }
         }
@@ -265,6 +298,10 @@ impl<R: Read> Commands<R> {
         // Before Redis 7, the replication stream that follows may call cached scripts by their hash.
         if name == b"lua" {
             self.output.push(vec![word("SCRIPT"), word("LOAD"), value.into()]);
+        } else if name == b"keydb-subexpire-key" {
+            self.expiring_member = Some(value.into());
+        } else if name == b"keydb-subexpire-when" {
+            self.expire_member(&value)?;
         } else if self.aux.len() < MAX_KEPT && name.len() + value.len() <= MAX_KEPT {
             self.aux.insert(name, value);
         }
@@ -284,49 +321,24 @@ impl<R: Read> Commands<R> {
     }
 
     fn start_value(&mut self, kind: u8) -> Result<(), Failure> {
-        self.is_in_value = true;
+        (self.is_in_value, self.output.adds_by) = (true, "");
         self.keys += 1;
         match kind {
             types::STRING => self.start_string()?,
-            types::MODULE | types::MODULE_EARLY => {
-                let module = ModuleType::read(&mut self.input)?;
-                if kind == types::MODULE && module.is_vector_set() {
-                    return self.start_vector_set();
-                }
-                if kind != types::MODULE || !module.is_json() {
-                    let ModuleType { name, encoding } = module;
-                    return Err(
-                        self.unsupported_key(&format!("has the module type {name} (encoding {encoding})"))
-                    );
-                }
-                let text = match json::decode(&module, &module::read_json(&mut self.input)?) {
-                    Err(Stop::Error(reason)) => {
-                        return Err(self.unsupported_key(&format!(
-                            "is an invalid or oversized JSON document ({reason})"
-                        )));
-                    }
-                    text => text?.into_bytes().into(),
-                };
-                self.output.push_on_key("JSON.SET", [word("$"), text]);
-                self.end_value();
-            }
-            types::ARRAY if self.dialect == Dialect::Redis => return Err(self.unsupported_key("is an array")),
+            _ if self.is_extension(kind) => self.start_extension(kind)?,
             _ if stream::is_stream(&[kind], self.dialect) => {
                 self.state =
                     State::Stream(Box::new(StreamDecoder::open(kind, self.dialect, &mut self.input)?));
             }
-            _ => self.state = State::Collection(Decoder::open(kind, self.dialect, &mut self.input)?),
-        }
-        Ok(())
-    }
-
-    fn start_vector_set(&mut self) -> Result<(), Failure> {
-        self.state = match vector_set::Decoder::open(&mut self.input) {
-            Err(Stop::Error(reason)) if reason == vector_set::OTHER_PROJECTION => {
-                return Err(self.unsupported_key("is a vector set with an unknown projection matrix"));
+            _ => {
+                self.state = State::Collection(Decoder::with_templates(
+                    kind,
+                    self.dialect,
+                    &mut self.input,
+                    &self.templates,
+                )?)
             }
-            decoder => State::VectorSet(decoder?),
-        };
+        }
         Ok(())
     }
 
@@ -373,15 +385,19 @@ impl<R: Read> Commands<R> {
         unsupported(format!("{} {what}, which is not supported", self.current_key()))
     }
 
+    fn place(&self) -> String {
+        match self.keys {
+            _ if self.is_in_value => format!("in {}", self.current_key()),
+            0 => "before the first key".to_owned(),
+            _ => format!("after key {}", shown(&self.output.key)),
+        }
+    }
+
     fn explain(&mut self, failure: Failure) -> Error {
         if let Failure::Other(error) = failure {
             return error;
         }
-        let place = match self.keys {
-            _ if self.is_in_value => format!("in {}", self.current_key()),
-            0 => "before the first key".to_owned(),
-            _ => format!("after key {}", shown(&self.output.key)),
-        };
+        let place = self.place();
         if self.input.has_ended() {
             return Error::Truncated { place };
         }

@@ -34,6 +34,8 @@ pub(super) struct Output {
     pub(super) ready: VecDeque<(u8, Vec<Bytes>)>,
     pub(super) database: u8,
     pub(super) key: Bytes,
+    /// The command that adds elements to the key; empty if it is no collection.
+    pub(super) adds_by: &'static str,
     open: Vec<Bytes>,
     open_bytes: usize,
     /// The deadlines of the fields in the open command.
@@ -81,6 +83,7 @@ impl Output {
             self.close();
             self.open.extend([word(name), self.key.clone()]);
             self.open.extend_from_slice(prefix);
+            self.adds_by = name;
         }
         self.open_bytes += args.iter().map(Bytes::len).sum::<usize>();
         self.open.extend(args);

@@ -245,6 +245,10 @@ impl Parser<'_> {
             return Err(self.args.fail(text));
         }
         let table = self.args.lua.create_table()?;
+        if matches!(token.kind, Kind::ArrayBegin) && self.args.run.json.borrow().mark_arrays != 0 {
+            // Each array has its own, so that a script cannot change what later ones see.
+            table.set_metatable(Some(self.args.lua.create_table_from([(super::ARRAY_MARK, true)])?))?;
+        }
         let first = self.next();
         match (&token.kind, &first.kind) {
             (Kind::ObjectBegin, Kind::ObjectEnd) | (Kind::ArrayBegin, Kind::ArrayEnd) => {

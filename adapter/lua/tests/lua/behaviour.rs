@@ -327,6 +327,19 @@ fn metering_changes_no_result_and_no_error_message() {
 }
 
 #[test]
+fn old_log_entries_see_no_array_metatable() {
+    let script = "return type(cjson.decode_array_with_array_mt) .. cjson.encode(setmetatable({}, {__is_cjson_array = true}))";
+    for (prices, expected) in [
+        (CostModel::Legacy, "nil{}"),
+        (CostModel::WithoutArrayMetatable, "nil{}"),
+        (CostModel::Current, "function[]"),
+    ] {
+        let mut interpreter = Interpreter::new(Limits { prices, ..Limits::default() }).unwrap();
+        assert_eq!(run(&mut interpreter, script), Reply::bulk(expected.as_bytes()));
+    }
+}
+
+#[test]
 fn sources_that_would_take_long_to_compile_are_refused() {
     let mut ours = new();
     let chain = format!("return {}a", "a and ".repeat(30_000));

@@ -1,6 +1,7 @@
 //! `raft-proxy import`: loads an RDB file, an AOF or an AOF directory into an empty cluster.
 //!
-//! The files ([`files`]) are read twice as a sequence of commands ([`source`]). The first pass ([`survey`]) finds
+//! The files ([`files`], [`unpack`]) are read twice as a sequence of commands ([`source`], [`selection`]).
+//! The first pass ([`survey`]) finds
 //! everything that can be wrong with them, and the second sends them in transactions ([`batch`]), each exactly once
 //! ([`sender`]). [`deadlines`] keeps keys from expiring while an AOF still refers to them.
 
@@ -8,14 +9,17 @@ mod batch;
 mod connection;
 mod deadlines;
 mod files;
+mod selection;
 mod sender;
 mod source;
 mod survey;
 mod target;
+mod unpack;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use adapter::rdb::SkippedKey;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use indicatif::HumanBytes;
 use serde_json::json;
@@ -34,9 +38,9 @@ pub(super) fn command() -> Command {
         .arg(
             Arg::new("file")
                 .value_name("FILE")
-                .required(true)
+                .required(true).num_args(1..)
                 .value_parser(value_parser!(PathBuf))
-                .help("An RDB file, an AOF, or an AOF directory"),
+                .help("For each shard: an RDB file, an AOF, an AOF directory or a tar archive; - or an s3:// URL"),
         )
         .arg(
             Arg::new("to")
@@ -59,15 +63,24 @@ pub(super) fn command() -> Command {
                 .value_parser(value_parser!(u64).range(1..=86_400))
                 .help("How long to retry while the cluster is unavailable"),
         )
-        .args(login())
+        .args(selection::Selection::args())
+.arg(Arg::new("max-expansion").long("max-expansion").value_name("RATIO").default_value("200").value_parser(value_parser!(u64).range(1..)).help("Refuse gzip or zstd input that expands further, beyond its first 256 MiB"))
+.arg(Arg::new("try-newer-rdb").long("try-newer-rdb").action(ArgAction::SetTrue).help("Read a newer RDB version, and stop at the first unknown type"))
+.args(login())
         .arg(json())
 }
 
 pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let started = Instant::now();
-    let path = args.get_one::<PathBuf>("file").ok_or_else(|| Failure::Usage("no FILE".to_owned()))?;
+    super::private::keep();
+    let paths: Vec<PathBuf> = args.get_many("file").into_iter().flatten().cloned().collect();
     let timeout = Duration::from_secs(args.get_one::<u64>("timeout").copied().unwrap_or(60));
-    let source = Source::open(path)?;
+    let options = source::Options {
+        selection: selection::Selection::of(args).map_err(Failure::Usage)?,
+        max_expansion: args.get_one("max-expansion").copied().unwrap_or(1),
+        tries_newer_rdb: args.get_flag("try-newer-rdb"),
+    };
+    let source = Source::open(&paths, options)?;
     let target = match args.get_one::<String>("to") {
         Some(address) => Some(Target::inspect(Cluster::discover(address, Login::of(args)?, timeout)?)?),
         None => None,
@@ -75,6 +88,9 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
     let survey = Survey::of(&source, &target.as_ref().map(|target| target.limits).unwrap_or_default())?;
     let mut warnings: Vec<_> =
         survey.contents.ignored.iter().map(|what| format!("skipping {what}")).collect();
+    warnings.extend(survey.contents.skipped.iter().map(|SkippedKey { database, key, reason }| {
+        format!("skipping key \"{}\" of database {database}, which {reason}", key.escape_ascii())
+    }));
     warnings.extend(target.as_ref().and_then(|target| target.size_warning(survey.bytes)));
     let is_json = args.get_flag("json");
     for warning in warnings.iter().filter(|_| !is_json) {
@@ -91,6 +107,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
             "rdb_keys": contents.rdb_keys,
             "aof_commands": contents.aof_commands,
             "databases": survey.databases,
+            "skipped_keys": contents.skipped.len(),
             "warnings": warnings,
             "keys": keys,
             "seconds": seconds,
@@ -98,7 +115,7 @@ pub(super) fn run(args: &ArgMatches) -> Result<(), Failure> {
         println!("{report}");
         return Ok(());
     }
-    let (path, size) = (path.display(), HumanBytes(source.bytes()));
+    let (path, size) = (source.names().join(", "), HumanBytes(source.bytes()));
     let read = match (contents.rdb_keys, contents.aof_commands) {
         (keys, 0) => format!("{size}, {keys} keys"),
         (0, commands) => format!("{size}, {commands} commands"),

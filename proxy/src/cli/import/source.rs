@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
-use std::io::{BufRead, BufReader, Read, Seek};
-use std::path::Path;
+use std::io::{BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
 
 use adapter::command::arg::{is, parse_i64};
 use adapter::command::number::format_u64;
@@ -16,7 +16,8 @@ use smallvec::SmallVec;
 
 use super::super::failure::Failure;
 use super::super::stream::bar;
-use super::files::{self, Part};
+use super::files::{self, Part, Shard};
+use super::selection::{Selection, Selector};
 
 const BUFFER: usize = 256 << 10;
 /// The size of the random mark that `redis-cli --rdb -` leaves after the RDB data.
@@ -72,144 +73,205 @@ pub(super) struct Contents {
     pub(super) aof_commands: u64,
     /// Unsupported items that were skipped.
     pub(super) ignored: BTreeSet<String>,
+    pub(super) skipped: Vec<rdb::SkippedKey>,
+}
+
+/// How the files are read.
+#[derive(Debug, Default)]
+pub(super) struct Options {
+    pub(super) selection: Selection,
+    pub(super) max_expansion: u64,
+    pub(super) tries_newer_rdb: bool,
 }
 
 /// The files to import.
 #[derive(Debug)]
 pub(super) struct Source {
-    parts: Vec<Part>,
+    shards: Vec<Shard>,
+    options: Options,
 }
 
 impl Source {
-    pub(super) fn open(path: &Path) -> Result<Self, Failure> {
-        Ok(Self { parts: files::open(path)? })
+    pub(super) fn open(paths: &[PathBuf], options: Options) -> Result<Self, Failure> {
+        let mut shards = Vec::new();
+        for path in paths {
+            shards.extend(files::open(path, options.max_expansion)?);
+        }
+        Ok(Self { shards, options })
     }
 
     /// The size of all files.
     pub(super) fn bytes(&self) -> u64 {
-        self.parts.iter().map(|part| part.len).sum()
+        self.shards.iter().flatten().map(|part| part.file.len).sum()
+    }
+
+    /// The name of each shard: its file, or its AOF directory.
+    pub(super) fn names(&self) -> Vec<String> {
+        let name = |shard: &Shard| {
+            Some(shard.first()?.path.ancestors().nth(usize::from(shard.len() > 1))?.display().to_string())
+        };
+        self.shards.iter().map(|shard| name(shard).unwrap_or_default()).collect()
     }
 
     /// Visits all commands, under a progress bar with this label.
     pub(super) fn read(&self, label: &'static str, each: &mut Visitor<'_>) -> Result<Contents, Failure> {
-        let (bar, mut contents) = (bar(label, Some(self.bytes())), Contents::default());
-        let read = self.parts.iter().try_for_each(|part| read_part(part, &bar, &mut contents, each));
+        let (bar, selector) =
+            (bar(label, Some(self.bytes())), Selector::new(&self.options.selection, self.names()));
+        let mut pass =
+            Pass { options: &self.options, selector, contents: Contents::default(), database: 0, each };
+        let read = self.shards.iter().zip(0..).try_for_each(|(shard, index)| {
+            pass.selector.shard = index;
+            shard.iter().zip(1..).try_for_each(|(part, number)| pass.part(part, number == shard.len(), &bar))
+        });
         bar.finish_and_clear();
-        read.map(|()| contents)
+        read.map(|()| Contents { skipped: pass.selector.skipped, ..pass.contents })
     }
 }
 
-fn read_part(
-    part: &Part,
-    bar: &ProgressBar,
-    contents: &mut Contents,
-    each: &mut Visitor<'_>,
-) -> Result<(), Failure> {
-    let origin = Origin { path: &part.path, position: None };
-    (&part.file).rewind().map_err(|error| origin.failure(error))?;
-    let mut reader = BufReader::with_capacity(BUFFER, bar.wrap_read((&part.file).take(part.len)));
-    let mut position = 0;
-    if part.has_rdb {
-        let mut commands = rdb::Commands::new(&mut reader);
-        visit_rdb(&mut commands, origin, each)?;
-        contents.rdb_keys += commands.keys();
-        contents.ignored.extend(commands.ignored().iter().cloned());
-        position = commands.position();
-        let rest = reader.fill_buf().map_err(|error| origin.failure(error))?;
-        if part.len - position == TRANSFER_MARK && rest.iter().all(u8::is_ascii_hexdigit) {
+/// One pass over all files.
+struct Pass<'p, 'v> {
+    options: &'p Options,
+    selector: Selector<'p>,
+    contents: Contents,
+    /// The database that the current AOF has selected.
+    database: u8,
+    each: &'p mut Visitor<'v>,
+}
+
+impl Pass<'_, '_> {
+    fn part(&mut self, part: &Part, is_last: bool, bar: &ProgressBar) -> Result<(), Failure> {
+        let origin = Origin { path: &part.path, position: None };
+        let failed = |error| origin.failure(error);
+        let mut reader = BufReader::with_capacity(BUFFER, part.file.read(bar).map_err(failed)?);
+        let (mut position, mut next) = (0, Vec::new());
+        if part.has_rdb {
+            let commands = self.rdb(rdb::Commands::new(&mut reader), origin)?;
+            self.contents.rdb_keys += commands.keys();
+            self.contents.ignored.extend(commands.ignored().iter().cloned());
+            position = commands.position();
+            reader.by_ref().take(TRANSFER_MARK + 1).read_to_end(&mut next).map_err(failed)?;
+            if next.len() as u64 == TRANSFER_MARK && next.iter().all(u8::is_ascii_hexdigit) {
+                return Ok(());
+            }
+            if !matches!(next[..], [] | [b'*' | b'#', ..]) {
+                return Err(origin.failure(format!(
+                    "the RDB data ends at byte {position}, and what follows is not an AOF"
+                )));
+            }
+        }
+        let Some(cut) = self.aof(&mut aof::Commands::at(next.chain(reader), position), origin)? else {
             return Ok(());
+        };
+        // A server loads such a file too, but only if no other follows.
+        if !is_last {
+            return Err(origin.failure(format!("the AOF is truncated: {cut}; {REPAIR}")));
         }
-        if !matches!(rest, [] | [b'*' | b'#', ..]) {
-            return Err(origin
-                .failure(format!("the RDB data ends at byte {position}, and what follows is not an AOF")));
-        }
-    }
-    let mut commands = aof::Commands::at(reader, position);
-    contents.aof_commands += visit_aof(&mut commands, origin, each)?;
-    if commands.position() == part.len {
+        self.contents.ignored.insert(format!("the end of {origin}, which is truncated: {cut}"));
         Ok(())
-    } else {
-        Err(origin.failure("the file has shrunk while it was read"))
     }
-}
 
-fn visit_rdb(
-    commands: &mut rdb::Commands<impl Read>,
-    origin: Origin<'_>,
-    each: &mut Visitor<'_>,
-) -> Result<(), Failure> {
-    commands.try_for_each(|command| {
-        let (database, args) = command.map_err(|error| origin.failure(error))?;
-        each(Record { database, args, origin })
-    })
-}
+    fn rdb<R: Read>(
+        &mut self,
+        commands: rdb::Commands<R>,
+        origin: Origin<'_>,
+    ) -> Result<rdb::Commands<R>, Failure> {
+        let mut commands =
+            commands.skipping_unsupported().trying_newer_versions(self.options.tries_newer_rdb);
+        loop {
+            let command = commands.next();
+            commands
+                .take_skipped()
+                .into_iter()
+                .try_for_each(|key| self.selector.skip(key))
+                .map_err(|why| origin.failure(why))?;
+            match command {
+                Some(Ok((database, args))) => self.emit(database, args, origin)?,
+                Some(Err(error @ rdb::Error::Version(_))) if !self.options.tries_newer_rdb => {
+                    return Err(
+                        origin.failure(format!("{error}; --try-newer-rdb reads it if it has no new types"))
+                    );
+                }
+                Some(Err(error)) => return Err(origin.failure(error)),
+                None => return Ok(commands),
+            }
+        }
+    }
 
-/// Returns the number of commands on data.
-///
-/// MULTI and EXEC are dropped: the first pass has verified that they pair up, and no client uses the cluster yet.
-fn visit_aof(
-    commands: &mut aof::Commands<impl BufRead>,
-    file: Origin<'_>,
-    each: &mut Visitor<'_>,
-) -> Result<u64, Failure> {
-    let (mut database, mut transaction, mut count) = (0, None, 0);
-    while let Some(command) = commands.next() {
-        let args = command.map_err(|error| match error {
-            aof::Error::Truncated(_) => file.failure(format!("{error}; {REPAIR}")),
-            _ => file.failure(error),
-        })?;
-        let origin = Origin { position: Some(commands.start()), ..file };
-        match &args[..] {
+    /// Returns what is incomplete at the end, if anything. `MULTI` and `EXEC` are dropped: no client uses the cluster yet.
+    fn aof(
+        &mut self,
+        commands: &mut aof::Commands<impl BufRead>,
+        file: Origin<'_>,
+    ) -> Result<Option<String>, Failure> {
+        let (mut transaction, mut queued, mut cut) = (None, Vec::new(), None);
+        self.database = 0;
+        while let Some(command) = commands.next() {
+            let origin = Origin { position: Some(commands.start()), ..file };
+            let is_only = |args: &[Bytes], name| matches!(args, [only] if is(only, name));
+            match command {
+                Err(aof::Error::Truncated(start)) => {
+                    cut = Some(format!("the command at byte {start} is incomplete"))
+                }
+                Err(error) => return Err(file.failure(error)),
+                Ok(args) if is_only(&args, "multi") => {
+                    if transaction.replace(commands.start()).is_some() {
+                        return Err(origin.failure("the AOF is corrupt: MULTI inside a transaction"));
+                    }
+                }
+                Ok(args) if is_only(&args, "exec") => {
+                    transaction
+                        .take()
+                        .ok_or_else(|| origin.failure("the AOF is corrupt: EXEC without MULTI"))?;
+                }
+                Ok(args) => queued.push((args, origin)),
+            }
+            if transaction.is_none() {
+                queued.drain(..).try_for_each(|(args, origin)| self.logged(args, origin))?;
+            }
+        }
+        Ok(transaction.map(|start| format!("the transaction at byte {start} has no EXEC")).or(cut))
+    }
+
+    /// Handles one command of an AOF.
+    fn logged(&mut self, args: Vec<Bytes>, origin: Origin<'_>) -> Result<(), Failure> {
+        let database = self.database;
+        let args = match &args[..] {
             [name, number] if is(name, "select") => {
                 let parsed = parse_i64(number).and_then(|number| u8::try_from(number).ok());
-                database = parsed.filter(|number| *number < MAX_DATABASES).ok_or_else(|| {
+                self.database = parsed.filter(|number| *number < MAX_DATABASES).ok_or_else(|| {
                     let number = rdb::shown(number);
                     origin.failure(format!(
                         "database {number} is out of range: a cluster has at most {MAX_DATABASES}"
                     ))
                 })?;
-            }
-            [name] if is(name, "multi") => {
-                if transaction.replace(commands.start()).is_some() {
-                    return Err(origin.failure("the AOF is corrupt: MULTI inside a transaction"));
-                }
-            }
-            [name] if is(name, "exec") => {
-                transaction.take().ok_or_else(|| origin.failure("the AOF is corrupt: EXEC without MULTI"))?;
+                return Ok(());
             }
             [name, key, ttl, payload, options @ ..] if is(name, "restore") || is(name, "restore-asking") => {
-                count += 1;
-                let is_absolute = options.iter().any(|option| is(option, "absttl"));
                 let ttl = parse_i64(ttl).and_then(|ttl| u64::try_from(ttl).ok());
                 let ttl = ttl.ok_or_else(|| origin.failure("RESTORE has an invalid TTL"))?;
                 // Ordinary commands have a bounded size, and show the deadlines of fields.
                 let value = rdb::Commands::of_payload(database, key.clone(), payload);
-                let mut value = value.map_err(|error| origin.failure(error))?;
-                each(Record { database, args: vec!["DEL".into(), key.clone()], origin })?;
-                visit_rdb(&mut value, origin, each)?;
-                if ttl > 0 {
-                    let name = if is_absolute { "PEXPIREAT" } else { "PEXPIRE" };
-                    each(Record { database, args: vec![name.into(), key.clone(), format_u64(ttl)], origin })?;
-                }
+                self.emit(database, vec!["DEL".into(), key.clone()], origin)?;
+                self.rdb(value.map_err(|error| origin.failure(error))?, origin)?;
+                let name =
+                    if options.iter().any(|option| is(option, "absttl")) { "PEXPIREAT" } else { "PEXPIRE" };
+                (ttl > 0).then(|| vec![name.into(), key.clone(), format_u64(ttl)])
             }
             // XIDMPRECORD would fail if the entry was deleted, which a server that loads the file ignores.
             [name, key, message @ ..] if is(name, "xidmprecord") && message.len() == 3 => {
-                count += 1;
-                let start = ["RAFT.XRESTORE".into(), key.clone(), "PRODUCED".into()];
-                each(Record { database, args: [&start, message].concat(), origin })?;
+                Some([&["RAFT.XRESTORE".into(), key.clone(), "PRODUCED".into()], message].concat())
             }
-            _ => {
-                count += 1;
-                if let Some(args) = replicated::translate(args) {
-                    each(Record { database, args, origin })?;
-                }
-            }
-        }
+            _ => replicated::translate(args),
+        };
+        self.contents.aof_commands += 1;
+        args.map_or(Ok(()), |args| self.emit(database, args, origin))
     }
-    transaction.map_or(Ok(count), |start| {
-        Err(file
-            .failure(format!("the AOF is truncated: the transaction at byte {start} has no EXEC; {REPAIR}")))
-    })
+
+    fn emit(&mut self, database: u8, args: Vec<Bytes>, origin: Origin<'_>) -> Result<(), Failure> {
+        let selected =
+            self.selector.apply(database, args, origin.is_logged()).map_err(|why| origin.failure(why))?;
+        selected.map_or(Ok(()), |(database, args)| (self.each)(Record { database, args, origin }))
+    }
 }
 
 #[cfg(test)]
@@ -222,7 +284,9 @@ mod tests {
         let path = directory.path().join("dump.rdb");
         for length in TRANSFER_MARK - 1..=TRANSFER_MARK + 1 {
             std::fs::write(&path, [b"REDIS0003\xff".to_vec(), vec![b'a'; length as usize]].concat()).unwrap();
-            let read = Source::open(&path).unwrap().read("", &mut |_| Ok(()));
+            let read = Source::open(std::slice::from_ref(&path), Options::default())
+                .unwrap()
+                .read("", &mut |_| Ok(()));
             assert_eq!(read.is_ok(), length == TRANSFER_MARK);
         }
     }

@@ -1,6 +1,7 @@
 //! The commands and options of Redis 7.4, Redis 8 and Valkey 9.
 
 mod calls;
+mod cjson;
 mod clients;
 mod random;
 mod replication;

@@ -17,7 +17,7 @@ fn raft_proxy(dir: &Path, args: &str) -> Output {
 }
 
 /// Runs `raft-proxy export`, which must succeed. Returns its output and the file.
-fn export(dir: &Path, options: &str) -> (String, Vec<u8>) {
+pub(super) fn export(dir: &Path, options: &str) -> (String, Vec<u8>) {
     let output = raft_proxy(dir, &format!("export out.rdb --force {options}"));
     assert!(output.status.success(), "{output:?}");
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -66,10 +66,10 @@ fn every_server_loads_an_export() {
         sample::write_version_specific(&mut Client::connect(port));
         let expected = contents::of(port);
         let (report, file) = export(dir, &from);
-        assert!(report.contains("loads on redis-8, with"), "{report}");
+        assert!(report.contains("loads on redis-8.8, with") && file.starts_with(b"REDIS0014"), "{report}");
         assert_loads(Flavor::Redis8, &file, &expected);
         assert!(redis_cli(Flavor::Redis8, port, "--rdb") == file);
-        assert_loads(Flavor::Valkey9, &export(dir, &format!("{from} --for valkey-9")).1, &expected);
+        assert_loads(Flavor::Valkey9, &export(dir, &format!("{from} --for valkey-9.1")).1, &expected);
         let (report, file) = export(dir, &format!("{from} --for redis-7.0 --drop-field-ttls"));
         assert!(report.contains("4 hash fields were exported without their expiry times"), "{report}");
         assert_loads(Flavor::Redis7, &file, &expected);
@@ -95,6 +95,7 @@ fn a_backup_is_converted_and_a_failure_leaves_no_file() {
         ("out.rdb --backup backup", 1, "already exists"),
         ("out.rdb --force --backup truncated", 1, "malformed snapshot"),
         ("new.rdb --backup backup --for redis-7.0", 1, "4 hash fields have expiry times"),
+        ("new.rdb --backup backup --for valkey-9", 1, "use --for valkey-9.0 or valkey-9.1"),
         ("new.rdb --backup backup --drop-field-ttls", 64, "needs --for redis-7.0"),
         (&format!("new.rdb {from}"), 1, "cannot connect"),
     ] {

@@ -5,6 +5,7 @@ mod features;
 mod files;
 mod replicas;
 mod sample;
+mod versions;
 mod workload;
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -5,9 +5,12 @@ mod benchmark;
 mod data;
 mod failover;
 mod old_formats;
+mod other_servers;
+mod packaging;
 mod rdb;
 mod readers;
 mod refusals;
+mod selection;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

@@ -11,7 +11,7 @@ use tests::stock::{Flavor, Stock};
 use super::{call, command_to, empty, empty_node, run, save};
 
 #[track_caller]
-fn refusal(mut command: Command, cause: &str) {
+pub(super) fn refusal(mut command: Command, cause: &str) {
     let output = command.output().unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{cause}: {error}");
@@ -19,7 +19,7 @@ fn refusal(mut command: Command, cause: &str) {
 }
 
 /// An AOF with enough good commands for several batches, and then these.
-fn aof(lines: &[&str]) -> Vec<u8> {
+pub(super) fn aof(lines: &[&str]) -> Vec<u8> {
     let words = |line: &str| encode(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
     std::iter::repeat_n("INCR good", 2000).chain(lines.iter().copied()).flat_map(words).collect()
 }
@@ -42,11 +42,10 @@ fn a_bad_file_changes_nothing() {
     let array = fs::read(save(&server)).unwrap();
     // The id of the type "MBbloom--" with encoding 4.
     let bloom = with_record(b"\x07\x06filter\x81\x30\x16\xe5\xa2\x89\xbe\xf8\x04\x02\x01\x00");
-    let cut = aof(&["SET k v"]);
 
-    let files: [(&[u8], &str); 23] = [
+    let files: [(&[u8], &str); 21] = [
         (b"", "the file is empty"),
-        (&gzip, "compressed with gzip"),
+        (&gzip[..gzip.len() - 3], "cannot decompress it"),
         (b"SET a 1\nSET b 2\n", "it is a text file"),
         (b"# Redis configuration\nport 6379\n", "it is a text file"),
         (&[0; 1000], "starts with zeros"),
@@ -54,14 +53,12 @@ fn a_bad_file_changes_nothing() {
         (&good[..good.len() - 1], "truncated: it ends after key \"last\""),
         (&flipped, "its checksum is"),
         (&[&good[..], b"junk"].concat(), "what follows is not an AOF"),
-        (&[b"REDIS0015", &good[9..]].concat(), "RDB version 15 is not supported"),
-        (&with_record(b"\x55\x01k\x01v"), "corrupt at byte"),
+        (&[b"REDIS0016", &good[9..]].concat(), "RDB version 16 is not supported"),
+        (&with_record(b"\x55\x01k\x01v"), "unknown type or opcode 85 at byte"),
         (&with_record(b"\xf5\x0c#!js name=a\n"), "FUNCTION: Engine 'js' not found"),
         (&bloom, "key \"filter\" of database 1 has the module type MBbloom--"),
         (&array, "key \"numbers\" of database 2 is an array"),
         (&many_databases, "the cluster has only 4 databases"),
-        (&cut[..cut.len() - 1], "truncated: the command at byte 48000 is incomplete"),
-        (&aof(&["MULTI", "SET k v"]), "the transaction at byte 48000 has no EXEC"),
         (&aof(&["BF.ADD filter x"]), "byte 48000: unknown command \"BF.ADD\""),
         (&aof(&["SET k v SOMEDAY"]), "SET of key \"k\": syntax error"),
         (&aof(&["CONFIG SET maxmemory 1"]), "does not belong in an AOF"),
@@ -87,7 +84,7 @@ fn a_part_of_an_aof_directory_is_refused() {
     refused(&directory.join("appendonly.aof.1.incr.aof"), "holds only the changes since its base file");
     refused(&directory.join("appendonly.aof.1.base.rdb"), "lacks the changes in the other files");
     refused(server.dir(), &format!("did you mean {}?", directory.display()));
-    refused(Path::new("-"), "standard input cannot be read twice");
+    refused(Path::new("-"), "the file is empty");
     fs::remove_file(directory.join("appendonly.aof.1.incr.aof")).unwrap();
     refused(&directory.join("appendonly.aof.manifest"), "incr.aof, which is missing");
     assert_eq!(contents::of(node.port), Contents::default());

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use super::recorder::{Output, digits};
 use super::vectors;
 use crate::command::generic::json_payload;
+use crate::command::generic::rdb::stream_commands::{xadd, xsetid};
 use crate::command::generic::rdb::stream_encoder::stream_without_entries;
 use crate::command::json;
 use crate::command::stream::names::{Name, Record};
-use crate::command::stream::records::{Group, Pending, unpack_fields};
+use crate::command::stream::records::{Group, Pending};
 use crate::command::stream::{Head, Id, entries, group};
 
 /// The maximum entries and bytes per read when a stream is sent in full.
@@ -217,16 +218,11 @@ fn send_stream(out: &mut Output<'_>, key: &[u8], deadline: &[u8]) -> Outcome<()>
 }
 
 fn add_entry(out: &mut Output<'_>, key: &[u8], id: Id, stored: &Bytes) -> Outcome<()> {
-    let (id, fields) = (id.text(), unpack_fields(stored)?);
-    let mut command: Vec<&[u8]> = vec![b"XADD", key, &id];
-    command.extend(fields.iter().map(|field| &field[..]));
-    out.push(&command);
-    Ok(())
+    xadd(key, id, stored, |command| out.push(command))
 }
 
 fn set_head(out: &mut Output<'_>, key: &[u8], head: &Head) {
-    let (last, added, max_deleted) = (head.last.text(), count(head.added), head.max_deleted.text());
-    out.push(&[b"XSETID", key, &last, b"ENTRIESADDED", &added, b"MAXDELETEDID", &max_deleted]);
+    xsetid(key, head, |command| out.push(command));
 }
 
 /// A counter as an argument, which Redis parses as signed.

@@ -136,6 +136,39 @@ impl Options {
     }
 }
 
+/// A payload that has been checked.
+enum Payload<'a> {
+    Stream(Box<rdb::stream::Payload<'a>>),
+    Json(json::Text),
+    VectorSet(rdb::vector_set::Payload<'a>),
+    Other(&'a [u8], Dialect),
+}
+
+impl<'a> Payload<'a> {
+    fn open(payload: &'a [u8], cluster_version: u16) -> Outcome<Self> {
+        let (body, dialect) = rdb::open(payload, cluster_version)?;
+        if rdb::stream::is_stream(body, dialect) {
+            Ok(Self::Stream(Box::new(rdb::stream::Payload::open(body, dialect)?)))
+        } else if let Some(document) = rdb::json::open(body, dialect, cluster_version)? {
+            Ok(Self::Json(document))
+        } else if let Some(vectors) = rdb::vector_set::Payload::open(body, cluster_version)? {
+            Ok(Self::VectorSet(vectors))
+        } else {
+            value::check(body, dialect).map(|()| Self::Other(body, dialect))
+        }
+    }
+
+    /// Returns whether the key was created.
+    fn store(self, keyspace: &mut dyn KeyspaceMut, key: &[u8]) -> Outcome<bool> {
+        match self {
+            Self::Stream(stream) => add_stream(keyspace, key, *stream).map(|()| true),
+            Self::Json(document) => document.store(keyspace, key).map(|()| true),
+            Self::VectorSet(vectors) => vectors.store(keyspace, key).map(|()| true),
+            Self::Other(body, dialect) => decode(keyspace, key, body, dialect),
+        }
+    }
+}
+
 /// `RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`
 pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcome<Reply> {
     let options = Options::parse(call.from(4))?;
@@ -146,14 +179,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
     }
     call.int(2)?;
     let ttl = int_at_least(call.arg(2), 0, BAD_TTL)?;
-    let (body, dialect) = rdb::open(call.arg(3), keyspace.cluster_version())?;
-    let is_stream = rdb::stream::is_stream(body, dialect);
-    let stream = is_stream.then(|| rdb::stream::Payload::open(body, dialect)).transpose()?;
-    let document = rdb::json::open(body, dialect)?;
-    let vectors = rdb::vector_set::Payload::open(body, keyspace.cluster_version())?;
-    if stream.is_none() && document.is_none() && vectors.is_none() {
-        value::check(body, dialect)?;
-    }
+    let payload = Payload::open(call.arg(3), keyspace.cluster_version())?;
     let now = keyspace.now_ms();
     let deadline = match ttl {
         0 => None,
@@ -172,13 +198,7 @@ pub(super) fn restore(keyspace: &mut dyn KeyspaceMut, call: &Call<'_>) -> Outcom
         }
         deadline => {
             // No key is created if all fields of a hash have expired.
-            let is_there = match (stream, document, vectors) {
-                (Some(stream), ..) => add_stream(keyspace, key, stream).map(|()| true)?,
-                (_, Some(document), _) => document.store(keyspace, key).map(|()| true)?,
-                (.., Some(vectors)) => vectors.store(keyspace, key).map(|()| true)?,
-                (None, None, None) => decode(keyspace, key, body, dialect)?,
-            };
-            if is_there {
+            if payload.store(keyspace, key)? {
                 if deadline.is_some() {
                     keyspace.set_deadline(key, deadline)?;
                 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use adapter_api::error::{Outcome, Stop};
 use adapter_api::keyspace::MAX_DATABASES;
+use adapter_api::version::WITH_ARRAY_METATABLE;
 use adapter_api::version::WITH_CURRENT_PRICES;
 use script::{CostModel, Limits};
 use smallvec::SmallVec;
@@ -105,7 +106,11 @@ impl ScriptContext {
 
     pub(super) fn limits(&self) -> Limits {
         let memory = usize::try_from(self.memory).unwrap_or(usize::MAX);
-        let prices = if self.version < WITH_CURRENT_PRICES { CostModel::Legacy } else { CostModel::Current };
+        let prices = match self.version {
+            ..WITH_CURRENT_PRICES => CostModel::Legacy,
+            WITH_CURRENT_PRICES..WITH_ARRAY_METATABLE => CostModel::WithoutArrayMetatable,
+            WITH_ARRAY_METATABLE.. => CostModel::Current,
+        };
         Limits { instructions: self.instructions, memory, prices, ..Limits::default() }
     }
 }

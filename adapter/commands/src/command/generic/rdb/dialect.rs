@@ -3,11 +3,12 @@
 //! Redis and Valkey share RDB versions up to 11. After that, they give different meanings to the same numbers.
 
 use adapter_api::version::WITH_DIALECTS;
+use adapter_api::version::WITH_RDB_15;
 
 use super::{NEWEST_VERSION, types};
 
-/// The RDB version of Redis 8.8.
-pub const NEWEST_REDIS: u16 = 14;
+/// The RDB version of Redis 8.10.
+pub const NEWEST_REDIS: u16 = 15;
 /// The RDB version of Valkey 9.0 and 9.1.
 pub const VALKEY: u16 = 80;
 
@@ -20,6 +21,8 @@ pub enum Dialect {
     Redis,
     /// Valkey 9.
     Valkey,
+    /// Redis 8.10, which adds hash templates.
+    Redis810,
 }
 
 impl Dialect {
@@ -27,17 +30,24 @@ impl Dialect {
     pub fn of(version: u16, cluster_version: u16) -> Option<Self> {
         match version {
             _ if cluster_version < WITH_DIALECTS => (version <= NEWEST_VERSION).then_some(Self::Redis74),
-            ..=NEWEST_REDIS => Some(Self::Redis),
+            ..NEWEST_REDIS => Some(Self::Redis),
+            NEWEST_REDIS if cluster_version >= WITH_RDB_15 => Some(Self::Redis810),
             VALKEY => Some(Self::Valkey),
             _ => None,
         }
     }
 
+    /// Whether it has the numbers of Redis 8.
+    pub fn is_redis_8(self) -> bool {
+        matches!(self, Self::Redis | Self::Redis810)
+    }
+
     /// Whether this is the number of a core type that can be read.
-    pub(super) fn has_type(self, kind: u8) -> bool {
+    pub fn has_type(self, kind: u8) -> bool {
         let last = match self {
             Self::Redis74 => types::HASH_LISTPACK_TIMED,
-            Self::Redis => types::STREAM_5,
+            Self::Redis810 if types::HASH_TEMPLATES.contains(&kind) => return true,
+            Self::Redis | Self::Redis810 => types::STREAM_5,
             Self::Valkey => types::VALKEY_HASH_TIMED,
         };
         let first_packed = if self == Self::Redis74 { types::LIST_ZIPLIST } else { types::HASH_ZIPMAP };

@@ -1,10 +1,12 @@
 //! JSON documents as values of the module type `ReJSON-RL`.
 
 use adapter_api::error::Outcome;
+use adapter_api::version::WITH_RDB_15;
 use bytes::Bytes;
 
 use super::module::{END, ModuleType, STRING, read_json};
 use super::reader::Reader;
+use super::reader::Source;
 use super::writer::{put_length, put_string};
 use super::{BAD_FORMAT, Dialect, seal, types};
 use crate::command::json::Text;
@@ -13,6 +15,13 @@ use crate::command::json::Text;
 const TYPE_ID: u64 = 0x45e2_5238_df91_2c03;
 /// The encoding since Redis 8.8.
 const CBOR: u64 = 4;
+/// The encoding of RedisJSON 1.
+const TREE: u64 = 0;
+
+/// Reads a value of a type that [is JSON](ModuleType::is_json), for [`decode`].
+pub fn read<'a>(module: &ModuleType, source: &mut impl Source<'a>) -> Outcome<super::Element<'a>> {
+    if module.encoding == TREE { super::json_tree::read(source).map(Into::into) } else { read_json(source) }
+}
 
 /// The document in a value of a type that [is JSON](ModuleType::is_json).
 pub fn decode(module: &ModuleType, stored: &[u8]) -> Outcome<Text> {
@@ -20,17 +29,18 @@ pub fn decode(module: &ModuleType, stored: &[u8]) -> Outcome<Text> {
 }
 
 /// The document of a `RESTORE` payload; none if that has another type.
-pub(in super::super) fn open(body: &[u8], dialect: Dialect) -> Outcome<Option<Text>> {
+pub(in super::super) fn open(body: &[u8], dialect: Dialect, cluster_version: u16) -> Outcome<Option<Text>> {
     // The dialect of cluster version 4 has no modules.
-    let ([types::MODULE, rest @ ..], Dialect::Redis | Dialect::Valkey) = (body, dialect) else {
+    let ([types::MODULE, rest @ ..], Dialect::Redis | Dialect::Redis810 | Dialect::Valkey) = (body, dialect)
+    else {
         return Ok(None);
     };
     let mut reader = Reader::new(rest);
     let module = ModuleType::read(&mut reader)?;
-    if !module.is_json() {
+    if !module.is_json() || module.encoding == TREE && cluster_version < WITH_RDB_15 {
         return Ok(None);
     }
-    let text = decode(&module, &read_json(&mut reader)?)?;
+    let text = decode(&module, &read(&module, &mut reader)?)?;
     if reader.is_empty() { Ok(Some(text)) } else { Err(BAD_FORMAT) }
 }
 

@@ -19,7 +19,9 @@ pub(super) fn open(blob: &[u8], dialect: Dialect) -> Outcome<Packed<'_>> {
     let (count, body) = rest.split_first_chunk::<2>().ok_or(BAD_FORMAT)?;
     match dialect {
         Dialect::Redis74 => Packed::open(blob, *size, *count, body, read::<false>),
-        Dialect::Redis | Dialect::Valkey => Packed::open(blob, *size, *count, body, read::<true>),
+        Dialect::Redis | Dialect::Redis810 | Dialect::Valkey => {
+            Packed::open(blob, *size, *count, body, read::<true>)
+        }
     }
 }
 
@@ -110,7 +112,7 @@ impl Default for Listpack {
     }
 }
 
-/// Whether the back length of an entry of this size is a byte shorter in Redis 8 and Valkey 9 than in Redis 7. Neither
+/// Whether the back length of an entry of this size is a byte shorter from Redis 8.8 and Valkey 9.1 on. Neither
 /// reads the other's format.
 pub(super) const fn has_two_back_lengths(entry: usize) -> bool {
     matches!(entry, 16_383 | 2_097_151 | 268_435_455)

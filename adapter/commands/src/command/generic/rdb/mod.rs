@@ -4,7 +4,7 @@
 //! payload := type u8 | value | RDB version u16 | CRC64 u64      (numbers of the footer little-endian)
 //! ```
 //! [`writer`] emits the plain encodings that every Redis since 7.0 reads, or since 7.4 where fields of a hash have
-//! deadlines. [`value`] and [`stream`] read the core types of Redis up to 8.8 and Valkey up to 9.1: plain ([`reader`]),
+//! deadlines. [`value`] and [`stream`] read the core types of Redis up to 8.10 and Valkey up to 9.1: plain ([`reader`]),
 //! compressed ([`lzf`]) and packed ([`zipmap`], [`ziplist`], [`listpack`], [`intset`]). `adapter-formats` reads whole
 //! RDB files with the same decoders. Input is untrusted: no length is used for an allocation before its bytes have
 //! arrived. Source of the format: Redis's `rdb.h`, `rdb.c`.
@@ -14,14 +14,17 @@ pub mod dialect;
 pub mod functions;
 pub(super) mod intset;
 pub mod json;
+mod json_tree;
 pub(super) mod listpack;
 pub mod lzf;
 pub mod module;
 mod packed;
 pub mod reader;
 pub mod stream;
+pub mod stream_commands;
 pub mod stream_decoder;
 pub mod stream_encoder;
+pub mod template;
 pub mod value;
 pub mod vector_set;
 pub mod writer;
@@ -100,6 +103,8 @@ pub mod types {
     pub(in super::super) const STREAM_5: u8 = 27;
     /// The arrays of Redis 8.8, which are not supported.
     pub const ARRAY: u8 = 28;
+    /// The hashes of Redis 8.10 whose field names are in a [template](super::template).
+    pub(in super::super) const HASH_TEMPLATES: std::ops::RangeInclusive<u8> = 29..=32;
 }
 
 /// An entry of a packed encoding: a borrowed string, or an integer formatted as decimal.
@@ -140,12 +145,12 @@ pub fn open(payload: &[u8], cluster_version: u16) -> Outcome<(&[u8], Dialect)> {
     let (version, crc) = (u16::from_le_bytes(*version), u64::from_le_bytes(*crc));
     let dialect = Dialect::of(version, cluster_version).ok_or(BAD_FOOTER)?;
     // Redis 8 omits the checksum when it migrates slots.
-    let is_unchecked = crc == 0 && dialect == Dialect::Redis && version > NEWEST_VERSION;
+    let is_unchecked = crc == 0 && dialect.is_redis_8() && version > NEWEST_VERSION;
     if payload.len() < FOOTER || !is_unchecked && crc64::checksum(checked) != crc {
         return Err(BAD_FOOTER);
     }
     match body {
-        [module::KEY_METADATA, rest @ ..] if dialect == Dialect::Redis => {
+        [module::KEY_METADATA, rest @ ..] if dialect.is_redis_8() => {
             let mut reader = reader::Reader::new(rest);
             module::skip_key_metadata(&mut reader)?;
             Ok((reader.rest(), dialect))

@@ -17,10 +17,10 @@ pub const KEY_METADATA: u8 = 243;
 
 /// The opcode that ends a module's value.
 pub const END: u64 = 0;
-const SIGNED: u64 = 1;
+pub(super) const SIGNED: u64 = 1;
 pub(super) const UNSIGNED: u64 = 2;
 const FLOAT: u64 = 3;
-const DOUBLE: u64 = 4;
+pub(super) const DOUBLE: u64 = 4;
 pub(super) const STRING: u64 = 5;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -47,13 +47,13 @@ impl ModuleType {
         self.name == "vectorset" && self.encoding == 0
     }
 
-    /// Whether its values are JSON documents: text, or CBOR in encoding 4.
+    /// Whether its values are JSON documents: a tree in encoding 0, text, or CBOR in encoding 4.
     pub fn is_json(&self) -> bool {
-        self.name == "ReJSON-RL" && matches!(self.encoding, 2..=4)
+        self.name == "ReJSON-RL" && matches!(self.encoding, 0 | 2..=4)
     }
 }
 
-/// The bytes of a value whose type [is JSON](ModuleType::is_json).
+/// The bytes of a [JSON](ModuleType::is_json) value in encoding 2 or later.
 pub fn read_json<'a>(source: &mut impl Source<'a>) -> Outcome<Element<'a>> {
     if source.count()? != STRING {
         return Err(BAD_FORMAT);

@@ -29,6 +29,7 @@ pub struct StreamEncoder {
     /// The groups that are not written yet, by number.
     groups: BTreeMap<u64, (Vec<u8>, Group)>,
     has_ended_entries: bool,
+    omits_entries: bool,
     open: Option<GroupEncoder>,
     /// Whether old and new servers pack one of the values differently.
     pub is_version_specific: bool,
@@ -61,15 +62,23 @@ impl StreamEncoder {
             nodes: 0,
             groups: BTreeMap::new(),
             has_ended_entries: false,
+            omits_entries: false,
             open: None,
             is_version_specific: false,
             is_idempotent: false,
         }
     }
 
+    /// Encodes only the groups. [`StreamCommands`](super::stream_commands::StreamCommands) then adds the entries.
+    pub fn without_entries(clock_offset: i64) -> Self {
+        Self { omits_entries: true, ..Self::new(false, clock_offset) }
+    }
+
     /// Encodes the stream's next record into `out`.
     pub fn add(&mut self, out: &mut Vec<u8>, name: &[u8], stored: &[u8]) -> Outcome<()> {
         match Record::decode(name, stored)? {
+            Record::Head(head) if self.omits_entries => self.head.added = head.added,
+            Record::Entry(_) if self.omits_entries => {}
             Record::Head(head) => self.head = head,
             Record::Idempotence => self.is_idempotent = true,
             Record::Entry(id) => self.add_entry(out, id, Bytes::copy_from_slice(stored))?,
@@ -203,7 +212,7 @@ pub(in crate::command) fn stream_without_entries(
     head: &Head,
     clock_offset: i64,
 ) -> Outcome<Bytes> {
-    let mut encoder = StreamEncoder::new(false, clock_offset);
+    let mut encoder = StreamEncoder::without_entries(clock_offset);
     encoder.head.added = head.added;
     let (mut body, mut added) = (vec![types::STREAM_2, 0], Ok(()));
     keyspace.stream_visit(key, GROUPS.0, STREAM_END, Direction::Forward, &mut |name, stored| {

@@ -6,6 +6,7 @@ use adapter_api::error::Outcome;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::reader::{Reader, Source, parse_score};
+use super::template::{TemplateHash, Templates};
 use super::{BAD_FORMAT, Dialect, Element, intset, listpack, types, ziplist, zipmap};
 use crate::command::arg::parse_i64;
 use crate::command::hash;
@@ -72,11 +73,22 @@ pub struct Decoder {
     left: u64,
     /// What the deadlines of fields are relative to.
     first_deadline: u64,
+    template: Option<TemplateHash>,
 }
 
 impl Decoder {
     /// Reads what precedes the parts of a value of this type.
     pub fn open<'a>(kind: u8, dialect: Dialect, source: &mut impl Source<'a>) -> Outcome<Self> {
+        Self::with_templates(kind, dialect, source, &Templates::default())
+    }
+
+    /// Like [`Self::open`], for a value that may refer to the templates of its file.
+    pub fn with_templates<'a>(
+        kind: u8,
+        dialect: Dialect,
+        source: &mut impl Source<'a>,
+        templates: &Templates,
+    ) -> Outcome<Self> {
         if !dialect.has_type(kind) {
             return Err(BAD_FORMAT);
         }
@@ -84,21 +96,33 @@ impl Decoder {
             types::HASH_TIMED | types::HASH_LISTPACK_TIMED => source.time()?,
             _ => 1,
         };
+        let template = types::HASH_TEMPLATES
+            .contains(&kind)
+            .then(|| TemplateHash::open(kind, source, templates))
+            .transpose()?;
         let left = match kind {
             types::LIST..=types::ZSET_2
             | types::LIST_QUICKLIST
             | types::LIST_QUICKLIST_2
             | types::HASH_TIMED_EARLY
             | types::HASH_TIMED => source.count()?,
-            _ => 1,
+            _ => template.as_ref().map_or(1, |hash| hash.names.len() as u64),
         };
-        Ok(Self { kind, dialect, left, first_deadline })
+        Ok(Self { kind, dialect, left, first_deadline, template })
     }
 
     /// Visits the items of the next part. Returns false if there was none.
     pub fn step<'a>(&mut self, source: &mut impl Source<'a>, each: &mut ItemVisitor<'_>) -> Outcome<bool> {
         let Some(left) = self.left.checked_sub(1) else { return Ok(false) };
         self.left = left;
+        if let Some(TemplateHash { names, values }) = &self.template {
+            let at = names.len() - 1 - left as usize;
+            let value = match values {
+                Some(values) => &values[at][..],
+                None => &source.string()?[..],
+            };
+            return each(Item::Field(&names[at], value)).map(|()| true);
+        }
         let dialect = self.dialect;
         match self.kind {
             types::STRING => each(Item::String(&source.string()?)),

@@ -312,7 +312,7 @@ fn malformed_values_that_redis_does_not_validate_are_rejected() {
 fn a_newer_version_is_refused() {
     let mut payload = rdb::seal(b"\x00\x01a".to_vec()).to_vec();
     payload.truncate(3);
-    payload.extend_from_slice(&15_u16.to_le_bytes());
+    payload.extend_from_slice(&16_u16.to_le_bytes());
     payload.extend_from_slice(&rdb::crc64::checksum(&payload).to_le_bytes());
     let mut ours = MemoryKeyspace::new(now_ms());
     let refused = b"-ERR DUMP payload version or checksum are wrong\r\n";
