@@ -17,9 +17,6 @@ use crate::kiwi::write_behind::send::Job;
 /// Strings longer than this stay inline: Kiwi reads a whole string to answer any range of it.
 const LONG_STRING: u64 = 16 << 20;
 
-/// The most ranges that [`ranges_to_write`] returns.
-const MAX_RANGES: usize = 2;
-
 impl Planner<'_, '_> {
     /// Plans the dirty chunks of a string that is already on Kiwi.
     pub(super) fn add_pieces(
@@ -27,21 +24,24 @@ impl Planner<'_, '_> {
         content: &Content<'_>,
         parts: DirtyParts,
     ) -> Result<(), StorageError> {
+        let mut changed = BTreeSet::new();
+        for (family, place) in &parts {
+            if *family == Family::Chunks && family.version_of(place) == Some(content.version) {
+                changed.insert(split_place_key(place).map_err(storage_error)?);
+            }
+        }
         // This precedes reading the chunks, which a waiting key would repeat at every flush.
-        if !parts.is_empty()
-            && !self.may_rewrite(content.key, content.len * parts.len().min(MAX_RANGES) as u64)
-        {
+        let rewrites = ranges_to_write(&changed, content.len).len() as u64;
+        if rewrites > 0 && !self.may_rewrite(content.key, content.len * rewrites) {
             self.defer(content.key, parts);
             return Ok(());
         }
         let mut dirty = BTreeSet::new();
-        for (family, place) in &parts {
-            if *family == Family::Chunks
-                && family.version_of(place) == Some(content.version)
-                && let Some(stored) = content.row(self.batch, place)?
+        for number in changed {
+            if let Some(stored) = content.row(self.batch, &place_key(content.version, number))?
                 && let Value::Inline(_) = Value::decode(&stored).map_err(storage_error)?
             {
-                dirty.insert(split_place_key(place).map_err(storage_error)?);
+                dirty.insert(number);
             }
         }
         let mut requests = Vec::new();
