@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 0 | the [`Layout`] and the number of elements with attributes, in postcard |
 //! | 1, element | dimension u32, norm f32, the components as f32, the attributes |
-//! | 2, the element's hash as a big-endian u64, element | its [sketch](super::sketch); the order serves random picks |
+//! | 2, the element's hash as a big-endian u64, element | its [sketch]; the order serves random picks |
 
 use adapter_api::error::{Outcome, Stop, StorageError};
 use adapter_api::keyspace::{
