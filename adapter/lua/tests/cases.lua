@@ -291,7 +291,8 @@ return collectgarbage("count") > 0
 return collectgarbage("bad")
 return collectgarbage()
 local t={} for k in pairs(_G) do if k ~= "os" and k ~= "server" and k ~= "__redis__err__handler" then t[#t+1]=k end end table.sort(t) return t
-local t={} for _,l in ipairs{"cjson","struct","bit","cmsgpack","string","table","coroutine","math"} do for k in pairs(_G[l]) do t[#t+1]=l.."."..k end end table.sort(t) return t
+-- decode_array_with_array_mt is newer than this Redis; the interop tests compare it with Redis 8.
+local t={} for _,l in ipairs{"cjson","struct","bit","cmsgpack","string","table","coroutine","math"} do for k in pairs(_G[l]) do if k~="decode_array_with_array_mt" then t[#t+1]=l.."."..k end end end table.sort(t) return t
 if
 return return
 local x = = 1
